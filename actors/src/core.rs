@@ -97,6 +97,8 @@ pub(crate) struct SharedCore {
     pub window_peers: Arc<WindowPeers>,
     pub filling: Arc<Filling>,
     pub log: Arc<dyn Log>,
+    pub sources: crate::sources::Sources,
+    pub changed_entries: crate::handle::screening::ChangesCache,
     pub blobs: BlobStore,
     pub staging: Staging,
     pub peers: Option<Arc<dyn ReadyPeers>>,

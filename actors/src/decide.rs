@@ -3,6 +3,7 @@
 //! ```text
 //! admission, deadline, pinned state
 //!   -> request id known? return its first response (concurrent requests with one id: one decides)
+//!   -> sources and dismissals, if the flow has any                               all calls at once
 //!   -> begin: facts, flags -> windows (a read of shared memory)
 //!   -> homes of exact windows, if the flow has any                               one round trip
 //!   -> rules pool: rules, and the conclusion if no model is needed
@@ -23,6 +24,7 @@ mod models;
 mod retry;
 mod rollout;
 mod shadow;
+mod supply;
 mod timing;
 
 use std::panic::AssertUnwindSafe;
@@ -199,10 +201,17 @@ impl<'a> Decision<'a> {
     /// Decides a new request. Dropping the guard without a record releases the request id.
     async fn decide_anew(
         &mut self,
-        request: DecideRequest,
+        mut request: DecideRequest,
         guard: Option<RequestGuard>,
     ) -> Result<DecisionResponse, RuntimeError> {
-        if let Some(rollout) = self.state.rollouts.of_flow(self.served.flow.name()) {
+        let rollout = self.state.rollouts.of_flow(self.served.flow.name());
+        let other = rollout.and_then(|it| it.other_flow());
+        if supply::needs_supply(&self.served.flow)
+            || other.is_some_and(|it| supply::needs_supply(&it.flow))
+        {
+            Box::pin(self.supply(&mut request)).await?;
+        }
+        if let Some(rollout) = rollout {
             let mut own = Self::new(self.core, self.state, self.served, self.timing);
             (own.shared_request, own.shared_body) = (self.shared_request, self.shared_body);
             // The box keeps the future of other flows small.
@@ -299,7 +308,7 @@ impl<'a> Decision<'a> {
         if is_announced {
             self.core.window_peers.notify_record();
         }
-        if recorded.record.open.windows_partial {
+        if recorded.decision.degraded.iter().any(|mark| &**mark == "windows_partial") {
             metrics::counter!("verdict_windows_partial_total").increment(1);
         }
         Ok(self.finish(recorded, features))
@@ -313,6 +322,10 @@ impl<'a> Decision<'a> {
         let peers = &self.core.window_peers;
         let horizon = peers.horizon(self.state, &self.served.flow, session.as_of());
         let before = self.core.filling.before_read(self.state, self.served, session);
+        let lacks_past =
+            self.core.filling.lacks_past(self.state, self.served, session.as_of(), |read| {
+                session.window_queries().iter().any(|query| *query.read == *read)
+            });
         let mut found = self.core.recording.read_windows(session);
         self.leave_out_first_attempt(session, &mut found);
         let ReadWindows { values, series, complete } = found;
@@ -320,6 +333,8 @@ impl<'a> Decision<'a> {
         session.set_windows(values, lag_ms);
         if self.core.filling.is_partial(before) || lacks_member || !complete {
             session.mark_windows_partial();
+        } else if lacks_past {
+            session.mark_record_partial();
         }
         self.durations.windows = Some(started.elapsed());
         self.durations.starts_us.windows = self.timing.microseconds_until(started) as u32;

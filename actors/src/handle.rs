@@ -55,7 +55,7 @@ pub use parts::{
 };
 pub use records::replay::{Explained, ModelContributions, ReplayReport, Snapshot};
 pub use records::units::{UnitPage, UnitRecord};
-pub use records::{events, reviews, search};
+pub use records::{events, reviews, screening, search};
 pub use regions::HomesOfDecisions;
 pub use rollouts::evidence::CopyProgress;
 pub use windows::exact::WindowParts;

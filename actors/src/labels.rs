@@ -205,10 +205,14 @@ impl Outcomes {
         let (rank, deciding) = ranked
             .min_by_key(|(rank, one)| (*rank, std::cmp::Reverse((one.at_ms, one.place))))
             .unzip();
-        let class = deciding.and_then(|outcome| match outcome.event.value {
+        let text_of = |outcome: &PlacedOutcome| match outcome.event.value {
             OutcomeValue::Text(class) => Some(class),
             OutcomeValue::Number(_) => None,
-        });
+        };
+        // A reviewer's code goes before a reported text.
+        let code = TextHash::new(verdict_config::definition::CODE_OUTCOME);
+        let resolved = distinct(&self.own, counts).filter(|it| it.event.name == code);
+        let class = resolved.filter_map(text_of).last().or_else(|| text_of(deciding?));
         let positive = label.value_of(rank)? == LabelValue::Positive;
         Some((Truth { positive, class }, deciding))
     }

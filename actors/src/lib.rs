@@ -32,6 +32,7 @@ mod recording;
 pub mod rollouts;
 mod runtime;
 pub mod serving;
+mod sources;
 mod stale_check;
 pub mod suites;
 pub mod windows;
@@ -48,7 +49,7 @@ pub use handle::{
     Rollouts, RowError, RuntimeStatus, Snapshot, WindowParts, Windows, apply_offline, job_access,
     search, too_many_outcomes,
 };
-pub use handle::{NOTE_CHARS_MAX, UnitPage, UnitRecord, events, reviews};
+pub use handle::{NOTE_CHARS_MAX, UnitPage, UnitRecord, events, reviews, screening};
 pub use monitoring::descriptions::describe_metrics;
 pub use recording::DecisionResponse;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};

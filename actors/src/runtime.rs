@@ -65,6 +65,8 @@ pub struct RuntimeOptions {
     pub model_timeout: Duration,
     /// Whether calls of an overloaded model fail at once.
     pub refuse_overload: bool,
+    /// The services that flows may ask.
+    pub sources: std::collections::BTreeMap<String, verdict_config::settings::SourceSettings>,
     /// Options of the journal.
     pub journal: JournalOptions,
     /// The store for closed segments and backups; none if absent.
@@ -162,6 +164,7 @@ impl RuntimeOptions {
                 },
             },
             model_timeout: Duration::from_millis(inference.timeout_ms),
+            sources: settings.sources.clone(),
             refuse_overload: inference.refuse_overload,
             journal: JournalOptions {
                 segment_bytes: journal.segment_bytes,
@@ -221,6 +224,9 @@ impl Runtime {
         };
         let Prepared { options, journals, recovery, blobs, inference, serving, filling, monitor } =
             prepared;
+        let sources = crate::sources::Sources::new(&options.sources);
+        let sources =
+            sources.map_err(|it| StartError::Journal { code: it.code, detail: it.to_string() })?;
         let journal = journals.own.clone();
         let rules = Pool::new(PoolOptions {
             name: "rules",
@@ -263,6 +269,8 @@ impl Runtime {
         let exact =
             ExactWindows::new(options.node_id.into(), is_alone, options.windows, spawner.clone());
         let shared = SharedCore {
+            sources,
+            changed_entries: Default::default(),
             journals,
             copying: Copying::new(options.copy, options.wait_for_copy),
             is_misplaced: false.into(),

@@ -37,6 +37,7 @@ use crate::error_messages::{parse_typed, typed_fault};
 
 pub use expression_names::ExpressionNames;
 pub use object_id::{ObjectId, ObjectName};
+pub(crate) use ownership::OwnershipFile;
 pub use ownership::{Ownership, OwnershipPlace};
 pub(crate) use properties::number_after;
 pub use properties::{

@@ -29,6 +29,7 @@ mod memory;
 mod monitoring;
 mod rollouts;
 mod sign_on;
+mod sources;
 mod telemetry;
 mod windows;
 
@@ -43,6 +44,7 @@ pub use learning::*;
 pub use monitoring::*;
 pub use rollouts::*;
 pub use sign_on::*;
+pub use sources::SourceSettings;
 pub use telemetry::*;
 pub use windows::WindowsSettings;
 
@@ -140,6 +142,8 @@ pub struct Settings {
     pub audit: AuditSettings,
     /// Targets of alerts.
     pub alerts: AlertsSettings,
+    /// The services that flows may ask, by name.
+    pub sources: std::collections::BTreeMap<String, SourceSettings>,
     /// Export of traces and metrics by OTLP.
     pub telemetry: TelemetrySettings,
     /// Connections to other nodes.
@@ -256,6 +260,10 @@ impl Settings {
         self.validate_cluster(&mut fault);
         self.telemetry.validate(&mut fault);
         self.alerts.validate(&mut fault);
+        for (name, _) in self.sources.iter().filter(|it| !(10..=60_000).contains(&it.1.timeout_ms))
+        {
+            fault(&format!("sources.{name}.timeout_ms"), "write 10 to 60000".to_owned());
+        }
         self.sign_on.validate(&mut fault);
         self.audit.validate(&mut fault);
         self.archive.validate(&mut fault);

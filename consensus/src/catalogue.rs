@@ -142,7 +142,8 @@ const fn evaluation_of(version: u16) -> EvaluationVersion {
     match version {
         ..EVALUATION_V2_SINCE => EvaluationVersion::V1,
         EVALUATION_V2_SINCE..EVALUATION_V3_SINCE => EvaluationVersion::V2,
-        EVALUATION_V3_SINCE.. => EvaluationVersion::V3,
+        EVALUATION_V3_SINCE..APPLICATIONS_SINCE => EvaluationVersion::V3,
+        APPLICATIONS_SINCE.. => EvaluationVersion::V4,
     }
 }
 

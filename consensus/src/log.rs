@@ -95,6 +95,11 @@ pub trait Log: Send + Sync {
     /// is present before any catalogue of version [`EXPERIMENTS_SINCE`](crate::EXPERIMENTS_SINCE).
     fn unit_key(&self) -> Option<[u8; 16]>;
 
+    /// Returns a checkpoint as this node has applied it.
+    fn checkpoint(&self, _name: &str) -> Option<Arc<[u8]>> {
+        None
+    }
+
     /// Returns whether values may be stored as blobs outside the log.
     fn supports_blobs(&self) -> bool {
         false

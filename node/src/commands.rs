@@ -14,8 +14,8 @@ use verdict_cli::connect::OverHttp;
 use verdict_cli::output::{Colour, Output};
 use verdict_cli::{
     CommandResult, EXIT_FAILED, EXIT_FAULTS, EXIT_OK, Failure, admin, cases, check, client, data,
-    drafts, drift, explanation, export_decisions, import, login, model, objects, recovery, stats,
-    train,
+    drafts, drift, explanation, export_decisions, import, login, model, objects, recovery,
+    screening, stats, train,
 };
 use verdict_config::Fault;
 
@@ -122,6 +122,14 @@ enum Command {
     /// Review cases: take the next one, resolve it, and see how a queue does.
     #[command(after_help = "Example: verdict cases next payments", mut_args = share_target)]
     Cases(Box<OverHttp<cases::CasesArgs>>),
+    /// List the entries of a list that resemble a name.
+    #[command(
+        after_help = "Example: verdict screen \"Viktor Morozenko\" --list sanctioned_names --born 1971"
+    )]
+    Screen(Box<OverHttp<screening::ScreenArgs>>),
+    /// Read the reports of monitoring, take dismissals back, and end the monitoring of units.
+    #[command(after_help = "Example: verdict screening report onboarding")]
+    Screening(Box<OverHttp<screening::ScreeningArgs>>),
     /// Read resolutions, decisions or outcomes from a cursor, one line of JSON each.
     #[command(after_help = "Example: verdict stream resolutions --cursor-file resolutions.cursor")]
     Stream(OverHttp<cases::StreamArgs>),
@@ -328,6 +336,12 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
             verdict_cli::decisions::run(&over.arguments, &mut over.target.connect()?, output)
         }
         Command::Cases(over) => cases::run(&over.arguments, &mut over.target.connect()?, output),
+        Command::Screen(over) => {
+            screening::screen(&over.arguments, &mut over.target.connect()?, output)
+        }
+        Command::Screening(over) => {
+            screening::run(&over.arguments, &mut over.target.connect()?, output)
+        }
         Command::Stream(over) => {
             cases::stream(&over.arguments, &mut over.target.connect()?, output)
         }

@@ -25,6 +25,7 @@ pub mod records;
 pub mod regions;
 pub mod retries;
 pub mod schedule;
+pub mod screening;
 pub mod services;
 pub mod windows;
 

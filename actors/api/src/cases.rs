@@ -95,6 +95,12 @@ pub struct Review {
     pub label: ReviewLabel,
     /// The list to which it adds the unit.
     pub list: Option<Listing>,
+    /// The ids of the hits that it dismisses; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dismissed: Vec<String>,
+    /// The right class of the decisions; absent if the reviewer gave none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
     /// The time.
     pub at: TimestampMs,
 }
@@ -108,6 +114,9 @@ pub struct Listing {
     /// The time for which the entry counts, such as `30d`.
     #[serde(rename = "for")]
     pub duration: DurationMs,
+    /// The fields whose values are listed instead of the unit, such as an IBAN.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fields: Vec<String>,
 }
 
 /// Cases in the order of their queue, or the newest resolved ones.
@@ -336,6 +345,12 @@ pub struct ResolveRequest {
     /// A list to which the resolution adds the unit.
     #[serde(default)]
     pub list: Option<Listing>,
+    /// The false hits of the case's newest decision.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dismiss: Vec<crate::HitChoice>,
+    /// The right class, such as an industry's code. Retraining learns from it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
 }
 
 /// A note or a comment.

@@ -64,6 +64,11 @@ pub enum Access {
         /// The loss, and the operator's reason.
         subject: String,
     },
+    /// A hit was dismissed, a dismissal was taken back, or the monitoring of a unit was ended.
+    Screening {
+        /// The step, with its case or the hash of its unit.
+        subject: String,
+    },
 }
 
 /// Records the access of a person. It needs no leader: the access waits on this node's disk.
@@ -103,6 +108,7 @@ async fn record(
         Access::Export { subject } => ("export", subject, true),
         Access::Backup { subject } => ("backup", subject, false),
         Access::Erasure { subject } => ("erasure", subject, false),
+        Access::Screening { subject } => ("screening", subject, false),
         Access::LossAccepted { subject } => ("loss_accepted", subject, false),
     };
     let (store, Author { name, address, .. }) = (&cluster.inner.audit, author);

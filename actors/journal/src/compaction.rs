@@ -3,7 +3,7 @@
 //! The same step later takes out what has expired, adds a newly indexed field, and forgets the terms of
 //! an erased unit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -168,6 +168,16 @@ impl JournalCore {
 
     /// Replaces a closed segment by a compacted one, or drops it if no frame stays.
     pub fn compact(&self, segment: &Arc<Segment>, cut: Cut) -> Result<(), JournalError> {
+        self.compact_without(segment, cut, &BTreeSet::new())
+    }
+
+    /// Does what [`Self::compact`] does. The hold of their flow does not keep the records in `unneeded`.
+    pub fn compact_without(
+        &self,
+        segment: &Arc<Segment>,
+        cut: Cut,
+        unneeded: &BTreeSet<DecisionId>,
+    ) -> Result<(), JournalError> {
         let span = segment.span();
         let effort = Effort::of_segment(segment.length(), span.at_max.abs_diff(span.at_min));
         let (retention, mut packer) = (self.retention(), Packer::new(effort));
@@ -187,7 +197,7 @@ impl JournalCore {
                 origin.map_err(|detail| JournalError::corrupted(&segment.path, at, detail))?;
             let keep_days = policy.keep_days(&origin.flow, self.options.days_max);
             let is_due = cut.drops(keep_days, origin.at_ms);
-            if is_due && !self.is_held(&frame, &origin, policy)? {
+            if is_due && !self.is_held(&frame, &origin, policy, unneeded)? {
                 let at_max = dropped.entry(origin.flow).or_insert(i64::MIN);
                 *at_max = origin.at_ms.max(*at_max);
                 return Ok(());
@@ -279,6 +289,7 @@ impl JournalCore {
         frame: &Frame,
         origin: &Origin,
         policy: &Policy,
+        unneeded: &BTreeSet<DecisionId>,
     ) -> Result<bool, JournalError> {
         if policy.holds.is_empty() {
             return Ok(false);
@@ -303,6 +314,10 @@ impl JournalCore {
                 .map(|_| self.read_record(frame.kind, &frame.payload, &damaged))
                 .transpose()?,
         };
+        let is_needed = record.as_ref().is_some_and(|it| !it.test && !unneeded.contains(&it.id));
+        if is_needed && policy.holds.contains(&Policy::flow_hold(&origin.flow)) {
+            return Ok(true);
+        }
         let unit = record.and_then(|record| self.facts_of(&record, policy).unit);
         Ok(unit.is_some_and(|unit| policy.holds.contains(&unit)))
     }

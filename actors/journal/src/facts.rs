@@ -104,6 +104,14 @@ impl JournalCore {
                 let text = match values.get(field) {
                     None | Some(Json::Null) => continue,
                     Some(Json::String(text)) => text.clone(),
+                    Some(Json::Array(items)) => {
+                        let texts = items.iter().filter_map(Json::as_str);
+                        let texts: std::collections::BTreeSet<_> = texts.collect();
+                        facts
+                            .terms
+                            .extend(texts.iter().map(|text| self.value_term(field, text, kind)));
+                        continue;
+                    }
                     // An int may arrive as `5.0`.
                     Some(Json::Number(number)) if number.is_f64() => {
                         (number.as_f64().unwrap_or_default() as i64).to_string()

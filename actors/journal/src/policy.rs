@@ -47,6 +47,12 @@ pub struct Policy {
 }
 
 impl Policy {
+    /// Returns the entry of `holds` that keeps each decision of a monitored flow until it is let go.
+    #[must_use]
+    pub fn flow_hold(flow: &str) -> UnitId {
+        UnitId(content_hash(format!("monitored flow {flow}").as_bytes()).to_le_bytes())
+    }
+
     /// Returns whether the records of every flow may go to a region.
     #[must_use]
     pub fn allows_region(&self, region: &str) -> bool {

@@ -13,7 +13,7 @@ use super::pack::Pack;
 use super::policy::Policy;
 use super::segment::{Segment, SegmentIndex};
 use super::tail::unread_range;
-use super::{Journal, JournalError, JournalPart, JournalRole, files, sidecar};
+use super::{DecisionId, Journal, JournalError, JournalPart, JournalRole, files, sidecar};
 
 /// Time after which a segment that could not be compacted is tried again.
 const RETRY_AFTER: Duration = Duration::from_secs(600);
@@ -258,6 +258,27 @@ impl JournalCore {
 }
 
 impl Journal {
+    /// Drops records of a monitored flow that are past their days, unless their unit has a hold. Blocking.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn let_go(&self, ids: &BTreeSet<DecisionId>) -> Result<(), JournalError> {
+        let mut numbers = BTreeSet::new();
+        for id in ids {
+            numbers.extend(self.place_of(*id)?.map(|place| place.segment()));
+        }
+        let core = self.core();
+        let _turn = core.upkeep.lock();
+        for segment in core.closed_segments().iter().filter(|it| numbers.contains(&it.number)) {
+            let cut = core.cut_by_age(segment, &core.retention().policy);
+            let is_corrupted = core.is_pending(&JournalPart::Segment(segment.number));
+            if cut != Cut::Nothing && !is_corrupted && segment.with_pack(|_| ()).is_some() {
+                core.compact_without(segment, cut, ids)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Closes the active segment unless it is empty, and does all upkeep that is due. Blocking.
     ///
     /// # Errors

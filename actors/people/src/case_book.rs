@@ -2,6 +2,7 @@
 
 pub(crate) mod aside;
 pub(crate) mod feeds;
+pub(crate) mod notes;
 pub(crate) mod work;
 
 use std::collections::BTreeMap;

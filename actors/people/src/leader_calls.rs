@@ -51,6 +51,10 @@ const HANDLERS: &[(&Route, Handler)] = &[
     (&api::ESCALATE_CASE.route, |it| Box::pin(it.escalate_case())),
     (&api::RESOLVE_CASE.route, |it| Box::pin(it.resolve_case())),
     (&api::STREAM_RESOLUTIONS.route, |it| Box::pin(it.stream_resolutions())),
+    (&api::LIST_SCREENINGS.route, |it| Box::pin(it.list_screenings())),
+    (&api::UNIT_NOTES.route, |it| Box::pin(it.unit_notes())),
+    (&api::TAKE_BACK.route, |it| Box::pin(it.take_back())),
+    (&api::END_MONITORING.route, |it| Box::pin(it.end_monitoring())),
     (&api::SAVE_DRAFT.route, |it| Box::pin(it.save_draft())),
     (&api::DISCARD_DRAFT.route, |it| Box::pin(it.discard_draft())),
     (&api::COMMENT_DRAFT.route, |it| Box::pin(it.comment_draft())),
@@ -65,6 +69,7 @@ const HANDLERS: &[(&Route, Handler)] = &[
 const LONG_ROUTES: &[&Route] = &[
     &api::LIST_CASES.route,
     &api::OPEN_CASES.route,
+    &api::LIST_SCREENINGS.route,
     &api::CASE_CONTEXT.route,
     &api::STREAM_RESOLUTIONS.route,
     &api::PUBLISH_DRAFT.route,

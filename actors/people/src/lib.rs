@@ -7,6 +7,7 @@ pub mod drafts;
 mod handle;
 mod identity_provider;
 pub mod leader_calls;
+mod screening;
 mod sign_on;
 
 use verdict_cluster::duty::leading;
@@ -15,6 +16,7 @@ use verdict_cluster::topic::row;
 
 pub use handle::People;
 pub use identity_provider::Provider;
+pub use screening::search::screen;
 
 /// The duties and topics of this feature.
 pub const TABLES: Tables<People> = Tables {
@@ -22,12 +24,15 @@ pub const TABLES: Tables<People> = Tables {
         leading::<cases::intake::KeepCases>(),
         leading::<cases::upkeep::TidyCases>(),
         leading::<cases::delivery::DeliverResolutions>(),
+        leading::<screening::monitoring::MonitorUnits>(),
+        leading::<screening::alerts::WatchLists>(),
         leading::<drafts::publication::PublishDrafts>(),
     ],
     topics: &[
         row::<cases::events::facts::FactsRequest>(),
         row::<cases::intake::FollowRequest>(),
         row::<cases::intake::SelectRequest>(),
+        row::<screening::Question>(),
         row::<leader_calls::LeaderRequest>(),
     ],
     older: None,

@@ -55,6 +55,7 @@ impl Records {
         unit: &str,
     ) -> Result<ErasureResult, ClusterError> {
         holds::check_erasure(runtime, unit).await?;
+        self.check_legal_retention(runtime, unit).await?;
         let order = if self.log().needs_proof() {
             let order = Order::EraseUnit { unit: unit.to_owned(), issued_ms: 0 };
             Some(self.request_signature(with_local_times(runtime, order), caller.proof()).await?)

@@ -13,6 +13,7 @@ mod handle;
 mod ignored_fields;
 mod lags;
 mod legacy;
+mod legal_retention;
 pub mod losses;
 pub mod outbox;
 pub mod outcomes;
@@ -58,6 +59,7 @@ pub const TABLES: Tables<Records> = Tables {
         row::<duties::doubles::FingerprintRequest>(),
         row::<erasures::ErasureRequest>(),
         row::<ignored_fields::IgnoredFieldsRequest>(),
+        row::<legal_retention::LastDecided>(),
         row::<losses::LossRequest>(),
         row::<outcomes::IdRequest>(),
         row::<outcomes::OutcomeRequest>(),

@@ -1,5 +1,6 @@
 //! Catalogue changes: checked as a whole, proposed, and awaited until they are served.
 
+mod outside;
 pub(crate) mod plan;
 mod trials;
 
@@ -323,6 +324,8 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         // A rollback restores a state that passed its tests, and an emergency may require it.
         if change_set.restores.is_none() {
             report.faults.extend(state.flipped_risks(&serving));
+            report.faults.extend(outside::shrinking_lists(&change_set.changes, &serving));
+            report.findings.extend(outside::unusable_sources(core, &state));
             let models = NodeModels(&core.inference);
             report.flow_tests = run_flow_tests(&state, Some(&serving), &models);
             let ids: Vec<_> = change_set.changes.iter().filter_map(|it| it.object().ok()).collect();

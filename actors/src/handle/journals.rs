@@ -37,13 +37,15 @@ pub(crate) fn policy_of(core: &RuntimeCore) -> Policy {
         };
         (name.clone(), policy)
     });
+    let monitored = state.flows.iter().filter(|it| it.1.flow.definition().monitoring().is_some());
+    let monitored = monitored.map(|(name, _)| Policy::flow_hold(name));
     Policy {
         flows: flows.collect(),
         unit_key: core.log.unit_key(),
         may_compact: core.log.command_version() >= JOURNALS_SINCE,
         is_current: is_in_touch && state.revision >= revision,
         // Read last, so that they are as new as the contact.
-        holds: crate::holds::held_units(&*core.log),
+        holds: crate::holds::held_units(&*core.log).into_iter().chain(monitored).collect(),
     }
 }
 

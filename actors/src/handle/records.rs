@@ -5,5 +5,6 @@ pub(crate) mod export;
 pub(crate) mod recorded_flow;
 pub(crate) mod replay;
 pub mod reviews;
+pub mod screening;
 pub mod search;
 pub(crate) mod units;

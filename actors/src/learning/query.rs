@@ -73,7 +73,7 @@ pub fn plan_query(
         }
     }
     for ModelColumn { name, .. } in &query.columns {
-        if !(flow.fields.contains_key(name) || joined.contains(name) || is_computed(name)) {
+        if !(flow.all_fields().contains_key(name) || joined.contains(name) || is_computed(name)) {
             return Err(PlanError(format!(
                 "the model reads the column {name:?}, but the flow {} has no such field, window or \
                  feature: name the flow that calls the model",
@@ -133,7 +133,7 @@ pub fn check_field(
 ) -> Result<(), PlanError> {
     let allows = |training: &FlowTraining| training.sensitive.iter().any(|field| field == name);
     let is_allowed = flow.training.as_ref().is_some_and(allows) && allows(of_query);
-    if is_allowed || !flow.fields.get(name).is_some_and(|field| field.sensitive) {
+    if is_allowed || !flow.all_fields().get(name).is_some_and(|field| field.sensitive) {
         return Ok(());
     }
     Err(PlanError(format!(
@@ -163,16 +163,18 @@ fn slice_kind(
     joined: &[String],
     name: &str,
 ) -> Result<ColumnKind, PlanError> {
-    match flow.fields.get(name).map(|field| field.field_type) {
+    match flow.all_fields().get(name).map(|field| field.field_type) {
         Some(FieldType::Int | FieldType::Decimal | FieldType::Float) => Ok(ColumnKind::Number),
         Some(FieldType::Bool | FieldType::Symbol | FieldType::String) => Ok(ColumnKind::Category),
         None if is_computed(flow, name) => Ok(ColumnKind::Number),
         None if joined.iter().any(|column| column == name) => Ok(ColumnKind::Category),
-        Some(FieldType::Time | FieldType::Set) | None => Err(PlanError(format!(
-            "gates.slices: {name:?} cannot be a slice: write a field of the flow {} that is no time \
+        Some(FieldType::Time | FieldType::Set | FieldType::Parties) | None => {
+            Err(PlanError(format!(
+                "gates.slices: {name:?} cannot be a slice: write a field of the flow {} that is no time \
              and no set, a window, a feature, or a column of a table in data.files",
-            flow.flow
-        ))),
+                flow.flow
+            )))
+        }
     }
 }
 

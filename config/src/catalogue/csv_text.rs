@@ -13,6 +13,9 @@ use crate::{Code, Fault, Faults, TimestampMs};
 /// Qualifiers that `name_match` reads, and the qualifier `rule` of snooze lists.
 pub(crate) const QUALIFIERS: [&str; 4] = ["country", "identifier", "aliases", "rule"];
 
+/// Further qualifiers. Lists of earlier releases may have similar columns, so none is taken for a typo.
+const PARTY_QUALIFIERS: [&str; 5] = ["id", "type", "born", "weak_aliases", "programme"];
+
 /// Common other names for the columns of a list.
 const SYNONYMS: [(&str, &str); 22] = [
     ("name", "value"),
@@ -114,12 +117,12 @@ pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListD
     let mut unread = BoundedFaults::default();
     for column in others {
         let name = text.header.get(column).unwrap_or_default();
-        if name.starts_with('#') {
+        if name.starts_with('#') || PARTY_QUALIFIERS.contains(&name) {
             continue;
         }
         let message = format!(
-            "nothing reads the column {}: lists have value, expires, country, identifier, aliases \
-             and comment",
+            "nothing reads the column {}: lists have value, expires, country, identifier, aliases, \
+             weak_aliases, id, type, born, programme and comment",
             crate::csv::quote_excerpt(name)
         );
         let (line, position) = text.header.position(column);

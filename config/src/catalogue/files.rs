@@ -13,7 +13,9 @@ use crate::definition::{ExperimentDefinition, RolloutDefinition, SourceValue};
 use crate::encoding::decode_utf8;
 use crate::fault::BoundedFaults;
 use crate::flags::parse_strict;
-use crate::kinds::{FileFormat, FileSpelling, ObjectValue, Ownership, deserialize_value};
+use crate::kinds::{
+    FileFormat, FileSpelling, ObjectValue, Ownership, OwnershipFile, deserialize_value,
+};
 use crate::model::{ModelFile, ModelObject};
 use crate::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName};
 
@@ -112,7 +114,7 @@ impl CatalogueText {
         let Some(object) = self.objects.get(id).filter(|_| fault.file.is_none()) else {
             return fault;
         };
-        let is_ownership = Ownership::KEYS.contains(&fault.path.as_str());
+        let is_ownership = Ownership::FILE_KEYS.contains(&fault.path.as_str());
         let beside = object.ownership_file.as_ref().filter(|_| is_ownership);
         let file = beside.unwrap_or(&object.file);
         let Some(text) = self.texts.get(file) else {
@@ -263,7 +265,7 @@ impl CatalogueText {
         bytes: &[u8],
     ) -> Result<(), Faults> {
         let value = read_value(FileFormat::Yaml, path, bytes, &mut self.remarks)?;
-        let ownership: Ownership = deserialize_value(&value, "")?;
+        let ownership: OwnershipFile = deserialize_value(&value, "")?;
         let id = ObjectName::new(kind, name).map(|name| ObjectId { kind, name });
         let object = id.ok().and_then(|id| self.objects.get_mut(&id)).ok_or_else(|| {
             let message = format!("the folder has no {kind} {name}: rename or remove the file");
@@ -411,7 +413,7 @@ pub(super) fn current_form<'a>(id: &ObjectId, body: &'a Json) -> Cow<'a, Json> {
 }
 
 fn ownership_text(body: &Json) -> Option<Vec<u8>> {
-    let keys = Ownership::KEYS.into_iter().filter_map(|key| Some((key, body.get(key)?)));
+    let keys = Ownership::FILE_KEYS.into_iter().filter_map(|key| Some((key, body.get(key)?)));
     let keys: BTreeMap<&str, &Json> = keys.collect();
     let text = serde_saphyr::to_string(&keys).ok().filter(|_| !keys.is_empty())?;
     Some((schema_line("ownership") + &text).into_bytes())

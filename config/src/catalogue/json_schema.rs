@@ -6,7 +6,7 @@ use schemars::schema_for;
 use serde_json::Value as Json;
 
 use crate::ObjectKind;
-use crate::kinds::{FileFormat, Ownership};
+use crate::kinds::{FileFormat, OwnershipFile};
 use crate::model::ModelManifest;
 
 /// Returns the schemas by file name. `verdict dev` writes them to the catalogue's `schemas` folder.
@@ -20,7 +20,7 @@ pub fn editor_schemas() -> BTreeMap<String, Json> {
         _ => None,
     };
     let kinds = ObjectKind::ALL.into_iter();
-    let ownership = ("ownership.schema.json".to_owned(), schema_for!(Ownership).to_value());
+    let ownership = ("ownership.schema.json".to_owned(), schema_for!(OwnershipFile).to_value());
     let of_kinds = kinds.filter_map(|kind| Some((format!("{kind}.schema.json"), schema(kind)?)));
     of_kinds.chain([ownership]).collect()
 }

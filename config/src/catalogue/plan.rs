@@ -106,7 +106,7 @@ impl FileParts {
         let mut value = body.clone();
         let keys = value.as_object_mut().filter(|_| ownership_path(id).is_some());
         let ownership = keys.map_or_else(Vec::new, |keys| {
-            Ownership::KEYS.map(|key| keys.shift_remove(key).unwrap_or_default()).into()
+            Ownership::FILE_KEYS.map(|key| keys.shift_remove(key).unwrap_or_default()).into()
         });
         Self { value, ownership }
     }

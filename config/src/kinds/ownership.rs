@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 use serde_json::value::RawValue;
 
 use super::ObjectType;
+use crate::time::DurationMs;
 use crate::{Date, TimestampMs};
 
 /// Where the values of a kind hold the ownership.
@@ -43,7 +44,35 @@ pub struct Ownership {
     pub review_by: Option<Date>,
 }
 
+/// The file `NAME.yaml` beside an object that is no YAML: its ownership, and the dates of a list.
+#[derive(Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct OwnershipFile {
+    /// Who answers for the object: a person or a team.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// Why the object exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purpose: Option<String>,
+    /// The last day on which the object may be in use without a new review.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub review_by: Option<Date>,
+    /// The day on which a list's publisher issued it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub published: Option<Date>,
+    /// The time after that day from which the list is stale, and marks decisions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_age: Option<DurationMs>,
+    /// The number of entries of a list of names that is meant to lose half of them or more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shrinks_to: Option<u64>,
+}
+
 impl Ownership {
+    /// The keys of the file beside an object.
+    pub const FILE_KEYS: [&'static str; 6] =
+        ["owner", "purpose", "review_by", "published", "max_age", "shrinks_to"];
+
     /// The keys, in the order in which files have them.
     pub const KEYS: [&'static str; 3] = ["owner", "purpose", "review_by"];
 

@@ -20,13 +20,16 @@ pub enum EvaluationVersion {
     V2,
     /// Code lists and tables read each run of white space as one space, tables ignore invisible
     /// characters, and the reason of a whole model has a text (cluster version 11).
-    #[default]
     V3,
+    /// Names are compared with types, births and weak aliases, and the evidence has every hit
+    /// (cluster version 12).
+    #[default]
+    V4,
 }
 
 impl EvaluationVersion {
     /// The version that this program prefers.
-    pub const CURRENT: Self = Self::V3;
+    pub const CURRENT: Self = Self::V4;
 
     /// Returns the version number for records.
     #[must_use]
@@ -35,6 +38,7 @@ impl EvaluationVersion {
             Self::V1 => 1,
             Self::V2 => 2,
             Self::V3 => 3,
+            Self::V4 => 4,
         }
     }
 
@@ -45,6 +49,7 @@ impl EvaluationVersion {
             1 => Some(Self::V1),
             2 => Some(Self::V2),
             3 => Some(Self::V3),
+            4 => Some(Self::V4),
             _ => None,
         }
     }

@@ -15,6 +15,27 @@ pub const CHARS_MAX: u32 = 8_192;
 /// Default maximum number of items in a set, if a field has no `max_items`.
 pub const ITEMS_MAX: u32 = 256;
 
+/// The field with the keys of the unit's dismissed hits.
+pub const DISMISSED_FIELD: &str = "screening.dismissed";
+/// The field that says why the cluster decided a unit again: [`NEW_HIT`] or `review`.
+pub const CAUSE_FIELD: &str = "screening.cause";
+/// The cause of a decision that a changed list led to.
+pub const NEW_HIT: &str = "new_hit";
+/// The field with the id of the client's decision whose input the cluster decided again.
+pub const ORIGIN_FIELD: &str = "screening.of";
+
+/// Returns whether the node supplies a field. Records have it like any other, and no client may send it.
+#[must_use]
+pub fn is_supplied(name: &str) -> bool {
+    name.starts_with("sources.") || name.starts_with("screening.")
+}
+
+/// Returns whether a field is supplied and no part of an answer, so that a file need not have it.
+#[must_use]
+pub fn is_bookkeeping(name: &str) -> bool {
+    is_supplied(name) && name.matches('.').count() == 1
+}
+
 /// Meaning of an absent field.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema,
@@ -69,6 +90,9 @@ pub struct Field {
     /// Whether `train` gives the field to a model. By default it does, unless the field is a key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub learn: Option<bool>,
+    /// The normal form in which a text is read and stored, so that its spellings link.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub normalise: Option<crate::NormalForm>,
     /// Meaning of the field, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
@@ -90,6 +114,7 @@ impl Field {
             symbols: None,
             unit: None,
             learn: None,
+            normalise: None,
             description: None,
         }
     }
@@ -142,7 +167,9 @@ impl Schema {
     pub const fn evaluated_by(mut self, version: EvaluationVersion) -> Self {
         self.decimals = match version {
             EvaluationVersion::V1 => Decimals::Rounded,
-            EvaluationVersion::V2 | EvaluationVersion::V3 => Decimals::Exact,
+            EvaluationVersion::V2 | EvaluationVersion::V3 | EvaluationVersion::V4 => {
+                Decimals::Exact
+            }
         };
         self
     }
@@ -220,8 +247,8 @@ impl Schema {
     }
 
     fn unknown_field(&self, name: &str) -> Fault {
-        let known =
-            self.fields.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
+        let names = self.fields.iter().map(|(name, _)| name.as_str());
+        let known = names.filter(|name| !is_supplied(name)).collect::<Vec<_>>().join(", ");
         let excerpt: String = name.chars().take(64).collect();
         Fault::new(
             Code::UnknownKey,
@@ -296,6 +323,10 @@ pub fn read_value_as(
                 .map(Value::Time)
                 .map_err(|message| (Code::InvalidValue, message))
         }
+        FieldType::Parties => {
+            crate::party::read_parties(field, json.as_array().ok_or_else(mismatch)?)
+                .map(Value::Parties)
+        }
         FieldType::Set => {
             let items = json.as_array().ok_or_else(mismatch)?;
             let limit = field.max_items.unwrap_or(ITEMS_MAX);
@@ -329,7 +360,7 @@ fn read_text(field: &Field, text: &str) -> Result<Box<str>, InvalidValue> {
     {
         return Err((Code::InvalidValue, format!("expected one of {}", symbols.join(", "))));
     }
-    Ok(text.into())
+    Ok(field.normalise.map_or_else(|| text.into(), |form| form.apply(text).into()))
 }
 
 /// Returns `None` for a value of another kind.
@@ -380,6 +411,7 @@ const fn expectation(field_type: FieldType) -> &'static str {
         FieldType::Symbol | FieldType::String => "a text",
         FieldType::Time => "a time like 2026-01-31T12:00:00Z",
         FieldType::Set => "an array of texts",
+        FieldType::Parties => "an array of objects with `name`",
     }
 }
 

@@ -27,6 +27,8 @@ pub enum FieldType {
     Time,
     /// A set of symbols; an array of strings in JSON.
     Set,
+    /// A company and its people; an array of objects in JSON. Only `name_match` reads it.
+    Parties,
 }
 
 impl FieldType {
@@ -48,6 +50,7 @@ impl FieldType {
             Self::String => "string",
             Self::Time => "time",
             Self::Set => "set",
+            Self::Parties => "parties",
         }
     }
 }
@@ -70,6 +73,8 @@ pub enum Value {
     Time(TimestampMs),
     /// A set, sorted and without duplicates.
     Set(Box<[Box<str>]>),
+    /// Parties, in the order of the request.
+    Parties(Box<[crate::party::Party]>),
 }
 
 impl Value {
@@ -97,7 +102,7 @@ impl Value {
             Self::Int(number) => Some(*number as f64),
             Self::Decimal(number) => f64::try_from(*number).ok(),
             Self::Float(number) => Some(*number),
-            Self::Bool(_) | Self::Text(_) | Self::Time(_) | Self::Set(_) => None,
+            Self::Bool(_) | Self::Text(_) | Self::Time(_) | Self::Set(_) | Self::Parties(_) => None,
         }
     }
 
@@ -125,6 +130,7 @@ impl Value {
             Self::Float(value) => (*value).into(),
             Self::Text(value) => value.as_ref().into(),
             Self::Time(value) => value.to_string().into(),
+            Self::Parties(parties) => serde_json::to_value(parties).unwrap_or_default(),
             Self::Set(values) => values.iter().map(|value| value.as_ref()).collect(),
         }
     }

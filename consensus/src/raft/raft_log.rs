@@ -291,6 +291,10 @@ impl RaftLog {
 }
 
 impl Log for RaftLog {
+    fn checkpoint(&self, name: &str) -> Option<Arc<[u8]>> {
+        self.checkpoints().get(name).cloned()
+    }
+
     fn propose(
         &self,
         change_set: ChangeSet,

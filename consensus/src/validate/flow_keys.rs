@@ -1,4 +1,4 @@
-//! The gate for the keys of a flow that programs before cluster version 12 cannot read.
+//! The gate for the keys of flows and lists that programs before cluster version 12 cannot read.
 
 use serde_json::Value as Json;
 use verdict_config::time::{DAY_MS, parse_duration_ms};
@@ -7,13 +7,29 @@ use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use crate::catalogue::{Catalogue, challenger_flows};
 use crate::command::APPLICATIONS_SINCE;
 
+const NEW_KEYS: [&str; 9] = [
+    "/unknown_fields",
+    "/sources",
+    "/review/rescreen",
+    "/review/every",
+    "/review/idle",
+    "/record/legal_days",
+    "/published",
+    "/max_age",
+    "/shrinks_to",
+];
+
 /// Returns the path of the first such key.
 fn find_new_key(flow: &Json) -> Option<String> {
     let find = |section: &str, is_new: &dyn Fn(&Json) -> bool| {
         let (name, _) = flow[section].as_object()?.iter().find(|(_, value)| is_new(value))?;
         Some(format!("{section}.{name}"))
     };
-    let is_new_field = |field: &Json| field.get("unit").or(field.get("learn")).is_some();
+    let is_new_field = |field: &Json| {
+        ["unit", "learn", "normalise"].iter().any(|key| field.get(key).is_some())
+            || field["type"] == "parties"
+            || (field["type"] == "set" && field["indexed"] == true)
+    };
     let is_new_window = |window: &Json| {
         window["over"] == "ever"
             || window["over"].as_str().and_then(parse_duration_ms) > Some(90 * DAY_MS)
@@ -22,7 +38,8 @@ fn find_new_key(flow: &Json) -> Option<String> {
             || window["key"].is_array()
             || window["source_key"].is_array()
     };
-    let own = flow.get("unknown_fields").map(|_| "unknown_fields".to_owned());
+    let own = NEW_KEYS.into_iter().find(|key| flow.pointer(key).is_some());
+    let own = own.map(|key| key[1..].replace('/', "."));
     own.or_else(|| find("fields", &is_new_field)).or_else(|| find("windows", &is_new_window))
 }
 
@@ -34,14 +51,14 @@ pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
     let fault = |(position, id): (usize, &ObjectId)| {
         let object = next.get(id)?;
         let flows = match id.kind {
-            ObjectKind::Flow => vec![(id.name.to_string(), object.json().ok()?)],
+            ObjectKind::Flow | ObjectKind::List => vec![(id.name.to_string(), object.json().ok()?)],
             ObjectKind::Rollout => challenger_flows(&object.body),
             _ => return None,
         };
         let (name, key) =
             flows.iter().find_map(|(name, flow)| Some((name, find_new_key(flow)?)))?;
         let message = format!(
-            "the key `{key}` of the flow {name} needs version {APPLICATIONS_SINCE} of the \
+            "the key `{key}` of {name} needs version {APPLICATIONS_SINCE} of the \
              cluster, which has version {}: upgrade every node first, and release the version if \
              it is held",
             next.version()

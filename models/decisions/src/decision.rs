@@ -22,7 +22,7 @@ use verdict_config::definition::{Category, Level, Outcome};
 
 use crate::stage::{ModelFailure, ModelRole};
 
-pub use evidence::{Evidence, REDACTED, SHOWN_CHARS_MAX, ShownValue};
+pub use evidence::{Evidence, NameHit, REDACTED, SHOWN_CHARS_MAX, ShownValue};
 pub(crate) use json::WriteJson;
 pub use members::Members;
 

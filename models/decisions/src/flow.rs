@@ -14,6 +14,7 @@ mod hierarchy;
 mod models;
 mod reads;
 mod recorded;
+pub mod screening;
 mod selection;
 mod sets;
 mod snoozes;
@@ -73,6 +74,10 @@ pub struct CompiledFlow {
     pub(crate) counters: Vec<WindowCounter>,
     pub(crate) counted_flows: Vec<Arc<str>>,
     pub(crate) features: FeatureSet,
+    /// The `when` of the sources, by their names.
+    pub(crate) source_conditions: FeatureSet,
+    /// The lists with a `max_age`, each with the time from which it is stale.
+    pub(crate) stale_lists: Vec<(String, verdict_config::TimestampMs)>,
     pub(crate) columns: Vec<FlowColumn>,
     pub(crate) models: BTreeMap<String, Arc<FlowModel>>,
     /// Models whose columns do not fit the flow's fields, by own name and by alias.

@@ -26,6 +26,7 @@ pub mod testing;
 pub use decision::Decision;
 pub use dependencies::{FlowDependencies, ModelInterface, RuleSetDependency};
 pub use explain::{ExplainOptions, Explanation, explain};
+pub use flow::screening;
 pub use flow::{
     ColumnSource, CompiledFlow, CountedDecision, FlowColumn, FlowError, FlowFinding,
     IncompatibleModel,
@@ -33,6 +34,7 @@ pub use flow::{
 pub use record::{DecisionRecord, OpenRecord, RecordError, RecordTemplate, SensitiveRecord};
 pub use replay::{ReplayError, ReplayOptions, Replayed, replay};
 pub use request::{DecideRequest, JSON_DEPTH_MAX, RequestRejected};
+pub use session::sources;
 pub use session::{
     BeginOptions, BriefDecision, CompletedDecision, Features, MODEL_CALL_COST_UNITS, ModelCall,
     PendingReasons, REPORTED_MAX, ReasonCall, RuleResults, RulesError, SerializedDecision, Session,

@@ -14,7 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use verdict_config::model::ModelScores;
-use verdict_config::{Code, Faults};
+use verdict_config::{Code, EvaluationVersion, Faults};
 use verdict_rules::Scratch;
 
 use crate::decision::{
@@ -291,7 +291,9 @@ pub(crate) fn restore_session(
         values: (0..flow.windows.len()).map(|position| record.computed(position)).collect(),
         lag_ms: open.window_lag_ms,
         read: open.windows_read,
-        partial: open.windows_partial,
+        partial: open.windows_partial
+            && (open.evaluation < EvaluationVersion::V4.number() || says_partial(&open.answer)),
+        is_record_partial: open.windows_partial,
         ..Windows::default()
     });
     let calls = apply_recorded_outputs(&mut session, record, scratch, |call, position| {
@@ -400,4 +402,9 @@ fn compare(path: &str, recorded: &Json, replayed: &Json, differences: &mut Vec<D
 
 fn member_path(path: &str, key: &str) -> String {
     if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") }
+}
+
+fn says_partial(answer: &[u8]) -> bool {
+    let answer: Json = serde_json::from_slice(answer).unwrap_or_default();
+    answer["degraded"].as_array().into_iter().flatten().any(|mark| mark == "windows_partial")
 }

@@ -57,6 +57,8 @@ pub struct DecideRequest {
     pub ignored_fields: Vec<Arc<str>>,
     /// The fields in which the parser has replaced broken text.
     pub repaired_fields: Vec<Arc<str>>,
+    /// The fields that the node adds, each set for the version of the flow with this content hash.
+    pub supplied: Vec<([u8; 32], Map<String, Json>)>,
 }
 
 /// Adds the name of a field to a list of the response. The client chooses the names, so their number

@@ -30,6 +30,7 @@ mod report;
 mod rollout;
 mod rule_results;
 pub(crate) mod rules;
+pub mod sources;
 mod template;
 
 use std::sync::{Arc, OnceLock};
@@ -178,6 +179,8 @@ pub(crate) struct Windows {
     pub read: bool,
     /// Whether a window was read that has counted for less than its full length.
     pub partial: bool,
+    /// Whether that holds for any recorded window, also one that the decision does not read.
+    pub is_record_partial: bool,
     /// Computed at their first use, when the windows are final.
     pub features: OnceLock<Vec<Option<Value>>>,
 }
@@ -326,6 +329,13 @@ impl Session {
     pub fn mark_windows_partial(&mut self) {
         let known = self.inputs.flow.evaluation >= EvaluationVersion::V2;
         Arc::make_mut(&mut self.windows).partial = known;
+    }
+
+    /// Marks only the record, so that no backtest or training set trusts a partial window that the
+    /// decision did not read. It has no effect before evaluation version 4.
+    pub fn mark_record_partial(&mut self) {
+        let known = self.inputs.flow.evaluation >= EvaluationVersion::V4;
+        Arc::make_mut(&mut self.windows).is_record_partial = known;
     }
 
     /// Sets the output of a model call. A second output for a call is ignored, and so is one for an

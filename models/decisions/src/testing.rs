@@ -185,8 +185,14 @@ impl TestRun<'_> {
     }
 
     fn begin(&self, flags: &FlagSet) -> Result<Session, Vec<String>> {
-        let input: Map<String, Json> =
+        let mut input: Map<String, Json> =
             self.test.input.iter().map(|(name, value)| (name.clone(), value.clone())).collect();
+        for (source, answer) in &self.test.sources {
+            let parts = answer.as_object().into_iter().flatten();
+            input.extend(parts.map(|(part, it)| (format!("sources.{source}.{part}"), it.clone())));
+            let state = answer.as_str().unwrap_or(crate::sources::ANSWERED);
+            input.insert(format!("sources.{source}"), state.into());
+        }
         let as_of = self.test.as_of.unwrap_or(AS_OF_DEFAULT);
         let unit = self.test.unit.clone();
         let request = DecideRequest {

@@ -63,6 +63,8 @@ impl Knowledge {
 /// The windows of one flow. The caller passes decisions in ascending order of `as_of`.
 #[derive(Debug)]
 pub struct Timeline {
+    /// The decisions that lacked the answer of a source.
+    pub(crate) unanswered: u64,
     flow: Arc<CompiledFlow>,
     flags: Arc<FlagSet>,
     store: WindowStore,
@@ -105,6 +107,7 @@ impl Timeline {
         };
         let options = StoreOptions { series_max: SERIES_MAX, ..StoreOptions::default() };
         Self {
+            unanswered: 0,
             series: flow.windows().iter().map(name).collect(),
             store: WindowStore::new(options, 1),
             waiting: BTreeMap::new(),
@@ -184,6 +187,7 @@ impl Timeline {
             revision: 0,
             snoozes: &[],
         })?;
+        self.unanswered += u64::from(session.unanswered_sources().next().is_some());
         let (queries, mut keys) = (session.window_queries(), KeyHashes::default());
         let names = queries
             .iter()

@@ -67,7 +67,7 @@ fn long_word(which: usize) -> String {
 }
 
 fn names(criterion: &mut Criterion) {
-    for count in [10usize, 1_000, 20_000] {
+    for count in [10usize, 1_000, 20_000, 100_000] {
         let mut seeded = Seeded(2);
         let given: Vec<String> = (0..200).map(|_| seeded.word(2)).collect();
         let ordinary = list((0..count).map(|_| seeded.name(&given)));
@@ -88,7 +88,7 @@ fn names(criterion: &mut Criterion) {
             ("hostile, 32 words of 64 letters", &ordinary, words.clone()),
             ("hostile, and the list too", &hostile, words),
         ];
-        for (name, version) in [("v1", EvaluationVersion::V1), ("v2", EvaluationVersion::V2)] {
+        for (name, version) in [("v2", EvaluationVersion::V2), ("v4", EvaluationVersion::V4)] {
             let mut group = criterion.benchmark_group(format!("names/{count}/{name}"));
             group.sample_size(10);
             for (what, definition) in [("publish", &ordinary), ("publish hostile", &hostile)] {
@@ -99,6 +99,18 @@ fn names(criterion: &mut Criterion) {
             let built = NameList::build_for(&ordinary, version).unwrap();
             let built_hostile = NameList::build_for(&hostile, version).unwrap();
             let mut scratch = NameScratch::default();
+            let time = |entry: &ListEntry| {
+                let query = NameQuery { name: &entry.value[1..], ..NameQuery::default() };
+                let started = std::time::Instant::now();
+                black_box(built.score(&query, AS_OF, &mut scratch));
+                started.elapsed()
+            };
+            let mut times: Vec<_> = ordinary.entries.iter().take(2_000).map(time).collect();
+            times.sort_unstable();
+            println!(
+                "names/{count}/{name}/p99 of misspelt names: {:?}",
+                times[times.len() * 99 / 100]
+            );
             for (what, definition, text) in &queries {
                 let names =
                     if std::ptr::eq(*definition, &ordinary) { &built } else { &built_hostile };

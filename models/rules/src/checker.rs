@@ -97,6 +97,9 @@ impl Checker<'_, '_> {
                 Some(Typed::Term(Term::Constant(Constant::Text(text.clone())), Type::Text))
             }
             NodeKind::List(_) => self.add_type_fault(node, "a list is allowed only after `in`"),
+            NodeKind::Name(_) if self.is_parties(node) => {
+                self.add_type_fault(node, "only name_match and has read parties")
+            }
             NodeKind::Name(name) => self.name(node, name),
             NodeKind::Not(inner) => {
                 let inner = self.condition(inner)?;

@@ -146,8 +146,8 @@ fn cost_fault(set: &CompiledRuleSet, limit: u64) -> Fault {
         format!("; the costliest rule is {:?} with {}", rule.id, rule.cost_units_max)
     });
     let message = format!(
-        "the set may cost {} units, the limit is {limit}{costliest}: shorten texts with max_chars, \
-         make rules simpler, or raise cost_units_max",
+        "the set may cost {} units, the limit is {limit}{costliest}: shorten texts with max_chars \
+         and sets with max_items, make rules simpler, or raise cost_units_max",
         set.cost_units_max
     );
     Fault::new(Code::RuleTooCostly, "rules", message)

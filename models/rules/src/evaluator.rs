@@ -65,6 +65,7 @@ impl<'a, 's> Evaluator<'a, 's> {
                 items.iter().map(|item| cost::LOOKUP + cost::text(item.len() as u64)).sum()
             }
             Value::Bool(_)
+            | Value::Parties(_)
             | Value::Int(_)
             | Value::Decimal(_)
             | Value::Float(_)
@@ -283,9 +284,12 @@ fn texts(value: &Value) -> &[Box<str>] {
     match value {
         Value::Text(text) => std::slice::from_ref(text),
         Value::Set(items) => items,
-        Value::Bool(_) | Value::Int(_) | Value::Decimal(_) | Value::Float(_) | Value::Time(_) => {
-            &[]
-        }
+        Value::Bool(_)
+        | Value::Parties(_)
+        | Value::Int(_)
+        | Value::Decimal(_)
+        | Value::Float(_)
+        | Value::Time(_) => &[],
     }
 }
 
@@ -299,7 +303,7 @@ fn convert(of: Type, value: &Value) -> Option<Option<Value>> {
         | (Type::Decimal, Value::Decimal(_))
         | (Type::Text, Value::Text(_))
         | (Type::Time, Value::Time(_))
-        | (Type::Set, Value::Set(_)) => Some(None),
+        | (Type::Set, Value::Set(_) | Value::Parties(_)) => Some(None),
         (Type::Decimal, Value::Int(number)) => Some(Some(Value::Decimal((*number).into()))),
         (Type::Int, Value::Decimal(number)) if number.fract().is_zero() => {
             i64::try_from(*number).ok().map(|number| Some(Value::Int(number)))

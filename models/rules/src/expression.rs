@@ -30,7 +30,7 @@ impl Type {
             FieldType::Float => Self::Float,
             FieldType::Symbol | FieldType::String => Self::Text,
             FieldType::Time => Self::Time,
-            FieldType::Set => Self::Set,
+            FieldType::Set | FieldType::Parties => Self::Set,
         }
     }
 

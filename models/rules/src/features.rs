@@ -33,7 +33,7 @@ pub struct Feature {
     /// Whether it is a quotient of two ints, which drops the fraction.
     pub divides_ints: bool,
     body: Typed,
-    resources: Resources,
+    pub(crate) resources: Resources,
 }
 
 /// The inputs of a feature.

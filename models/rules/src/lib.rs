@@ -84,6 +84,7 @@ mod rule;
 mod rule_body;
 mod rule_tests;
 mod scratch;
+pub mod screens;
 mod set;
 pub mod syntax;
 mod unknown_names;

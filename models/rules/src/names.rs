@@ -15,8 +15,7 @@
 //!
 //! Scores follow explainable rules, not a trained model. A score from [`MATCH_FROM`] on is a match,
 //! and a flow decides on a hit alone only far above it. Equal qualifiers raise a score, different
-//! ones lower it, and an equal identifier is certain. An unknown country or identifier changes
-//! nothing.
+//! ones lower it, and unknown ones change nothing (`names/particulars.rs`).
 //!
 //! A name that cannot be compared with every entry has a score that is only a lower bound
 //! ([`NameScore::gap`]). A rule is then unknown unless the bound decides it.
@@ -24,6 +23,7 @@
 //! [`EvaluationVersion::V1`] keeps the matcher of the previous version unchanged (`names/v1.rs`).
 
 use verdict_config::definition::ListDefinition;
+use verdict_config::party::{Party, PartyType};
 use verdict_config::{EvaluationVersion, Faults, TimestampMs};
 
 mod budget;
@@ -31,7 +31,9 @@ mod folded_name;
 mod index;
 mod list;
 mod pairs;
+mod particulars;
 mod qualifiers;
+mod refinement;
 mod score;
 mod script;
 mod v1;
@@ -70,6 +72,27 @@ pub struct NameQuery<'q> {
     pub country: Option<&'q str>,
     /// A registration, passport or tax number, if known.
     pub identifier: Option<&'q str>,
+    /// The type, if known.
+    pub party_type: Option<PartyType>,
+    /// The birth, if known.
+    pub born: Option<&'q str>,
+    /// The name of the list, which is a part of the key of each hit.
+    pub list: &'q str,
+    /// The keys of the hits that do not count.
+    pub dismissed: &'q [Box<str>],
+}
+
+impl<'q> From<&'q Party> for NameQuery<'q> {
+    fn from(party: &'q Party) -> Self {
+        Self {
+            name: &party.name,
+            country: party.country.as_deref(),
+            identifier: party.identifier.as_deref(),
+            party_type: party.party_type,
+            born: party.born.as_deref(),
+            ..Self::default()
+        }
+    }
 }
 
 /// Buffers that look-ups reuse.
@@ -140,6 +163,8 @@ pub struct NameMatch {
     pub score: f64,
     /// The steps of the score, in order.
     pub parts: Vec<NamePart>,
+    /// A hash of list, query and entry, which changes with each; empty before evaluation version 4.
+    pub key: String,
 }
 
 /// One step of a score.
@@ -182,9 +207,9 @@ impl NameList {
     ) -> Result<Self, Faults> {
         let matcher = match version {
             EvaluationVersion::V1 => Matcher::V1(Box::new(v1::NameList::build(definition)?)),
-            EvaluationVersion::V2 | EvaluationVersion::V3 => {
-                Matcher::V2(Box::new(list::NameList::build(definition)?))
-            }
+            EvaluationVersion::V2 | EvaluationVersion::V3 | EvaluationVersion::V4 => Matcher::V2(
+                Box::new(list::NameList::build(definition, version >= EvaluationVersion::V4)?),
+            ),
         };
         Ok(Self { matcher })
     }
@@ -217,6 +242,23 @@ impl NameList {
         match &self.matcher {
             Matcher::V1(list) => list.find(query, as_of, &mut scratch.v1),
             Matcher::V2(list) => list.find(query, as_of, &mut scratch.v2),
+        }
+    }
+
+    /// Returns the score, and all entries from the score `from` on, the best first. Versions of
+    /// evaluation before 4 give no entries.
+    #[must_use]
+    pub fn search(
+        &self,
+        query: &NameQuery<'_>,
+        (from, as_of): (f64, TimestampMs),
+        scratch: &mut NameScratch,
+    ) -> (NameScore, Vec<NameMatch>) {
+        match &self.matcher {
+            Matcher::V2(list) if list.is_refined => {
+                list.search(query, (from, as_of), &mut scratch.v2)
+            }
+            _ => (self.score(query, as_of, scratch), Vec::new()),
         }
     }
 
@@ -280,5 +322,7 @@ impl NameList {
 
 #[cfg(test)]
 mod quality;
+#[cfg(test)]
+mod real_lists;
 #[cfg(test)]
 mod tests;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use verdict_config::definition::{ListDefinition, ListEntry};
 use verdict_config::schema::{CHARS_MAX, ITEMS_MAX};
 use verdict_config::{Fault, Faults, Field, FieldType};
 
@@ -39,6 +40,10 @@ pub(crate) struct Scan {
 /// Everything that atoms refer to by position.
 #[derive(Debug, Default)]
 pub(crate) struct Resources {
+    /// The written form of each list of names.
+    pub(crate) name_definitions: Vec<Arc<ListDefinition>>,
+    /// The slot with the keys of dismissed hits.
+    pub(crate) dismissed: Option<u32>,
     pub(crate) slots: Vec<SlotInfo>,
     pub(crate) derived_from: Slot,
     pub(crate) windows_from: Slot,
@@ -70,14 +75,20 @@ pub(crate) struct ResourcesBuilder<'e> {
 
 impl<'e> ResourcesBuilder<'e> {
     pub(crate) fn new(environment: &'e Environment<'e>) -> Self {
-        let mut built = Resources::default();
+        let dismissed = environment.schema.slot(verdict_config::schema::DISMISSED_FIELD);
+        let mut built = Resources { dismissed, ..Resources::default() };
         for (name, field) in environment.schema.fields() {
+            // Parties cost as much as the costliest of them.
+            let (chars_max, items_max) = match field.field_type {
+                FieldType::Parties => (verdict_config::party::PARTY_CHARS_DEFAULT, 1),
+                _ => (CHARS_MAX, field.max_items.unwrap_or(ITEMS_MAX)),
+            };
             built.slots.push(SlotInfo {
                 name: name.into(),
                 slot_type: Type::of(field.field_type),
                 // A character has at most four bytes.
-                bytes_max: 4 * u64::from(field.max_chars.unwrap_or(CHARS_MAX)),
-                items_max: u64::from(field.max_items.unwrap_or(ITEMS_MAX)),
+                bytes_max: 4 * u64::from(field.max_chars.unwrap_or(chars_max)),
+                items_max: items_max.into(),
             });
         }
         let slot = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
@@ -172,20 +183,29 @@ impl<'e> ResourcesBuilder<'e> {
 
     /// Returns the position of a code list: outer `None` if it does not exist, inner `None` if it
     /// has faults.
-    pub(crate) fn code_list(&mut self, name: &str) -> Option<Option<u32>> {
-        if let Some(known) = self.code_lists.get(name) {
+    pub(crate) fn code_list(&mut self, name: &str, field: Option<u32>) -> Option<Option<u32>> {
+        let form = field.and_then(|slot| self.environment.schema.field(slot)?.1.normalise);
+        let key = format!("{name} {form:?}");
+        if let Some(known) = self.code_lists.get(&key) {
             return Some(*known);
         }
-        let built = CodeList::build_for(
-            self.environment.lists.get(name)?,
-            self.environment.limits.evaluation,
-        );
+        let mut list = std::borrow::Cow::Borrowed(&**self.environment.lists.get(name)?);
+        if let Some(form) = form {
+            let entries = list.to_mut().entries.iter_mut();
+            for entry in entries.filter(|entry| ListEntry::hash_key(&entry.value).is_none()) {
+                let normal = form.apply(&entry.value);
+                if !normal.is_empty() {
+                    entry.value = normal;
+                }
+            }
+        }
+        let built = CodeList::build_for(&list, self.environment.limits.evaluation);
         let built = self.collect_faults(built, "lists", name);
         let id = built.map(|list| {
             self.built.code_lists.push((name.into(), list));
             position(self.built.code_lists.len() - 1)
         });
-        self.code_lists.insert(name.to_owned(), id);
+        self.code_lists.insert(key, id);
         Some(id)
     }
 
@@ -199,6 +219,7 @@ impl<'e> ResourcesBuilder<'e> {
         let built = NameList::build_for(definition, self.environment.limits.evaluation);
         let built = self.collect_faults(built, "lists", name);
         let id = built.map(|list| {
+            self.built.name_definitions.push(Arc::clone(definition));
             self.built.name_lists.push((name.into(), list));
             position(self.built.name_lists.len() - 1)
         });
@@ -289,6 +310,7 @@ pub(crate) fn window_value_problem(
     use crate::WindowFunction as F;
     let of = field.field_type;
     match function {
+        _ if of == FieldType::Parties => Some("has parties, which only name_match reads".to_owned()),
         F::Count | F::Distinct | F::SinceLast | F::FirstSeen => None,
         F::Last if field.sensitive => Some(
             "is sensitive, and a window would keep its last value where no erasure reaches it: use \

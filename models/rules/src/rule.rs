@@ -156,6 +156,8 @@ pub enum Evidence {
         score: f64,
         /// Steps by which the score was computed.
         explanation: Arc<str>,
+        /// Every hit, the best first.
+        hits: Arc<[crate::screens::PartyHit]>,
     },
     /// A row of a decision table matched.
     Row {

@@ -133,7 +133,11 @@ pub(crate) fn key_part(value: Value) -> Option<Box<str>> {
         Value::Text(text) => Some(text),
         Value::Int(number) => Some(number.to_string().into()),
         Value::Bool(truth) => Some(truth.to_string().into()),
-        Value::Decimal(_) | Value::Float(_) | Value::Time(_) | Value::Set(_) => None,
+        Value::Decimal(_)
+        | Value::Float(_)
+        | Value::Time(_)
+        | Value::Set(_)
+        | Value::Parties(_) => None,
     }
 }
 
@@ -151,7 +155,8 @@ fn convert_number(number: Decimal, result: FieldType) -> Result<Value, WindowUnk
         | FieldType::Symbol
         | FieldType::String
         | FieldType::Time
-        | FieldType::Set => Err(WindowUnknown::Unsupported),
+        | FieldType::Set
+        | FieldType::Parties => Err(WindowUnknown::Unsupported),
     }
 }
 

@@ -329,7 +329,7 @@ impl<'a> Check<'a> {
         let (slot, own) = self.field("key", name, false)?;
         let (counted_slot, counted) = self.field(path, counted_name, true)?;
         let (own, counted) = (own.field_type, counted.field_type);
-        if own == FieldType::Set {
+        if matches!(own, FieldType::Set | FieldType::Parties) {
             return self.fault(Code::RuleType, "key", "a set cannot be the key of a window");
         }
         let is_text = |of| matches!(of, FieldType::Symbol | FieldType::String);

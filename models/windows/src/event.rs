@@ -169,6 +169,8 @@ pub fn canonical_bytes(value: &Value) -> ValueBytes {
         }
         Value::Text(text) => write(b't', text.as_bytes()),
         Value::Time(at) => write(b'm', &at.0.to_le_bytes()),
+        // No window counts parties.
+        Value::Parties(_) => {}
         Value::Set(items) => {
             write(b's', &[]);
             for item in items {

@@ -105,6 +105,15 @@ enum CaseCommand {
         /// The time for which the unit stays in the list.
         #[arg(long = "for", value_name = "TIME", requires = "list", value_parser = duration)]
         duration: Option<DurationMs>,
+        /// List the values of these fields instead of the unit.
+        #[arg(long, value_name = "FIELD", requires = "list", value_delimiter = ',')]
+        fields: Vec<String>,
+        /// Dismiss a false hit, as `cases show` names it. May be repeated.
+        #[arg(long, value_name = "[FIELD/LIST/]PARTY:ENTRY", value_parser = hit_choice)]
+        dismiss: Vec<api::HitChoice>,
+        /// The right class, such as an industry's code.
+        #[arg(long)]
+        code: Option<String>,
     },
     /// Pass a case that you have taken to the next queue, or to another reviewer.
     #[command(after_help = "Example: verdict cases escalate 17")]
@@ -117,7 +126,20 @@ enum CaseCommand {
     Open(Box<opening::OpenArgs>),
 }
 
-fn duration(text: &str) -> Result<DurationMs, String> {
+fn hit_choice(text: &str) -> Result<api::HitChoice, &'static str> {
+    let advice = "write the party's position and the entry's id, such as 1:QDi.014";
+    let (place, entry_id) = text.split_once(':').ok_or(advice)?;
+    let mut parts = place.rsplitn(3, '/').map(str::to_owned);
+    let party = parts.next().and_then(|it| it.parse().ok()).ok_or(advice)?;
+    Ok(api::HitChoice {
+        party,
+        entry_id: entry_id.to_owned(),
+        list: parts.next(),
+        field: parts.next(),
+    })
+}
+
+pub(crate) fn duration(text: &str) -> Result<DurationMs, String> {
     serde_json::from_value(text.into()).map_err(|error| error.to_string())
 }
 
@@ -171,11 +193,19 @@ pub fn run(arguments: &CasesArgs, client: &mut HttpClient, output: &Output) -> C
             let noted = call_route(client, api::ADD_NOTE.call(&number.parameters()).body(&note))?;
             return noted.show(output, |note| output.print(format!("Noted as {}.", note.by)));
         }
-        C::Resolve { number, reason, list, duration } => {
-            let list =
-                list.clone().zip(*duration).map(|(name, duration)| Listing { name, duration });
-            let request =
-                ResolveRequest { reason: reason.clone(), list, ..ResolveRequest::default() };
+        C::Resolve { number, reason, list, duration, fields, dismiss, code } => {
+            let list = list.clone().zip(*duration).map(|(name, duration)| Listing {
+                name,
+                duration,
+                fields: fields.clone(),
+            });
+            let request = ResolveRequest {
+                reason: reason.clone(),
+                list,
+                dismiss: dismiss.clone(),
+                code: code.clone(),
+                ..ResolveRequest::default()
+            };
             api::RESOLVE_CASE.call(&number.parameters()).body(&request)
         }
         C::Take(number) => api::TAKE_CASE.call(&number.parameters()).body(&Default::default()),

@@ -154,6 +154,8 @@ struct Clause {
 struct Evidence {
     #[serde(default)]
     also: Vec<Self>,
+    #[serde(default)]
+    hits: Vec<verdict_decisions::decision::NameHit>,
     #[serde(flatten)]
     members: Map<String, Json>,
 }
@@ -345,6 +347,7 @@ fn piece(evidence: &Evidence) -> String {
             Json::Null => {}
             // The other members show the kind.
             _ if key == "kind" => {}
+            _ if key == "explanation" && !evidence.hits.is_empty() => {}
             Json::Array(list) if list.is_empty() => {}
             Json::Object(values) => {
                 parts.extend(
@@ -393,6 +396,7 @@ fn show_rule(rule: &Rule, title: String, output: &Output) {
     let parts: Vec<&str> =
         parts.iter().map(String::as_str).filter(|part| !part.is_empty()).collect();
     output.print(format!("{title} {}{}: {}", rule.id, snooze_note(rule), parts.join(" | ")));
+    rule.evidence.iter().for_each(|it| crate::screening::show_hits(&it.hits, output));
 }
 
 fn show_misses(misses: &[Rule], output: &Output) {

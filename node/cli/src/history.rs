@@ -251,6 +251,8 @@ impl HistoryFileArgs {
         label: Option<&LabelDefinition>,
         output: &Output,
     ) -> Result<History, Failure> {
+        // A history also has what the node supplied.
+        let flow = &FlowDefinition { fields: flow.all_fields(), ..flow.clone() };
         let options = self.options(&table, |name| flow.fields.contains_key(name))?;
         note_columns(&table, flow, &options, output)?;
         let outcomes = self.open_outcomes(&table, &options, output)?;
@@ -273,7 +275,8 @@ fn note_columns(
     if has("input") && !flow.fields.contains_key("input") {
         return Ok(());
     }
-    let absent: Vec<&str> = flow.fields.keys().map(String::as_str).filter(|it| !has(it)).collect();
+    let mut absent: Vec<&str> =
+        flow.fields.keys().map(String::as_str).filter(|it| !has(it)).collect();
     if absent.len() == flow.fields.len() && !absent.is_empty() {
         let message = format!(
             "no column is a field of the flow {}: name the columns {}",
@@ -287,6 +290,7 @@ fn note_columns(
         )]
         .into());
     }
+    absent.retain(|name| !verdict_config::schema::is_bookkeeping(name));
     if !absent.is_empty() {
         output.warn(format!(
             "These fields have no column and are absent in every row: {}.",

@@ -2,6 +2,7 @@
 
 mod events;
 mod outcomes;
+mod sanctions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -39,6 +40,9 @@ pub enum ImportCommand {
     /// Report outcomes from a table, such as chargebacks, by your own ids.
     #[command(after_help = outcomes::HELP)]
     Outcomes(outcomes::OutcomesArgs),
+    /// Make a list of names from the files of OFAC, the UN, the EU, the UK or OpenSanctions.
+    #[command(after_help = sanctions::HELP)]
+    Sanctions(sanctions::SanctionsArgs),
 }
 
 /// Arguments of `import flagd`.
@@ -64,6 +68,7 @@ pub struct FlagdArgs {
 pub fn run(command: &ImportCommand, output: &Output) -> CommandResult {
     match command {
         ImportCommand::Flagd(arguments) => import_flagd(arguments, output),
+        ImportCommand::Sanctions(arguments) => sanctions::import(arguments, output),
         ImportCommand::Events(arguments) => events::import(arguments, output),
         ImportCommand::Outcomes(arguments) => outcomes::import(arguments, output),
     }

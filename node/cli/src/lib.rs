@@ -31,6 +31,7 @@ pub mod model;
 pub mod objects;
 pub mod output;
 pub mod recovery;
+pub mod screening;
 pub mod settings;
 pub mod stats;
 pub mod status;

@@ -176,7 +176,8 @@ fn merge_values(known: &mut Json, written: &Json, figment: &Figment, faults: &mu
             continue;
         };
         for (key, value) in members {
-            if current.contains_key(key) {
+            // The operator chooses the names of sources.
+            if current.contains_key(key) || section == "sources" {
                 set_value(known, &[section, key], value, figment, faults);
             } else {
                 let names: Vec<String> = current.keys().cloned().collect();

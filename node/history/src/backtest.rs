@@ -25,8 +25,8 @@ impl FileBacktest {
     #[must_use]
     pub fn new(mut history: History, backtest: Backtest) -> Self {
         let types = |timeline: &Timeline| -> Vec<_> {
-            let fields = timeline.flow().definition().fields.iter();
-            fields.map(|(name, field)| (name.clone(), field.field_type)).collect()
+            let fields = timeline.flow().schema().fields();
+            fields.map(|(name, field)| (name.to_owned(), field.field_type)).collect()
         };
         let draft = types(backtest.draft());
         let base = backtest.base().map(types).filter(|base| *base != draft);

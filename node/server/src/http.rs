@@ -89,6 +89,7 @@ mod rollouts;
 mod route_table;
 mod router;
 mod runtime_errors;
+mod screening;
 mod services;
 mod sessions;
 mod sign_on;

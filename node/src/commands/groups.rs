@@ -18,7 +18,16 @@ const TOP: &[Group] = &[
     ),
     (
         "make and read decisions",
-        &["decide", "explain", "decisions", "export-decisions", "stream", "cases"],
+        &[
+            "decide",
+            "explain",
+            "decisions",
+            "export-decisions",
+            "stream",
+            "cases",
+            "screen",
+            "screening",
+        ],
     ),
     (
         "train and analyse",

@@ -75,7 +75,7 @@ fn example_input(definition: &verdict_config::definition::FlowDefinition) -> Jso
             (_, FieldType::Int) => (number.ceil() as i64).into(),
             (_, FieldType::Decimal | FieldType::Float) => number.into(),
             (_, FieldType::Time) => "2026-01-31T12:00:00Z".into(),
-            (_, FieldType::Set) => Json::Array(Vec::new()),
+            (_, FieldType::Set | FieldType::Parties) => Json::Array(Vec::new()),
             (None, FieldType::Symbol) => "US".into(),
             (None, FieldType::String) => "Example".into(),
         };

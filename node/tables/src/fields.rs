@@ -134,6 +134,8 @@ fn typed_text(field_type: FieldType, text: &str, spelling: &Spelling) -> Result<
         FieldType::String => text.into(),
         FieldType::Symbol | FieldType::Set if plain.is_empty() => Json::Null,
         FieldType::Symbol => plain.into(),
+        FieldType::Parties if plain.is_empty() => Json::Null,
+        FieldType::Parties => serde_json::from_str(plain).unwrap_or_else(|_| text.into()),
         // An export may contain the items as a JSON list.
         FieldType::Set if plain.starts_with('[') => {
             let items = serde_json::from_str::<Vec<String>>(plain);

@@ -9,6 +9,7 @@ mod customers;
 mod following;
 mod reading;
 mod retrying;
+mod screening;
 mod watching;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -266,6 +267,7 @@ impl Load {
         self.clients.spawn(client.visit(may_erase, stopped.clone()));
         self.clients.spawn(shared.client("reviewer", seed ^ (13 << 32)).review(stopped.clone()));
         self.clients.spawn(shared.client("retrier", seed ^ (17 << 32)).retry(stopped.clone()));
+        self.clients.spawn(shared.client("screener", seed ^ (18 << 32)).screen(stopped.clone()));
         self.clients.spawn(shared.client("payer", seed ^ (14 << 32)).charge(stopped));
         self.followers.spawn(shared.client("backups", seed ^ (15 << 32)).back_up());
         for (number, name) in (0_u64..).zip(STREAMS) {

@@ -26,6 +26,8 @@
 //! - 26: a node that cannot be trusted leaves the service
 //! - 27: a retry does not see its first attempt
 //! - 28: a request that was decided twice counts once
+//! - 29: a new hit gets its case
+//! - 30: exactly the dismissed hits are cleared
 
 mod alarms;
 mod backups;
@@ -37,6 +39,7 @@ mod rebuild;
 mod records;
 mod regions;
 mod retries;
+mod screening;
 mod states;
 mod watches;
 mod windows;
@@ -152,6 +155,7 @@ fn check_kept(records: &[Record], kept: &Kept, checks: &mut CheckResult) {
     cases::check(records, kept, checks);
     erasures::check(records, kept, checks);
     retries::check_counts(kept, checks);
+    screening::check(kept, checks);
 }
 
 /// Returns whether a restored cluster has all that its backup claimed, and nothing that was erased.

@@ -113,6 +113,8 @@ pub struct Kept {
     pub charged: Vec<Json>,
     /// The counts of some requests that were decided twice, by their ids.
     pub doubles: BTreeMap<String, u64>,
+    /// The merchants whose owners are listed.
+    pub merchants: Vec<super::screening::Merchant>,
     /// What has reached the streams, the webhook and the list.
     pub followed: Followed,
 }
@@ -267,6 +269,8 @@ async fn read_ending(shared: &ClientContext, records: &[Record]) -> Result<Kept>
             .extend(read_all(cluster, *ids.first().context("a node")?, "records", &filter).await?);
     }
     let followed = cases::read_followed(shared, &kept.cases, &kept.exported).await?;
+    let merchants =
+        super::screening::read_merchants(cluster, *ids.first().context("a node")?).await?;
     let doubles = retries::read_counts(cluster, records).await?;
     let units: Vec<&str> = visits(records).map(Visit::unit).collect();
     let revealing = ids.iter().flat_map(|id| journals::files_with(&cluster.dir(*id), ERASABLE));
@@ -277,6 +281,7 @@ async fn read_ending(shared: &ClientContext, records: &[Record]) -> Result<Kept>
         compacted: ids.iter().map(|id| journals::count_compacted(cluster, *id)).sum(),
         charged: charged.into_iter().map(|mut record| record["input"].take()).collect(),
         doubles,
+        merchants,
         followed,
         ..kept
     })

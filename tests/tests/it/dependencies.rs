@@ -35,7 +35,8 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     (
         "actors",
         "backoff blobs compiler config consensus decisions drift engines experiments history \
-         inference journal monitoring rollouts rules store suites supervision training windows",
+         inference journal monitoring outbound rollouts rules store suites supervision training \
+         windows",
     ),
     ("admin", "api config consensus disk"),
     ("alerts", "config outbound"),
@@ -62,7 +63,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("experiment-runs", "actors api cluster config consensus experiments journal rows supervision"),
     (
         "people",
-        "actors alerts api cluster config consensus experiments journal outbound records \
+        "actors alerts api cluster config consensus decisions experiments journal outbound records rules \
          supervision",
     ),
     (

@@ -48,7 +48,8 @@ pub struct Remote {
 }
 
 impl Remote {
-    /// Starts a server that responds with the planned statuses and headers, and then with 200.
+    /// Starts a server that responds with the planned statuses and headers, and then with 200. A body
+    /// may follow an empty line.
     pub fn start(planned: &'static [&'static str]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let remote =
@@ -59,7 +60,9 @@ impl Remote {
                 let Some(call) = read_call(&stream) else { continue };
                 calls.lock().push(call);
                 let status = planned.next().unwrap_or(&"200 OK");
-                let end = "connection: close\r\ncontent-length: 0\r\n\r\n";
+                let (status, body) = status.split_once("\n\n").unwrap_or((status, ""));
+                let end =
+                    format!("connection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
                 let _ = stream.write_all(format!("HTTP/1.1 {status}\r\n{end}").as_bytes());
             }
         });

@@ -6,10 +6,14 @@ mod cases;
 mod drafts;
 #[path = "people/faults.rs"]
 mod faults;
+#[path = "people/onboarding.rs"]
+mod onboarding;
 #[path = "people/readers.rs"]
 mod readers;
 #[path = "people/roles.rs"]
 mod roles;
+#[path = "people/sources.rs"]
+mod sources;
 
 use serde_json::{Value as Json, json};
 

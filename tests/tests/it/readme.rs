@@ -377,3 +377,28 @@ fn the_printed_commands_lead_from_a_csv_to_a_served_flow() {
     assert_eq!(file.lines().count(), 201);
     assert!(file.starts_with("purpose,region,amount"), "{file}");
 }
+
+#[test]
+fn the_tutorial_of_onboarding_leads_to_a_new_hit() {
+    let text = include_str!("../../../docs/tutorials/onboarding.md");
+    let readme_run = ReadmeRun::without_checkout();
+    let run = |heading| {
+        String::from_utf8(readme_run.run_block(shell_block(text, heading)).stdout).unwrap()
+    };
+    let wait_for_case = || {
+        until_blocking("a case opens", || {
+            readme_run.run("verdict cases list merchants")["cases"][0].is_object()
+        })
+    };
+    run("## Load the list");
+    run("## Write the flow");
+    let _node = readme_run.serve(shell_block(text, "## Serve it"));
+    assert!(run("## A merchant applies").contains(r#""entry_id":"101""#));
+    wait_for_case();
+    run("## Dismiss the false hit");
+    assert!(run("## A merchant applies").contains(r#""outcome":"approve""#));
+    assert!(run("## A week later").contains("1 came, 0 went"));
+    wait_for_case();
+    let shown = run("## See the new hit");
+    assert!(shown.contains("2:102") && !shown.contains("1:101"), "{shown}");
+}

@@ -5,7 +5,7 @@
 
 use verdict_compiler::{ObjectFinding, ServingState};
 use verdict_config::definition::{
-    KeyDefinition, LabelDefinition, NOTE_OUTCOME, RESOLUTION_OUTCOME,
+    CODE_OUTCOME, KeyDefinition, LabelDefinition, NOTE_OUTCOME, RESOLUTION_OUTCOME,
 };
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::{Catalogue, Denied, LEARNING_SINCE, Object};
@@ -22,7 +22,8 @@ impl Caller {
         state: &ServingState,
         mut names: impl Iterator<Item = &'a str> + Clone,
     ) -> Result<(), Denied> {
-        if let Some(name) = names.clone().find(|it| [RESOLUTION_OUTCOME, NOTE_OUTCOME].contains(it))
+        if let Some(name) =
+            names.clone().find(|it| [RESOLUTION_OUTCOME, NOTE_OUTCOME, CODE_OUTCOME].contains(it))
         {
             let detail = format!("Only cases add the outcome {name:?}. Nothing was recorded.");
             return Err(Denied::new(Code::OutcomeInvalid, detail));

@@ -23,7 +23,7 @@ impl WindowInputs {
     /// Adds what the compiler reads of these objects to a hash. Debug prints all of each part.
     pub fn hash(&self, hasher: &mut Sha256) {
         for (name, flow) in &self.flows {
-            hasher.update(format!("{:?}", (name, &flow.fields, &flow.label, &flow.regions)));
+            hasher.update(format!("{:?}", (name, flow.all_fields(), &flow.label, &flow.regions)));
         }
         for (name, label) in &self.labels {
             hasher.update(format!("{:?}", (name, &label.outcomes)));

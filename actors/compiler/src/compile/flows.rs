@@ -270,7 +270,7 @@ impl Compiler<'_> {
         facts.update(format!("{:?}", self.options.limits).as_bytes());
         // Debug prints all of a field. Derived facts depend on the models' keys and on
         // classification.
-        facts.update(format!("{:?}", definition.fields).as_bytes());
+        facts.update(format!("{:?}", definition.all_fields()).as_bytes());
         facts.update(format!("{:?}", definition.models.keys()).as_bytes());
         facts.update([u8::from(definition.classify.is_some())]);
         facts.update(

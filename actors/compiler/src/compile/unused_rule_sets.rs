@@ -60,7 +60,7 @@ impl Compiler<'_> {
         let (derived, features) =
             CompiledFlow::facts_for_rules(&flow, &self.dependencies(&inputs, &flags));
         let environment = Environment {
-            schema: &Schema::new(&flow.fields).evaluated_by(self.options.limits.evaluation),
+            schema: &Schema::new(&flow.all_fields()).evaluated_by(self.options.limits.evaluation),
             derived: &derived,
             windows: &features.windows,
             lists: &inputs.lists,

@@ -48,14 +48,18 @@ impl Book {
         (by, now): (Option<&str>, TimestampMs),
     ) -> OpenedCases {
         let mut result = OpenedCases::default();
-        for Reviewable { id, flow, unit_hash, expected_loss, pattern, request, .. } in decisions {
+        for Reviewable {
+            id, flow, unit_hash, expected_loss, pattern, request, is_new_hit, ..
+        } in decisions
+        {
             let id = DecisionId(id);
             self.clear_aside(Aside::Decisions, &id.to_string());
             if self.contains(&decision_key(id)) || self.has_request(id, request.as_ref()) {
                 result.known.push(id.to_string());
                 continue;
             }
-            let group = unit_hash.as_ref().map(|unit| format!("{flow}/{unit}"));
+            let group =
+                unit_hash.as_ref().filter(|_| !is_new_hit).map(|unit| format!("{flow}/{unit}"));
             // A case of another queue may ask for fewer reviews.
             let open = group.and_then(|group| {
                 let newest = self.descending((Index::Joinable, &group), 1).take(JOINABLE_MAX);
@@ -192,7 +196,8 @@ impl Book {
             let is_repeat = case.reviews.iter().any(|it| {
                 (it.lease.reviewer == name
                     && it.reason == request.reason
-                    && it.list == request.list)
+                    && it.list == request.list
+                    && it.code == request.code)
                     && request.lease.as_ref().is_none_or(|id| *id == it.lease.id)
             });
             return match case.state {
@@ -207,7 +212,7 @@ impl Book {
         if (request.decisions_seen.unwrap_or(lease.decisions) as usize) < case.decisions.len() {
             return Err(refusal(&case, "has got another decision: take it again, and read it"));
         }
-        let ResolveRequest { reason, list, .. } = request;
+        let ResolveRequest { reason, list, code, .. } = request;
         let label = queue.reasons[&reason];
         case.state = match case.state {
             CaseState::Open if draw < queue.second_review_percent => CaseState::SecondReview,
@@ -217,7 +222,15 @@ impl Book {
             }
             _ => CaseState::Resolved,
         };
-        case.reviews.push(Review { lease, reason, label, list, at: now });
+        case.reviews.push(Review {
+            lease,
+            reason,
+            label,
+            list,
+            code,
+            dismissed: Vec::new(),
+            at: now,
+        });
         if case.state == CaseState::Resolved {
             // It follows the clock, so that cursors stay valid after a restore from an older backup.
             self.head.sequence = (self.head.sequence + 1).max(now.0.cast_unsigned());

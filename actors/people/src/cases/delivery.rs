@@ -14,7 +14,9 @@ use verdict_alerts::Webhook;
 use verdict_api::Case;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
-use verdict_config::definition::{ListDefinition, ListEntry, RESOLUTION_OUTCOME, ReviewLabel};
+use verdict_config::definition::{
+    CODE_OUTCOME, ListDefinition, ListEntry, RESOLUTION_OUTCOME, ReviewLabel,
+};
 use verdict_config::settings::WebhookEvent;
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, ObjectKind, TimestampMs};
@@ -31,6 +33,7 @@ use crate::People;
 use crate::case_book::aside::Aside;
 use crate::case_book::{Book, Head};
 use crate::handle::{Agent, Leader};
+use crate::screening::{Question, ask_about};
 
 /// The author of changes of lists. It is no duty, because a freeze does not stop people.
 const AUTHOR: &str = "service:cases";
@@ -298,8 +301,7 @@ async fn send(target: Target<'_>, cases: &[Case], done: &mut u64) -> Result<(), 
 }
 
 fn outcomes_of(case: &Case) -> Vec<NewOutcomeInput> {
-    let review = case.reviews.last().filter(|review| review.label != ReviewLabel::Unknown);
-    let Some(review) = review else { return Vec::new() };
+    let Some(review) = case.reviews.last() else { return Vec::new() };
     let outcome = |decision: &String| NewOutcomeInput {
         id: format!("case-{}-{decision}", case.id),
         decision_id: Some(decision.clone()),
@@ -311,7 +313,12 @@ fn outcomes_of(case: &Case) -> Vec<NewOutcomeInput> {
         key: Some(review.lease.reviewer.clone()),
         is_forwarded: false,
     };
-    case.decisions.iter().map(outcome).collect()
+    let with_code = |decision: &String| {
+        let (id, value) = (format!("code-{}-{decision}", case.id), review.code.clone()?.into());
+        Some(NewOutcomeInput { id, value, metric: CODE_OUTCOME.to_owned(), ..outcome(decision) })
+    };
+    let labelled = case.decisions.iter().filter(|_| review.label != ReviewLabel::Unknown);
+    labelled.map(outcome).chain(case.decisions.iter().filter_map(with_code)).collect()
 }
 
 async fn record_outcomes(
@@ -346,7 +353,7 @@ async fn extend_lists(
     runtime: &Handle,
     cases: &[Case],
 ) -> Result<(), ClusterError> {
-    let mut by_list = BTreeMap::<&str, Vec<(&Case, TimestampMs)>>::new();
+    let mut by_list = BTreeMap::<&str, Vec<(&Case, TimestampMs, &[String])>>::new();
     for case in cases {
         let Some(last) = case.reviews.last() else { continue };
         // A second reviewer who agrees also confirms the first one's list.
@@ -354,7 +361,7 @@ async fn extend_lists(
         for list in agreeing.filter_map(|review| review.list.as_ref()) {
             let until = TimestampMs(last.at.0.saturating_add(list.duration.0));
             if until > clock::now() {
-                by_list.entry(&list.name).or_default().push((case, until));
+                by_list.entry(&list.name).or_default().push((case, until, &list.fields));
             }
         }
     }
@@ -369,7 +376,7 @@ async fn extend_list(
     cluster: &People,
     runtime: &Handle,
     name: &str,
-    listed: &[(&Case, TimestampMs)],
+    listed: &[(&Case, TimestampMs, &[String])],
 ) -> Result<(), ClusterError> {
     let catalogue = cluster.log().catalogue();
     let object = catalogue.find(ObjectKind::List, name);
@@ -384,16 +391,26 @@ async fn extend_list(
     let ids_of = |case: &Case| -> Vec<DecisionId> {
         case.decisions.iter().flat_map(|id| id.parse()).collect()
     };
-    let ids = listed.iter().flat_map(|(case, _)| ids_of(case)).collect();
-    let found = intake::look_up(cluster, runtime, ids, Some(key)).await.complete()?;
+    let ids = listed.iter().flat_map(|(case, ..)| ids_of(case)).collect();
+    let found = intake::look_up(cluster, runtime, ids, Some(key.clone())).await.complete()?;
     let (before, now, mut causes) = (list.clone(), clock::now(), Vec::new());
-    for (case, until) in listed {
+    let mut values = Vec::new();
+    for (case, until, fields) in listed {
         let ids = ids_of(case);
         let own = found.iter().find(|decision| ids.contains(&DecisionId(decision.id)));
         let Some(value) = own.and_then(|decision| decision.list_entry.clone()) else {
             let detail = format!("the unit is not listed in {name}, because its records are gone");
             return Err(ClusterError::new(Code::DecisionNotFound, detail, false));
         };
+        if fields.is_empty() {
+            values.push((value, case, until));
+            continue;
+        }
+        let question = |id| Question::ListEntries(id, fields.to_vec(), key.clone());
+        let entries: Vec<Vec<String>> = ask_about(cluster, runtime, ids, question).await?;
+        values.extend(entries.into_iter().flatten().map(|value| (value, case, until)));
+    }
+    for (value, case, until) in values {
         let lasts =
             |entry: &ListEntry| entry.value == value && entry.expires.is_none_or(|it| it >= *until);
         if !list.entries.iter().any(lasts) {
@@ -409,6 +426,7 @@ async fn extend_list(
             causes.push(case.id.to_string());
         }
     }
+    causes.dedup();
     if list == before {
         return Ok(());
     }

@@ -84,13 +84,13 @@ impl Topic for FollowRequest {
     }
 }
 
-pub(super) fn check_started(cluster: &People) -> Result<(), ClusterError> {
+pub(crate) fn check_started(cluster: &People) -> Result<(), ClusterError> {
     let starting = || ClusterError::new(Code::PeerUnreachable, "The node is starting.", true);
     cluster.may_read().then_some(()).ok_or_else(starting)
 }
 
 /// Decisions that were looked up, with the members that may have further ones.
-pub(super) struct Found<T = Reviewable> {
+pub(crate) struct Found<T = Reviewable> {
     pub decisions: Vec<T>,
     pub silent: Vec<u64>,
 }
@@ -118,7 +118,7 @@ pub(super) async fn look_up(
 }
 
 /// Asks each journal with `ask` for those of some decisions that it may have.
-pub(super) async fn look_up_by<T, F>(
+pub(crate) async fn look_up_by<T, F>(
     cluster: &People,
     runtime: &Handle,
     ids: BTreeSet<DecisionId>,
@@ -153,7 +153,7 @@ where
     found
 }
 
-pub(super) fn check_room(book: &Book) -> Result<(), ClusterError> {
+pub(crate) fn check_room(book: &Book) -> Result<(), ClusterError> {
     let detail = "There is no room for more cases: resolve some, and check that webhooks arrive.";
     let full = || ClusterError::new(Code::LimitExceeded, detail, false);
     (book.bytes < OPEN_BYTES_MAX).then_some(()).ok_or_else(full)
@@ -246,6 +246,7 @@ impl Taken {
         self.skipped.extend(page.unreadable.into_iter().map(|id| (DecisionId(id), None)));
         let mut requests = page.requests.into_iter();
         for mut decision in page.found {
+            decision.is_new_hit = page.new_hits.contains(&decision.id);
             decision.request = requests.next().flatten();
             match skipped_before_ms.is_some_and(|it| DecisionId(decision.id).at().0 < it) {
                 true => self.skipped.push((DecisionId(decision.id), decision.request)),

@@ -151,7 +151,13 @@ impl Asked<'_> {
     pub(crate) async fn resolve_case(&self) -> Answer {
         let (request, catalogue): (api::ResolveRequest, _) =
             (self.body()?, self.cluster.log().catalogue());
-        self.step(|book, queue, case, reviewer| {
+        self.caller.require_reviews()?;
+        let seen = self.case(&self.cluster.book().await?)?;
+        self.check_findings(&seen, &request)?;
+        let hits = self.chosen_hits(&seen, &request.dismiss).await?;
+        let (ids, mut is_new): (Vec<_>, _) =
+            (hits.iter().map(|hit| hit.id.clone()).collect(), false);
+        let resolving = self.step(|book, queue, case, reviewer| {
             let revision =
                 catalogue.find(ObjectKind::Queue, &queue.queue).map_or(0, |it| it.revision);
             request
@@ -164,9 +170,27 @@ impl Asked<'_> {
             let percent = first.map_or(0, |first| first.second_review_percent);
             let second_review_percent = percent.max(queue.second_review_percent);
             let queue = QueueDefinition { second_review_percent, ..queue.clone() };
-            book.review((&queue, case), reviewer, request, rand::random_range(0..100))
-        })
-        .await
+            let earlier = case.reviews.len();
+            let mut case =
+                book.review((&queue, case), reviewer, request, rand::random_range(0..100))?;
+            if let Some(review) = case.reviews.get_mut(earlier) {
+                review.dismissed.clone_from(&ids);
+                book.put(&case);
+                is_new = case.state == CaseState::Resolved;
+            } else if case.reviews.iter().all(|review| review.dismissed != ids) {
+                let detail = format!("Case {} has your review with other dismissals.", case.id);
+                return Err(ClusterError::new(Code::CaseState, detail, false));
+            }
+            if is_new {
+                book.dismiss(&case, hits)?;
+            }
+            Ok(case)
+        });
+        let resolved = resolving.await?;
+        if is_new && !ids.is_empty() {
+            self.audit(format!("case {} dismisses {} hit(s)", seen.id, ids.len())).await?;
+        }
+        Ok(resolved)
     }
 
     pub(crate) async fn open_cases(&self) -> Answer {

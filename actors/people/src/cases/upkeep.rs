@@ -87,7 +87,7 @@ impl LeaderDuty for TidyCases {
 
 /// Returns whether an erasure covers a unit at a time. After a restore, only the inherited journals
 /// have the erasures.
-fn is_erased(journals: &[Journal], unit_hash: &str, at: TimestampMs) -> bool {
+pub(crate) fn is_erased(journals: &[Journal], unit_hash: &str, at: TimestampMs) -> bool {
     let unit = hex::decode(unit_hash).ok().and_then(|bytes| bytes.try_into().ok()).map(UnitId);
     unit.is_some_and(|unit| journals.iter().any(|journal| journal.is_erased(unit, at)))
 }
@@ -123,17 +123,29 @@ impl TidyCases {
         let finding = compute(move || {
             let units = book.all(Index::Unit);
             let erased = units.filter(|key| is_erased(&read, &key.1, TimestampMs(key.2)));
-            erased.take(REMOVED_MAX).cloned().collect::<Vec<_>>()
+            let noted = book.noted_units();
+            let noted = noted
+                .filter(|it| book.erased_notes(*it, |at| is_erased(&read, it.0, at)).is_some());
+            let noted =
+                noted.take(REMOVED_MAX).map(|(unit, flow)| (unit.to_owned(), flow.to_owned()));
+            (erased.take(REMOVED_MAX).cloned().collect::<Vec<_>>(), noted.collect::<Vec<_>>())
         });
-        let erased = finding.await?;
+        let (erased, noted) = finding.await?;
         let erasing = cluster.change_book(|book| {
+            for (unit, flow) in &noted {
+                if let Some(notes) =
+                    book.erased_notes((unit, flow), |at| is_erased(&journals, unit, at))
+                {
+                    book.set_notes(unit, flow, &notes);
+                }
+            }
             for (_, unit, _, id) in &erased {
                 book.erase(*id, |at| is_erased(&journals, unit, at));
             }
             Ok(())
         });
         erasing.await?;
-        self.erased = state.filter(|_| erased.len() < REMOVED_MAX);
+        self.erased = state.filter(|_| erased.len().max(noted.len()) < REMOVED_MAX);
         Ok(())
     }
 

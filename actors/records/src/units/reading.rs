@@ -276,8 +276,15 @@ impl<'a> Reader<'a> {
         entry.windows = self.windows_of(own, &hit.flow, &input);
         let policy = self.policy.flows.get(&hit.flow).cloned().unwrap_or_default();
         for shown in policy.indexed.iter().filter_map(|field| self.field_value(&input, field)) {
-            let text = input.all.get(&shown.field).map(text_of).unwrap_or_default();
-            entry.links.push(Link { shown, text, regions: policy.regions.clone() });
+            let value = &input.all[&shown.field];
+            for item in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
+                let (text, mut shown) = (text_of(item), shown.clone());
+                shown.hash = self.value_hash(&text);
+                if shown.value.is_array() {
+                    shown.value = item.clone();
+                }
+                entry.links.push(Link { shown, text, regions: policy.regions.clone() });
+            }
         }
         let shown = input.all.keys().map(|field| (field.clone(), self.shown(&input, field)));
         entry.decision = Some(UnitDecision {
@@ -297,14 +304,17 @@ impl<'a> Reader<'a> {
         visible.get(field).cloned().unwrap_or_else(|| REDACTED.into())
     }
 
+    /// A viewer can ask for the hash of any unit, so values have another key.
+    fn value_hash(&self, text: &str) -> String {
+        hex::encode(UnitId::new(&self.unit_key.map(|byte| !byte), text).0)
+    }
+
     fn field_value(&self, input: &Input, field: &str) -> Option<FieldValue> {
         let text = text_of(input.all.get(field).filter(|value| !value.is_null())?);
-        // A viewer can ask for the hash of any unit, so values have another key.
-        let hash = UnitId::new(&self.unit_key.map(|byte| !byte), &text);
         Some(FieldValue {
             field: field.to_owned(),
             value: self.shown(input, field),
-            hash: hex::encode(hash.0),
+            hash: self.value_hash(&text),
             decision_id: input.decision_id.clone(),
         })
     }

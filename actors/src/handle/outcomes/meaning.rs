@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::Value as Json;
-use verdict_config::definition::{MetricDefinition, MetricType, RESOLUTION_OUTCOME};
+use verdict_config::definition::{CODE_OUTCOME, MetricDefinition, MetricType, RESOLUTION_OUTCOME};
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_experiments::event::OutcomeValue;
 
@@ -105,7 +105,7 @@ pub(super) fn is_value_read(state: &ServingState, outcome: &NewOutcomeInput) -> 
                 source.outcome.as_ref().is_some_and(|name| takes(name, values))
             })
     };
-    outcome.metric == RESOLUTION_OUTCOME
+    [RESOLUTION_OUTCOME, CODE_OUTCOME].contains(&outcome.metric.as_str())
         || rules.any(|rule| takes(&rule.outcome, &rule.values))
         || state.experiments.metrics.values().any(is_read_by)
 }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use verdict_config::Code;
 use verdict_config::definition::{Outcome, RESOLUTION_OUTCOME};
+use verdict_config::schema::{CAUSE_FIELD, NEW_HIT};
 use verdict_consensus::ContentHash;
 use verdict_decisions::DecisionRecord;
 use verdict_experiments::event::{TextHash, UnitId};
@@ -45,6 +46,8 @@ pub struct WantedPage {
     pub unreadable: Vec<u128>,
     /// The time before which the journal may have dropped the flow's records.
     pub expired_before_ms: i64,
+    /// The ids of those that monitoring has made for a new hit.
+    pub new_hits: Vec<u128>,
 }
 
 /// What the decisions of one request have in common, whichever nodes made them.
@@ -90,6 +93,9 @@ pub struct Reviewable {
     /// Its request. Older programs cannot read it, so it travels in [`WantedPage::requests`].
     #[serde(skip)]
     pub request: Option<RequestMark>,
+    /// Whether it needs a case of its own. It travels in [`WantedPage::new_hits`].
+    #[serde(skip)]
+    pub is_new_hit: bool,
 }
 
 /// The response to a [`Selection`].
@@ -156,9 +162,16 @@ fn read_wanted(
     let journal = &core.recording.journal;
     let expired_before_ms = journal.expired_before(&wanted.flow);
     let mut page = WantedPage { expired_before_ms, ..WantedPage::default() };
+    // A new hit needs a person whatever its outcome is.
+    let state = core.serving.state();
+    let may_have_hits = state
+        .flows
+        .get(&wanted.flow)
+        .is_some_and(|it| it.flow.schema().slot(CAUSE_FIELD).is_some());
     let mut take = |item: FollowedItem| -> Result<bool, RuntimeError> {
         let outcome = Outcome::ALL.get(usize::from(item.outcome));
-        if !outcome.is_some_and(|it| wanted.outcomes.contains(it)) {
+        let is_wanted = outcome.is_some_and(|it| wanted.outcomes.contains(it));
+        if !is_wanted && !may_have_hits {
             return Ok(true);
         }
         if page.found.len() + page.unreadable.len() >= FOUND_MAX {
@@ -166,6 +179,14 @@ fn read_wanted(
         }
         match read(core, DecisionId(item.id)) {
             Ok(Some((record, found))) if record.open.revision >= wanted.revision => {
+                let is_new_hit = may_have_hits
+                    && record
+                        .input()
+                        .is_ok_and(|it| it.get(CAUSE_FIELD).is_some_and(|it| it == NEW_HIT));
+                if !is_wanted && !is_new_hit {
+                    return Ok(true);
+                }
+                page.new_hits.extend(is_new_hit.then_some(item.id));
                 page.requests.push(request_mark(core, &record, &found));
                 page.found.push(found);
             }

@@ -144,6 +144,9 @@ impl Records<'_> {
             let served = flows.keys().filter_map(|flow| state.flows.get(flow));
             let fields = served.filter_map(|it| it.flow.definition().fields.get(name.as_str()));
             let fields: Vec<_> = fields.filter(|field| field.indexed).collect();
+            if let Some(form) = fields.iter().find_map(|field| field.normalise) {
+                *text = form.apply(text);
+            }
             is_sensitive |= fields.iter().any(|field| field.sensitive);
             if !fields.is_empty() && fields.iter().all(|it| it.field_type == FieldType::Int) {
                 let invalid =

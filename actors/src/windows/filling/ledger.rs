@@ -136,6 +136,8 @@ impl Entry {
         let others =
             others.into_iter().filter_map(|(at, cause)| Some(Loss { until_ms: at?, cause }));
         let stated = |loss: Loss| match self.statement.filter(|it| loss.until_ms <= it.at_ms) {
+            // No import takes an event out.
+            _ if loss.cause == Cause::Corrected => loss,
             Some(it) => Loss { until_ms: loss.until_ms.min(it.from_ms.saturating_sub(1)), ..loss },
             None => loss,
         };

@@ -36,6 +36,13 @@ fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
     let loss = book.loss(counter.id)?;
     let until = TimestampMs(partial_until_ms(counter.read.span(), loss.until_ms));
     (until > clock::now()).then(|| {
+        if loss.cause == Cause::Corrected {
+            return format!(
+                "is in doubt, because {}. Answers say windows_partial until {until}: wait, or give it \
+                 another `over` or `where`, so that it is counted anew",
+                describe_cause(&loss.cause)
+            );
+        }
         format!(
             "lacks events until {}, because {}. Answers say windows_partial until {until}: wait, or \
              add the events with `verdict import events --complete-from`",

@@ -3,6 +3,8 @@
 mod features;
 mod record;
 mod regions;
+mod screening;
+mod sources;
 mod training;
 mod windows;
 
@@ -26,6 +28,7 @@ use crate::{Code, Date, Fault, Faults, Field, ObjectKind};
 pub use features::{FEATURES_MAX, FeatureDefinition};
 pub use record::{INDEXED_MAX, KEEP_DAYS_MAX, RecordDefinition, RecordMode, RecordOptions};
 pub use regions::{REGIONS_MAX, allows_region};
+pub use sources::{FlowSource, SourceField, fill_template};
 pub use training::CONTROL_GROUP_PERCENT_MAX;
 pub use windows::{NAMED_WINDOWS_MAX, WindowAggregate, WindowDefinition, WindowKey};
 
@@ -73,6 +76,9 @@ pub struct FlowDefinition {
     /// if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown_fields: Option<UnknownFields>,
+    /// Services that the node asks over HTTP. Rules read their answers as `sources.NAME.FIELD`.
+    #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
+    pub sources: IndexMap<String, FlowSource>,
     /// Velocity windows by name. Rules read them as `windows.NAME`.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub windows: IndexMap<String, WindowDefinition>,
@@ -395,12 +401,16 @@ impl Kind for FlowDefinition {
         if let Some(label) = &self.label {
             references.push(Reference::new(&[ObjectKind::Label], label, "label"));
         }
-        if let Some(FlowReview { queue }) = &self.review {
+        if let Some(FlowReview { queue, .. }) = &self.review {
             references.push(Reference::new(&[ObjectKind::Queue], queue, "review.queue"));
         }
         for (position, segment) in self.score.segments.iter().enumerate() {
             let path = format!("score.segments[{position}].when");
             references.extend(ExpressionNames::parse(&segment.when).references(&path));
+        }
+        for (name, source) in &self.sources {
+            let names = ExpressionNames::parse(source.when.as_deref().unwrap_or_default());
+            references.extend(names.references(&format!("sources.{name}.when")));
         }
         references.extend(self.window_references());
         references.extend(self.feature_references());
@@ -416,7 +426,7 @@ impl Kind for FlowDefinition {
     /// The fields and their types.
     fn interface_in_text(text: &[u8]) -> Option<Vec<Vec<u8>>> {
         let flow: Self = parse_stored(text)?;
-        let fields = flow.fields.into_iter();
+        let fields = flow.all_fields().into_iter();
         let parts =
             fields.flat_map(|(name, field)| [name.into_bytes(), field.field_type.as_str().into()]);
         Some(parts.collect())
@@ -424,6 +434,15 @@ impl Kind for FlowDefinition {
 }
 
 impl FlowDefinition {
+    /// Returns the fields of requests, then those that the node supplies.
+    #[must_use]
+    pub fn all_fields(&self) -> IndexMap<String, Field> {
+        let mut fields = self.fields.clone();
+        fields.extend(self.source_fields());
+        fields.extend(self.screening_fields());
+        fields
+    }
+
     /// Returns the rule sets that are members of the flow's own ensembles. A name may repeat.
     pub fn member_rule_sets(&self) -> impl Iterator<Item = &String> {
         let classify = self.classify.iter().filter_map(|classify| classify.model.as_ref());
@@ -441,6 +460,8 @@ impl FlowDefinition {
         faults.extend(validate_own_name(name, &self.flow, "flow"));
         faults.extend(self.training_faults());
         faults.extend(self.region_faults());
+        faults.extend(self.source_faults());
+        faults.extend(self.screening_faults());
         faults.extend(self.window_faults());
         faults.extend(self.feature_faults());
     }

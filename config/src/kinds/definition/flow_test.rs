@@ -37,6 +37,9 @@ pub struct FlowTest {
     /// model that is not listed runs.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub models: IndexMap<String, Json>,
+    /// The answers of sources by name: their fields, or `failed`. A source without one has failed.
+    #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
+    pub sources: IndexMap<String, Json>,
     /// Flag variants by key. A flag that is not listed is evaluated for the request.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub flags: IndexMap<String, String>,

@@ -12,6 +12,8 @@ use crate::{Date, Faults};
 /// its own outcomes. No plain name has a colon.
 pub const RESOLUTION_OUTCOME: &str = "verdict:resolution";
 /// The most outcomes that decide one label.
+/// The `metric` of the outcome with the class that a reviewer gave.
+pub const CODE_OUTCOME: &str = "verdict:code";
 const RULES_MAX: usize = 32;
 
 /// A label; the file is `labels/NAME.yaml`.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault::BoundedFaults;
 use crate::kinds::{CompiledInto, FileFormat, FileSpelling, Kind, Properties, parse_stored};
+use crate::time::{DAY_MS, DurationMs};
 use crate::{Code, Date, Fault, Faults, TimestampMs};
 
 /// Maximum number of entries in a list.
@@ -28,6 +29,42 @@ pub struct ListDefinition {
     /// The last day on which the object may be in use without a new review.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub review_by: Option<Date>,
+    /// The day on which a list's publisher issued it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub published: Option<Date>,
+    /// The time after that day from which the list is stale, and marks decisions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_age: Option<DurationMs>,
+    /// The number of entries of a list of names that is meant to lose half of them or more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shrinks_to: Option<u64>,
+}
+
+/// The number of names from which a list may not shrink by half.
+const GUARDED_ENTRIES_MIN: usize = 100;
+
+impl ListDefinition {
+    /// Returns the time from which the list is stale.
+    #[must_use]
+    pub fn stale_from(&self) -> Option<TimestampMs> {
+        let end_of_day_ms = (1 - self.published?.days_until(TimestampMs(0))) * DAY_MS;
+        Some(TimestampMs(end_of_day_ms.saturating_add(self.max_age?.0)))
+    }
+
+    /// Returns the fault of a list of names that has lost half of its entries without saying so.
+    #[must_use]
+    pub fn shrinking_fault(&self, before: &Self, now: TimestampMs) -> Option<Fault> {
+        let valid = before.entries.iter().filter(|it| it.expires.is_none_or(|end| now < end));
+        let (old, new) = (valid.count(), self.entries.len());
+        let is_meant = self.shrinks_to == Some(new as u64) && self.shrinks_to != before.shrinks_to;
+        let message = format!(
+            "the list of names would shrink from {old} to {new} entries, as after a failed download. \
+             If that is meant, add `shrinks_to: {new}` to the list in the same change (in a folder: \
+             to the file NAME.yaml beside it)"
+        );
+        (old >= GUARDED_ENTRIES_MIN && 2 * new <= old && !is_meant)
+            .then(|| Fault::new(Code::InvalidValue, "entries", message))
+    }
 }
 
 /// One entry of a list.
@@ -42,7 +79,7 @@ pub struct ListEntry {
     /// Reason for the entry, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
-    /// Further columns of the file for name matching (`country`, `identifier`, `aliases`).
+    /// Further columns of the file for name matching (`id`, `type`, `born`, `country`, `aliases` and others).
     #[serde(default, skip_serializing_if = "indexmap::IndexMap::is_empty")]
     pub qualifiers: indexmap::IndexMap<String, String>,
 }
@@ -84,6 +121,10 @@ impl Kind for ListDefinition {
         if self.entries.len() > ENTRIES_MAX {
             let message = format!("a list has at most {ENTRIES_MAX} entries");
             faults.push(Fault::new(Code::LimitExceeded, "entries", message));
+        }
+        if self.max_age.is_some() && self.published.is_none() {
+            let message = "an age needs a date: add `published`";
+            faults.push(Fault::new(Code::MissingKey, "max_age", message));
         }
         for (position, entry) in self.entries.iter().enumerate() {
             if entry.value.trim().is_empty() {

@@ -20,6 +20,15 @@ const LISTS_MAX: usize = 16;
 pub struct FlowReview {
     /// The queue of the flow's cases.
     pub queue: String,
+    /// Whether the cluster screens each unit again when a list of names changes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rescreen: bool,
+    /// The time after a unit's newest decision at which the cluster decides it again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub every: Option<DurationMs>,
+    /// The time without a request after which the monitoring of a unit ends; never if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle: Option<DurationMs>,
 }
 
 /// A queue of cases; the file is `queues/NAME.yaml`.

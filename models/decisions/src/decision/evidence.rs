@@ -1,6 +1,7 @@
 //! Evidence for a reason: the matches or values that made a rule hit.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -8,6 +9,7 @@ use serde::de::{Deserialize, Deserializer, Error};
 use serde::ser::{Serialize, Serializer};
 use serde_json::Value as Json;
 use verdict_config::Value;
+use verdict_rules::screens::PartyHit;
 
 use super::Members;
 
@@ -61,6 +63,9 @@ pub enum Evidence {
         score: f64,
         /// Explanation of the score.
         explanation: Arc<str>,
+        /// Every hit of every party, the best first; absent if there is none.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        hits: Vec<NameHit>,
         /// Further evidence of the same rule.
         also: Vec<Evidence>,
     },
@@ -87,6 +92,47 @@ pub enum Evidence {
         /// Further evidence of the same rule.
         also: Vec<Evidence>,
     },
+}
+
+/// An entry of a list that a party resembles. Of a sensitive field it has only position and score.
+#[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize, JsonSchema)]
+pub struct NameHit {
+    /// The position of the party in its field, from 0.
+    pub party: u32,
+    /// The party's name.
+    pub name: String,
+    /// The publisher's id of the entry, or else its name.
+    pub entry_id: String,
+    /// The entry's name.
+    pub entry: String,
+    /// Similarity from 0 to 1.
+    pub score: f64,
+    /// How each word and qualifier counted.
+    pub explanation: String,
+    /// The entry's `type`, `born`, `country`, `identifier` and `programme`.
+    pub details: BTreeMap<String, String>,
+}
+
+impl NameHit {
+    /// Returns the visible form of a hit.
+    #[must_use]
+    pub fn of(hit: &PartyHit, is_hidden: bool) -> Self {
+        let shown = |text: &str| if is_hidden { REDACTED } else { text }.to_owned();
+        let detail = |name: &str| {
+            let text = hit.entry.qualifiers.get(name).filter(|_| !is_hidden)?;
+            Some((name.to_owned(), text.chars().take(4 * SHOWN_CHARS_MAX).collect()))
+        };
+        let names = ["type", "born", "country", "identifier", "programme"];
+        Self {
+            party: hit.party,
+            name: shown(&hit.name),
+            entry_id: shown(hit.entry_id()),
+            entry: shown(&hit.entry.value),
+            score: super::shown_probability(hit.found.score),
+            explanation: shown(&hit.explanation()),
+            details: names.into_iter().filter_map(detail).collect(),
+        }
+    }
 }
 
 impl Evidence {
@@ -143,6 +189,9 @@ impl Serialize for ShownValue {
                 Value::Text(value) => serializer.serialize_str(value),
                 Value::Time(value) => serializer.collect_str(value),
                 Value::Decimal(value) => serializer.collect_str(value),
+                Value::Parties(parties) => {
+                    serializer.collect_seq(parties.iter().map(|it| &it.name))
+                }
                 Value::Set(values) => serializer.collect_seq(values.iter()),
             },
         }

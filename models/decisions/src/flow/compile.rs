@@ -48,6 +48,7 @@ impl CompiledFlow {
             // The rules that read an invalid window or feature would only add misleading faults.
             return Err(compiler.into_error());
         }
+        compiler.source_conditions();
         compiler.sets();
         compiler.segments();
         compiler.models();
@@ -87,6 +88,7 @@ struct Compiler<'a> {
     windows: Vec<Arc<WindowRead>>,
     counters: Vec<WindowCounter>,
     features: FeatureSet,
+    source_conditions: FeatureSet,
     columns: Vec<FlowColumn>,
     levels: LevelThresholds,
     /// The stages of the score, with the scale that levels in probabilities give them.
@@ -104,7 +106,8 @@ impl<'a> Compiler<'a> {
         Self {
             definition,
             dependencies,
-            schema: Schema::new(&definition.fields).evaluated_by(dependencies.limits.evaluation),
+            schema: Schema::new(&definition.all_fields())
+                .evaluated_by(dependencies.limits.evaluation),
             derived: DerivedFacts::of_flow(keys, definition.classify.is_some()),
             flags: flag_keys(definition, dependencies.rule_sets, dependencies.experiments),
             faults: Faults::new(),
@@ -115,6 +118,7 @@ impl<'a> Compiler<'a> {
             windows: Vec::new(),
             counters: Vec::new(),
             features: FeatureSet::default(),
+            source_conditions: FeatureSet::default(),
             columns: Vec::new(),
             levels: LevelThresholds::default(),
             risk_definitions: definition.models.clone(),
@@ -389,6 +393,10 @@ impl<'a> Compiler<'a> {
             windows: self.windows,
             counters: self.counters,
             features: self.features,
+            source_conditions: self.source_conditions,
+            stale_lists: (self.dependencies.lists.iter())
+                .filter_map(|(name, list)| Some((name.clone(), list.stale_from()?)))
+                .collect(),
             columns: self.columns,
             levels: self.levels,
             models: self.models,

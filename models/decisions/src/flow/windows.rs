@@ -137,6 +137,9 @@ impl CompiledFlow {
     #[must_use]
     pub fn window_events_of(&self, decision: &CountedDecision<'_>) -> Vec<WindowEvent> {
         let CountedDecision { flow, input, as_of, outcome, label } = *decision;
+        if label.is_none() && input.contains_key(verdict_config::schema::CAUSE_FIELD) {
+            return Vec::new();
+        }
         let known = DecisionFacts { as_of, outcome, label: label.map(|(label, _)| label) };
         let (at, mut scratch) = (label.map_or(as_of, |(_, at)| at), Scratch::new());
         let counters = self.counters_of(flow);

@@ -37,6 +37,9 @@ impl From<&Value> for StoredValue {
             Value::Float(value) => Self::Float(value.to_bits()),
             Value::Text(value) => Self::Text(value.as_ref().into()),
             Value::Time(value) => Self::Time(value.0),
+            Value::Parties(parties) => {
+                Self::Set(parties.iter().map(|it| it.name.clone()).collect())
+            }
             Value::Set(values) => Self::Set(values.iter().map(|item| item.to_string()).collect()),
         }
     }

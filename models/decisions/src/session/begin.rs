@@ -239,7 +239,16 @@ impl CompiledFlow {
         if self.schema.decimals() == Decimals::Rounded {
             return input;
         }
+        for (_, fields) in request.supplied.iter().filter(|(hash, _)| *hash == self.content_hash) {
+            input.to_mut().extend(fields.clone());
+        }
         for (name, field) in self.schema.fields() {
+            let normal = |_| read_value_as(field, request.input.get(name)?, Decimals::Exact).ok();
+            if let Some(value) = field.normalise.and_then(normal) {
+                // A text such as "n/a" leaves nothing, which must link nobody.
+                let json = if value.as_text() == Some("") { Json::Null } else { value.to_json() };
+                input.to_mut().insert(name.to_owned(), json);
+            }
             let plain = || field.unit?.read(request.input.get(name)?.as_str()?, field.field_type);
             if let Some(number) = plain() {
                 input.to_mut().insert(name.to_owned(), number);
@@ -309,7 +318,8 @@ impl CompiledFlow {
             | Value::Decimal(_)
             | Value::Float(_)
             | Value::Time(_)
-            | Value::Set(_) => None,
+            | Value::Set(_)
+            | Value::Parties(_) => None,
         }
     }
 

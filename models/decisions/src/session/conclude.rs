@@ -272,7 +272,7 @@ impl Session {
     fn degraded(&self) -> Vec<Arc<str>> {
         let stages = &self.inputs.stages;
         let flow = &self.inputs.flow;
-        let mut degraded: SmallVec<[Arc<str>; 4]> = SmallVec::new();
+        let mut degraded: SmallVec<[Arc<str>; 4]> = self.outside_marks().collect();
         let has_class = flow.classify.is_some();
         let switched_off = [
             (stages.rules, !flow.definition.rules.is_empty(), "rules_off"),
@@ -350,7 +350,12 @@ impl Session {
         outcome: Option<Outcome>,
         scratch: &mut Scratch,
     ) -> Vec<WindowEvent> {
-        if self.inputs.test {
+        // The monitoring of a unit is no further request of it.
+        let is_monitoring = self.inputs.flow.definition.monitoring().is_some()
+            && self
+                .field_json(verdict_config::schema::CAUSE_FIELD)
+                .is_some_and(|it| it.is_string());
+        if self.inputs.test || is_monitoring {
             return Vec::new();
         }
         let decision = DecisionFacts { as_of: self.inputs.as_of, outcome, label: None };
@@ -400,7 +405,7 @@ impl Session {
             windows,
             windows_read: self.windows.read,
             window_lag_ms: self.windows.lag_ms,
-            windows_partial: self.windows.partial,
+            windows_partial: self.windows.partial || self.windows.is_record_partial,
             flags: flow
                 .flags
                 .iter()

@@ -7,7 +7,7 @@ use verdict_rules as rules;
 
 use super::Session;
 use super::hits::EffectiveHit;
-use crate::decision::{Evidence, Members, REDACTED, ShownValue};
+use crate::decision::{Evidence, Members, NameHit, REDACTED, ShownValue};
 use crate::flow::FlowSet;
 
 /// Maximum number of values in a reason.
@@ -74,7 +74,7 @@ pub(crate) fn shown_evidence(
             item: shown(field, item.as_ref()),
             also,
         },
-        rules::Evidence::Name { field, list, item, entry, score, explanation } => {
+        rules::Evidence::Name { field, list, item, entry, score, explanation, hits } => {
             let text = |text| if hidden(field) { REDACTED.into() } else { Arc::clone(text) };
             Evidence::Name {
                 field: name(field),
@@ -83,6 +83,7 @@ pub(crate) fn shown_evidence(
                 entry: text(entry),
                 score: crate::decision::shown_probability(*score),
                 explanation: text(explanation),
+                hits: hits.iter().map(|hit| NameHit::of(hit, hidden(field))).collect(),
                 also,
             }
         }

@@ -135,6 +135,12 @@ fn side_notes(side: &Side, name: &str, rejected: u64) -> Vec<String> {
             side.not_warm
         ));
     }
+    if timeline.unanswered > 0 {
+        notes.push(format!(
+            "{} decisions have no recorded answer of a source of the {name}, so its fields are unknown.",
+            timeline.unanswered
+        ));
+    }
     if timeline.evicted() > 0 {
         notes.push(format!(
             "The windows of the {name} had too many keys, and lost the events of {} series. Some \

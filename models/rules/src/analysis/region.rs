@@ -269,7 +269,8 @@ impl Constant {
             | FieldType::Symbol
             | FieldType::String
             | FieldType::Time
-            | FieldType::Set => None,
+            | FieldType::Set
+            | FieldType::Parties => None,
         }
     }
 }

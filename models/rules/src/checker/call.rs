@@ -160,6 +160,11 @@ impl Checker<'_, '_> {
         Some(found)
     }
 
+    pub(super) fn is_parties(&self, node: &Node) -> bool {
+        let NodeKind::Name(name) = &node.kind else { return false };
+        self.resolve(name).is_some_and(|(_, of)| of == FieldType::Parties)
+    }
+
     /// Checks a node that must name a text fact, or a set of texts.
     fn texts_fact(&mut self, node: &Node) -> Option<Slot> {
         let resolved = match &node.kind {
@@ -299,7 +304,8 @@ impl Checker<'_, '_> {
             self.text(field).map(Err)
         };
         let name = self.literal(list, "a list's name")?;
-        let Some(id) = self.builder.code_list(name) else {
+        let slot = subject.as_ref().and_then(|it| it.as_ref().ok().copied());
+        let Some(id) = self.builder.code_list(name, slot) else {
             return self.add_unknown_list(list, name);
         };
         let kind = match subject? {
@@ -310,11 +316,16 @@ impl Checker<'_, '_> {
     }
 
     fn name_match(&mut self, list: &Node, fields: &[Node]) -> Option<Typed> {
-        let slots: Vec<Option<Slot>> = fields
-            .iter()
-            .enumerate()
-            .map(|(at, field)| if at == 0 { self.texts_fact(field) } else { self.text_fact(field) })
-            .collect();
+        let has_parties = fields.first().is_some_and(|field| self.is_parties(field));
+        let slot = |(at, field)| match (at, has_parties) {
+            (0, true) => self.fact(field).map(|(slot, _)| slot),
+            (0, false) => self.texts_fact(field),
+            (_, true) => {
+                self.add_type_fault(field, "each party has its own country and identifier")
+            }
+            (_, false) => self.text_fact(field),
+        };
+        let slots: Vec<Option<Slot>> = fields.iter().enumerate().map(slot).collect();
         let name = self.literal(list, "a list's name")?;
         let Some(id) = self.builder.name_list(name) else {
             return self.add_unknown_list(list, name);

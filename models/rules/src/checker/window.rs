@@ -70,7 +70,7 @@ impl Checker<'_, '_> {
         {
             return self.add_type_fault(node, "windows count input fields, not what stages derive");
         }
-        if key_field.1 == FieldType::Set {
+        if matches!(key_field.1, FieldType::Set | FieldType::Parties) {
             return self.add_type_fault(key, "a set cannot be the key of a window");
         }
         let value_field = match value_field {

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use verdict_config::{EvaluationVersion, Value};
 
 use super::term::Operand;
-use super::{Evaluator, Kleene, texts};
+use super::{Evaluator, Kleene};
 use crate::arithmetic;
 use crate::cost;
 use crate::expression::{NameCall, Relation, Term};
-use crate::names::{NameGap, NameMatch, NameQuery, NameScore};
+use crate::names::{NameGap, NameQuery, NameScore};
+use crate::screens::explain;
 use crate::{Evidence, UnknownCause};
 
 impl<'a> Evaluator<'a, '_> {
@@ -99,31 +100,34 @@ impl<'a> Evaluator<'a, '_> {
 
     /// Returns the best score of a look-up, and the name that has it. For a set, the best item
     /// counts. A gap of any item applies to the whole set, unless another item is certain.
-    fn find_best_name(&mut self, call: u32) -> Result<(NameScore, Option<&'a str>), UnknownCause> {
-        let resources = self.resources;
-        let call = resources.name_calls.get(call as usize).ok_or(UnknownCause::NoRow)?;
-        let (_, list) = resources.name_lists.get(call.list as usize).ok_or(UnknownCause::NoRow)?;
-        let facts = self.facts;
-        let value = facts.get(call.name).ok_or(UnknownCause::Missing(call.name))?;
-        if !matches!(value, Value::Text(_) | Value::Set(_)) {
-            return Err(UnknownCause::WrongType(call.name));
-        }
+    fn find_best_name(
+        &mut self,
+        call: u32,
+    ) -> Result<(NameScore, Option<NameQuery<'a>>), UnknownCause> {
+        let screen = self.resources.screen(call).ok_or(UnknownCause::NoRow)?;
+        let (facts, slot) = (self.facts, screen.call.name);
+        let value = facts.get(slot).ok_or(UnknownCause::Missing(slot))?;
+        let queries =
+            screen.queries(|slot| facts.get(slot)).ok_or(UnknownCause::WrongType(slot))?;
         let mut best = (NameScore { score: 0.0, gap: None }, None);
-        let mut gap: Option<(NameGap, &'a str)> = None;
-        for name in texts(value) {
-            let query = self.name_query(call, name);
-            let found = list.score(&query, self.as_of, self.cache.name_scratch());
-            let spent = list.spent_units(self.cache.name_scratch());
-            self.charge(spent);
+        let (mut gap, mut cost) = (None::<(NameGap, NameQuery<'a>)>, 0);
+        for query in queries {
+            let found = screen.names.score(&query, self.as_of, self.cache.name_scratch());
+            let spent = screen.names.spent_units(self.cache.name_scratch());
+            cost = if matches!(value, Value::Parties(_)) { spent.max(cost) } else { cost + spent };
             if best.1.is_none() || found.score > best.0.score {
-                best = (found, Some(&**name));
+                best = (found, Some(query));
             }
-            gap = gap.or(found.gap.map(|gap| (gap, &**name)));
+            gap = gap.or(found.gap.map(|gap| (gap, query)));
         }
+        self.charge(cost);
         let (score, name) = best;
+        // A reviewer must see the party that nobody could compare, unless there is a match.
+        let is_far = score.score == 0.0
+            || (matches!(value, Value::Parties(_)) && score.score < screen.threshold());
         let gap = gap.filter(|_| score.score < 1.0);
         // If no item resembles the list, the evidence names the item with the gap.
-        let name = gap.filter(|_| score.score == 0.0).map(|(_, name)| name).or(name);
+        let name = gap.filter(|_| is_far).map(|(_, name)| name).or(name);
         Ok((NameScore { score: score.score, gap: gap.map(|(gap, _)| gap) }, name))
     }
 
@@ -131,7 +135,12 @@ impl<'a> Evaluator<'a, '_> {
     fn name_query(&self, call: &NameCall, name: &'a str) -> NameQuery<'a> {
         let facts = self.facts;
         let optional = |slot: Option<_>| facts.get(slot?).and_then(Value::as_text);
-        NameQuery { name, country: optional(call.country), identifier: optional(call.identifier) }
+        NameQuery {
+            name,
+            country: optional(call.country),
+            identifier: optional(call.identifier),
+            ..NameQuery::default()
+        }
     }
 
     /// Returns the evidence of a name look-up: the most similar entry, and the steps of the score.
@@ -140,35 +149,23 @@ impl<'a> Evaluator<'a, '_> {
         let spent = self.cost_units();
         let best = self.find_best_name(call);
         self.reset_cost_units(spent);
-        let (found, name) = best.ok()?;
-        let resources = self.resources;
-        let call = resources.name_calls.get(call as usize)?;
-        let (list_name, list) = resources.name_lists.get(call.list as usize)?;
-        let name = name?;
-        let query = self.name_query(call, name);
-        let best = list.find(&query, self.as_of, self.cache.name_scratch());
+        let (found, query) = best.ok()?;
+        let (screen, query, facts) = (self.resources.screen(call)?, query?, self.facts);
+        let best = screen.names.find(&query, self.as_of, self.cache.name_scratch());
         if best.is_none() && found.gap.is_none() {
             return None;
         }
         let explained = explain(best.as_ref(), found.gap);
-        let set = matches!(self.facts.get(call.name), Some(Value::Set(_)));
+        let set = matches!(facts.get(screen.call.name), Some(Value::Set(_) | Value::Parties(_)));
+        let queries = screen.queries(|slot| facts.get(slot))?;
         Some(Evidence::Name {
-            field: call.name,
-            list: list_name.clone(),
-            item: set.then(|| Arc::from(name)),
+            hits: screen.hits(&queries, self.as_of, self.cache.name_scratch()).into(),
+            field: screen.call.name,
+            list: screen.list.clone(),
+            item: set.then(|| Arc::from(query.name)),
             entry: best.map_or("".into(), |best| Arc::from(&*best.value)),
             score: found.score,
             explanation: explained.into(),
         })
     }
-}
-
-fn explain(best: Option<&NameMatch>, gap: Option<NameGap>) -> String {
-    let parts = best.map_or(&[][..], |best| &best.parts);
-    let mut texts: Vec<String> = parts
-        .iter()
-        .map(|part| format!("{}: {} ({:.3})", part.kind, part.detail, part.score))
-        .collect();
-    texts.extend(gap.map(|gap| gap.describe().to_owned()));
-    texts.join("; ")
 }

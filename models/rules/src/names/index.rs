@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use super::budget::{self, Letters, WorkBudget};
 use super::folded_name::TOKEN_CHARS_MAX;
 use super::pairs::{WEIGHTS, Word, word_similarity};
+use super::refinement::Skeleton;
 use super::words::{self, WordKind};
 use super::{CANDIDATES_MAX, POSTINGS_MAX};
 
@@ -36,6 +37,9 @@ pub struct SpellingIndex {
     kinds: Vec<WordKind>,
     sounds: Vec<u64>,
     letters: Vec<Letters>,
+    skeletons: Vec<Skeleton>,
+    /// Hashes of the skeletons.
+    consonants: WordKeys,
     /// Weight of each word, higher for rarer ones.
     weights: Vec<f32>,
     /// Hashes of words.
@@ -179,7 +183,29 @@ impl SpellingIndex {
         let letters = texts.iter().map(|text| Letters::of(text)).collect();
         let grams = grams_of(spellings);
         let spellings = spellings.len();
-        Self { texts, kinds, sounds, letters, weights, whole, near, words, grams, spellings }
+        let skeletons: Vec<_> = texts.iter().map(|text| Skeleton::of(text, false)).collect();
+        let consonants = WordKeys::new(
+            skeletons
+                .iter()
+                .zip(0..)
+                .flat_map(|(it, at)| [(it.consonants, at), (it.spoken, at)])
+                .filter(|it| it.0 != 0)
+                .collect(),
+        );
+        Self {
+            skeletons,
+            consonants,
+            texts,
+            kinds,
+            sounds,
+            letters,
+            weights,
+            whole,
+            near,
+            words,
+            grams,
+            spellings,
+        }
     }
 
     /// Returns the number of a word.
@@ -202,6 +228,7 @@ impl SpellingIndex {
             kind: self.kinds.get(at).copied().unwrap_or(WordKind::Distinctive),
             sound: self.sounds.get(at).copied().unwrap_or(0),
             letters: self.letters.get(at).copied().unwrap_or_default(),
+            skeleton: self.skeletons.get(at).copied().unwrap_or_default(),
         }
     }
 
@@ -329,6 +356,10 @@ impl SpellingIndex {
             near.extend(equal.by_ref().take(KEY_WORDS_MAX));
             whole &= equal.next().is_none();
         });
+        let Skeleton { is_arabic, consonants, spoken, .. } = word.skeleton;
+        near.extend(
+            self.consonants.get(if is_arabic { consonants } else { spoken }).take(KEY_WORDS_MAX),
+        );
         whole &= work.spend(budget::PAIR_COST * near.len() as u64);
         if !whole && work.is_cut() {
             return false;

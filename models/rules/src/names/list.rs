@@ -1,5 +1,7 @@
 //! A list of names compiled for look-ups: entries, their spellings and their scripts.
 
+mod hits;
+
 use std::collections::HashMap;
 
 use smallvec::SmallVec;
@@ -11,7 +13,9 @@ use super::budget::{self, WorkBudget};
 use super::folded_name::{FoldedName, READ_CHARS_MAX, TOKENS_MAX, fold};
 use super::index::{Candidates, SpellingIndex};
 use super::pairs::{PairScratch, WEIGHTS, Word};
+use super::particulars::{self, Births, Particulars};
 use super::qualifiers::{EntryQualifiers, QueryQualifiers, fold_country, fold_identifier};
+use super::refinement::refine_entry;
 use super::{
     CANDIDATES_MAX, NAME_BYTES_MAX, NAMES_MAX, NameFinding, NameGap, NameMatch, NamePart,
     NameQuery, NameScore, score,
@@ -37,13 +41,18 @@ pub struct NameList {
     identifiers: HashMap<Box<str>, Vec<u32>>,
     scripts: ScriptExpiries,
     findings: Vec<NameFinding>,
+    births: Births,
+    /// Whether the rules of evaluation version 4 apply.
+    pub is_refined: bool,
 }
 
 #[derive(Debug, Clone)]
 struct Entry {
     value: Box<str>,
     expires_ms: i64,
+    /// Empty from evaluation version 4 on, which has the particulars instead.
     qualifiers: EntryQualifiers,
+    particulars: Particulars,
 }
 
 /// One spelling of an entry: its value or an alias.
@@ -53,6 +62,7 @@ struct Spelling {
     text: Box<str>,
     /// Numbers of the words in the index, in the order of the text.
     words: Box<[u32]>,
+    is_weak: bool,
 }
 
 /// Expiry times by script. They show whether a valid entry has no spelling in a script, so that a
@@ -93,7 +103,7 @@ struct BestEntry {
 
 impl NameList {
     /// Compiles a list like [`super::NameList::build`].
-    pub fn build(definition: &ListDefinition) -> Result<Self, Faults> {
+    pub fn build(definition: &ListDefinition, is_refined: bool) -> Result<Self, Faults> {
         let mut faults = Faults::new();
         if definition.entries.len() > NAMES_MAX {
             let count = definition.entries.len();
@@ -101,16 +111,26 @@ impl NameList {
             faults.push(Fault::new(Code::LimitExceeded, "entries", message));
             return Err(faults);
         }
-        let mut list = Self::default();
+        let mut list = Self { is_refined, ..Self::default() };
         let mut words: Vec<Vec<Box<str>>> = Vec::new();
         let mut reads: Vec<(u32, Option<Script>)> = Vec::new();
         for (index, entry) in (0u32..).zip(&definition.entries) {
-            match spellings_of(entry, index) {
+            match spellings_of(entry, index, is_refined) {
                 Err(of_entry) => faults.extend(of_entry),
                 Ok(spellings) => {
                     list.add_findings(index, &spellings);
-                    for (text, folded) in spellings {
-                        list.spellings.push(Spelling { entry: index, text, words: Box::default() });
+                    let strong = spellings.len();
+                    let weak = particulars::values(entry, "weak_aliases");
+                    let weak = weak.filter(|text| is_refined && text.len() <= NAME_BYTES_MAX);
+                    let weak = weak.map(|text| (text.into(), refine_entry(text)));
+                    for (at, (text, folded)) in spellings.into_iter().chain(weak).enumerate() {
+                        let is_weak = at >= strong;
+                        list.spellings.push(Spelling {
+                            entry: index,
+                            text,
+                            words: Box::default(),
+                            is_weak,
+                        });
                         reads.push((index, folded.read));
                         words.push(folded.tokens);
                     }
@@ -134,13 +154,22 @@ impl NameList {
         for identifier in &identifiers {
             self.identifiers.entry(identifier.clone()).or_default().push(index);
         }
+        let (mut qualifiers, mut particulars) = Default::default();
+        if self.is_refined {
+            particulars = Particulars::of_entry(entry);
+            self.births.add(&particulars);
+            let unread =
+                particulars::find_unread(entry).filter(|_| self.findings.len() < FINDINGS_MAX);
+            self.findings.extend(unread.map(|message| NameFinding { entry: index, message }));
+        } else {
+            let countries = split_qualifier(entry, "country", fold_country);
+            qualifiers = EntryQualifiers { countries, identifiers };
+        }
         self.entries.push(Entry {
             value: entry.value.trim().into(),
             expires_ms: entry.expires.map_or(i64::MAX, |expires| expires.0),
-            qualifiers: EntryQualifiers {
-                countries: split_qualifier(entry, "country", fold_country),
-                identifiers,
-            },
+            qualifiers,
+            particulars,
         });
     }
 
@@ -173,6 +202,9 @@ impl NameList {
         as_of: TimestampMs,
         scratch: &mut NameScratch,
     ) -> NameScore {
+        if self.is_refined {
+            return self.search(query, (f64::INFINITY, as_of), scratch).0;
+        }
         let folded = fold(query.name);
         let (best, whole) = self.find_best(query, &words_of(&folded), as_of, scratch);
         let score = best.map_or(0.0, |best| best.score);
@@ -190,6 +222,10 @@ impl NameList {
         as_of: TimestampMs,
         scratch: &mut NameScratch,
     ) -> Option<NameMatch> {
+        if self.is_refined {
+            let best = self.score(query, as_of, scratch).score;
+            return self.search(query, (best, as_of), scratch).1.into_iter().next();
+        }
         let folded = fold(query.name);
         let words = words_of(&folded);
         let best = self.find_best(query, &words, as_of, scratch).0?;
@@ -212,6 +248,7 @@ impl NameList {
         let qualified = qualifiers.qualify(&entry.qualifiers, best.base);
         qualifiers.explain(&entry.qualifiers, &qualified, &mut parts);
         Some(NameMatch {
+            key: String::new(),
             entry: spelling.entry,
             value: entry.value.clone(),
             spelling: spelling.text.clone(),
@@ -373,7 +410,11 @@ fn words_of(folded: &FoldedName) -> Words<'_> {
 }
 
 /// Returns the spellings of an entry: its value, then its aliases.
-fn spellings_of(entry: &ListEntry, index: u32) -> Result<Vec<(Box<str>, FoldedName)>, Faults> {
+fn spellings_of(
+    entry: &ListEntry,
+    index: u32,
+    is_refined: bool,
+) -> Result<Vec<(Box<str>, FoldedName)>, Faults> {
     let mut faults = Faults::new();
     let mut spellings = Vec::new();
     let aliases = entry.qualifiers.get("aliases").map_or("", String::as_str);
@@ -387,7 +428,7 @@ fn spellings_of(entry: &ListEntry, index: u32) -> Result<Vec<(Box<str>, FoldedNa
             faults.push(Fault::new(Code::LimitExceeded, path(), message));
             continue;
         }
-        let folded = fold(name);
+        let folded = if is_refined { refine_entry(name) } else { fold(name) };
         // Letters of unsupported scripts stay valid, because the previous version accepted them.
         if folded.tokens.is_empty() && !name.chars().any(char::is_alphanumeric) {
             let message = format!("{name:?} is no name: write letters or digits");

@@ -14,6 +14,7 @@ use smallvec::SmallVec;
 
 use super::budget::{self, Letters, WorkBudget};
 use super::folded_name::TOKENS_MAX;
+use super::refinement::{Skeleton, is_abbreviation};
 use super::words::{self, WordKind};
 
 /// Costs of differences. A score is `exp(-loss)`, so losses add up and scores multiply.
@@ -41,6 +42,8 @@ pub struct Weights {
     pub join: f64,
     /// Cost of names that share only common words.
     pub common: f64,
+    /// Whether the rules of evaluation version 4 apply.
+    pub is_refined: bool,
 }
 
 /// The weights in use.
@@ -54,7 +57,15 @@ pub const WEIGHTS: Weights = Weights {
     initial: 0.12,
     join: 0.03,
     common: 0.6,
+    is_refined: false,
 };
+
+/// The weights from evaluation version 4 on.
+pub const REFINED: Weights = Weights { is_refined: true, ..WEIGHTS };
+/// Cost of a Latin spelling of an Arabic word, and of each long vowel that it lacks.
+const TRANSCRIBED: [f64; 2] = [0.03, 0.15];
+/// Cost of an abbreviation.
+const ABBREVIATED: f64 = 0.05;
 
 /// Maximum number of joined words compared per candidate, in each direction.
 const WINDOWS_MAX: usize = 64;
@@ -78,18 +89,26 @@ pub struct Word<'t> {
     pub sound: u64,
     /// Set of the word's letters.
     pub letters: Letters,
+    /// Its skeleton. A query has none before evaluation version 4.
+    pub skeleton: Skeleton,
 }
 
 impl<'t> Word<'t> {
     /// Creates a word of a name.
     pub fn new(text: &'t str) -> Self {
         let letters = Letters::of(text);
-        Self { text, kind: words::kind(text), sound: words::hash_sound(text), letters }
+        Self {
+            text,
+            kind: words::kind(text),
+            sound: words::hash_sound(text),
+            letters,
+            skeleton: Skeleton::default(),
+        }
     }
 
     /// Creates a word of several joined ones. Only its letters are known.
-    const fn joined(text: &'t str, letters: Letters) -> Self {
-        Self { text, kind: WordKind::Distinctive, sound: 0, letters }
+    fn joined(text: &'t str, letters: Letters) -> Self {
+        Self { text, kind: WordKind::Distinctive, sound: 0, letters, skeleton: Skeleton::default() }
     }
 
     /// Returns how distinctive the word is, from 0 to 1.
@@ -173,11 +192,25 @@ pub fn pair_words(
     let mut taken = choose_pairs(found, chosen, (0, 0));
     // Equal words are final. Only the other words may be joined or split.
     let is_open = |taken: u32, count: usize| taken.count_ones() < u32::try_from(count).unwrap_or(0);
-    if is_open(taken.0, query.len()) || is_open(taken.1, entry.len()) {
+    // A word that ends with its partner may be two words.
+    let is_part = |pair: &Pair| {
+        let (one, other) = (
+            query[pair.left.trailing_zeros() as usize].text,
+            entry[pair.right.trailing_zeros() as usize].text,
+        );
+        pair.loss > weights.initial && (one.ends_with(other) || other.ends_with(one))
+    };
+    let is_strained = weights.is_refined && chosen.iter().any(is_part);
+    if is_strained || is_open(taken.0, query.len()) || is_open(taken.1, entry.len()) {
+        // A shared particle may also be a part of a joined word.
+        let is_loose = |pair: &Pair| {
+            let word = &query[pair.left.trailing_zeros() as usize];
+            weights.is_refined && pair.kind == MatchKind::Equal && word.kind == WordKind::Particle
+        };
         let equal = |pairs: &[Pair]| {
             pairs
                 .iter()
-                .filter(|pair| pair.kind == MatchKind::Equal)
+                .filter(|pair| pair.kind == MatchKind::Equal && !is_loose(pair))
                 .fold((0, 0), |bits, pair| (bits.0 | pair.left, bits.1 | pair.right))
         };
         let fixed = equal(chosen);
@@ -191,6 +224,9 @@ pub fn pair_words(
         search.left = WINDOWS_MAX;
         search.find_joined(entry, query);
         if found.len() > before {
+            let exact = found[before..].iter().filter(|pair| pair.loss <= weights.join);
+            let joined = exact.fold((0, 0), |bits, it| (bits.0 | it.left, bits.1 | it.right));
+            found.retain(|it| !is_loose(it) || (it.left & joined.0) | (it.right & joined.1) == 0);
             chosen.clear();
             work.spend(budget::SORTED_PAIR_COST * found.len() as u64);
             taken = choose_pairs(found, chosen, (0, 0));
@@ -237,6 +273,22 @@ fn match_loss(
 ) -> Option<(f64, MatchKind)> {
     if one.letters == other.letters && one.text == other.text {
         return Some((0.0, MatchKind::Equal));
+    }
+    if let Some(lacking) = one.skeleton.lacking_vowels(other.skeleton).filter(|it| *it < 2) {
+        return Some((TRANSCRIBED[0] + TRANSCRIBED[1] * f64::from(lacking), MatchKind::Edited));
+    }
+    if one.skeleton.spoken != 0 && one.skeleton.spoken == other.skeleton.spoken {
+        return Some((weights.edits[0] * weights.sound, MatchKind::Edited));
+    }
+    let shortens = |short: &Word<'_>, long: &Word<'_>| {
+        long.letters.contains(short.letters)
+            && is_abbreviation(short.text, long.text, long.kind == WordKind::Generic)
+    };
+    if weights.is_refined
+        && !one.skeleton.is_arabic
+        && (shortens(one, other) || shortens(other, one))
+    {
+        return Some((ABBREVIATED, MatchKind::Edited));
     }
     let initial = |short: &str, long: &str| short.len() == 1 && long.starts_with(short);
     if initial(one.text, other.text) || initial(other.text, one.text) {

@@ -11,6 +11,13 @@ const EXTRA_GENERIC: f64 = 0.4;
 /// Factor on the cost of a repeated word.
 const EXTRA_AGAIN: f64 = 0.25;
 
+/// Cost of a word that is added to a name without its middle name.
+const ADDED_WORD: f64 = 0.22;
+/// Factor on the cost of many small differences, which two transcriptions of a long name have.
+const LONG_NAME: f64 = 0.6;
+/// Cost of each weakness of a match that rests on one word.
+const THIN_MATCH: f64 = 0.25;
+
 /// Minimum length of a word with an edit that is sufficient as the only common word.
 const EDITED_CHARS_MIN: usize = 4;
 
@@ -26,10 +33,21 @@ pub fn score(
         return 0.0;
     }
     pair_words(weights, query, entry, scratch);
+    if weights.is_refined {
+        excuse_added_words(entry, &mut scratch.chosen);
+    }
     let loss: f64 = scratch.chosen.iter().map(|pair| pair.loss).sum();
     let extra = find_unmatched_words(weights, query, entry, &scratch.chosen);
     let common = little_in_common_loss(weights, query, entry, &scratch.chosen, extra.distinctive);
     let mut loss = loss + extra.loss + common;
+    if weights.is_refined {
+        loss += thin_match_loss(query, entry, &scratch.chosen);
+        if shared_words(entry, &scratch.chosen) >= 4
+            && scratch.chosen.iter().all(|it| it.loss < 0.25)
+        {
+            loss *= LONG_NAME;
+        }
+    }
     // The names may have the same letters with spaces at other places.
     if loss > weights.join
         && let Some(whole) = pair_all_words(weights, query, entry, scratch)
@@ -40,6 +58,52 @@ pub fn score(
         scratch.chosen.push(whole);
     }
     (-loss).exp().clamp(0.0, 1.0)
+}
+
+/// Lowers the cost of words before or after a first and a last name. They contradict no middle name.
+fn excuse_added_words(entry: &[Word<'_>], pairs: &mut [Pair]) {
+    let partner = |at: usize| {
+        let mut close =
+            pairs.iter().filter(|pair| pair.loss < 0.1 && entry[at].kind != WordKind::Generic);
+        close.find(|pair| pair.right == 1 << at).map(|pair| pair.left)
+    };
+    let Some((first, last)) = partner(0).zip(partner(entry.len() - 1)) else { return };
+    if first << 1 == last {
+        let added = pairs
+            .iter_mut()
+            .filter(|pair| pair.kind == MatchKind::Conflict || pair.loss > ADDED_WORD);
+        for (at, pair) in added.enumerate() {
+            pair.loss = pair.loss.min(if at == 0 { ADDED_WORD } else { 0.02 });
+        }
+    }
+}
+
+/// Returns the number of distinctive words of the entry that the query has too.
+pub fn shared_words(entry: &[Word<'_>], pairs: &[Pair]) -> usize {
+    let agreeing =
+        pairs.iter().filter(|it| !matches!(it.kind, MatchKind::Conflict | MatchKind::Initial));
+    let bits = agreeing.fold(0, |bits, pair| bits | pair.right);
+    let shared = entry.iter().enumerate().filter(|(at, _)| bits & (1 << at) != 0);
+    shared.filter(|(_, word)| word.kind == WordKind::Distinctive).count()
+}
+
+/// Returns the further cost of names that share one short word, which chance often makes similar.
+fn thin_match_loss(query: &[Word<'_>], entry: &[Word<'_>], pairs: &[Pair]) -> f64 {
+    let is_thin = shared_words(entry, pairs) < 2;
+    let length = |pair: &Pair| {
+        let [own, listed] = [(query, pair.left), (entry, pair.right)]
+            .map(|(side, bits)| side[bits.trailing_zeros() as usize].text.len());
+        own.max(listed)
+    };
+    let is_guessed = |pair: &Pair| {
+        let is_distinctive =
+            entry[pair.right.trailing_zeros() as usize].kind == WordKind::Distinctive;
+        pair.kind == MatchKind::Edited && is_distinctive && is_thin && length(pair) <= 5
+    };
+    let is_alone = matches!(pairs, [pair] if (is_thin || length(pair) <= 6)
+        && (pair.kind != MatchKind::Joined || length(pair) <= 6)
+        && ((pair.left.count_ones() + pair.right.count_ones()) as usize) < query.len() + entry.len());
+    THIN_MATCH * f64::from(u8::from(pairs.iter().any(is_guessed)) + u8::from(is_alone))
 }
 
 struct UnmatchedWords {

@@ -195,8 +195,13 @@ fn names_that_cannot_be_compared_have_a_gap() {
     assert_eq!(gap(&expired, "山田太郎"), None);
     assert_eq!(gap(&names(&[]), ""), None);
     // An equal identifier is certain.
-    let known = list(vec![entry("Rami Makhlouf", &[("identifier", "P1")], None)]);
-    let searched = NameQuery { name: "...", country: None, identifier: Some("P-1") };
+    let known = list(vec![entry("Rami Makhlouf", &[("identifier", "P1000001")], None)]);
+    let searched = NameQuery {
+        name: "...",
+        country: None,
+        identifier: Some("P-1000001"),
+        ..NameQuery::default()
+    };
     assert_eq!(found(&known, &searched), NameScore { score: 1.0, gap: None });
 }
 
@@ -225,7 +230,7 @@ fn qualifiers_raise_and_lower_scores() {
     )]);
     let base = score(&one, &query("Ivan Petrof"));
     let query_with = |country: Option<&'static str>, identifier: Option<&'static str>| {
-        score(&one, &NameQuery { name: "Ivan Petrof", country, identifier })
+        score(&one, &NameQuery { name: "Ivan Petrof", country, identifier, ..NameQuery::default() })
     };
     assert!(query_with(Some("by"), None) > base && query_with(Some("by"), None) < 1.0);
     assert!(query_with(Some("FR"), None) < base);
@@ -233,10 +238,18 @@ fn qualifiers_raise_and_lower_scores() {
     assert_eq!(query_with(Some("FR"), Some("p123456")), 1.0);
     assert_eq!(query_with(Some(" "), Some("-")), base);
     assert_eq!(
-        score(&one, &NameQuery { name: "Nobody", country: None, identifier: Some("P123456") }),
+        score(
+            &one,
+            &NameQuery {
+                name: "Nobody",
+                country: None,
+                identifier: Some("P123456"),
+                ..NameQuery::default()
+            }
+        ),
         1.0
     );
-    assert_eq!(score(&one, &query("Carpenter")), 1.0);
+    assert_eq!(score(&one, &query("Carpenter")), 0.9, "one word settles nothing");
 }
 
 #[test]
@@ -245,7 +258,12 @@ fn scores_are_explained() {
         entry("Someone Else", &[], None),
         entry("Ivan Petrov", &[("country", "RU"), ("aliases", "Vanya Petrow")], None),
     ]);
-    let query = NameQuery { name: "Vania S. Petrow", country: Some("FR"), identifier: Some("1") };
+    let query = NameQuery {
+        name: "Vania S. Petrow",
+        country: Some("FR"),
+        identifier: Some("1"),
+        ..NameQuery::default()
+    };
     let found = one.find(&query, TimestampMs(0), &mut NameScratch::default()).unwrap();
     assert_eq!(
         (found.entry, found.value.as_ref(), found.spelling.as_ref()),
@@ -254,7 +272,7 @@ fn scores_are_explained() {
     let kinds: Vec<_> = found.parts.iter().map(|part| part.kind).collect();
     assert_eq!(kinds, ["words", "alias", "country"]);
     assert_eq!(found.parts[0].detail, "vania ~ vanya 0.94, petrow = petrow; only in the query: s");
-    assert_eq!(found.parts[2].detail, "FR is not of RU");
+    assert_eq!(found.parts[2].detail, "the entry has other countries");
 }
 
 #[test]
@@ -265,7 +283,12 @@ fn expired_entries_do_not_count() {
     ]);
     let mut scratch = NameScratch::default();
     let mut found = |as_of: i64| {
-        let query = NameQuery { name: "Ivan Petrov", country: None, identifier: Some("1") };
+        let query = NameQuery {
+            name: "Ivan Petrov",
+            country: None,
+            identifier: Some("1"),
+            ..NameQuery::default()
+        };
         one.find(&query, TimestampMs(as_of), &mut scratch).map(|found| found.entry)
     };
     assert_eq!(found(999), Some(0));
@@ -394,7 +417,7 @@ proptest! {
             entry(value, &[("country", &country), ("aliases", &identifier)], None)
         });
         if let Ok(list) = NameList::build(&ListDefinition { entries: entries.collect(), ..ListDefinition::default() }) {
-            let query = NameQuery { name: &name, country: Some(&country), identifier: Some(&identifier) };
+            let query = NameQuery { name: &name, country: Some(&country), identifier: Some(&identifier), ..NameQuery::default() };
             prop_assert!((0.0..=1.0).contains(&score(&list, &query)));
         }
     }
@@ -444,5 +467,46 @@ proptest! {
         let name = format!("{} Rami Makhlouf {}", front.join(" "), behind.join(" "));
         let found = found(&list, &query(&name));
         prop_assert!(found.score >= MATCH_FROM || found.gap.is_some(), "{}: {:?}", name, found);
+    }
+}
+
+#[test]
+fn particulars_and_added_words_count_as_an_officer_expects() {
+    let person = [
+        ("type", "person"),
+        ("born", "1970-01-31"),
+        ("country", "Russia"),
+        ("identifier", "48213"),
+        ("weak_aliases", "Grey Fox"),
+    ];
+    let listed = list(vec![entry("VESTRAKOV, Orlan Timofeyevich", &person, None)]);
+    let plain = query("Orlan Vestrakov");
+    for (asked, matches) in [
+        (query("Herr Orlan Vestrakov, Director"), true),
+        (query("Orlan Vestrakov Bookkeeper"), true),
+        (query("Orlan Maksimovich Vestrakov"), false),
+        (NameQuery { country: Some("RUS"), ..query("Orlan Bestrakof") }, true),
+        (NameQuery { born: Some("1971"), ..plain }, true),
+        (NameQuery { born: Some("1990"), ..plain }, false),
+        (NameQuery { party_type: Some(PartyType::Vessel), ..plain }, false),
+        (NameQuery { born: Some("2070-01-31"), ..plain }, true),
+        (query("Grey Fox"), false),
+        (NameQuery { born: Some("1970-01-31"), ..query("Grey Fox") }, true),
+        (NameQuery { identifier: Some("48213"), ..query("Hopyard Brewing") }, false),
+    ] {
+        let found =
+            listed.score(&asked, TimestampMs(1_800_000_000_000), &mut NameScratch::default());
+        assert_eq!(found.score >= MATCH_FROM, matches, "{asked:?}");
+    }
+    for (one, other) in [
+        ("Evgueni Ianoukine", "Yevgeniy Yanukin"),
+        ("Jewgeni Tschurowytsch", "Evgeny Churovich"),
+        ("Zarvand Comm Grp", "Zarvand Communications Group"),
+        ("Zarvand Tech & Srvces", "Zarvand Technology and Services"),
+        ("Hasan Abdalrahim Almansuri", "AL-MANSURI, Abd al-Rahim Hasan"),
+        ("Abd al-Rahim Almansuri", "AL-MANSURI, Abdalrahim"),
+        ("حسين عبد الكريم المنصوري", "Hussein Abdul Karim al-Mansouri"),
+    ] {
+        assert!(score(&names(&[other]), &query(one)) >= 0.8, "{one}");
     }
 }

@@ -168,6 +168,7 @@ impl NameList {
         let qualified = qualifiers.qualify(entry, best.base.score);
         qualifiers.explain(entry, &qualified, &mut parts);
         Some(NameMatch {
+            key: String::new(),
             entry: spelling.entry,
             value: entry.value.clone(),
             spelling: spelling.text.clone(),

@@ -62,7 +62,7 @@ impl OrderedValue {
             Value::Decimal(number) => Some(Self::Exact(*number)),
             Value::Time(at) => Some(Self::Exact(at.0.into())),
             Value::Float(number) => Decimal::from_f64_retain(*number).map(Self::Exact),
-            Value::Bool(_) | Value::Text(_) | Value::Set(_) => None,
+            Value::Bool(_) | Value::Text(_) | Value::Set(_) | Value::Parties(_) => None,
         }
     }
 
@@ -163,7 +163,9 @@ impl Test {
                 "false" => Ok(Self::Bool(false)),
                 _ => Err(format!("{text:?} is no truth value: write true, false, unknown or -")),
             },
-            FieldType::Symbol | FieldType::String | FieldType::Set => parse_text(text),
+            FieldType::Symbol | FieldType::String | FieldType::Set | FieldType::Parties => {
+                parse_text(text)
+            }
             FieldType::Int | FieldType::Decimal | FieldType::Float | FieldType::Time => {
                 parse_range(text, field_type).map(Self::Range)
             }

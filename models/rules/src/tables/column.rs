@@ -121,7 +121,7 @@ impl Column {
         let folds_texts = context.evaluation >= EvaluationVersion::V3 && limits.symbols.is_none();
         let index = match target.field_type {
             FieldType::Bool => index_bools(&parsed),
-            FieldType::Symbol | FieldType::String | FieldType::Set => {
+            FieldType::Symbol | FieldType::String | FieldType::Set | FieldType::Parties => {
                 index_texts(&parsed, folds_texts)
             }
             FieldType::Int | FieldType::Decimal | FieldType::Float | FieldType::Time => {

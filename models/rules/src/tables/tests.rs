@@ -33,6 +33,7 @@ fn fields() -> BTreeMap<&'static str, (u32, Field)> {
         symbols: symbols.map(|symbols| symbols.iter().map(|text| (*text).to_owned()).collect()),
         unit: None,
         learn: None,
+        normalise: None,
         description: None,
     };
     BTreeMap::from([

@@ -138,7 +138,9 @@ pub(super) fn scaled(value: &Value) -> Option<Option<i128>> {
         Value::Decimal(number) => Some(*number),
         // The shortest decimal that reads back as the same float: 0.1, not 0.1000000000000000055.
         Value::Float(number) => number.to_string().parse().ok(),
-        Value::Bool(_) | Value::Text(_) | Value::Time(_) | Value::Set(_) => return None,
+        Value::Bool(_) | Value::Text(_) | Value::Time(_) | Value::Set(_) | Value::Parties(_) => {
+            return None;
+        }
     };
     Some(number.and_then(|number: Decimal| {
         let rounded =

@@ -154,6 +154,8 @@ fn hash_value(value: &Value) -> u64 {
         Value::Float(value) => hash.bytes(b'f', &(value + 0.0).to_bits().to_le_bytes()),
         Value::Text(value) => hash.bytes(b't', value.as_bytes()),
         Value::Time(value) => hash.bytes(b'm', &value.0.to_le_bytes()),
+        // No window counts parties.
+        Value::Parties(_) => {}
         Value::Set(values) => {
             for value in values {
                 hash.bytes(b'e', &(value.len() as u64).to_le_bytes());

@@ -40,7 +40,7 @@ impl Last {
             Value::Float(value) => tagged(b'f', &value.to_bits().to_be_bytes()),
             Value::Time(at) => tagged(b'm', &at.0.to_be_bytes()),
             Value::Text(text) if text.len() <= LAST_TEXT_BYTES_MAX => tagged(b't', text.as_bytes()),
-            Value::Text(_) | Value::Set(_) => tagged(TOO_LARGE, &[]),
+            Value::Text(_) | Value::Set(_) | Value::Parties(_) => tagged(TOO_LARGE, &[]),
         }
     }
 

@@ -35,7 +35,8 @@ fn field(design: &Design, at: usize) -> String {
     if let Some(unit) = field.unit {
         keys["unit"] = json!(unit);
     }
-    let is_readable = !matches!(field.field_type, FieldType::Time | FieldType::Set);
+    let is_readable =
+        !matches!(field.field_type, FieldType::Time | FieldType::Set | FieldType::Parties);
     if is_readable && is_input(design, at) == is_key(design, at) {
         keys["learn"] = is_input(design, at).into();
     }

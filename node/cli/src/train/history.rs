@@ -86,7 +86,7 @@ impl TrainingHistory {
             let is_described = later.contains(column)
                 || options.id.as_ref() == Some(column)
                 || *column == options.time;
-            !definition.fields.contains_key(name) || (is_given && !is_described)
+            !definition.all_fields().contains_key(name) || (is_given && !is_described)
         });
         let history = files.open_from(
             table,
@@ -224,7 +224,7 @@ pub(super) fn default_columns(flow: &CompiledFlow) -> Vec<String> {
             ColumnSource::Field(slot) => {
                 let is_key = definition.unit.as_deref() == Some(&*column.name)
                     || flow.windows().iter().any(|read| read.key_fields().contains(&slot));
-                if !definition.fields[&*column.name].learn.unwrap_or(!is_key) {
+                if !definition.all_fields()[&*column.name].learn.unwrap_or(!is_key) {
                     return false;
                 }
                 slots.push(slot);

@@ -92,7 +92,7 @@ pub(super) fn choose(
 fn narrow(columns: &mut Vec<String>, flow: &CompiledFlow, output: &Output) {
     let definition = flow.definition();
     let (fields, computed): (Vec<String>, Vec<String>) =
-        columns.iter().cloned().partition(|name| definition.fields.contains_key(name));
+        columns.iter().cloned().partition(|name| flow.schema().slot(name).is_some());
     if computed.is_empty() {
         return;
     }
@@ -139,7 +139,7 @@ fn misfit(column: &str, fields: &IndexMap<String, Field>) -> Option<String> {
                 "the flow has no field `{column}`{near}: add it to the flow, or leave the column out"
             ))
         }
-        Some(FieldType::Time | FieldType::Set) => Some(format!(
+        Some(FieldType::Time | FieldType::Set | FieldType::Parties) => Some(format!(
             "the flow's field `{column}` is a {}, which no model reads: leave the column out",
             fields[column].field_type.as_str()
         )),

@@ -345,7 +345,7 @@ pub(super) const fn kind_of(field: FieldType) -> Option<ColumnKind> {
         }
         FieldType::Symbol => Some(ColumnKind::Category),
         FieldType::String => Some(ColumnKind::Text),
-        FieldType::Time | FieldType::Set => None,
+        FieldType::Time | FieldType::Set | FieldType::Parties => None,
     }
 }
 
@@ -409,6 +409,7 @@ fn empty_flow() -> FlowDefinition {
         review: None,
         fields: indexmap::IndexMap::new(),
         unknown_fields: None,
+        sources: Default::default(),
         windows: indexmap::IndexMap::new(),
         features: indexmap::IndexMap::new(),
         rules: Vec::new(),

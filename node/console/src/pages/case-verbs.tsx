@@ -8,9 +8,11 @@ import { link } from "../router";
 import { Form, Opens } from "../ui/action";
 import { Input, Select } from "../ui/basics";
 import { Shortcut } from "../ui/shortcut";
+import { CaseHits, hitsOf } from "./case-hits";
 import { NextCase } from "./queues";
 
 type Context = Api["CaseContext"];
+type Findings = Pick<Api["ResolveRequest"], "list" | "code">;
 const LABELS: Record<string, string> = { positive: "the label fraud", negative: "the label good", unknown: "no label" };
 const RESULTS: Record<Case["state"], string> = {
   open: "is open",
@@ -22,26 +24,41 @@ const RESULTS: Record<Case["state"], string> = {
 function ResolveForm({
   context,
   reason,
+  dismissed,
   resolve,
   close,
 }: {
   context: Context;
   reason: string;
-  resolve: (list?: Api["Listing"]) => Promise<void>;
+  dismissed: number;
+  resolve: (findings: Findings) => Promise<void>;
   close: () => void;
 }): VNode {
   const [list, setList] = useState("");
   const [time, setTime] = useState("30d");
+  const [fields, setFields] = useState("");
+  const [code, setCode] = useState("");
+  const listing = { name: list, for: time, fields: fields.match(/\w+/g) ?? undefined };
   const lists = (context.case.unit_hash && context.queue.lists) || [];
   return (
-    <Form verb="Resolve" autofocus close={close} onSubmit={() => resolve(list ? { name: list, for: time } : undefined)}>
+    <Form
+      verb="Resolve"
+      autofocus
+      close={close}
+      onSubmit={() => resolve({ list: list ? listing : undefined, code: code.trim() || undefined })}
+    >
       <p>
         This reason gives {LABELS[context.queue.reasons?.[reason] ?? ""]} to{" "}
-        {plural(context.case.decisions.length, "decision")} of case {context.case.id}. You cannot undo a review.
+        {plural(context.case.decisions.length, "decision")} of case {context.case.id}.{" "}
+        {dismissed > 0 && `It dismisses ${plural(dismissed, "hit")}. `}You cannot undo a review.
       </p>
+      {Boolean(context.decision?.decision.classification) && (
+        <Input label="The right code, if the class is wrong" value={code} onChange={setCode} />
+      )}
       {lists.length > 0 && (
         <div class="row fields">
           <Select label="Add the unit to a list" value={list} onChange={setList} options={[["", "no"], ...lists]} />
+          {list && <Input label="Fields to list instead, such as iban" value={fields} onChange={setFields} />}
           {list && <Input label="Time, such as 12h or 30d" value={time} onChange={setTime} required />}
         </div>
       )}
@@ -58,8 +75,22 @@ function ResolveForm({
   );
 }
 
-/** The verbs. `reload` reads the case again, and shows the failure that made it necessary. */
-export function CaseVerbs({ context, reload }: { context: Context; reload: (failure?: Failure) => void }): VNode {
+type Props = { context: Context; reload: (failure?: Failure) => void };
+
+/** The verbs and the hits. `reload` reads the case again, and shows the failure that made it necessary. */
+export function CaseVerbs({ context, reload }: Props): VNode {
+  const [chosen, choose] = useState<string[]>([]);
+  const hits = hitsOf(context).filter((hit) => chosen.includes(hit.key));
+  const dismiss = hits.map(({ party, entry_id, list, field }) => ({ party, entry_id, list, field }));
+  return (
+    <>
+      <Verbs context={context} reload={reload} dismiss={dismiss} />
+      <CaseHits context={context} chosen={chosen} choose={isMine(context.case) ? choose : undefined} />
+    </>
+  );
+}
+
+function Verbs({ context, reload, dismiss }: Props & { dismiss: Api["HitChoice"][] }): VNode {
   const { case: found, queue } = context;
   const finish = useLease(context, reload);
   const fail = (error: unknown): void => reload(failureOf(error));
@@ -69,9 +100,14 @@ export function CaseVerbs({ context, reload }: { context: Context; reload: (fail
       (after) => takeNext(found.queue, `Case ${found.id} ${result(after)}.`),
       (error: unknown) => (hasMoved(failureOf(error)) ? fail(error) : Promise.reject(error)),
     );
-  const resolve = (reason: string, list?: Api["Listing"]): Promise<void> =>
+  const resolve = (reason: string, findings: Findings): Promise<void> =>
     goOn(
-      finish("resolve", { reason, list, decisions_seen: found.decisions.length }),
+      finish("resolve", {
+        reason,
+        ...findings,
+        dismiss: dismiss.length ? dismiss : undefined,
+        decisions_seen: found.decisions.length,
+      }),
       ({ state }) => RESULTS[state] + (state === "resolved" ? ` as ${words(reason)}` : ""),
     );
   const release = (): void =>
@@ -109,7 +145,13 @@ export function CaseVerbs({ context, reload }: { context: Context; reload: (fail
             shortcut={at < 9 ? String(at + 1) : undefined}
           >
             {(close) => (
-              <ResolveForm context={context} reason={reason} resolve={(list) => resolve(reason, list)} close={close} />
+              <ResolveForm
+                context={context}
+                reason={reason}
+                dismissed={dismiss.length}
+                resolve={(findings) => resolve(reason, findings)}
+                close={close}
+              />
             )}
           </Opens>
         ))}

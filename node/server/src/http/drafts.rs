@@ -104,7 +104,7 @@ impl Draft {
             && format.is_some_and(FileFormat::has_ownership_file)
         {
             let owned = |key: &str| Some((key.to_owned(), present.get(key)?.clone()));
-            keys.extend(Ownership::KEYS.into_iter().filter_map(owned));
+            keys.extend(Ownership::FILE_KEYS.into_iter().filter_map(owned));
         }
         let remarks = read.remarks.iter().map(|it| remark(Some(id), "file", it.clone()));
         self.result.findings.extend(remarks);

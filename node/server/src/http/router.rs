@@ -13,7 +13,7 @@ use super::windows;
 use super::{
     admin, alerts, approvals, backtests, cases, changes, decisions, experiments, flag_events,
     infer, leader, learning, models, monitoring, objects, ofrep, open_inference, openai,
-    operations, outcomes, records, sign_on, watch,
+    operations, outcomes, records, screening, sign_on, watch,
 };
 
 /// Returns the table of routes, in the order of the OpenAPI document.
@@ -51,6 +51,11 @@ pub(super) fn table() -> RouteTable {
         .add(&api::RELEASE_CASE, leader::post)
         .add(&api::ESCALATE_CASE, leader::post)
         .add(&api::RESOLVE_CASE, leader::post)
+        .add(&api::SCREEN, screening::screen)
+        .add(&api::LIST_SCREENINGS, screening::list)
+        .add(&api::UNIT_NOTES, leader::post)
+        .add(&api::TAKE_BACK, leader::post)
+        .add(&api::END_MONITORING, leader::post)
         .add(&api::ADD_NOTE, cases::post_note)
         .add(&api::STREAM_RESOLUTIONS, cases::stream)
         .add(&api::STREAM_DECISIONS, cases::stream)

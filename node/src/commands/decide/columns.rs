@@ -54,7 +54,12 @@ impl ColumnUse {
         let has_column = |name: &str| columns.contains(name);
         let (read, others): (Vec<String>, Vec<String>) =
             names.iter().cloned().partition(|column| flow.fields.contains_key(column));
-        let fields = || flow.fields.keys().map(String::as_str);
+        let fields = || {
+            flow.fields
+                .keys()
+                .map(String::as_str)
+                .filter(|it| !verdict_config::schema::is_bookkeeping(it))
+        };
         let free: Vec<&str> = fields().filter(|field| !has_column(field)).collect();
         let unread = others.into_iter().filter(|column| !is_option(column)).map(|column| {
             let near = suggest_name(&column, free.iter().copied()).map(str::to_owned);

@@ -96,7 +96,9 @@ async fn serve(
             if names.is_empty() { "none".to_owned() } else { names.join(", ") }
         ))
     })?;
-    let definition = served.flow.definition();
+    // No source is called, so a row may bring the answers.
+    let definition = &mut served.flow.definition().clone();
+    definition.fields = definition.all_fields();
     let mut run = run.start(definition, &served.flow.key_fields())?;
     warn_of_empty_windows(&served.flow, output);
     if !run.has_times() && !served.flow.windows().is_empty() {
@@ -106,7 +108,14 @@ async fn serve(
     while let Some(requests) = run.next_requests(BATCH_RECORDS)? {
         let requests =
             requests.iter().map(|it| parse_body(&serde_json::to_vec(it).unwrap_or_default()));
-        let requests: Vec<Result<_, RequestRejected>> = requests.collect();
+        let mut requests: Vec<Result<_, RequestRejected>> = requests.collect();
+        for request in requests.iter_mut().flatten() {
+            let fields = std::mem::take(&mut request.input).into_iter();
+            let (supplied, own) =
+                fields.partition(|(name, _)| verdict_config::schema::is_supplied(name));
+            (request.input, request.supplied) =
+                (own, vec![(*served.flow.content_hash(), supplied)]);
+        }
         let responses = handle
             .decide_batch(&arguments.flow, requests, DecideOptions::within(BATCH_TIMEOUT))
             .await

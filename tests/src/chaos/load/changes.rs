@@ -71,7 +71,7 @@ impl Client {
         (Kind::Change, self.body(vec![change]))
     }
 
-    fn body(&mut self, changes: Vec<Json>) -> Json {
+    pub(super) fn body(&mut self, changes: Vec<Json>) -> Json {
         json!({ "request_id": self.next_request_id(), "why": "load", "changes": changes })
     }
 

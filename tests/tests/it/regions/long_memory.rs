@@ -128,8 +128,7 @@ fn imports_count_once_and_an_open_unit_stays_erased_after_a_restore() {
 fn a_correction_reaches_filled_windows_and_marks_a_removed_one() {
     let cluster = Regions::start(Layout::near(&[Place::voter("eu", "a")]));
     let flow = format!("rules: [much]\n{FLOW}");
-    let rules =
-        "rule_set: much\nrules: [{ id: much, when: windows.paid > 9, then: { points: 1 } }]\n";
+    let rules = "rule_set: much\nflow: pay\nrules: [{ id: much, when: windows.paid > 9, then: { points: 1 } }]\n";
     cluster.apply(&[
         ("flows/pay.yaml", &flow),
         ("rules/much.yaml", rules),
@@ -158,5 +157,9 @@ fn a_correction_reaches_filled_windows_and_marks_a_removed_one() {
     cluster.start_again(1);
     cluster.apply(&[("flows/pay.yaml", &wider)]);
     eventually(|| cluster.run(1, &["status"]), |text| text.contains("both versions"));
+    cluster.run(
+        1,
+        &["import", "events", "rows.csv", "--flow", "pay", "--complete-from", "2000-01-01"],
+    );
     assert_eq!(marks(), json!(["windows_partial"]));
 }

@@ -36,6 +36,9 @@ pub struct RecordOptions {
     /// Days for which records stay, 1 to 3,660; `journal.retention_days` if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_days: Option<u32>,
+    /// Days after a decision in which the law requires its record, so that an erasure is refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub legal_days: Option<u32>,
     /// The numeric field that counts sum as money; the field `amount` if absent. It must not be sensitive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<String>,
@@ -57,7 +60,9 @@ impl Serialize for RecordDefinition {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // The plain word keeps the hashes of older flows.
         match &self.0 {
-            RecordOptions { mode, keep_days: None, amount: None } => Written::Mode(*mode),
+            RecordOptions { mode, keep_days: None, legal_days: None, amount: None } => {
+                Written::Mode(*mode)
+            }
             options => Written::Options(options.clone()),
         }
         .serialize(serializer)
@@ -109,7 +114,13 @@ impl FlowDefinition {
         let mut fault = |path: &str, message: String| {
             faults.push(Fault::new(Code::InvalidValue, path, message));
         };
-        let RecordOptions { keep_days, amount, .. } = &self.record.0;
+        let RecordOptions { keep_days, legal_days, amount, .. } = &self.record.0;
+        if legal_days > keep_days || *legal_days == Some(0) {
+            fault(
+                "record.legal_days",
+                "write 1 or more, and a `keep_days` that is as long".to_owned(),
+            );
+        }
         if let Some(days) = keep_days.filter(|days| !(1..=KEEP_DAYS_MAX).contains(days)) {
             fault("record.keep_days", format!("{days} is not between 1 and {KEEP_DAYS_MAX}"));
         }
@@ -123,9 +134,9 @@ impl FlowDefinition {
             // Equal values of other types can have different texts.
             if !matches!(
                 self.fields[name].field_type,
-                FieldType::String | FieldType::Symbol | FieldType::Int
+                FieldType::String | FieldType::Symbol | FieldType::Int | FieldType::Set
             ) {
-                fault(&path, "only a string, a symbol or an int can be indexed".to_owned());
+                fault(&path, "only a string, a symbol, an int or a set can be indexed".to_owned());
             } else if position == INDEXED_MAX {
                 fault(&path, format!("at most {INDEXED_MAX} fields can be indexed"));
             }

@@ -106,9 +106,14 @@ impl Check<'_> {
         for (key, present, allowed) in [
             ("min", field.min.is_some(), number),
             ("max", field.max.is_some(), number),
-            ("max_chars", field.max_chars.is_some(), text),
+            ("max_chars", field.max_chars.is_some(), text || kind == FieldType::Parties),
+            ("normalise", field.normalise.is_some(), text && field.symbols.is_none()),
             ("symbols", field.symbols.is_some(), text),
-            ("max_items", field.max_items.is_some(), kind == FieldType::Set),
+            (
+                "max_items",
+                field.max_items.is_some(),
+                matches!(kind, FieldType::Set | FieldType::Parties),
+            ),
         ] {
             if present && !allowed {
                 let message = format!("a {} has no {key}", kind.as_str());

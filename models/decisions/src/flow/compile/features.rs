@@ -1,8 +1,8 @@
 //! Compilation of a flow's features. They follow the named windows, and precede the rule sets.
 
-use verdict_config::definition::{FlowDefinition, WindowAggregate};
-use verdict_config::{Code, EvaluationVersion};
-use verdict_rules::{DerivedFacts, FeatureSet};
+use verdict_config::definition::{FeatureDefinition, FlowDefinition, WindowAggregate};
+use verdict_config::{Code, EvaluationVersion, FieldType};
+use verdict_rules::{DerivedFacts, Feature, FeatureSet};
 
 use super::Compiler;
 use crate::dependencies::FlowDependencies;
@@ -44,6 +44,32 @@ impl Compiler<'_> {
             self.finding(format!("features.{name}"), message);
         }
         true
+    }
+
+    /// Compiles the `when` of each source as a feature of its name.
+    pub(super) fn source_conditions(&mut self) {
+        for (name, source) in &self.definition.sources {
+            let Some(when) = source.when.clone().map(FeatureDefinition::Expression) else {
+                continue;
+            };
+            let (path, own_fields) = (format!("sources.{name}.when"), self.definition.fields.len());
+            let is_condition = |it: &Feature| {
+                it.field_type == FieldType::Bool
+                    && it.reads.windows.is_empty()
+                    && it.reads.fields.iter().all(|slot| (*slot as usize) < own_fields)
+            };
+            match FeatureSet::compile([(name, &when)], &self.environment()) {
+                Ok(set) if set.features.iter().all(is_condition) => {
+                    self.source_conditions.features.extend(set.features)
+                }
+                Ok(_) => {
+                    self.fault(Code::RuleType, path, "write a condition over the request's fields")
+                }
+                Err(faults) => {
+                    faults.into_iter().for_each(|it| self.fault(it.code, &path, it.message))
+                }
+            }
+        }
     }
 
     /// Rejects the keys that programs before cluster version 11 cannot read.

@@ -64,7 +64,7 @@ impl Compiler<'_> {
             schema: &self.schema,
             other_flow,
             units: [self.definition.unit.as_deref(), counted.unit.as_deref()],
-            counted: &Schema::new(&counted.fields).evaluated_by(limits.evaluation),
+            counted: &Schema::new(&counted.all_fields()).evaluated_by(limits.evaluation),
             label: counted.label.as_ref().and_then(|label| labels.get(label)).map(Arc::as_ref),
             lists,
             tables,

@@ -73,7 +73,7 @@ fn qualifiers_raise_and_lower_scores() {
     )]);
     let base = score(&one, &query("Ivan Petrof"));
     let with = |country: Option<&'static str>, identifier: Option<&'static str>| {
-        score(&one, &NameQuery { name: "Ivan Petrof", country, identifier })
+        score(&one, &NameQuery { name: "Ivan Petrof", country, identifier, ..NameQuery::default() })
     };
     assert!(with(Some("by"), None) > base && with(Some("by"), None) < 1.0);
     assert!(with(Some("FR"), None) < base);
@@ -81,7 +81,15 @@ fn qualifiers_raise_and_lower_scores() {
     assert_eq!(with(Some("FR"), Some("p123456")), 1.0);
     assert_eq!(with(Some(" "), Some("-")), base);
     assert_eq!(
-        score(&one, &NameQuery { name: "Nobody", country: None, identifier: Some("P123456") }),
+        score(
+            &one,
+            &NameQuery {
+                name: "Nobody",
+                country: None,
+                identifier: Some("P123456"),
+                ..NameQuery::default()
+            }
+        ),
         1.0
     );
     assert_eq!(score(&one, &query("Carpenter")), 1.0);
@@ -93,7 +101,12 @@ fn scores_are_explained() {
         entry("Someone Else", &[], None),
         entry("Ivan Petrov", &[("country", "RU"), ("aliases", "Vanya Petrow")], None),
     ]);
-    let query = NameQuery { name: "Vania Petrow", country: Some("FR"), identifier: Some("1") };
+    let query = NameQuery {
+        name: "Vania Petrow",
+        country: Some("FR"),
+        identifier: Some("1"),
+        ..NameQuery::default()
+    };
     let found = one.find(&query, TimestampMs(0), &mut NameScratch::default()).unwrap();
     assert_eq!(
         (found.entry, found.value.as_ref(), found.spelling.as_ref()),
@@ -116,7 +129,12 @@ fn expired_entries_do_not_count() {
     ]);
     let mut scratch = NameScratch::default();
     let mut found = |as_of: i64| {
-        let query = NameQuery { name: "Ivan Petrov", country: None, identifier: Some("1") };
+        let query = NameQuery {
+            name: "Ivan Petrov",
+            country: None,
+            identifier: Some("1"),
+            ..NameQuery::default()
+        };
         one.find(&query, TimestampMs(as_of), &mut scratch).map(|found| found.entry)
     };
     assert_eq!(found(999), Some(0));
@@ -187,7 +205,7 @@ proptest! {
             entry(value, &[("country", &country), ("aliases", &identifier)], None)
         });
         if let Ok(list) = NameList::build(&ListDefinition { entries: entries.collect(), ..ListDefinition::default() }) {
-            let query = NameQuery { name: &name, country: Some(&country), identifier: Some(&identifier) };
+            let query = NameQuery { name: &name, country: Some(&country), identifier: Some(&identifier), ..NameQuery::default() };
             prop_assert!((0.0..=1.0).contains(&score(&list, &query)));
         }
     }

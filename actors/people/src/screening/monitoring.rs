@@ -1,0 +1,388 @@
+//! The duty that screens all units again, and decides those that are due.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::{Duration, Instant};
+
+use verdict_actors::Handle;
+use verdict_actors::screening::{Baseline, KeyedHit, Scan, Sighting};
+use verdict_api::{FoundHit, ScreenedList, Screening};
+use verdict_cluster::ClusterError;
+use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
+use verdict_cluster::journals::{Source, sources};
+use verdict_cluster::reading::{AskPart, Part};
+use verdict_config::definition::FlowReview;
+use verdict_config::schema::NEW_HIT;
+use verdict_config::time::{DAY_MS, MINUTE_MS, SECOND_MS};
+use verdict_config::{Code, ObjectKind, TimestampMs};
+use verdict_consensus::{Catalogue, ContentHash, Log};
+use verdict_decisions::CompiledFlow;
+use verdict_experiments::event::UnitId;
+use verdict_journal::{DecisionId, JournalRole, Place};
+use verdict_supervision::clock;
+
+use super::{Question, ask, unit_hit};
+use crate::People;
+use crate::case_book::notes::Watch;
+use crate::cases::intake::check_room;
+use crate::cases::upkeep::is_erased;
+use crate::handle::{Agent, Leader};
+
+/// The most units of a flow. Each takes about 150 bytes on the leader during a pass.
+const UNITS_MAX: usize = 10_000_000;
+const PROBLEMS_MAX: usize = 20;
+/// The most hits that the notes on a unit keep.
+const FOUND_MAX: usize = 1_000;
+/// The most old records that a pass lets go in one journal.
+const UNNEEDED_MAX: usize = 100_000;
+/// The time in which a decision that began with the earlier list is recorded.
+const IN_FLIGHT_MS: i64 = MINUTE_MS;
+/// The least pause between two passes without a change, in multiples of the first one's time.
+const PAUSE_FACTOR: i64 = 5;
+/// The tries of a page, because a member may still compile the new list.
+const TRIES_MAX: u32 = 10;
+
+pub(crate) struct MonitorUnits {
+    runtime: Handle,
+    passed: BTreeMap<String, Passed>,
+}
+
+/// The last pass over a flow.
+#[derive(Clone)]
+struct Passed {
+    /// The term, the flow's hash, and the state of the records.
+    key: (u64, [u8; 32], String),
+    /// The time of the next pass by both clocks, because the wall clock may jump.
+    next: (i64, Instant),
+}
+
+/// Returns a text that changes when records may have gone or returned, so that no baseline holds.
+fn state_of_records(cluster: &People) -> String {
+    let losses = cluster.records.list_losses().losses;
+    let newest = losses.iter().map(|loss| loss.found_at).max();
+    format!("{} {} {newest:?}", cluster.log().cluster_id(), losses.len())
+}
+
+impl LeaderDuty for MonitorUnits {
+    type Feature = People;
+    const NAME: &'static str = "screening";
+    const PERIOD: Duration = Duration::from_millis(500);
+
+    fn new(agent: &Agent) -> Self {
+        Self { runtime: agent.runtime.clone(), passed: BTreeMap::new() }
+    }
+
+    async fn run(&mut self, leader: &Leader) -> DutyResult {
+        let (cluster, state) = (&leader.cluster, self.runtime.serving());
+        if state.revision != leader.catalogue.revision() || !cluster.log().trusts_clock() {
+            return Ok(Next::Period);
+        }
+        let mut passed = BTreeMap::new();
+        for (name, served) in state.flows.iter() {
+            let flow = &*served.flow;
+            let Some(review) = flow.definition().monitoring() else { continue };
+            let key = (leader.term, *flow.content_hash(), state_of_records(cluster));
+            let next = match self.passed.get(name).filter(|last| last.key == key) {
+                Some(&Passed { next, .. })
+                    if clock::now().0 < next.0 && Instant::now() < next.1 =>
+                {
+                    next
+                }
+                _ => {
+                    let report = new_report(flow, &leader.catalogue);
+                    let mut pass = Pass {
+                        cluster,
+                        runtime: &self.runtime,
+                        flow,
+                        review,
+                        report,
+                        is_open: false,
+                    };
+                    let mut next_ms = pass.run(&key.2).await?;
+                    // Just after a start, a journal may not drop records yet.
+                    if !self.passed.contains_key(name) {
+                        next_ms = next_ms.min(clock::now().0 + 10 * SECOND_MS);
+                    }
+                    (
+                        next_ms,
+                        Instant::now() + Duration::from_millis(next_ms.abs_diff(clock::now().0)),
+                    )
+                }
+            };
+            passed.insert(name.clone(), Passed { key, next });
+        }
+        self.passed = passed;
+        Ok(Next::Period)
+    }
+}
+
+fn new_report(flow: &CompiledFlow, catalogue: &Catalogue) -> Screening {
+    let lists: BTreeMap<_, _> = flow.screens().map(|it| (it.list, it.definition)).collect();
+    let lists = lists.into_iter().filter_map(|(name, list)| {
+        let object = catalogue.find(ObjectKind::List, name)?;
+        Some(ScreenedList {
+            name: name.to_string(),
+            revision: object.revision,
+            sha256: ContentHash::of(&object.body).to_string(),
+            published: list.published,
+            entries: list.entries.len() as u64,
+        })
+    });
+    let (revision, started_at) = (catalogue.revision(), clock::now());
+    Screening { revision, lists: lists.collect(), started_at, ..Screening::default() }
+}
+
+/// The records of a flow in all journals.
+#[derive(Default)]
+struct Census {
+    /// Each unit's newest record, with the position of its journal.
+    newest: HashMap<UnitId, (Sighting, usize)>,
+    /// The old records that no monitoring needs, by the position of their journal.
+    unneeded: BTreeMap<usize, Vec<u128>>,
+}
+
+impl Census {
+    fn add(&mut self, mut seen: (Sighting, usize)) {
+        if let Some(unit) = seen.0.unit {
+            let known = self.newest.entry(unit).or_insert(seen);
+            if known.0.id == seen.0.id {
+                return;
+            }
+            // A client's newer input goes before a later decision of its older one.
+            if (known.0.origin, known.0.id) < (seen.0.origin, seen.0.id) {
+                std::mem::swap(known, &mut seen);
+            }
+        }
+        self.let_go(seen);
+    }
+
+    fn let_go(&mut self, (record, journal): (Sighting, usize)) {
+        if record.is_old {
+            let ids = self.unneeded.entry(journal).or_default();
+            ids.extend((ids.len() < UNNEEDED_MAX).then_some(record.id));
+        }
+    }
+}
+
+/// One pass over the units of a flow.
+struct Pass<'a> {
+    cluster: &'a People,
+    runtime: &'a Handle,
+    flow: &'a CompiledFlow,
+    review: &'a FlowReview,
+    report: Screening,
+    /// Whether the pass must be repeated to reach every unit.
+    is_open: bool,
+}
+
+impl Pass<'_> {
+    fn add_problem(&mut self, text: String) {
+        self.is_open = true;
+        self.report.problems.extend((self.report.problems.len() < PROBLEMS_MAX).then_some(text));
+    }
+
+    /// Returns the time of the next pass.
+    async fn run(&mut self, records: &str) -> Result<i64, ClusterError> {
+        let (name, flow_hash) = (&**self.flow.name(), *self.flow.content_hash());
+        let (book, began, began_at) = (self.cluster.book().await?, Instant::now(), clock::now());
+        let method = format!("{records} {} {}", self.review.rescreen, self.flow.screening_method());
+        let Watch { baseline, number } = book.watch(name);
+        let baseline = baseline.filter(|(_, known)| *known == method).map(|(baseline, _)| baseline);
+        let last = book.screening(name, number).unwrap_or_default();
+        let has_same_lists = number > 0 && last.lists == self.report.lists;
+        let goes_on = has_same_lists && last.finished_at.is_none();
+        self.report.number = number + u64::from(!goes_on);
+        if goes_on {
+            (self.report.started_at, self.report.new_hits) = (last.started_at, last.new_hits);
+            self.report.reviewed = last.reviewed;
+        }
+        let is_change = baseline.is_none() || !has_same_lists;
+        if is_change && !goes_on {
+            self.save(true, None).await?;
+        }
+        let scan = Scan { flow: name.to_owned(), flow_hash, baseline, from: Place::default() };
+        let due_ms = self.visit_all(scan).await?;
+        self.report.finished_at = (!self.is_open).then(clock::now);
+        let seen_before = TimestampMs(began_at.0 - IN_FLIGHT_MS);
+        let baseline = Baseline { revision: self.report.revision, flow_hash, seen_before };
+        let has_news = self.report.new_hits + self.report.reviewed > 0 || self.is_open;
+        self.save(is_change || goes_on || has_news, (!self.is_open).then_some((baseline, method)))
+            .await?;
+        let is_recent = is_change || began_at.0 - last.started_at.0 < IN_FLIGHT_MS;
+        let wait_ms = match self.is_open {
+            true => 5 * SECOND_MS,
+            false if is_recent => IN_FLIGHT_MS,
+            false => DAY_MS,
+        };
+        let (now_ms, spent_ms) = (clock::now().0, began.elapsed().as_millis() as i64);
+        // The wait for a silent member was no work: a unit takes a millisecond at most.
+        Ok(due_ms
+            .min(now_ms + wait_ms)
+            .max(now_ms + PAUSE_FACTOR * spent_ms.min(self.report.units as i64)))
+    }
+
+    async fn save(
+        &self,
+        has_report: bool,
+        baseline: Option<(Baseline, String)>,
+    ) -> Result<(), ClusterError> {
+        let name = self.flow.name();
+        let saving = self.cluster.change_book(|book| {
+            if has_report {
+                book.put_screening(name, &self.report);
+            }
+            if baseline.is_some() {
+                book.set_watch(name, &Watch { baseline, ..book.watch(name) });
+            }
+            Ok(())
+        });
+        saving.await
+    }
+
+    /// Returns the time at which reviews are due next.
+    async fn visit_all(&mut self, scan: Scan) -> Result<i64, ClusterError> {
+        let (sources, mut census) =
+            (sources(Some(self.cluster), self.runtime).await, Census::default());
+        for node in sources
+            .silent
+            .iter()
+            .chain(&sources.uncovered)
+            .collect::<std::collections::BTreeSet<_>>()
+        {
+            self.add_problem(format!("Node {node} may have further units, and cannot be read."));
+        }
+        for (position, source) in sources.found.iter().enumerate() {
+            if let Err(error) = self.scan((*source, position), scan.clone(), &mut census).await {
+                self.add_problem(format!("Node {} has not read a journal: {error}", source.member));
+            }
+        }
+        let (book, now_ms) = (self.cluster.book().await?, clock::now().0);
+        let every_ms = self.review.every.map_or(i64::MAX, |every| every.0);
+        let (mut next_ms, mut visits) = (now_ms.saturating_add(every_ms), Vec::new());
+        for (unit, (record, journal)) in std::mem::take(&mut census.newest) {
+            tokio::task::coop::consume_budget().await;
+            let (unit, asked_at) = (hex::encode(unit.0), DecisionId(record.origin).at());
+            let has_ended =
+                book.notes(&unit, &scan.flow).ended.is_some_and(|end| asked_at <= end.at);
+            if has_ended || self.review.idle.is_some_and(|idle| now_ms - asked_at.0 > idle.0) {
+                census.let_go((record, journal));
+                continue;
+            }
+            self.report.units += 1;
+            self.report.unclear += u64::from(record.is_unclear);
+            let due_ms = DecisionId(record.id).at().0.saturating_add(every_ms);
+            next_ms = if due_ms > now_ms { next_ms.min(due_ms) } else { next_ms };
+            if record.may_hit || due_ms <= now_ms {
+                visits.push((unit, record, journal, due_ms <= now_ms));
+            }
+        }
+        // Hits come first, and neighbours share their compiled flow.
+        visits.sort_unstable_by_key(|(_, record, ..)| (!record.may_hit, record.id));
+        for (unit, record, journal, is_due) in visits {
+            if let Err(error) = self.visit(sources.found[journal], &unit, record, is_due).await {
+                self.add_problem(format!(
+                    "The unit of {} is not decided again: {error}",
+                    DecisionId(record.id)
+                ));
+            }
+        }
+        // Reviews are gathered, so that a yearly one gives one report a day.
+        next_ms = next_ms.max(now_ms + every_ms / 365);
+        for (journal, ids) in census.unneeded {
+            let source = sources.found[journal];
+            if source.role != JournalRole::Copy
+                && let Err(error) =
+                    ask::<()>(self.cluster, self.runtime, source, Question::LetGo(ids)).await
+            {
+                tracing::warn!(%error, "old records of a monitored flow stay until the next screening");
+            }
+        }
+        Ok(next_ms)
+    }
+
+    async fn scan(
+        &mut self,
+        (source, position): (Source, usize),
+        mut scan: Scan,
+        census: &mut Census,
+    ) -> Result<(), ClusterError> {
+        let mut tries = 0;
+        while census.newest.len() < UNITS_MAX {
+            let asking = self.cluster.ask_part(
+                self.runtime,
+                Part::Other(source),
+                Question::Scan(scan.clone()),
+            );
+            let page = match asking.await {
+                Err(_) if tries < TRIES_MAX && self.is_served() => {
+                    tries += 1;
+                    tokio::time::sleep(MonitorUnits::PERIOD).await;
+                    continue;
+                }
+                response => response?.0,
+            };
+            page.records.into_iter().for_each(|record| census.add((record, position)));
+            for id in page.unreadable {
+                self.add_problem(format!("The record {} cannot be read.", DecisionId(id)));
+            }
+            let Some(next) = page.next else { return Ok(()) };
+            scan.from = next;
+        }
+        let detail = format!("a flow monitors at most {UNITS_MAX} units");
+        Err(ClusterError::new(Code::LimitExceeded, detail, false))
+    }
+
+    fn is_served(&self) -> bool {
+        let state = self.runtime.serving();
+        let served = state.flows.get(&**self.flow.name());
+        served.is_some_and(|served| served.flow.content_hash() == self.flow.content_hash())
+    }
+
+    async fn visit(
+        &mut self,
+        source: Source,
+        unit: &str,
+        record: Sighting,
+        is_due: bool,
+    ) -> Result<(), ClusterError> {
+        let hits: Option<Vec<KeyedHit>> =
+            ask(self.cluster, self.runtime, source, Question::NewHits(record.id)).await?;
+        let Some(hits) = hits.filter(|hits| is_due || !hits.is_empty()) else { return Ok(()) };
+        let cause = if hits.is_empty() { "review" } else { NEW_HIT };
+        // The report has a hit before its decision, after which no pass would find it again.
+        if !hits.is_empty() {
+            self.note(unit, DecisionId(record.id), hits).await?;
+        }
+        let question = Question::DecideAgain(record.id, cause.to_owned());
+        ask::<()>(self.cluster, self.runtime, source, question).await?;
+        self.report.reviewed += u64::from(is_due);
+        Ok(())
+    }
+
+    async fn note(
+        &mut self,
+        unit: &str,
+        id: DecisionId,
+        hits: Vec<KeyedHit>,
+    ) -> Result<(), ClusterError> {
+        let (name, mut report) = (self.flow.name(), self.report.clone());
+        let noting = self.cluster.change_book(|book| {
+            check_room(book)?;
+            let mut notes = book.notes(unit, name);
+            for hit in hits {
+                let found = FoundHit { screening: report.number, hit: unit_hit(id, hit) };
+                if !notes.found.contains(&found) {
+                    notes.found.push(found);
+                    report.new_hits += 1;
+                }
+            }
+            notes.found.drain(..notes.found.len().saturating_sub(FOUND_MAX));
+            if !is_erased(&self.runtime.journals().owned(), unit, id.at()) {
+                book.set_notes(unit, name, &notes);
+                book.put_screening(name, &report);
+            }
+            Ok(report)
+        });
+        self.report = noting.await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,187 @@
+//! The leader's handlers for dismissals, reports and the end of monitoring.
+
+use verdict_actors::screening::KeyedHit;
+use verdict_api::{self as api, Case, HitChoice, Signature, UnitHit, UnitNotes};
+use verdict_cluster::ClusterError;
+use verdict_cluster::audit::{Access, record_access};
+use verdict_cluster::holds::unit_hash;
+use verdict_config::schema::DISMISSED_FIELD;
+use verdict_config::{Code, FieldType, ObjectKind};
+use verdict_consensus::{APPLICATIONS_SINCE, Log};
+use verdict_supervision::clock;
+
+use super::{Question, ask_about, unit_hit};
+use crate::cases::compute;
+use crate::leader_calls::{Answer, Asked, reply};
+
+const PAGE_MAX: usize = 20;
+const HITS_MAX: usize = 10_000;
+const CODE_BYTES_MAX: usize = 64;
+
+fn invalid(detail: impl Into<String>) -> ClusterError {
+    ClusterError::new(Code::InvalidValue, detail, false)
+}
+
+fn absent(detail: &str) -> ClusterError {
+    ClusterError::new(Code::ObjectNotFound, detail, false)
+}
+
+impl Asked<'_> {
+    pub(crate) async fn audit(&self, subject: String) -> Result<(), ClusterError> {
+        record_access(Some(self.cluster), self.runtime, self.caller, Access::Screening { subject })
+            .await
+    }
+
+    fn signature(&self) -> Signature {
+        Signature { by: self.caller.name.to_string(), at: clock::now() }
+    }
+
+    /// Checks the dismissals, the code and the listed fields of a resolution against the case's flow.
+    pub(crate) fn check_findings(
+        &self,
+        case: &Case,
+        request: &api::ResolveRequest,
+    ) -> Result<(), ClusterError> {
+        let fields = request.list.as_ref().map_or(&[][..], |list| &list.fields);
+        if fields.is_empty() && request.dismiss.is_empty() && request.code.is_none() {
+            return Ok(());
+        }
+        if self.cluster.log().command_version() < APPLICATIONS_SINCE {
+            return Err(invalid(format!(
+                "This needs version {APPLICATIONS_SINCE} of the cluster: upgrade it."
+            )));
+        }
+        let state = self.runtime.serving();
+        let flow = &state.flows.get(&case.flow).ok_or_else(|| absent("The flow is deleted."))?.flow;
+        let is_text = |name: &String| {
+            let of = flow.definition().fields.get(name).map(|field| field.field_type);
+            matches!(of, Some(FieldType::String | FieldType::Symbol | FieldType::Set))
+        };
+        if let Some(name) = fields.iter().find(|name| !is_text(name)) {
+            return Err(invalid(format!("The flow has no string, symbol or set {name:.64}.")));
+        }
+        if request.code.as_ref().is_some_and(|it| it.trim().is_empty() || it.len() > CODE_BYTES_MAX)
+        {
+            return Err(invalid(format!("A code has 1 to {CODE_BYTES_MAX} bytes.")));
+        }
+        let may_dismiss = flow.schema().slot(DISMISSED_FIELD).is_some() && case.unit_hash.is_some();
+        if !request.dismiss.is_empty() && !may_dismiss {
+            return Err(invalid(
+                "A dismissal needs a unit, and a flow with parties or `review.rescreen`.",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Finds hits in the newest decision of a case.
+    pub(crate) async fn chosen_hits(
+        &self,
+        case: &Case,
+        choices: &[HitChoice],
+    ) -> Result<Vec<UnitHit>, ClusterError> {
+        let newest = case.decisions.last().and_then(|id| id.parse().ok());
+        let Some(id) = newest.filter(|_| !choices.is_empty()) else { return Ok(Vec::new()) };
+        let hits: Vec<Vec<KeyedHit>> =
+            ask_about(self.cluster, self.runtime, vec![id], Question::RecordedHits).await?;
+        let mut chosen = Vec::<UnitHit>::new();
+        for HitChoice { party, entry_id, list, field } in choices {
+            let fits = |hit: &&KeyedHit| {
+                (hit.party, &hit.entry_id) == (*party, entry_id)
+                    && list.iter().all(|list| *list == hit.list)
+                    && field.iter().all(|field| *field == hit.field)
+            };
+            let found: Vec<_> = hits.iter().flatten().filter(fits).collect();
+            let subject = format!("Party {party} and the entry {entry_id:.64}");
+            let first = found
+                .first()
+                .ok_or_else(|| invalid(format!("{subject} are no hit of the decision {id}.")))?;
+            if found.iter().any(|hit| (&hit.list, &hit.field) != (&first.list, &first.field)) {
+                return Err(invalid(format!(
+                    "{subject} are several hits: add `list` and `field`."
+                )));
+            }
+            chosen.retain(|known| found.iter().all(|hit| hit.key != known.id));
+            chosen.extend(found.into_iter().map(|hit| unit_hit(id, hit.clone())));
+        }
+        Ok(chosen)
+    }
+
+    /// Returns the flow of the path, for a reviewer. A deleted one exists while it has reports.
+    async fn screened_flow(&self) -> Result<&str, ClusterError> {
+        let flow = &self.call.key;
+        self.caller.require_reviews()?;
+        self.caller.require_flow(flow)?;
+        let exists = self.cluster.log().catalogue().find(ObjectKind::Flow, flow).is_some();
+        if !exists && self.cluster.book().await?.watch(flow).number == 0 {
+            return Err(absent("There is no such flow."));
+        }
+        Ok(flow)
+    }
+
+    pub(crate) async fn list_screenings(&self) -> Answer {
+        let api::ScreeningParameters { before, .. } = self.body()?;
+        let (flow, book) = (self.screened_flow().await?.to_owned(), self.cluster.book().await?);
+        let reading = compute(move || {
+            let end = before.unwrap_or(u64::MAX).min(book.watch(&flow).number + 1);
+            let numbers = (1..end).rev().take(PAGE_MAX);
+            let mut screenings: Vec<_> =
+                numbers.filter_map(|it| book.screening(&flow, it)).collect();
+            let units = book.noted_units().filter(|(_, of)| *of == flow);
+            let found = units.flat_map(|(unit, flow)| book.notes(unit, flow).found);
+            let page = end.saturating_sub(PAGE_MAX as u64)..end;
+            for found in found.filter(|it| page.contains(&it.screening)).take(HITS_MAX) {
+                if let Some(own) = screenings.iter_mut().find(|it| it.number == found.screening) {
+                    own.hits.push(found.hit);
+                }
+            }
+            api::ScreeningList { screenings }
+        });
+        reply(&reading.await?)
+    }
+
+    pub(crate) async fn unit_notes(&self) -> Answer {
+        let (api::UnitChoice { unit }, flow) = (self.body()?, self.screened_flow().await?);
+        reply(&self.cluster.book().await?.notes(&unit_hash(self.runtime, &unit)?, flow))
+    }
+
+    async fn change_notes(
+        &self,
+        (unit, step): (&str, &str),
+        change: impl FnOnce(&mut UnitNotes) -> Result<(), ClusterError>,
+    ) -> Answer {
+        let (flow, unit) = (self.screened_flow().await?, unit_hash(self.runtime, unit)?);
+        let changing = self.cluster.change_book(|book| {
+            let mut notes = book.notes(&unit, flow);
+            change(&mut notes)?;
+            book.set_notes(&unit, flow, &notes);
+            Ok(notes)
+        });
+        let notes = changing.await?;
+        self.audit(format!("{step} for the unit {unit} in {flow}")).await?;
+        reply(&notes)
+    }
+
+    pub(crate) async fn take_back(&self) -> Answer {
+        let api::DismissalChoice { unit, id } = self.body()?;
+        let change = |notes: &mut UnitNotes| {
+            let found = notes.dismissals.iter_mut().rfind(|it| it.hit.id == id);
+            let found = found.ok_or_else(|| absent("The unit has no dismissal with this id."))?;
+            found.taken_back.get_or_insert(self.signature());
+            Ok(())
+        };
+        self.change_notes((&unit, "a dismissal is taken back"), change).await
+    }
+
+    pub(crate) async fn end_monitoring(&self) -> Answer {
+        let (api::UnitChoice { unit }, flow) = (self.body()?, self.screened_flow().await?);
+        crate::cases::intake::check_room(&self.cluster.book().await?)?;
+        let last = self.cluster.records.last_decided(self.runtime, flow, &unit).await?;
+        let last = last.ok_or_else(|| absent("The flow has no record of this unit."))?;
+        let change = |notes: &mut UnitNotes| {
+            notes.ended.take_if(|end| end.at < last);
+            notes.ended.get_or_insert(Signature { at: last.max(clock::now()), ..self.signature() });
+            Ok(())
+        };
+        self.change_notes((&unit, "monitoring ends"), change).await
+    }
+}

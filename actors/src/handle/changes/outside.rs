@@ -1,0 +1,54 @@
+//! The checks of a change for what comes from outside: lists of names, and sources.
+
+use verdict_compiler::{ObjectFault, ObjectFinding, ServingState};
+use verdict_config::ObjectKind;
+use verdict_config::definition::{ListDefinition, RolloutDefinition};
+use verdict_consensus::Change;
+use verdict_supervision::clock;
+
+use crate::core::RuntimeCore;
+
+/// Returns a fault for each list of names that would lose half of its entries, also by a rollout.
+pub(super) fn shrinking_lists(changes: &[Change], serving: &ServingState) -> Vec<ObjectFault> {
+    let check = |name: &str, body: &[u8]| {
+        let mut screens = serving.flows.values().flat_map(|served| served.flow.screens());
+        let before = screens.find(|screen| **screen.list == *name)?.definition;
+        serde_json::from_slice::<ListDefinition>(body).ok()?.shrinking_fault(before, clock::now())
+    };
+    let fault_of = |change: &Change| {
+        let fault = match change.kind {
+            ObjectKind::List => check(&change.name, change.body.as_ref()?),
+            ObjectKind::Rollout => {
+                let changes = serde_json::from_slice::<RolloutDefinition>(change.body.as_ref()?)
+                    .ok()?
+                    .changes;
+                let mut lists = changes.iter().filter(|it| it.kind == ObjectKind::List);
+                lists.find_map(|it| check(&it.name, it.body.to_string().as_bytes()))
+            }
+            _ => None,
+        };
+        Some(ObjectFault { object: change.object().ok()?, fault: fault? })
+    };
+    changes.iter().filter_map(fault_of).collect()
+}
+
+/// Returns a finding for each source that this node's settings do not allow.
+pub(super) fn unusable_sources(core: &RuntimeCore, state: &ServingState) -> Vec<ObjectFinding> {
+    let mut findings = Vec::new();
+    for object in state.objects_of(ObjectKind::Flow) {
+        let Some(served) = state.flows.get(object.id.name.as_str()) else { continue };
+        for name in served.flow.definition().sources.keys() {
+            if let Err(cause) = core.sources.find(served.flow.definition(), name) {
+                let message = format!("every call of this node fails: {cause}");
+                findings.push(ObjectFinding {
+                    object: object.id.clone(),
+                    kind: "flow".to_owned(),
+                    path: format!("sources.{name}"),
+                    message,
+                    refusal: None,
+                });
+            }
+        }
+    }
+    findings
+}

@@ -1,0 +1,359 @@
+//! The part of one journal in the monitoring of units. Only ids and hashes leave its node.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json};
+use verdict_config::schema::{CAUSE_FIELD, DISMISSED_FIELD, ORIGIN_FIELD, read_value};
+use verdict_config::{ObjectKind, TimestampMs};
+use verdict_decisions::screening::{ChangedEntries, FlowHit, Glance};
+use verdict_decisions::{CompiledFlow, DecideRequest, DecisionRecord, OpenRecord};
+use verdict_experiments::event::UnitId;
+use verdict_journal::{DecisionId, Place, StoredRecord};
+use verdict_rules::lists::CodeList;
+use verdict_rules::names::NameScratch;
+use verdict_supervision::clock;
+use verdict_supervision::pace::Pace;
+
+use super::recorded_flow::flow_of;
+use super::reviews::is_unreadable;
+use crate::core::RuntimeCore;
+use crate::decide::{Timing, catch_panic, decide};
+use crate::error::RuntimeError;
+use crate::handle::parts::Records;
+use crate::recording::{Recording, record_error};
+
+/// The beginning of the checkpoints `UNIT/FLOW` with what the cluster has noted about units.
+pub const NOTES_PREFIX: &str = "case/unit/";
+/// The time after which a page ends.
+const PAGE_TIME: Duration = Duration::from_millis(500);
+/// The pauses of a scan beside decisions, in multiples of its work.
+const PAUSE_FACTOR: u32 = 3;
+const DECISION_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// The changed entries of the last scan, by the flow's hash and the earlier revision.
+pub(crate) type ChangesCache = Mutex<Option<(([u8; 32], u64), Option<Arc<ChangedEntries>>)>>;
+
+/// A screening that has reached every unit.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Baseline {
+    /// The revision with its lists.
+    pub revision: u64,
+    /// The content hash of its flow.
+    pub flow_hash: [u8; 32],
+    /// The time before which it has seen all records.
+    pub seen_before: TimestampMs,
+}
+
+/// The question for a page of a flow's records.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Scan {
+    /// The flow.
+    pub flow: String,
+    /// The content hash that the node must serve.
+    pub flow_hash: [u8; 32],
+    /// The screening since which only entries have changed.
+    pub baseline: Option<Baseline>,
+    /// The start of the page.
+    pub from: Place,
+}
+
+/// A record as monitoring knows it.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Sighting {
+    /// Its id.
+    pub id: u128,
+    /// The id of the client's decision with the same input.
+    pub origin: u128,
+    /// Its unit, unless it has none or is erased.
+    pub unit: Option<UnitId>,
+    /// Whether it may have a new hit.
+    pub may_hit: bool,
+    /// Whether it has no name, or one that cannot be compared.
+    pub is_unclear: bool,
+    /// Whether it is past the flow's days.
+    pub is_old: bool,
+}
+
+/// The response to a [`Scan`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Sightings {
+    /// The records.
+    pub records: Vec<Sighting>,
+    /// The ids of those that cannot be read.
+    pub unreadable: Vec<u128>,
+    /// The start of the next page, if there is one.
+    pub next: Option<Place>,
+}
+
+/// A hit without any name of a party.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct KeyedHit {
+    /// The hash of list, party and entry.
+    pub key: String,
+    /// The field.
+    pub field: String,
+    /// The position of the party.
+    pub party: u32,
+    /// The list.
+    pub list: String,
+    /// The entry.
+    pub entry_id: String,
+}
+
+impl From<FlowHit<'_>> for KeyedHit {
+    fn from(FlowHit { field, list, hit }: FlowHit<'_>) -> Self {
+        let (field, list, entry_id) =
+            (field.to_owned(), list.to_owned(), hit.entry_id().to_owned());
+        Self { key: hit.found.key, field, party: hit.party, list, entry_id }
+    }
+}
+
+/// Returns the keys of a unit's dismissals that hold.
+pub(crate) fn dismissed_keys(core: &RuntimeCore, flow: &str, unit: &str) -> Vec<String> {
+    let Some(unit) = core.log.unit_key().map(|key| UnitId::new(&key, unit)) else {
+        return Vec::new();
+    };
+    let notes = core.log.checkpoint(&format!("{NOTES_PREFIX}{}/{flow}", hex::encode(unit.0)));
+    let notes: Json = notes.and_then(|it| serde_json::from_slice(&it).ok()).unwrap_or_default();
+    let key_of = |dismissal: &Json| {
+        // The leader removes those of an erased unit a moment later.
+        let decision: DecisionId = dismissal["hit"]["decision_id"].as_str()?.parse().ok()?;
+        let is_erased = core.journals.owned().iter().any(|it| it.is_erased(unit, decision.at()));
+        let holds = dismissal["taken_back"].is_null() && !is_erased;
+        dismissal["hit"]["id"].as_str().filter(|_| holds).map(str::to_owned)
+    };
+    notes["dismissals"].as_array().into_iter().flatten().filter_map(key_of).collect()
+}
+
+/// A record of a unit that is not erased.
+struct Kept {
+    stored: StoredRecord,
+    record: DecisionRecord,
+    input: Map<String, Json>,
+    unit: Arc<str>,
+}
+
+impl Kept {
+    fn of(core: &RuntimeCore, stored: Option<StoredRecord>) -> Result<Option<Self>, RuntimeError> {
+        let Some(stored) = stored else { return Ok(None) };
+        let record = core.recording.decode(&stored)?;
+        let journals = [&core.recording.journal, &core.journals.own];
+        let is_erased = |unit: &str| {
+            record.is_erased() || journals.iter().any(|it| it.is_name_erased(unit, stored.at))
+        };
+        let Some(unit) = record.unit().filter(|unit| !is_erased(unit)).cloned() else {
+            return Ok(None);
+        };
+        Ok(Some(Self { input: record.input().map_err(record_error)?, stored, record, unit }))
+    }
+
+    fn origin(&self) -> DecisionId {
+        let origin = self.input.get(ORIGIN_FIELD).and_then(|it| it.as_str()?.parse().ok());
+        origin.unwrap_or(self.stored.id)
+    }
+
+    /// Returns the hits that the decision had.
+    fn hits(&self, core: &RuntimeCore) -> Result<Vec<KeyedHit>, RuntimeError> {
+        let open = &self.record.open;
+        let flow = flow_of(core, open, OpenRecord::stored_flow(&self.stored.open))?;
+        let hits = flow.hits(&self.input, open.as_of, &mut NameScratch::default());
+        Ok(hits.into_iter().map(Into::into).collect())
+    }
+}
+
+fn served(core: &RuntimeCore, flow: &str) -> Result<Arc<CompiledFlow>, RuntimeError> {
+    let found = core.serving.state().flows.get(flow).map(|served| Arc::clone(&served.flow));
+    found.ok_or_else(|| RuntimeError::FlowNotFound(flow.to_owned()))
+}
+
+fn changes_since(
+    core: &RuntimeCore,
+    flow: &CompiledFlow,
+    revision: u64,
+) -> Option<Arc<ChangedEntries>> {
+    let (mut cache, key) = (core.changed_entries.lock(), (*flow.content_hash(), revision));
+    cache.take_if(|(known, _)| *known != key);
+    let compile = || {
+        let before = core.log.catalogue().at_revision(revision).ok()?;
+        flow.changes_since(|name| before.find(ObjectKind::List, name)?.parse().ok()).map(Arc::new)
+    };
+    cache.get_or_insert_with(|| (key, compile())).1.clone()
+}
+
+fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
+    let (journal, flow) = (&core.recording.journal, served(core, &scan.flow)?);
+    let Some(unit_key) = core.log.unit_key().filter(|_| *flow.content_hash() == scan.flow_hash)
+    else {
+        return Err(RuntimeError::Invalid(
+            "the node serves another version of the flow".to_owned(),
+        ));
+    };
+    let rescreens = flow.definition().monitoring().is_some_and(|review| review.rescreen);
+    let changed = scan.baseline.and_then(|it| changes_since(core, &flow, it.revision));
+    let (end, old_before_ms) = (journal.places().end, journal.expired_before(&scan.flow));
+    let page = journal.decisions_in(&scan.flow, &(scan.from..end))?;
+    let mut found =
+        Sightings { next: Some(page.next).filter(|next| *next < end), ..Sightings::default() };
+    let (started, now, mut scratch) = (Instant::now(), clock::now(), NameScratch::default());
+    let mut pace =
+        Pace::new(started, core.journals.own.records_written()).with_pause_factor(PAUSE_FACTOR);
+    for (place, row) in page.rows {
+        if started.elapsed() > PAGE_TIME {
+            found.next = Some(place);
+            break;
+        }
+        pace.rest(core.journals.own.records_written());
+        let kept =
+            match journal.record_at(place).map_err(Into::into).and_then(|it| Kept::of(core, it)) {
+                Err(error) if is_unreadable(&error) => {
+                    found.unreadable.push(row.id);
+                    continue;
+                }
+                kept => kept?,
+            };
+        let outdated =
+            kept.as_ref().filter(|it| rescreens && it.record.open.flow_hash != scan.flow_hash);
+        let glance = outdated.map(|kept| {
+            let has_seen = |it: Baseline| {
+                kept.stored.at < it.seen_before || kept.record.open.flow_hash == it.flow_hash
+            };
+            let changed = changed.as_deref().filter(|_| scan.baseline.is_some_and(has_seen));
+            flow.glance(&kept.input, changed, now, &mut scratch)
+        });
+        found.records.push(Sighting {
+            id: row.id,
+            origin: kept.as_ref().map_or(row.id, |kept| kept.origin().0),
+            unit: kept.map(|kept| UnitId::new(&unit_key, &kept.unit)),
+            may_hit: glance == Some(Glance::Hit),
+            is_unclear: glance == Some(Glance::Unclear),
+            is_old: row.at_ms < old_before_ms,
+        });
+    }
+    Ok(found)
+}
+
+#[expect(clippy::missing_errors_doc, reason = "all have the errors of the journal")]
+impl Records<'_> {
+    /// Reads a page of a monitored flow, and compares its names with the lists.
+    pub async fn scan_units(self, question: Scan) -> Result<Sightings, RuntimeError> {
+        self.handle.blocking("screening", move |core| scan(core, &question)).await
+    }
+
+    /// Reads something of a record; `None` if it is gone or erased.
+    async fn with_kept<T: Send + 'static>(
+        self,
+        id: DecisionId,
+        read: impl FnOnce(&RuntimeCore, Kept) -> Result<T, RuntimeError> + Send + 'static,
+    ) -> Result<Option<T>, RuntimeError> {
+        let work = move |core: &RuntimeCore| {
+            Kept::of(core, core.recording.journal.get(id)?)?
+                .map(|kept| read(core, kept))
+                .transpose()
+        };
+        self.handle.blocking("screening", work).await
+    }
+
+    /// Returns the hits that a decision had.
+    pub async fn recorded_hits(
+        self,
+        id: DecisionId,
+    ) -> Result<Option<Vec<KeyedHit>>, RuntimeError> {
+        self.with_kept(id, |core, kept| kept.hits(core)).await
+    }
+
+    /// Returns the hits that a decision's input has now, did not have then, and nobody has dismissed.
+    pub async fn new_hits(self, id: DecisionId) -> Result<Option<Vec<KeyedHit>>, RuntimeError> {
+        let find = |core: &RuntimeCore, mut kept: Kept| {
+            let flow = served(core, &kept.stored.flow)?;
+            // Without the earlier flow every hit is new.
+            let known = kept.hits(core).unwrap_or_default();
+            let mut keys = dismissed_keys(core, flow.name(), &kept.unit);
+            keys.extend(known.into_iter().map(|hit| hit.key));
+            kept.input.insert(DISMISSED_FIELD.to_owned(), keys.into());
+            let hits = flow.hits(&kept.input, clock::now(), &mut NameScratch::default());
+            Ok(hits.into_iter().map(Into::into).collect())
+        };
+        self.with_kept(id, find).await
+    }
+
+    /// Returns the hashed entries of a list for the values of some fields of a decision.
+    pub async fn list_entries(
+        self,
+        id: DecisionId,
+        fields: Vec<String>,
+        key: String,
+    ) -> Result<Option<Vec<String>>, RuntimeError> {
+        let hash = move |core: &RuntimeCore, kept: Kept| {
+            let flow = served(core, &kept.stored.flow)?;
+            let read = |name: &String| {
+                read_value(flow.definition().fields.get(name)?, kept.input.get(name)?).ok()
+            };
+            let values = fields.iter().filter_map(read).map(|value| value.to_json());
+            let items: Vec<Json> =
+                values.flat_map(|it| it.as_array().cloned().unwrap_or(vec![it])).collect();
+            let texts =
+                items.iter().filter_map(Json::as_str).filter(|text| !text.trim().is_empty());
+            Ok(texts.map(|text| CodeList::hashed_entry(&key, text)).collect())
+        };
+        self.with_kept(id, hash).await
+    }
+
+    /// Decides the input of a record again, durably, in this node's own journal. A repetition adds nothing.
+    pub async fn decide_again(self, id: DecisionId, cause: &str) -> Result<(), RuntimeError> {
+        let _admitted = self.handle.admit()?;
+        // An erasure that follows the read also covers the new record.
+        let timing = Timing { is_patient: true, ..Timing::starting_now(DECISION_TIMEOUT) };
+        let Some(kept) = self.with_kept(id, |_, kept| Ok(kept)).await? else { return Ok(()) };
+        let (state, flow) = (self.core.serving.state(), served(self.core, &kept.stored.flow)?);
+        let given = [(CAUSE_FIELD, cause.to_owned()), (ORIGIN_FIELD, kept.origin().to_string())];
+        let given = given.into_iter().map(|(name, text)| (name.to_owned(), text.into()));
+        let own =
+            kept.input.into_iter().filter(|(name, _)| flow.definition().fields.contains_key(name));
+        let request = DecideRequest {
+            input: own.collect(),
+            unit: Some(kept.unit.to_string()),
+            request_id: Some(format!("{cause}-{id}-{}", hex::encode(&flow.content_hash()[..4]))),
+            supplied: vec![(*flow.content_hash(), given.collect())],
+            ..DecideRequest::default()
+        };
+        let recording = Recording { journal: self.core.journals.own.clone() };
+        let core = RuntimeCore { recording, shared: Arc::clone(&self.core.shared) };
+        catch_panic(Box::pin(decide(&core, &state, flow.name(), request, timing))).await?;
+        Ok(core.recording.journal.sync_all_written().await?)
+    }
+
+    /// Drops old records that no monitoring needs.
+    pub async fn let_go(self, ids: Vec<u128>) -> Result<(), RuntimeError> {
+        let ids = ids.into_iter().map(DecisionId).collect();
+        self.handle
+            .blocking("screening", move |core| Ok(core.recording.journal.let_go(&ids)?))
+            .await
+    }
+
+    /// Returns the time of a unit's newest decision in a flow, without tests.
+    pub async fn last_decided(
+        self,
+        flow: String,
+        unit: UnitId,
+    ) -> Result<Option<TimestampMs>, RuntimeError> {
+        let search = move |core: &RuntimeCore| {
+            crate::handle::journals::apply_policy(core);
+            let mut query =
+                verdict_journal::SearchQuery { flow: Some(flow), limit: 1, ..Default::default() };
+            loop {
+                let page = core
+                    .recording
+                    .journal
+                    .search_where(&query, &[unit], &|it| it.unit == Some(unit) && !it.is_erased)?;
+                query.cursor = page.next;
+                if !page.hits.is_empty() || query.cursor.is_none() {
+                    return Ok(page.hits.first().map(|hit| hit.at));
+                }
+            }
+        };
+        self.handle.blocking("screening", search).await
+    }
+}

@@ -1,0 +1,107 @@
+//! Normal forms of the values that link units, so that two spellings of one value are equal.
+
+use serde::{Deserialize, Serialize};
+use unicode_normalization::UnicodeNormalization;
+use unicode_normalization::char::is_combining_mark;
+
+/// The kind of value that a field is normalised as.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum NormalForm {
+    /// Capitals and digits.
+    Iban,
+    /// Digits, with `+` before a country's code.
+    Phone,
+    /// Small letters, without a `+tag`, and at Gmail without dots.
+    Email,
+    /// Host and path, without scheme, `www.`, port and query.
+    #[serde(alias = "web", alias = "website")]
+    Url,
+    /// Small words without marks and punctuation, the usual ones abbreviated.
+    Address,
+}
+
+const ADDRESS_WORDS: &str = "street:st saint:st road:rd avenue:ave av:ave boulevard:blvd lane:ln \
+    drive:dr court:ct place:pl square:sq highway:hwy parkway:pkwy terrace:ter suite:ste \
+    apartment:apt floor:fl building:bldg north:n south:s east:e west:w";
+
+impl NormalForm {
+    /// Returns the normal form of a text. A second application changes nothing.
+    #[must_use]
+    pub fn apply(self, text: &str) -> String {
+        let visible: String = text.nfkc().filter(|it| !crate::is_invisible(*it)).collect();
+        let text = visible.trim().to_lowercase();
+        match self {
+            Self::Iban => {
+                let plain = text.replace(|it: char| !it.is_ascii_alphanumeric(), "");
+                plain.trim_start_matches("iban").to_uppercase()
+            }
+            Self::Phone => phone(&text),
+            Self::Email => email(&text),
+            Self::Url => url(&text),
+            Self::Address => address(&text),
+        }
+    }
+}
+
+fn phone(text: &str) -> String {
+    let mut lead = text.chars().take_while(|it| !it.is_numeric());
+    let digits = |text: &str| text.replace(|it: char| !it.is_numeric(), "");
+    let number = text.trim_start_matches(|it: char| !it.is_numeric());
+    let number = number.split(['x', '#']).next().unwrap_or_default();
+    if !number.is_empty() && (lead.any(|it| it == '+') || digits(number).starts_with("00")) {
+        return format!("+{}", digits(&number.replace("(0)", "")).trim_start_matches('0'));
+    }
+    digits(number)
+}
+
+fn email(text: &str) -> String {
+    let text = text.rsplit('<').next().unwrap_or(text).trim_end_matches(['>', '.']);
+    let Some((user, host)) = text.trim_start_matches("mailto:").rsplit_once('@') else {
+        return text.to_owned();
+    };
+    let user = user.split('+').next().filter(|it| !it.is_empty()).unwrap_or(user);
+    match host {
+        "gmail.com" | "googlemail.com" => format!("{}@gmail.com", user.replace('.', "")),
+        _ => format!("{user}@{host}"),
+    }
+}
+
+/// The path stays, because many shops share the host of one marketplace.
+fn url(text: &str) -> String {
+    let text = text.split(['?', '#']).next().unwrap_or(text);
+    let text = text.split_once("://").filter(|it| !it.0.contains('/')).map_or(text, |it| it.1);
+    let (host, path) = text.split_at(text.find('/').unwrap_or(text.len()));
+    let host = host.rsplit('@').next().and_then(|it| it.split(':').next()).unwrap_or(host);
+    [host.trim_start_matches("www.").trim_end_matches('.'), path.trim_end_matches('/')].concat()
+}
+
+fn address(text: &str) -> String {
+    let letters = text.nfd().filter(|it| !is_combining_mark(*it) && !['\'', '’'].contains(it));
+    let plain = letters.nfc().collect::<String>().replace('ß', "ss").replace("strasse", "str");
+    let words = plain.split(|it: char| !it.is_alphanumeric()).filter(|word| !word.is_empty());
+    let short = |word: &str| {
+        ADDRESS_WORDS.split(' ').find_map(|pair| pair.strip_prefix(word)?.strip_prefix(':'))
+    };
+    words.map(|word| short(word).unwrap_or(word)).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::NormalForm::*;
+
+    #[test]
+    fn spellings_of_one_value_become_equal() {
+        for (form, text, normal) in [
+            (Iban, "IBAN: de89 3704\u{a0}0044-05", "DE893704004405"),
+            (Phone, "0044 (0)20 7946-0958 ext. 2", "+442079460958"),
+            (Phone, "Fax (020) 7946", "0207946"),
+            (Email, "Ann <A.Nn+shop@GoogleMail.com>", "ann@gmail.com"),
+            (Email, "a.nn@example.com", "a.nn@example.com"),
+            (Url, "HTTPS://www.Example.com:443/shop/?a=1", "example.com/shop"),
+            (Address, "12, High Street\nZürich", "12 high st zurich"),
+        ] {
+            assert_eq!([form.apply(text), form.apply(normal)], [normal; 2]);
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! The calls of a flow's sources, and the reading of their answers.
+//!
+//! An answer becomes fields of the input. So records, replays and backtests have it like any other.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use serde_json::{Map, Value as Json};
+use verdict_config::definition::fill_template;
+use verdict_config::schema::read_value;
+use verdict_config::{FieldType, Value};
+
+use super::Session;
+use crate::flow::CompiledFlow;
+
+/// The state of a source that has answered.
+pub const ANSWERED: &str = "ok";
+/// The state of a source whose condition did not hold, or whose path lacks a value.
+pub const SKIPPED: &str = "skipped";
+/// The state of a source without an answer.
+pub const FAILED: &str = "failed";
+/// The state of a source that does not know the subject.
+pub const NOT_FOUND: &str = "not_found";
+/// The state of a source with a value that cannot be sent, or a part of another type in its answer.
+const INVALID: &str = "invalid";
+
+/// A request to a source.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SourceCall {
+    /// Path and query, encoded.
+    pub path: String,
+    /// The JSON of a POST.
+    pub body: Option<String>,
+}
+
+fn text_of(value: Json) -> String {
+    match value {
+        Json::String(text) => text,
+        Json::Null => String::new(),
+        other => other.to_string(),
+    }
+}
+
+fn percent_encoded(text: &str) -> String {
+    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encode).collect()
+}
+
+/// Finds a part by its pointer. A language model gives its JSON as a text, often between fences.
+fn find_part(answer: &Json, pointer: &str) -> Option<Json> {
+    let mut part = Cow::Borrowed(answer);
+    for step in pointer.split('/').skip(1) {
+        if let Some(text) = part.as_str() {
+            let text = text.trim().trim_start_matches("```json").trim_matches('`');
+            part = Cow::Owned(serde_json::from_str(text).ok()?);
+        }
+        part = Cow::Owned(part.pointer(&format!("/{step}")).cloned().unwrap_or_default());
+    }
+    Some(part.into_owned())
+}
+
+impl Session {
+    pub(super) fn field_json(&self, name: &str) -> Option<Json> {
+        let slot = self.inputs.flow.schema.slot(name)?;
+        Some(self.inputs.facts.get(slot).map(Value::to_json).unwrap_or_default())
+    }
+
+    fn fill_body(&self, body: &Json) -> Json {
+        match body {
+            Json::Array(items) => items.iter().map(|item| self.fill_body(item)).collect(),
+            Json::Object(members) => {
+                members.iter().map(|(key, it)| (key, self.fill_body(it))).collect()
+            }
+            Json::String(text) => {
+                // A field that stands alone keeps its type.
+                let name = text.strip_prefix('{').and_then(|it| it.strip_suffix('}'));
+                let value = |name: &str| text_of(self.field_json(name).unwrap_or_default());
+                let alone =
+                    name.filter(|name| !name.contains('.')).and_then(|name| self.field_json(name));
+                alone.unwrap_or_else(|| fill_template(text, value).into())
+            }
+            other => other.clone(),
+        }
+    }
+
+    /// Returns each source's call, or its state if there is none, in the order of the flow.
+    #[must_use]
+    pub fn source_calls(&self) -> Vec<Result<SourceCall, &'static str>> {
+        let (inputs, conditions) = (&self.inputs, &self.inputs.flow.source_conditions);
+        let values = conditions.evaluate(&inputs.facts, &[], inputs.as_of, |_| None);
+        let mut calls = Vec::new();
+        for (name, source) in &inputs.flow.definition.sources {
+            let condition = conditions.features.iter().position(|it| *it.name == **name);
+            let mut is_due = inputs.stages.flow
+                && condition.is_none_or(|at| values[at] == Some(Value::Bool(true)));
+            let path = fill_template(&source.path, |name| {
+                let text = text_of(self.field_json(name).unwrap_or_default());
+                is_due &= !text.is_empty();
+                percent_encoded(&text)
+            });
+            calls.push(match is_due {
+                false => Err(SKIPPED),
+                true if path.split(['/', '?']).any(|step| [".", ".."].contains(&step)) => {
+                    Err(INVALID)
+                }
+                true => Ok(SourceCall {
+                    path,
+                    body: source.body.as_ref().map(|it| self.fill_body(it).to_string()),
+                }),
+            });
+        }
+        calls
+    }
+
+    /// Returns the sources that were due and have neither a state nor a part, as in a test or a backtest.
+    pub fn unanswered_sources(&self) -> impl Iterator<Item = &String> {
+        let has = |name: String| self.field_json(&name).is_some_and(|value| !value.is_null());
+        let sources = self.inputs.flow.definition.sources.iter().enumerate();
+        sources.filter_map(move |(at, (name, source))| {
+            let is_given = has(format!("sources.{name}"))
+                || source.fields.keys().any(|part| has(format!("sources.{name}.{part}")));
+            (!is_given && self.source_calls()[at] != Err(SKIPPED)).then_some(name)
+        })
+    }
+
+    /// Returns the entries of `degraded` for sources and stale lists.
+    pub(super) fn outside_marks(&self) -> impl Iterator<Item = Arc<str>> {
+        let flow = &self.inputs.flow;
+        let sources = flow.definition.sources.keys().filter_map(|name| {
+            let state = self.field_json(&format!("sources.{name}"))?;
+            let state = state.as_str().filter(|state| ![ANSWERED, SKIPPED].contains(state))?;
+            Some(format!("source_{state}:{name}"))
+        });
+        let sources =
+            sources.chain(self.unanswered_sources().map(|name| format!("source_{FAILED}:{name}")));
+        let lists =
+            flow.stale_lists(self.inputs.received_at).map(|name| format!("list_stale:{name}"));
+        sources.chain(lists).map(Arc::from)
+    }
+}
+
+impl CompiledFlow {
+    /// Returns the fields for the answer of a source, or for its state without one.
+    #[must_use]
+    pub fn read_answer(&self, source: &str, answer: Result<&Json, &str>) -> Map<String, Json> {
+        let (mut fields, mut state) = (Map::new(), answer.err().unwrap_or(ANSWERED));
+        for (part, written) in self.definition.sources.get(source).iter().flat_map(|it| &it.fields)
+        {
+            let Ok(answer) = answer else { break };
+            let name = format!("sources.{source}.{part}");
+            let field = self.schema.slot(&name).and_then(|slot| self.schema.field(slot));
+            let found =
+                match find_part(answer, written.at.as_deref().unwrap_or(&format!("/{part}"))) {
+                    Some(Json::Null) => continue,
+                    // Registries give codes as numbers.
+                    Some(Json::Number(code)) if written.field_type == FieldType::Symbol => {
+                        Some(code.to_string().into())
+                    }
+                    found => found,
+                };
+            match field.zip(found).and_then(|((_, field), json)| read_value(field, &json).ok()) {
+                Some(value) => drop(fields.insert(name, value.to_json())),
+                None => state = INVALID,
+            }
+        }
+        fields.insert(format!("sources.{source}"), state.into());
+        fields
+    }
+}

@@ -1,0 +1,239 @@
+//! Types, births, countries and numbers, and their effect on a score from evaluation version 4 on.
+
+use std::collections::HashMap;
+
+use sha2::{Digest, Sha256};
+use verdict_config::TimestampMs;
+use verdict_config::countries::country_code;
+use verdict_config::definition::ListEntry;
+use verdict_config::party::{Birth, PartyType};
+
+use super::NameQuery;
+use super::qualifiers::{fold_country, fold_identifier};
+
+/// The score from which a name is similar, so that equal particulars raise it.
+const SIMILAR_FROM: f64 = 0.5;
+/// Factor on a match with a weak alias.
+const WEAK_ALIAS: f64 = 0.62;
+/// The highest score of a match that needs a person.
+const UNSETTLED_MAX: f64 = 0.9;
+/// The score of an equal number of which nothing else is sure.
+const NUMBER_ALONE: f64 = 0.75;
+
+const YEAR_MS: i64 = 31_556_952_000;
+
+/// What a query or an entry says beside its name.
+#[derive(Debug, Clone, Default)]
+pub struct Particulars {
+    pub party_type: Option<PartyType>,
+    births: Box<[Birth]>,
+    countries: Box<[Box<str>]>,
+    pub identifiers: Box<[Box<str>]>,
+    /// A hash of all that a dismissal depends on.
+    pub content: [u8; 16],
+}
+
+/// The match of the names alone.
+#[derive(Debug, Clone, Copy)]
+pub struct Likeness {
+    pub score: f64,
+    pub is_weak_alias: bool,
+    /// Whether two different names share only one distinctive word, or the entry's last name is absent.
+    pub is_partial: bool,
+}
+
+pub fn hash<'t>(parts: impl IntoIterator<Item = &'t [u8]>) -> [u8; 16] {
+    let mut hasher = Sha256::new();
+    for part in parts {
+        hasher.update((part.len() as u64).to_le_bytes());
+        hasher.update(part);
+    }
+    hasher.finalize().first_chunk().copied().unwrap_or_default()
+}
+
+/// Returns the values of a qualifier.
+pub fn values<'e>(entry: &'e ListEntry, name: &str) -> impl Iterator<Item = &'e str> + use<'e> {
+    let text = entry.qualifiers.get(name).map_or("", String::as_str);
+    text.split([';', '|']).map(str::trim).filter(|value| !value.is_empty())
+}
+
+fn countries(text: &str) -> Vec<Box<str>> {
+    let code = |text: &str| country_code(text).map(Box::from);
+    let parts = || text.split(',').filter_map(|it| code(it).or_else(|| fold_country(it))).collect();
+    code(text).map_or_else(parts, |code| vec![code])
+}
+
+/// Returns a sentence about the first qualifier of an entry that cannot be read.
+pub fn find_unread(entry: &ListEntry) -> Option<String> {
+    let find = |name: &str, is_read: &dyn Fn(&str) -> bool, advice: &str| {
+        let text = values(entry, name).find(|text| !is_read(text))?;
+        Some(format!("{name} {text:?} of {:?} lowers no score: write {advice}", entry.value))
+    };
+    let is_country = |text: &str| countries(text).iter().all(|code| code.len() == 2);
+    find("type", &|it| PartyType::parse(it).is_some(), "person, company or vessel")
+        .or_else(|| {
+            find("born", &|it| Birth::parse(it).is_some(), "1970-01-31, 1970 or 1968..1972")
+        })
+        .or_else(|| find("country", &is_country, "its code"))
+}
+
+impl Particulars {
+    pub fn of_entry(entry: &ListEntry) -> Self {
+        let mut content = vec![entry.value.trim()];
+        for name in
+            ["id", "type", "born", "country", "identifier", "aliases", "weak_aliases", "programme"]
+        {
+            content.push("");
+            let start = content.len();
+            content.extend(values(entry, name));
+            content[start..].sort_unstable();
+        }
+        // The birth that cannot be read may be the right one.
+        let births: Option<_> = values(entry, "born").map(Birth::parse).collect();
+        let identifiers = values(entry, "identifier").flat_map(|text| text.split(','));
+        Self {
+            party_type: entry.qualifiers.get("type").and_then(|text| PartyType::parse(text)),
+            births: births.unwrap_or_default(),
+            countries: values(entry, "country").flat_map(countries).collect(),
+            identifiers: identifiers.filter_map(fold_identifier).collect(),
+            content: hash(content.into_iter().map(str::as_bytes)),
+        }
+    }
+
+    pub fn of_query(query: &NameQuery<'_>, as_of: TimestampMs) -> Self {
+        // A placeholder or a slip of the century must not clear a listed person.
+        let is_possible = |birth: &Birth| {
+            birth.years.0 > 1900 && i64::from(birth.years.0) <= 1970 + as_of.0 / YEAR_MS
+        };
+        let NameQuery { name, party_type, born, country, identifier, .. } = *query;
+        let content = [Some(name), party_type.map(PartyType::as_str), born, country, identifier];
+        Self {
+            party_type,
+            births: born.and_then(Birth::parse).filter(is_possible).into_iter().collect(),
+            countries: country.map(countries).unwrap_or_default().into(),
+            identifiers: identifier.and_then(fold_identifier).into_iter().collect(),
+            content: hash(content.map(|text| text.unwrap_or_default().trim().as_bytes())),
+        }
+    }
+
+    /// Returns whether the types allow a match.
+    pub fn may_be(&self, entry: &Self) -> bool {
+        self.party_type.zip(entry.party_type).is_none_or(|(own, listed)| own == listed)
+    }
+
+    pub fn has_birth_of(&self, entry: &Self) -> bool {
+        self.births.iter().any(|own| entry.births.contains(own))
+    }
+
+    /// Returns `None` if a country is absent, or is no known one and so may be the other.
+    fn shares_country(&self, entry: &Self) -> Option<bool> {
+        let is_known =
+            |of: &Self| !of.countries.is_empty() && of.countries.iter().all(|it| it.len() == 2);
+        let is_shared = self.countries.iter().any(|own| entry.countries.contains(own));
+        (is_shared || (is_known(self) && is_known(entry))).then_some(is_shared)
+    }
+
+    /// Returns the share by which the births raise a score, their factor on it, and the reason.
+    fn compare_births(&self, entry: &Self) -> Option<(f64, f64, &'static str)> {
+        let own = self.births.first()?;
+        Some(match entry.births.iter().map(|birth| own.years_from(*birth)).min()? {
+            0 if own.day.is_some() && entry.births.contains(own) => (0.5, 1.0, "the same day"),
+            0 if entry.births.iter().any(|birth| own.may_be(*birth)) => {
+                (0.25, 1.0, "the same year")
+            }
+            0 => (0.0, 0.9, "another day of the year"),
+            1..=2 => (0.0, 0.85, "up to 2 years apart"),
+            3..=5 => (0.0, 0.75, "up to 5 years apart"),
+            _ => (0.0, 0.6, "more than 5 years apart"),
+        })
+    }
+
+    /// Returns the score of a query against an entry. `note` gets each step with the score after it.
+    pub fn qualify(
+        &self,
+        entry: &Self,
+        names: Likeness,
+        note: &mut dyn FnMut(&'static str, &str, f64),
+    ) -> f64 {
+        let mut step = |kind, detail: &str, score: f64| {
+            note(kind, detail, score);
+            score
+        };
+        let is_similar = names.score >= SIMILAR_FROM;
+        let raised =
+            |score: f64, share: f64| score + (1.0 - score) * if is_similar { share } else { 0.0 };
+        let mut score = names.score;
+        if names.is_weak_alias {
+            score = step("alias", "the alias is weak", score * WEAK_ALIAS);
+        }
+        if self.party_type.and(entry.party_type).is_some() {
+            step("type", "the types are equal", score);
+        }
+        let shares_country = self.shares_country(entry);
+        score = match shares_country {
+            Some(true) => step("country", "the entry has this country", raised(score, 0.25)),
+            Some(false) => step("country", "the entry has other countries", score * 0.92),
+            None => score,
+        };
+        if let Some((share, factor, detail)) = self.compare_births(entry) {
+            score = step("born", detail, raised(score, share) * factor);
+        }
+        if names.is_partial && score > UNSETTLED_MAX {
+            score = step("words", "a part of a name settles nothing", UNSETTLED_MAX);
+        }
+        let Some(number) = self.identifiers.first().filter(|_| !entry.identifiers.is_empty())
+        else {
+            return score;
+        };
+        // Registers count from 1, so many of them give out the same few digits.
+        let is_long = number.len() >= if number.contains(char::is_alphabetic) { 7 } else { 9 };
+        let (detail, score) = match (is_long, shares_country) {
+            _ if !entry.identifiers.contains(number) => ("the identifiers differ", score * 0.9),
+            _ if is_similar => ("the identifiers are equal", 1.0),
+            (true, None | Some(true)) if self.compare_births(entry).is_none_or(|it| it.0 > 0.0) => {
+                ("the identifiers are equal", 1.0)
+            }
+            (true, _) | (false, Some(true)) => {
+                ("the identifiers are equal, and the names are not", NUMBER_ALONE)
+            }
+            (false, _) => ("a short number alone says nothing", score),
+        };
+        step("identifier", detail, score)
+    }
+}
+
+/// The births of a list by country, which can rule out a person whose name cannot be compared.
+#[derive(Debug, Clone, Default)]
+pub struct Births {
+    by_country: HashMap<Box<str>, Vec<Birth>>,
+    /// The days of the entries without a country.
+    days: std::collections::HashSet<(i16, (i8, i8))>,
+    people: usize,
+    dated: usize,
+}
+
+impl Births {
+    pub fn add(&mut self, entry: &Particulars) {
+        self.people += usize::from(matches!(entry.party_type, None | Some(PartyType::Person)));
+        self.dated += usize::from(!entry.births.is_empty());
+        for birth in &entry.births {
+            self.days.extend(
+                birth.day.filter(|_| entry.countries.is_empty()).map(|day| (birth.years.0, day)),
+            );
+            for country in &entry.countries {
+                self.by_country.entry(country.clone()).or_default().push(*birth);
+            }
+        }
+    }
+
+    /// Returns whether nobody on the list may have the query's birth and its country.
+    /// That says little unless nine of ten people have a birth.
+    pub fn rule_out(&self, query: &Particulars) -> bool {
+        let ([birth], [country]) = (&*query.births, &*query.countries) else { return false };
+        let mut compatriots = self.by_country.get(country).into_iter().flatten();
+        10 * self.dated >= 9 * self.people
+            && country.len() == 2
+            && birth.day.is_some_and(|day| !self.days.contains(&(birth.years.0, day)))
+            && !compatriots.any(|other| other.may_be(*birth))
+    }
+}

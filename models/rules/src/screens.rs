@@ -1,0 +1,159 @@
+//! The calls of `name_match` by themselves, for evidence, dismissals and the monitoring of units.
+
+use std::sync::Arc;
+
+use verdict_config::definition::{ListDefinition, ListEntry};
+use verdict_config::{TimestampMs, Value};
+
+use crate::expression::{AtomKind, Constant, NameCall, Term};
+use crate::names::{MATCH_FROM, NameGap, NameList, NameMatch, NameQuery, NameScratch};
+use crate::resources::Resources;
+use crate::{CompiledRuleSet, FeatureSet, Slot};
+
+/// The least score of a hit, whatever a rule compares with.
+const HIT_MIN: f64 = 0.5;
+
+/// One call of `name_match`.
+#[derive(Debug, Clone, Copy)]
+pub struct Screen<'r> {
+    /// The name of the list.
+    pub list: &'r Arc<str>,
+    /// The list as it is written.
+    pub definition: &'r ListDefinition,
+    /// The list as it is compiled.
+    pub names: &'r NameList,
+    pub(crate) call: &'r NameCall,
+    position: u32,
+    resources: &'r Resources,
+}
+
+/// An entry that one party resembles.
+#[derive(Debug, Clone, PartialEq)]
+pub struct PartyHit {
+    /// The position of the party, or of the item in the sorted set.
+    pub party: u32,
+    /// The party's name.
+    pub name: String,
+    /// The entry.
+    pub entry: ListEntry,
+    /// The score with its steps.
+    pub found: NameMatch,
+}
+
+impl PartyHit {
+    /// Returns the publisher's id, or else the entry's value.
+    #[must_use]
+    pub fn entry_id(&self) -> &str {
+        self.entry.qualifiers.get("id").unwrap_or(&self.entry.value)
+    }
+
+    /// Returns the steps of the score as one text.
+    #[must_use]
+    pub fn explanation(&self) -> String {
+        explain(Some(&self.found), None)
+    }
+}
+
+pub(crate) fn explain(best: Option<&NameMatch>, gap: Option<NameGap>) -> String {
+    let parts = best.map_or(&[][..], |best| &best.parts);
+    let mut texts: Vec<String> = parts
+        .iter()
+        .map(|part| format!("{}: {} ({:.3})", part.kind, part.detail, part.score))
+        .collect();
+    texts.extend(gap.map(|gap| gap.describe().to_owned()));
+    texts.join("; ")
+}
+
+impl<'r> Screen<'r> {
+    /// Returns the slots of the names, and of their country and identifier.
+    #[must_use]
+    pub const fn slots(&self) -> (Slot, [Option<Slot>; 2]) {
+        (self.call.name, [self.call.country, self.call.identifier])
+    }
+
+    /// Returns the score from which an entry is a hit: the lowest that a rule compares the call with.
+    #[must_use]
+    pub fn threshold(&self) -> f64 {
+        let bounds = self.resources.atoms.iter().filter_map(|atom| match &atom.kind {
+            AtomKind::Compare(_, Term::NameScore(call), other)
+            | AtomKind::Compare(_, other, Term::NameScore(call))
+                if *call == self.position =>
+            {
+                Some(if let Term::Constant(Constant::Float(bound)) = other {
+                    *bound
+                } else {
+                    MATCH_FROM
+                })
+            }
+            _ => None,
+        });
+        bounds.reduce(f64::min).unwrap_or(MATCH_FROM).max(HIT_MIN)
+    }
+
+    /// Returns a query for each name of the field; `None` if it is absent.
+    pub fn queries(&self, fact: impl Fn(Slot) -> Option<&'r Value>) -> Option<Vec<NameQuery<'r>>> {
+        let text = |slot: Option<Slot>| fact(slot?)?.as_text();
+        let (country, identifier) = (text(self.call.country), text(self.call.identifier));
+        let plain = |name: &'r str| NameQuery { name, country, identifier, ..NameQuery::default() };
+        let mut queries = match fact(self.call.name)? {
+            Value::Text(name) => vec![plain(name)],
+            Value::Set(names) => names.iter().map(|name| plain(name)).collect(),
+            // Nobody has been screened, so the result is unknown.
+            Value::Parties(parties) if parties.is_empty() => vec![plain("")],
+            Value::Parties(parties) => parties.iter().map(NameQuery::from).collect(),
+            _ => return None,
+        };
+        for query in &mut queries {
+            query.list = self.list;
+            if let Some(Value::Set(keys)) = self.resources.dismissed.and_then(&fact) {
+                query.dismissed = keys;
+            }
+        }
+        Some(queries)
+    }
+
+    /// Returns every hit of every query, the best first.
+    pub fn hits(
+        &self,
+        queries: &[NameQuery<'_>],
+        as_of: TimestampMs,
+        scratch: &mut NameScratch,
+    ) -> Vec<PartyHit> {
+        let (from, mut hits) = (self.threshold(), Vec::new());
+        for (party, query) in (0..).zip(queries) {
+            for found in self.names.search(query, (from, as_of), scratch).1 {
+                let entry = self.definition.entries[found.entry as usize].clone();
+                hits.push(PartyHit { party, name: query.name.to_owned(), entry, found });
+            }
+        }
+        hits.sort_by(|one, other| other.found.score.total_cmp(&one.found.score));
+        hits
+    }
+}
+
+impl Resources {
+    pub(crate) fn screen(&self, position: u32) -> Option<Screen<'_>> {
+        let call = self.name_calls.get(position as usize)?;
+        let (list, names) = self.name_lists.get(call.list as usize)?;
+        let definition = self.name_definitions.get(call.list as usize)?;
+        Some(Screen { list, definition, names, call, position, resources: self })
+    }
+
+    fn screens(&self) -> impl Iterator<Item = Screen<'_>> {
+        (0..).map_while(|position| self.screen(position))
+    }
+}
+
+impl CompiledRuleSet {
+    /// Returns the set's calls of `name_match`.
+    pub fn screens(&self) -> impl Iterator<Item = Screen<'_>> {
+        self.resources.screens()
+    }
+}
+
+impl FeatureSet {
+    /// Returns the features' calls of `name_match`.
+    pub fn screens(&self) -> impl Iterator<Item = Screen<'_>> {
+        self.features.iter().flat_map(|feature| feature.resources.screens())
+    }
+}

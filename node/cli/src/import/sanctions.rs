@@ -1,0 +1,305 @@
+//! The command `verdict import sanctions`: publishers' files become a list in a folder or a cluster.
+
+mod csv_files;
+mod entries;
+mod open_sanctions;
+#[cfg(test)]
+mod tests;
+mod xml_files;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+
+use clap::Args;
+use serde::Serialize;
+use verdict_config::catalogue::{read_files, write_files};
+use verdict_config::csv::decode_table;
+use verdict_config::definition::{ListDefinition, ListEntry};
+use verdict_config::time::DurationMs;
+use verdict_config::{Code, Date, ObjectId, ObjectKind, TimestampMs};
+use verdict_decisions::screening::changed_entries;
+use verdict_rules::names::NameList;
+use verdict_supervision::clock;
+
+use self::entries::Reading;
+use crate::admin::changes::{self, WriteArgs};
+use crate::connect::Target;
+use crate::output::Output;
+use crate::{CommandResult, EXIT_OK, Failure, data};
+
+pub(super) const HELP: &str = "\
+The files replace the whole list. Each is known by its content.
+
+Example: verdict import sanctions sdn.csv alt.csv add.csv sdn_comments.csv --out catalogue/lists/ofac.csv
+         verdict import sanctions consolidated.xml --list un --max-age 7d";
+
+const FILE_BYTES_MAX: u64 = 1 << 30;
+/// The most entries of each kind of change that the table shows.
+const SHOWN_MAX: usize = 200;
+
+/// Arguments of `import sanctions`.
+#[derive(Debug, Args)]
+pub struct SanctionsArgs {
+    /// The files, as they are downloaded.
+    #[arg(value_name = "FILE", required = true)]
+    files: Vec<PathBuf>,
+    /// Write the list to this file, and its dates to NAME.yaml beside it.
+    #[arg(long, value_name = "DIR/lists/NAME.csv", required_unless_present = "list")]
+    out: Option<PathBuf>,
+    /// Update this list in a running cluster.
+    #[arg(long, value_name = "LIST", conflicts_with = "out")]
+    list: Option<String>,
+    /// The list's date [default: the oldest in the files, or of their downloads].
+    #[arg(long, value_name = "DATE")]
+    published: Option<Date>,
+    /// The age from which the list is stale, such as 7d [default: as it was].
+    #[arg(long, value_name = "TIME", value_parser = crate::cases::duration)]
+    max_age: Option<DurationMs>,
+    /// Accept the loss of half of the entries, or of a tenth of the aliases.
+    #[arg(long)]
+    allow_shrink: bool,
+    #[command(flatten)]
+    write: WriteArgs,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Serialize)]
+struct Named<'a> {
+    id: &'a str,
+    name: &'a str,
+}
+
+#[derive(Serialize)]
+struct Report<'a> {
+    entries: usize,
+    published: Option<Date>,
+    came: Vec<Named<'a>>,
+    went: Vec<Named<'a>>,
+    changed: Vec<Named<'a>>,
+    notes: Vec<String>,
+    dry_run: bool,
+}
+
+/// Reads one file, and returns the date that it states.
+fn read_text(text: &str, reading: &mut Reading) -> Result<Option<Date>, String> {
+    let text =
+        text.trim_matches(|it: char| it.is_whitespace() || ['\u{feff}', '\u{1a}'].contains(&it));
+    match text.bytes().next() {
+        None => Err("the file is empty: download it again".to_owned()),
+        Some(b'<') => xml_files::read(text, reading),
+        Some(b'{') => open_sanctions::read(text, reading).map(|()| None),
+        Some(_) => csv_files::read(text, reading),
+    }
+}
+
+fn invalid(cause: String) -> Failure {
+    Failure::new(cause).with_code(Code::InvalidValue)
+}
+
+/// Reads one file, and returns its date, and whether its content states that.
+fn read_file(path: &Path, reading: &mut Reading) -> Result<Option<(Date, bool)>, Failure> {
+    let failure =
+        |code, cause: &str| Failure::new(format!("{}: {cause}", path.display())).with_code(code);
+    let metadata = path.metadata().map_err(|error| Failure::new(data::unreadable(path, &error)))?;
+    if metadata.len() > FILE_BYTES_MAX {
+        return Err(failure(Code::LimitExceeded, "a file has at most 1 GiB"));
+    }
+    let bytes = data::read_bytes(path)?;
+    if bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(b"\x1f\x8b") {
+        return Err(failure(
+            Code::InvalidSyntax,
+            "the file is compressed, or a spreadsheet: give the plain file",
+        ));
+    }
+    let bytes = decode_table(&bytes);
+    let text = str::from_utf8(&bytes)
+        .map_err(|_| "the text is not UTF-8: give the file as it was downloaded".to_owned());
+    let stated = text
+        .and_then(|text| read_text(text, reading))
+        .map_err(|it| failure(Code::InvalidSyntax, &it))?;
+    let modified = metadata.modified().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+    let downloaded = || entries::date(&TimestampMs(modified?.as_millis() as i64).to_string());
+    Ok(stated.or_else(downloaded).map(|date| (date, stated.is_some())))
+}
+
+/// Returns the two files of a list, each with its path in a catalogue.
+fn files_of(out: &Path) -> [(String, PathBuf); 2] {
+    ["csv", "yaml"].map(|ending| (format!("lists/list.{ending}"), out.with_extension(ending)))
+}
+
+fn read_folder(out: &Path) -> Result<(ObjectId, ListDefinition), Failure> {
+    if out.extension().is_none_or(|ending| ending != "csv") {
+        return Err(Failure::new("--out names a file NAME.csv"));
+    }
+    let mut files = BTreeMap::from([("lists/list.csv".to_owned(), b"value\n".to_vec())]);
+    for (name, path) in files_of(out).into_iter().filter(|(_, path)| path.exists()) {
+        files.insert(name, data::read_bytes(&path)?);
+    }
+    let found =
+        read_files(&files).map_err(|faults| data::in_file(faults, out))?.objects.pop_first();
+    let found = found.and_then(|(id, it)| Some((id, serde_json::from_value(it.body).ok()?)));
+    found.ok_or_else(|| Failure::new(format!("{} is no list", out.display())))
+}
+
+pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResult {
+    let (mut reading, mut dates) = (Reading::default(), Vec::new());
+    let progress = output.progress(arguments.files.len() as u64, "reading");
+    for path in progress.wrap_iter(arguments.files.iter()) {
+        dates.extend(read_file(path, &mut reading)?);
+    }
+    progress.finish_and_clear();
+    let (entries, mut notes) = reading.finish().map_err(invalid)?;
+    if arguments.published.is_none() && dates.iter().any(|(_, is_stated)| !is_stated) {
+        notes.push("a file states no date that can be read, so its own time counts".to_owned());
+    }
+    if entries.is_empty() {
+        return Err(invalid("the files have no entry: check the download".to_owned()));
+    }
+    let update = |before: &ListDefinition| {
+        let list = ListDefinition {
+            shrinks_to: arguments.allow_shrink.then_some(entries.len() as u64),
+            published: arguments.published.or(dates.into_iter().map(|(date, _)| date).min()),
+            max_age: arguments.max_age.or(before.max_age),
+            entries,
+            ..before.clone()
+        };
+        check(arguments, &list, before).map(|()| list)
+    };
+    let (before, list);
+    if let Some(out) = &arguments.out {
+        let id;
+        (id, before) = read_folder(out)?;
+        list = update(&before)?;
+        let files = write_files(&[(id, changes::to_value(&list)?)].into())?;
+        let placed = files_of(out).map(|(name, path)| Some((path, files.get(&name)?.as_slice())));
+        if !arguments.write.dry_run {
+            data::write_together(&placed.into_iter().flatten().collect::<Vec<_>>())?;
+        }
+    } else {
+        let (name, client) =
+            (arguments.list.as_deref().unwrap_or_default(), &mut arguments.target.connect()?);
+        let present = match changes::read(client, ObjectKind::List, name) {
+            Ok(object) => Some(object),
+            Err(_) => changes::list(client, ObjectKind::List)?
+                .iter()
+                .find(|it| it.name == name)
+                .map(|it| (**it).clone()),
+        };
+        notes.extend(
+            present.is_none().then(|| format!("the list {name} is new, so no rule reads it yet")),
+        );
+        before = present.as_ref().map(changes::value).transpose()?.unwrap_or_default();
+        list = update(&before)?;
+        if list != before {
+            let change = changes::put(
+                ObjectKind::List,
+                name,
+                present.map(|it| it.revision),
+                changes::to_value(&list)?,
+            );
+            changes::read_change(&changes::send(
+                client,
+                vec![change],
+                &arguments.write,
+                "verdict import sanctions",
+            )?)?;
+        }
+    }
+    if let Some(earlier) = before.published.filter(|_| list.published < before.published) {
+        notes.push(format!("these files are older than the list of {earlier} that they replace"));
+    }
+    if list.stale_from().is_some_and(|from| from <= clock::now()) {
+        notes.push("the list is already older than its max_age".to_owned());
+    }
+    show(&Report { notes, dry_run: arguments.write.dry_run, ..compare(&before, &list) }, output);
+    Ok(EXIT_OK)
+}
+
+fn check(
+    arguments: &SanctionsArgs,
+    list: &ListDefinition,
+    before: &ListDefinition,
+) -> Result<(), Failure> {
+    NameList::build(list)?;
+    if let Some(date) = list.published.filter(|date| date.days_until(clock::now()) < -1) {
+        return Err(invalid(format!("the date {date} is in the future: give --published")));
+    }
+    let loss = find_loss(list, before).filter(|_| !arguments.allow_shrink);
+    loss.map_or(Ok(()), |loss| {
+        Err(invalid(format!("the list would {loss}: check the files, or add --allow-shrink")))
+    })
+}
+
+/// Describes a loss that a cut or mistaken file explains best.
+fn find_loss(list: &ListDefinition, before: &ListDefinition) -> Option<String> {
+    if list.shrinking_fault(before, clock::now()).is_some() {
+        return Some(format!(
+            "shrink from {} to {} entries",
+            before.entries.len(),
+            list.entries.len()
+        ));
+    }
+    let aliases =
+        |entry: &ListEntry| entry.qualifiers.get("aliases").map_or(0, |it| it.split(';').count());
+    let [old, new] = [before, list].map(|list| {
+        let counts =
+            list.entries.iter().filter_map(|it| Some((it.qualifiers.get("id")?, aliases(it))));
+        counts.collect::<BTreeMap<_, _>>()
+    });
+    let gone = old.keys().filter(|id| !new.contains_key(*id)).count();
+    if old.len() >= 100 && 2 * gone >= old.len() {
+        return Some(format!("lose {gone} of its {} entries", old.len()));
+    }
+    let lost: usize =
+        old.iter().filter_map(|(id, count)| Some(count.saturating_sub(*new.get(id)?))).sum();
+    (lost >= 100 && 10 * lost >= old.values().sum())
+        .then(|| format!("lose {lost} aliases of entries that stay"))
+}
+
+fn named(entry: &ListEntry) -> Named<'_> {
+    Named { id: entry.qualifiers.get("id").unwrap_or(&entry.value), name: &entry.value }
+}
+
+fn compare<'a>(before: &'a ListDefinition, list: &'a ListDefinition) -> Report<'a> {
+    let [old, new] =
+        [before, list].map(|it| it.entries.iter().map(|it| named(it).id).collect::<BTreeSet<_>>());
+    let (changed, came) =
+        changed_entries(list, before).into_iter().map(named).partition(|it| old.contains(it.id));
+    let went = before.entries.iter().map(named).filter(|it| !new.contains(it.id)).collect();
+    let (entries, published) = (list.entries.len(), list.published);
+    Report { entries, published, came, went, changed, notes: Vec::new(), dry_run: false }
+}
+
+fn show(report: &Report<'_>, output: &Output) {
+    if output.is_json() {
+        return output.json(report);
+    }
+    let Report { entries, came, went, changed, .. } = report;
+    let mut rows = Vec::new();
+    for (word, all) in [("came", came), ("went", went), ("changed", changed)] {
+        // At a first import everybody comes.
+        let count = if all.len() == *entries { 10 } else { SHOWN_MAX };
+        rows.extend(
+            all.iter().take(count).map(|it| [word, it.id, it.name].map(str::to_owned).to_vec()),
+        );
+        if all.len() > count {
+            rows.push(vec![
+                word.to_owned(),
+                String::new(),
+                format!("{} more: see --json", all.len() - count),
+            ]);
+        }
+    }
+    if !rows.is_empty() {
+        output.table(&["change", "id", "name"], rows);
+    }
+    report.notes.iter().for_each(|note| output.warn(note));
+    let date = report.published.map(|date| format!(" of {date}")).unwrap_or_default();
+    let end = if report.dry_run { " Nothing was written." } else { "" };
+    let [came, went, changed] = [came, went, changed].map(Vec::len);
+    output.print(format!(
+        "{entries} entries{date}: {came} came, {went} went, {changed} changed.{end}"
+    ));
+}

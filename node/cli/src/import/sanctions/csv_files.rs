@@ -1,0 +1,187 @@
+//! The CSV files of OFAC, the EU and the UK.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use csv::StringRecord;
+use verdict_config::Date;
+
+use super::entries::{Part, Reading, UNKNOWN_FORMAT, date, eu_id, is_document};
+
+/// OFAC's files have no header, so their numbers of columns tell them apart.
+const OFAC_FILES: [(usize, &str); 4] = [
+    (12, "sdn.csv, which has the entries"),
+    (5, "alt.csv, which has the aliases"),
+    (6, "add.csv, which has the countries of companies"),
+    (2, "sdn_comments.csv, which has the ends of long remarks"),
+];
+
+/// The cell of a row in a column, whatever the case of its name.
+type Cells<'r> = &'r dyn Fn(&str) -> &'r str;
+
+/// The rows of OFAC's files, which are read together.
+#[derive(Default)]
+pub struct OfacFiles(Vec<StringRecord>);
+
+fn rows(text: &str, separator: u8) -> impl Iterator<Item = Result<StringRecord, String>> {
+    let reader = csv::ReaderBuilder::new()
+        .has_headers(false)
+        .delimiter(separator)
+        .from_reader(text.as_bytes());
+    reader.into_records().map(|row| {
+        row.map_err(|error| {
+            let line = error.position().map_or(0, csv::Position::line);
+            format!(
+                "line {line} has another number of cells than the first: the file is cut or changed"
+            )
+        })
+    })
+}
+
+pub fn read(text: &str, reading: &mut Reading) -> Result<Option<Date>, String> {
+    let (first, rest) = text.split_once(['\n', '\r']).unwrap_or((text, ""));
+    let is_dated = first.contains("Report Date");
+    let (text, mut published) = if is_dated { (rest, date(first)) } else { (text, None) };
+    let is_eu = first.contains("Entity_LogicalId");
+    let mut rows = rows(text, if is_eu && first.contains(';') { b';' } else { b',' });
+    let header = rows.next().ok_or(UNKNOWN_FORMAT)??;
+    let is_numbered = |row: &StringRecord| row[0].trim().parse::<u32>().is_ok();
+    let has_blanks = header.len() == 2 || text.contains("-0-");
+    if is_numbered(&header)
+        && has_blanks
+        && OFAC_FILES.iter().any(|(columns, _)| *columns == header.len())
+    {
+        let all: Vec<StringRecord> =
+            [Ok(header)].into_iter().chain(rows).collect::<Result<_, _>>()?;
+        let is_whole = text.ends_with(['"', '-']) || text.matches('"').count().is_multiple_of(2);
+        if !is_whole || !all.iter().all(is_numbered) {
+            return Err(
+                "a quote is open, or a row lacks its number: the file is cut or changed".to_owned()
+            );
+        }
+        reading.ofac.0.extend(all);
+        return Ok(None);
+    }
+    // The EU repeats the names of some columns, and only the first is always filled.
+    let names: Vec<_> = header.iter().map(|name| name.trim().to_lowercase()).zip(0..).collect();
+    let columns: HashMap<String, usize> = names.into_iter().rev().collect();
+    let needed: &[&str] =
+        if is_eu { &["namealias_wholename"] } else { &["unique id", "name 1", "name 6"] };
+    if !needed.iter().all(|name| columns.contains_key(*name)) {
+        return Err(UNKNOWN_FORMAT.to_owned());
+    }
+    for row in rows {
+        let row = row?;
+        let cell = |name: &str| columns.get(&name.to_lowercase()).map_or("", |at| row[*at].trim());
+        published = published.or_else(|| date(cell("fileGenerationDate")));
+        if is_eu { read_eu(&cell, reading) } else { read_uk(&cell, reading) }
+    }
+    Ok(published)
+}
+
+fn read_eu(cell: Cells<'_>, reading: &mut Reading) {
+    let id = &eu_id(cell("Entity_EU_ReferenceNumber"), cell("Entity_LogicalId"));
+    // One of these has a letter, and the other its word.
+    for text in ["Entity_SubjectType", "Entity_SubjectType_ClassificationCode"].map(cell) {
+        reading.add(
+            id,
+            Part::Type,
+            match text {
+                "P" => "person",
+                "E" => "company",
+                word => word,
+            },
+        );
+    }
+    for (part, column) in [
+        (Part::Alias, "NameAlias_WholeName"),
+        (Part::Programme, "Entity_Regulation_Programme"),
+        (Part::Country, "Citizenship_CountryIso2Code"),
+        (Part::Country, "Address_CountryIso2Code"),
+        (Part::Number, "Identification_Number"),
+    ] {
+        reading.add(id, part, cell(column));
+    }
+    reading.add_eu_birth(id, |name| cell(&format!("BirthDate_{name}")));
+}
+
+fn read_uk(cell: Cells<'_>, reading: &mut Reading) {
+    let id = cell("Unique ID");
+    let (part, other) = match cell("Alias strength").to_lowercase().starts_with("low") {
+        _ if cell("Name type").eq_ignore_ascii_case("primary name") => (Part::Name, Part::Alias),
+        true => (Part::WeakAlias, Part::WeakAlias),
+        false => (Part::Alias, Part::Alias),
+    };
+    reading.add(id, part, &[1, 2, 3, 4, 5, 6].map(|at| cell(&format!("Name {at}"))).join(" "));
+    for (part, column) in [
+        (other, "Name non-latin script"),
+        (Part::Type, "Designation Type"),
+        (Part::Born, "D.O.B"),
+        (Part::Programme, "Regime Name"),
+        (Part::Country, "Nationality(/ies)"),
+        (Part::Country, "Address Country"),
+        (Part::Country, "Current believed flag of ship"),
+        (Part::Number, "National Identifier number"),
+        (Part::Number, "Passport number"),
+        (Part::Number, "Business registration number (s)"),
+        (Part::Number, "IMO number"),
+    ] {
+        let text =
+            (1..10).fold(cell(column).to_owned(), |text, at| text.replace(&format!("({at})"), ";"));
+        reading.add(id, part, &text);
+    }
+}
+
+impl OfacFiles {
+    /// Adds the entries, and returns a note for each file that is missing.
+    pub fn finish(mut self, reading: &mut Reading) -> Result<Vec<String>, String> {
+        self.0.sort_by_key(|row| std::cmp::Reverse(row.len()));
+        let mut remarks = BTreeMap::<&str, String>::new();
+        for row in &self.0 {
+            let id = row[0].trim();
+            match (row.len(), remarks.get_mut(id)) {
+                (12, _) => {
+                    reading.add(id, Part::Name, &row[1]);
+                    let has_type = row[2].contains(char::is_alphabetic);
+                    reading.add(id, Part::Type, if has_type { &row[2] } else { "company" });
+                    reading.add(id, Part::Programme, &row[3].replace(['[', ']'], ";"));
+                    reading.add(id, Part::Country, &row[9]);
+                    remarks.insert(id, row[11].to_owned());
+                }
+                (_, None) => {
+                    return Err(format!(
+                        "OFAC's files name the entry {id}, which sdn.csv lacks: it is absent, cut, or of another day"
+                    ));
+                }
+                (5, _) => reading.add(id, Part::Alias, &row[3]),
+                (6, _) => reading.add(id, Part::Country, &row[4]),
+                // A remark is cut at 1,000 characters, also within a word.
+                (_, Some(start)) => start.push_str(&row[1]),
+            }
+        }
+        for (id, text) in remarks {
+            text.trim_end_matches('.')
+                .split(';')
+                .for_each(|remark| read_remark(id, remark, reading));
+        }
+        let given: BTreeSet<usize> = self.0.iter().map(StringRecord::len).collect();
+        let missing =
+            OFAC_FILES.iter().filter(|(columns, _)| !given.is_empty() && !given.contains(columns));
+        Ok(missing.map(|(_, file)| format!("the import lacks OFAC's {file}")).collect())
+    }
+}
+
+fn read_remark(id: &str, remark: &str, reading: &mut Reading) {
+    let remark = remark.trim().trim_start_matches("alt. ");
+    let (word, rest) = remark.split_once(' ').unwrap_or_default();
+    match word {
+        "DOB" => reading.add(id, Part::Born, rest),
+        "nationality" | "citizen" => reading.add(id, Part::Country, rest),
+        "a.k.a." | "f.k.a." | "n.k.a." => reading.add(id, Part::WeakAlias, rest.trim_matches('\'')),
+        _ => {
+            let label = remark.split_once(|it: char| it.is_ascii_digit());
+            if label.is_some_and(|(label, _)| is_document(label) && !label.contains("issued")) {
+                reading.add(id, Part::Number, remark);
+            }
+        }
+    }
+}

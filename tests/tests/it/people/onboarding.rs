@@ -1,0 +1,213 @@
+//! Parties, dismissals, monitoring and links, across crashes, rollbacks, erasures and retention.
+
+use serde_json::{Value as Json, json};
+use verdict_harness::cluster::CLOCK_FILE;
+
+use super::{Team, each};
+use crate::experiments::support::put;
+use crate::process::eventually;
+
+const NAMES: [&str; 3] = ["Orlan Vestrakov", "Adaro Quenby", "Ilse Marwitz"];
+
+fn list(count: usize) -> Json {
+    let entry = |at: usize| json!({ "value": NAMES[at], "qualifiers": { "id": format!("e{at}"), "type": "person" } });
+    json!({ "entries": (0..count).map(entry).collect::<Vec<_>>() })
+}
+
+fn flow() -> Json {
+    json!({ "flow": "join", "unit": "shop", "rules": ["join"], "review": { "queue": "desk", "rescreen": true },
+        "windows": { "tries": { "of": "count", "over": "1d", "key": "shop" } },
+        "fields": { "shop": { "type": "string" }, "parties": { "type": "parties" },
+            "ibans": { "type": "set", "normalise": "iban", "indexed": true, "sensitive": true, "max_items": 3 } } })
+}
+
+fn start(regions: &[&str], flow: &Json) -> Team {
+    let team = Team::new(regions, "[journal]\nsegment_seconds = 1", json!({}));
+    let rules = json!({ "rule_set": "join", "flow": "join", "rules": [
+        { "id": "near", "when": "name_match(\"names\", parties) >= 0.7", "then": { "outcome": "review" } },
+        { "id": "gone", "when": "listed(\"cards\", ibans)", "then": { "outcome": "block" } }] });
+    team.put(&[
+        put("list", "names", &list(2)),
+        put("flow", "join", flow),
+        put("rule_set", "join", &rules),
+    ]);
+    team
+}
+
+fn apply(team: &Team, node: usize, shop: &str, names: &[&str], test: bool) -> Json {
+    let parties: Vec<_> = names.iter().map(|name| json!({ "name": name })).collect();
+    let input = json!({ "shop": shop, "parties": parties, "ibans": [format!("de 12 {shop}")] });
+    let response = team
+        .send(node, "decider", "POST /v1/decisions/join", &json!({ "input": input, "test": test }))
+        .unwrap();
+    assert_eq!(response.status, 200, "{}", response.body);
+    response.body
+}
+
+fn wait_for_hits(team: &Team, shop: &str, names: &[&str], entries: &[&str]) {
+    let read = || apply(team, team.cluster.nodes.len() - 1, shop, names, true);
+    eventually(read, |it| {
+        each(&it["reasons"][0]["evidence"]["hits"], "entry_id") == json!(entries)
+    });
+}
+
+fn last_screening(team: &Team, entries: u64) -> Json {
+    let read = || team.get("ann", "/v1/screenings/join")["screenings"][0].take();
+    eventually(read, |it| it["lists"][0]["entries"] == entries && it["finished_at"].is_string())
+}
+
+#[test]
+fn a_dismissal_clears_one_hit_until_the_party_or_the_entry_changes() {
+    let team = start(&["eu", "eu"], &flow());
+    let first = apply(&team, 0, "a", &NAMES, false);
+    assert_eq!(each(&first["reasons"][0]["evidence"]["hits"], "party"), json!([0, 1]));
+    team.wait_for_open(1);
+    assert!(team.text("ann", "cases next desk").contains("1:e1"));
+    let wrong = json!({ "reason": "legitimate", "dismiss": [{ "party": 2, "entry_id": "e0" }] });
+    assert_eq!(team.send(1, "ann", "POST /v1/cases/1:resolve", &wrong).unwrap().status, 422);
+    team.text("ann", "cases resolve 1 legitimate --dismiss 0:e0 --code 5942");
+    wait_for_hits(&team, "a", &NAMES, &["e1"]);
+    wait_for_hits(&team, "b", &NAMES, &["e0", "e1"]);
+    wait_for_hits(&team, "a", &["Orlan Vestrakow"], &["e0"]);
+    let path = format!("/v1/decisions/{}", first["decision_id"].as_str().unwrap());
+    eventually(|| team.get("viewer", &path)["outcomes"].to_string(), |it| it.contains("\"5942\""));
+    let forged = json!({ "input": { "shop": "b", "screening.dismissed": [] } });
+    assert_eq!(team.send(0, "decider", "POST /v1/decisions/join", &forged).unwrap().status, 400);
+
+    let mut changed = list(2);
+    changed["entries"][0]["qualifiers"]["born"] = json!("1970");
+    team.put(&[put("list", "names", &changed)]);
+    wait_for_hits(&team, "a", &NAMES, &["e0", "e1"]);
+    team.wait_for_open(1);
+    team.ok(
+        "operator",
+        "POST /v1/rollback",
+        &json!({ "request_id": "r", "why": "w", "to_revision": first["revision"] }),
+    );
+    wait_for_hits(&team, "a", &NAMES, &["e1"]);
+
+    let cleared = apply(&team, 1, "a", &NAMES[..1], false);
+    let notes = || team.ok("ann", "POST /v1/screenings/join/unit", &json!({ "unit": "a" }));
+    let choice = json!({ "unit": "a", "id": notes()["dismissals"][0]["hit"]["id"] });
+    assert_eq!(
+        team.send(1, "viewer", "POST /v1/screenings/join/take-back", &choice).unwrap().status,
+        403
+    );
+    team.ok("bo", "POST /v1/screenings/join/take-back", &choice);
+    wait_for_hits(&team, "a", &NAMES, &["e0", "e1"]);
+    let replay = team.ok(
+        "operator",
+        &format!("POST /v1/decisions/{}:replay", cleared["decision_id"].as_str().unwrap()),
+        &json!({}),
+    );
+    assert_eq!(
+        [&cleared["outcome"], &replay["identical"]],
+        [&json!("approve"), &json!(true)],
+        "{replay}"
+    );
+    team.ok("operator", "DELETE /v1/units/a", &json!({}));
+    eventually(notes, |it| *it == json!({ "dismissals": [], "found": [], "ended": null }));
+}
+
+#[test]
+fn each_new_hit_gets_one_case_although_the_leader_dies() {
+    let mut team = start(&["eu", "eu", "eu"], &flow());
+    for (node, shop) in [(0, "quiet"), (1, "sold"), (2, "ended"), (0, "erased")] {
+        assert_eq!(apply(&team, node, shop, &NAMES[2..], false)["outcome"], "approve");
+    }
+    apply(&team, 1, "in review", &NAMES, false);
+    apply(&team, 2, "sold", &["Nobody Known"], false);
+    team.text("ann", "screening end join ended");
+    team.ok("operator", "DELETE /v1/units/erased", &json!({}));
+    team.wait_for_open(1);
+    team.put(&[put("list", "names", &list(3))]);
+    team.cluster.nodes[0].kill();
+    team.cluster.restart(0);
+    let report = last_screening(&team, 3);
+    assert_eq!(
+        [&report["units"], &each(&report["hits"], "entry_id")],
+        [&json!(3), &json!(["e2", "e2"])]
+    );
+    team.wait_for_open(3);
+    let again = apply(&team, 0, "quiet", &NAMES[2..], true);
+    let record =
+        team.get("viewer", &format!("/v1/decisions/{}", again["decision_id"].as_str().unwrap()));
+    assert_eq!(record["windows"][0]["value"], 1, "monitoring is no request");
+}
+
+#[test]
+fn the_newest_record_outlives_its_days_and_is_reviewed() {
+    let mut kept = flow();
+    kept["record"] = json!({ "keep_days": 1, "legal_days": 1 });
+    let mut team = start(&["eu"], &kept);
+    let decided = ["a", "a", "ended"].map(|shop| apply(&team, 0, shop, &NAMES[2..], false));
+    team.text("ann", "screening end join ended");
+    assert_eq!(
+        team.refused("operator", "DELETE /v1/units/a", &json!({})),
+        verdict_config::Code::UnitHeld.as_str()
+    );
+    team.ok("operator", "DELETE /v1/units/stranger", &json!({}));
+    team.cluster.nodes[0].terminate().unwrap();
+    let clock = team.cluster.folder.path().join("clock");
+    std::fs::write(&clock, (2 * verdict_config::time::DAY_MS).to_string()).unwrap();
+    team.cluster.restart_with(0, &[(CLOCK_FILE, &clock)]);
+    let statuses = || {
+        decided.each_ref().map(|it| {
+            let path = format!("/v1/decisions/{}", it["decision_id"].as_str().unwrap());
+            team.cluster.get(0, &path, 0).unwrap().status
+        })
+    };
+    eventually(statuses, |it| *it == [404, 200, 404]);
+    kept["review"]["every"] = json!("1d");
+    team.put(&[put("flow", "join", &kept)]);
+    eventually(|| last_screening(&team, 2), |it| it["reviewed"] == 1);
+    team.put(&[put("list", "names", &list(3))]);
+    team.wait_for_open(1);
+}
+
+#[test]
+fn a_terminated_merchant_is_known_by_its_account_in_any_spelling() {
+    let team = start(&["eu"], &flow());
+    apply(&team, 0, "x 1", &NAMES, false);
+    apply(&team, 0, "X-1", &NAMES[2..], false);
+    assert_eq!(
+        team.get("operator", "/v1/decisions?field.ibans=De12x1")["decisions"]
+            .as_array()
+            .unwrap()
+            .len(),
+        2
+    );
+    assert_eq!(team.get("operator", "/v1/units/X-1")["linked"].as_array().unwrap().len(), 1);
+    team.put(&[put("list", "cards", &json!({ "entries": [{ "value": "DE1 2-Y" }] }))]);
+    team.wait_for_open(1);
+    team.text("ann", "cases take 1");
+    team.text("ann", "cases resolve 1 fraud --list cards --for 1825d --fields ibans");
+    let outcomes =
+        || ["x1", "y", "z"].map(|shop| apply(&team, 0, shop, &NAMES[2..], true)["outcome"].take());
+    eventually(outcomes, |it| *it == ["block", "block", "approve"]);
+}
+
+#[test]
+fn a_list_of_names_neither_shrinks_nor_ages_in_silence() {
+    let team = start(&["eu"], &flow());
+    let entries: Vec<_> = (0..100).map(|at| json!({ "value": format!("Firm {at}") })).collect();
+    team.put(&[put(
+        "list",
+        "names",
+        &json!({ "entries": entries, "published": "2020-01-01", "max_age": "7d" }),
+    )]);
+    assert_eq!(apply(&team, 0, "a", &NAMES, true)["degraded"], json!(["list_stale:names"]));
+    eventually(|| team.get("viewer", "/v1/alerts").to_string(), |it| it.contains("list_stale"));
+    let mut short = list(2);
+    let change =
+        json!({ "request_id": "s", "why": "w", "changes": [put("list", "names", &short)] });
+    let refusal = team.send(0, "operator", "POST /v1/changes", &change).unwrap().body.to_string();
+    assert!(refusal.contains("from 100 to 2"), "{refusal}");
+    short["shrinks_to"] = json!(2);
+    team.put(&[put("list", "names", &short)]);
+    assert!(team.text("viewer", "screen VestrakovOrlan --list names").contains("0:e0"));
+    assert!(
+        team.text("viewer", "screen VestrakovOrlan --list names --type vessel")
+            .contains("0 candidate")
+    );
+}
