@@ -204,7 +204,12 @@ impl<'a> Decision<'a> {
         mut request: DecideRequest,
         guard: Option<RequestGuard>,
     ) -> Result<DecisionResponse, RuntimeError> {
-        let rollout = self.state.rollouts.of_flow(self.served.flow.name());
+        // Monitoring has found its hits with the served flow, so no challenger decides for it.
+        let rollout = self
+            .state
+            .rollouts
+            .of_flow(self.served.flow.name())
+            .filter(|_| request.supplied.is_empty());
         let other = rollout.and_then(|it| it.other_flow());
         if supply::needs_supply(&self.served.flow)
             || other.is_some_and(|it| supply::needs_supply(&it.flow))

@@ -95,9 +95,9 @@ pub struct Review {
     pub label: ReviewLabel,
     /// The list to which it adds the unit.
     pub list: Option<Listing>,
-    /// The ids of the hits that it dismisses; absent if there are none.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub dismissed: Vec<String>,
+    /// The number of hits that it dismisses; absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dismissed: Option<u32>,
     /// The right class of the decisions; absent if the reviewer gave none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,

@@ -118,7 +118,7 @@ impl TrafficTrial {
             effects.extend(effect.map(|effect| (effect, name.clone())));
         }
         for name in record.input.keys().chain(&record.decision.ignored_fields) {
-            if after.fields.contains_key(name) {
+            if after.fields.contains_key(name) || verdict_config::schema::is_supplied(name) {
                 continue;
             }
             if self.before.fields.contains_key(name) {

@@ -36,7 +36,8 @@ use crate::leader_calls::{parse, reply};
 pub(crate) enum Question {
     Scan(Scan),
     RecordedHits(u128),
-    NewHits(u128),
+    /// The keys of the dismissals that were taken back since.
+    NewHits(u128, Vec<String>),
     /// The fields, and the key of the list.
     ListEntries(u128, Vec<String>, String),
     /// The cause.
@@ -65,7 +66,7 @@ impl Topic for Question {
         let json = match self {
             Self::Scan(scan) => return Ok((records.scan_units(scan).await?, String::new())),
             Self::RecordedHits(id) => reply(&records.recorded_hits(DecisionId(id)).await?),
-            Self::NewHits(id) => reply(&records.new_hits(DecisionId(id)).await?),
+            Self::NewHits(id, keys) => reply(&records.new_hits(DecisionId(id), keys).await?),
             Self::ListEntries(id, fields, key) => {
                 reply(&records.list_entries(DecisionId(id), fields, key).await?)
             }

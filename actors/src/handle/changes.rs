@@ -320,6 +320,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
     let models = activated_models(&objects, &change_set.changes);
     let activation = Activation::new(models, compilation.state.as_ref(), &serving);
     if let Some(state) = compilation.state.filter(|_| tested && report.faults.is_empty()) {
+        report.findings.extend(outside::dropped_duties(&state, &serving));
         report.findings.extend(young_windows(core, &state, &serving));
         // A rollback restores a state that passed its tests, and an emergency may require it.
         if change_set.restores.is_none() {

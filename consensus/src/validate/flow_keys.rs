@@ -7,7 +7,8 @@ use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use crate::catalogue::{Catalogue, challenger_flows};
 use crate::command::APPLICATIONS_SINCE;
 
-const NEW_KEYS: [&str; 9] = [
+const NEW_KEYS: [&str; 10] = [
+    "/classify/codes/models",
     "/unknown_fields",
     "/sources",
     "/review/rescreen",

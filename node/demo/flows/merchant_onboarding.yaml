@@ -6,6 +6,8 @@
 flow: merchant_onboarding
 description: Onboarding of merchants; classifies the industry, screens names and goods, scores risk.
 unit: registration_number
+# Each merchant is screened again when the list changes, and decided again after a year.
+review: { queue: merchants, rescreen: true, every: 365d }
 
 fields:
   name:                { type: string, need: required, max_chars: 300 }
@@ -28,7 +30,13 @@ fields:
   sales_channel:           { type: symbol, symbols: [shop, online, phone, mixed] }
   countries_served:        { type: set, max_items: 250, max_chars: 2 }
 
-  # Who stands behind it.
+  # What links it to other merchants, in any spelling.
+  iban:                { type: string, normalise: iban, indexed: true, sensitive: true, max_chars: 64 }
+  phone:               { type: string, normalise: phone, indexed: true, sensitive: true, max_chars: 64 }
+  address:             { type: string, normalise: address, indexed: true, sensitive: true, max_chars: 300 }
+
+  # Who stands behind it: all owners and directors, or a single owner.
+  parties:             { type: parties, sensitive: true }
   owner_name:          { type: string, sensitive: true, max_chars: 300 }
   owner_country:       { type: symbol, max_chars: 2 }
   owner_identifier:    { type: string, sensitive: true, max_chars: 64 }
@@ -56,14 +64,15 @@ classify:
   delta: 0.05
   min_confidence: 0.25
   alternatives: 3
-  # A sector has no MCC: a hotel and a restaurant share one sector. The flow merchant_trade suggests the MCC.
-  codes: { table: industry_codes, key: naics, columns: { title: title } }
+  # A sector has no MCC: a hotel and a restaurant share one sector. A model of its own suggests it.
+  codes: { table: industry_codes, key: naics, columns: { title: title }, models: { mcc: 0.6 } }
 
 # These scores add no points. Rules of merchant_risk read them, so that a licence excuses only its own category.
 models:
   banned:   { model: prohibited, label: banned }
   gambling: { model: prohibited, label: gambling }
   pharmacy: { model: prohibited, label: pharmacy }
+  mcc:      { model: mcc, label: none }
 
 score:
   base: 100

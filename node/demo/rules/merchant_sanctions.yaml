@@ -42,6 +42,30 @@ rules:
       - given: { owner_name: "Maria Lindqvist", owner_country: SE }
         expect: { hit: false }
 
+  - id: party_resembles_sanctioned
+    description: An owner or a director resembles an entry. A reviewer confirms or dismisses each hit.
+    category: sanctions
+    severity: high
+    when: has(parties) && name_match("sanctioned_names", parties) >= 0.70
+    unknown: review
+    then: { floor: 700, outcome: review, reason: SANCTIONS_NEAR_MATCH }
+    tests:
+      - { given: { parties: [{ name: Ann Lee }, { name: Viktor Morozenko, born: "1971" }] }, expect: { hit: true } }
+      - { given: { parties: [{ name: Viktor Morozenko, born: "1999" }] }, expect: { hit: false } }
+      - { given: {}, expect: { hit: false } }
+
+  - id: linked_to_terminated
+    description: A terminated merchant had this account, phone or address.
+    category: fraud
+    severity: high
+    when: >-
+      (has(iban) && listed("terminated", iban)) || (has(phone) && listed("terminated", phone))
+      || (has(address) && listed("terminated", address))
+    then: { floor: 700, outcome: review, reason: LINKED_TO_TERMINATED }
+    tests:
+      - { given: { iban: xx00 1234 5678 }, expect: { hit: true } }
+      - { given: {}, expect: { hit: false } }
+
   - id: business_sanctioned
     description: The business matches an entry on a sanctions list.
     category: sanctions

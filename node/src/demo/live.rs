@@ -4,6 +4,7 @@
 //! can do.
 
 mod catalogue;
+mod merchants;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -85,6 +86,9 @@ impl LiveDemo {
             let delay_ms = 10_000.0 + 35_000.0 * shop.traffic.draw();
             shop.pay(at, 0.05, at + delay_ms as i64).await;
             shop.decide("message", message, at).await;
+            if shop.traffic.draw() < 0.03 {
+                shop.onboard(at).await;
+            }
             shop.report(at).await;
         }
     }
@@ -102,6 +106,7 @@ impl LiveDemo {
                     (1.0 - 0.7 * (turn(DAY_MS) - 0.8).cos()) * (1.0 + 0.2 * turn(7 * DAY_MS).sin());
                 at += 1 + (2.0 * shop.traffic.draw() * GAP_MS / pace) as i64;
             }
+            shop.onboard(now().0).await;
             shop.report(now().0).await;
             data::write_bytes(&self.mark, at.to_string().as_bytes())?;
             let percent = 99 - (now().0 - at).clamp(0, HISTORY_MS) * 99 / HISTORY_MS;
@@ -121,6 +126,11 @@ struct Shop {
 }
 
 impl Shop {
+    async fn onboard(&mut self, at: i64) {
+        let input = merchants::application(at, || self.traffic.draw());
+        self.decide("merchant_onboarding", input, at).await;
+    }
+
     async fn decide(
         &self,
         flow: &str,

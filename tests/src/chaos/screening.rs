@@ -70,7 +70,7 @@ pub async fn read_merchants(cluster: &Cluster, node: u64) -> Result<Vec<Merchant
         merchants.push(Merchant {
             name: name.to_owned(),
             has_case: !own.is_empty(),
-            is_dismissed: own.iter().any(|case| case["reviews"][0]["dismissed"].is_array()),
+            is_dismissed: own.iter().any(|case| case["reviews"][0]["dismissed"] == 1),
             is_approved: decision["outcome"] == "approve",
         });
     }

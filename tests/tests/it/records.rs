@@ -12,7 +12,7 @@ use crate::process::{KEY, Node, VIEWER_KEY, eventually};
 fn start_demo(folder: &Path) -> Node {
     copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/demo"), &folder.join("catalogue"));
     let node = Node::start_in(folder);
-    eventually(|| node.get("/v1/status").json(), |status| status["flows"][3] == "payment");
+    eventually(|| node.get("/v1/status").json(), |status| status["flows"][2] == "payment");
     node
 }
 

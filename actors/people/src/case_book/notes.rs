@@ -21,6 +21,8 @@ pub(crate) struct Watch {
     pub baseline: Option<(Baseline, String)>,
     /// The number of the newest report.
     pub number: u64,
+    /// The number of dismissals that were taken back.
+    pub changes: u64,
 }
 
 fn screening_name(flow: &str, number: u64) -> String {
@@ -69,13 +71,13 @@ impl Book {
         (notes != before).then_some(notes)
     }
 
-    /// Adds the dismissals of a resolved case. A repeated resolution brings none back.
+    /// Adds the dismissals of a resolved case.
     pub fn dismiss(&mut self, case: &Case, hits: Vec<UnitHit>) -> Result<(), ClusterError> {
         let Some((unit, review)) = case.unit_hash.as_ref().zip(case.reviews.last()) else {
             return Ok(());
         };
         let mut notes = self.notes(unit, &case.flow);
-        for hit in hits.into_iter().filter(|hit| review.dismissed.contains(&hit.id)) {
+        for hit in hits {
             let is_known = |it: &Dismissal| {
                 it.hit.id == hit.id && (it.case == case.id || it.taken_back.is_none())
             };

@@ -222,15 +222,7 @@ impl Book {
             }
             _ => CaseState::Resolved,
         };
-        case.reviews.push(Review {
-            lease,
-            reason,
-            label,
-            list,
-            code,
-            dismissed: Vec::new(),
-            at: now,
-        });
+        case.reviews.push(Review { lease, reason, label, list, code, dismissed: None, at: now });
         if case.state == CaseState::Resolved {
             // It follows the clock, so that cursors stay valid after a restore from an older backup.
             self.head.sequence = (self.head.sequence + 1).max(now.0.cast_unsigned());

@@ -153,10 +153,9 @@ impl Asked<'_> {
             (self.body()?, self.cluster.log().catalogue());
         self.caller.require_reviews()?;
         let seen = self.case(&self.cluster.book().await?)?;
-        self.check_findings(&seen, &request)?;
+        self.check_findings(&seen, &request).await?;
         let hits = self.chosen_hits(&seen, &request.dismiss).await?;
-        let (ids, mut is_new): (Vec<_>, _) =
-            (hits.iter().map(|hit| hit.id.clone()).collect(), false);
+        let (count, mut is_new) = (Some(hits.len() as u32).filter(|count| *count > 0), false);
         let resolving = self.step(|book, queue, case, reviewer| {
             let revision =
                 catalogue.find(ObjectKind::Queue, &queue.queue).map_or(0, |it| it.revision);
@@ -174,10 +173,10 @@ impl Asked<'_> {
             let mut case =
                 book.review((&queue, case), reviewer, request, rand::random_range(0..100))?;
             if let Some(review) = case.reviews.get_mut(earlier) {
-                review.dismissed.clone_from(&ids);
+                review.dismissed = count;
                 book.put(&case);
                 is_new = case.state == CaseState::Resolved;
-            } else if case.reviews.iter().all(|review| review.dismissed != ids) {
+            } else if case.reviews.iter().all(|review| review.dismissed != count) {
                 let detail = format!("Case {} has your review with other dismissals.", case.id);
                 return Err(ClusterError::new(Code::CaseState, detail, false));
             }
@@ -187,8 +186,8 @@ impl Asked<'_> {
             Ok(case)
         });
         let resolved = resolving.await?;
-        if is_new && !ids.is_empty() {
-            self.audit(format!("case {} dismisses {} hit(s)", seen.id, ids.len())).await?;
+        if let Some(count) = count.filter(|_| is_new) {
+            self.audit(format!("case {} dismisses {count} hit(s)", seen.id)).await?;
         }
         Ok(resolved)
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use verdict_actors::Handle;
 use verdict_actors::screening::{Baseline, KeyedHit, Scan, Sighting};
-use verdict_api::{FoundHit, ScreenedList, Screening};
+use verdict_api::{FoundHit, ScreenedList, Screening, UnitNotes};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_cluster::journals::{Source, sources};
@@ -49,8 +49,8 @@ pub(crate) struct MonitorUnits {
 /// The last pass over a flow.
 #[derive(Clone)]
 struct Passed {
-    /// The term, the flow's hash, and the state of the records.
-    key: (u64, [u8; 32], String),
+    /// The term, the flow's hash, the state of the records, and the dismissals taken back.
+    key: (u64, [u8; 32], String, u64),
     /// The time of the next pass by both clocks, because the wall clock may jump.
     next: (i64, Instant),
 }
@@ -80,7 +80,8 @@ impl LeaderDuty for MonitorUnits {
         for (name, served) in state.flows.iter() {
             let flow = &*served.flow;
             let Some(review) = flow.definition().monitoring() else { continue };
-            let key = (leader.term, *flow.content_hash(), state_of_records(cluster));
+            let changes = cluster.book().await?.watch(name).changes;
+            let key = (leader.term, *flow.content_hash(), state_of_records(cluster), changes);
             let next = match self.passed.get(name).filter(|last| last.key == key) {
                 Some(&Passed { next, .. })
                     if clock::now().0 < next.0 && Instant::now() < next.1 =>
@@ -129,6 +130,16 @@ fn new_report(flow: &CompiledFlow, catalogue: &Catalogue) -> Screening {
     });
     let (revision, started_at) = (catalogue.revision(), clock::now());
     Screening { revision, lists: lists.collect(), started_at, ..Screening::default() }
+}
+
+/// Returns the keys of the dismissals that were taken back after a record.
+fn reopened(notes: &UnitNotes, record: Sighting) -> Vec<String> {
+    let last: BTreeMap<_, _> =
+        notes.dismissals.iter().map(|it| (&it.hit.id, &it.taken_back)).collect();
+    let since = last
+        .into_iter()
+        .filter(|(_, end)| end.as_ref().is_some_and(|it| it.at >= DecisionId(record.id).at()));
+    since.map(|(key, _)| key.clone()).collect()
 }
 
 /// The records of a flow in all journals.
@@ -185,7 +196,7 @@ impl Pass<'_> {
         let (name, flow_hash) = (&**self.flow.name(), *self.flow.content_hash());
         let (book, began, began_at) = (self.cluster.book().await?, Instant::now(), clock::now());
         let method = format!("{records} {} {}", self.review.rescreen, self.flow.screening_method());
-        let Watch { baseline, number } = book.watch(name);
+        let Watch { baseline, number, .. } = book.watch(name);
         let baseline = baseline.filter(|(_, known)| *known == method).map(|(baseline, _)| baseline);
         let last = book.screening(name, number).unwrap_or_default();
         let has_same_lists = number > 0 && last.lists == self.report.lists;
@@ -209,7 +220,9 @@ impl Pass<'_> {
             .await?;
         let is_recent = is_change || began_at.0 - last.started_at.0 < IN_FLIGHT_MS;
         let wait_ms = match self.is_open {
-            true => 5 * SECOND_MS,
+            true => {
+                ((began_at.0 - self.report.started_at.0) / 20).clamp(5 * SECOND_MS, 10 * MINUTE_MS)
+            }
             false if is_recent => IN_FLIGHT_MS,
             false => DAY_MS,
         };
@@ -261,8 +274,8 @@ impl Pass<'_> {
         for (unit, (record, journal)) in std::mem::take(&mut census.newest) {
             tokio::task::coop::consume_budget().await;
             let (unit, asked_at) = (hex::encode(unit.0), DecisionId(record.origin).at());
-            let has_ended =
-                book.notes(&unit, &scan.flow).ended.is_some_and(|end| asked_at <= end.at);
+            let notes = book.notes(&unit, &scan.flow);
+            let has_ended = notes.ended.as_ref().is_some_and(|end| asked_at <= end.at);
             if has_ended || self.review.idle.is_some_and(|idle| now_ms - asked_at.0 > idle.0) {
                 census.let_go((record, journal));
                 continue;
@@ -271,7 +284,13 @@ impl Pass<'_> {
             self.report.unclear += u64::from(record.is_unclear);
             let due_ms = DecisionId(record.id).at().0.saturating_add(every_ms);
             next_ms = if due_ms > now_ms { next_ms.min(due_ms) } else { next_ms };
-            if record.may_hit || due_ms <= now_ms {
+            if record.is_outgrown {
+                let id = DecisionId(record.id);
+                self.add_problem(format!(
+                    "The flow has lost a field with names of {id}: declare it again."
+                ));
+            }
+            if record.may_hit || due_ms <= now_ms || !reopened(&notes, record).is_empty() {
                 visits.push((unit, record, journal, due_ms <= now_ms));
             }
         }
@@ -344,8 +363,9 @@ impl Pass<'_> {
         record: Sighting,
         is_due: bool,
     ) -> Result<(), ClusterError> {
+        let keys = reopened(&self.cluster.book().await?.notes(unit, self.flow.name()), record);
         let hits: Option<Vec<KeyedHit>> =
-            ask(self.cluster, self.runtime, source, Question::NewHits(record.id)).await?;
+            ask(self.cluster, self.runtime, source, Question::NewHits(record.id, keys)).await?;
         let Some(hits) = hits.filter(|hits| is_due || !hits.is_empty()) else { return Ok(()) };
         let cause = if hits.is_empty() { "review" } else { NEW_HIT };
         // The report has a hit before its decision, after which no pass would find it again.

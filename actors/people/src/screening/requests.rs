@@ -11,6 +11,7 @@ use verdict_consensus::{APPLICATIONS_SINCE, Log};
 use verdict_supervision::clock;
 
 use super::{Question, ask_about, unit_hit};
+use crate::case_book::notes::Watch;
 use crate::cases::compute;
 use crate::leader_calls::{Answer, Asked, reply};
 
@@ -37,7 +38,7 @@ impl Asked<'_> {
     }
 
     /// Checks the dismissals, the code and the listed fields of a resolution against the case's flow.
-    pub(crate) fn check_findings(
+    pub(crate) async fn check_findings(
         &self,
         case: &Case,
         request: &api::ResolveRequest,
@@ -63,6 +64,17 @@ impl Asked<'_> {
         if request.code.as_ref().is_some_and(|it| it.trim().is_empty() || it.len() > CODE_BYTES_MAX)
         {
             return Err(invalid(format!("A code has 1 to {CODE_BYTES_MAX} bytes.")));
+        }
+        if !fields.is_empty() {
+            let ids = case.decisions.iter().flat_map(|id| id.parse()).collect();
+            let question = |id| Question::ListEntries(id, fields.to_vec(), String::new());
+            let entries: Vec<Vec<String>> =
+                ask_about(self.cluster, self.runtime, ids, question).await?;
+            if entries.iter().all(Vec::is_empty) {
+                return Err(invalid(
+                    "The case has no value in these fields, so nothing would be listed.",
+                ));
+            }
         }
         let may_dismiss = flow.schema().slot(DISMISSED_FIELD).is_some() && case.unit_hash.is_some();
         if !request.dismiss.is_empty() && !may_dismiss {
@@ -152,8 +164,14 @@ impl Asked<'_> {
         let (flow, unit) = (self.screened_flow().await?, unit_hash(self.runtime, unit)?);
         let changing = self.cluster.change_book(|book| {
             let mut notes = book.notes(&unit, flow);
+            let before = notes.dismissals.clone();
             change(&mut notes)?;
             book.set_notes(&unit, flow, &notes);
+            let watch = book.watch(flow);
+            book.set_watch(
+                flow,
+                &Watch { changes: watch.changes + u64::from(notes.dismissals != before), ..watch },
+            );
             Ok(notes)
         });
         let notes = changing.await?;

@@ -1,4 +1,4 @@
-//! The checks of a change for what comes from outside: lists of names, and sources.
+//! The checks of a change for lists of names, sources and the duties of compliance.
 
 use verdict_compiler::{ObjectFault, ObjectFinding, ServingState};
 use verdict_config::ObjectKind;
@@ -40,14 +40,39 @@ pub(super) fn unusable_sources(core: &RuntimeCore, state: &ServingState) -> Vec<
         for name in served.flow.definition().sources.keys() {
             if let Err(cause) = core.sources.find(served.flow.definition(), name) {
                 let message = format!("every call of this node fails: {cause}");
-                findings.push(ObjectFinding {
-                    object: object.id.clone(),
-                    kind: "flow".to_owned(),
-                    path: format!("sources.{name}"),
+                findings.push(ObjectFinding::new(
+                    object.id.clone(),
+                    "flow",
+                    format!("sources.{name}"),
                     message,
-                    refusal: None,
-                });
+                ));
             }
+        }
+    }
+    findings
+}
+
+/// Returns a finding for each flow that gives up the monitoring of its units, or legal retention.
+pub(super) fn dropped_duties(state: &ServingState, before: &ServingState) -> Vec<ObjectFinding> {
+    let mut findings = Vec::new();
+    for object in before.objects_of(ObjectKind::Flow) {
+        let [new, old] = [state, before].map(|state| {
+            let flow = state.flows.get(object.id.name.as_str()).map(|it| it.flow.definition());
+            flow.map_or((false, None), |it| (it.monitoring().is_some(), it.record.0.legal_days))
+        });
+        let mut add = |path: &str, message: &str| {
+            findings.push(ObjectFinding::new(
+                object.id.clone(),
+                "flow",
+                path.to_owned(),
+                message.to_owned(),
+            ))
+        };
+        if old.0 && !new.0 {
+            add("review", "the monitoring of all units ends, and their records go after keep_days");
+        }
+        if new.1 < old.1 {
+            add("record.legal_days", "units that are under legal retention now can then be erased");
         }
     }
     findings

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
-use verdict_config::schema::{CAUSE_FIELD, DISMISSED_FIELD, ORIGIN_FIELD, read_value};
+use verdict_config::schema::{CAUSE_FIELD, DISMISSED_FIELD, ORIGIN_FIELD, is_supplied, read_value};
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_decisions::screening::{ChangedEntries, FlowHit, Glance};
 use verdict_decisions::{CompiledFlow, DecideRequest, DecisionRecord, OpenRecord};
@@ -73,6 +73,8 @@ pub struct Sighting {
     pub may_hit: bool,
     /// Whether it has no name, or one that cannot be compared.
     pub is_unclear: bool,
+    /// Whether it has names in a field that the flow no longer has.
+    pub is_outgrown: bool,
     /// Whether it is past the flow's days.
     pub is_old: bool,
 }
@@ -155,6 +157,42 @@ impl Kept {
         origin.unwrap_or(self.stored.id)
     }
 
+    /// Returns whether the decision screened a field that a later flow lacks.
+    fn is_outgrown(&self, core: &RuntimeCore, later: &CompiledFlow) -> bool {
+        let is_lost = |name: &str| {
+            self.input.contains_key(name)
+                && later.schema().slot(name).is_none()
+                && !is_supplied(name)
+        };
+        let has_screened = |flow: Arc<CompiledFlow>| {
+            flow.screens()
+                .filter_map(|it| flow.schema().field(it.slots().0))
+                .any(|(name, _)| is_lost(name))
+        };
+        self.input.keys().any(|name| is_lost(name))
+            && flow_of(core, &self.record.open, OpenRecord::stored_flow(&self.stored.open))
+                .is_ok_and(has_screened)
+    }
+
+    /// Checks that a decision by a later flow would neither lose names nor lay a sensitive field open.
+    fn check_copy(&self, core: &RuntimeCore, later: &CompiledFlow) -> Result<(), RuntimeError> {
+        let open: Map<String, Json> =
+            serde_json::from_slice(&self.record.open.input).unwrap_or_default();
+        let mut plain = later.definition().fields.iter().filter(|(_, field)| !field.sensitive);
+        let cause = match plain
+            .find(|(name, _)| self.input.contains_key(*name) && !open.contains_key(*name))
+        {
+            Some((name, _)) => {
+                format!("its field {name} is sensitive, and no longer so in the flow")
+            }
+            None if self.is_outgrown(core, later) => {
+                "the flow has lost a field with its names".to_owned()
+            }
+            None => return Ok(()),
+        };
+        Err(RuntimeError::Invalid(cause))
+    }
+
     /// Returns the hits that the decision had.
     fn hits(&self, core: &RuntimeCore) -> Result<Vec<KeyedHit>, RuntimeError> {
         let open = &self.record.open;
@@ -225,6 +263,7 @@ fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
         });
         found.records.push(Sighting {
             id: row.id,
+            is_outgrown: outdated.is_some_and(|kept| kept.is_outgrown(core, &flow)),
             origin: kept.as_ref().map_or(row.id, |kept| kept.origin().0),
             unit: kept.map(|kept| UnitId::new(&unit_key, &kept.unit)),
             may_hit: glance == Some(Glance::Hit),
@@ -265,13 +304,19 @@ impl Records<'_> {
     }
 
     /// Returns the hits that a decision's input has now, did not have then, and nobody has dismissed.
-    pub async fn new_hits(self, id: DecisionId) -> Result<Option<Vec<KeyedHit>>, RuntimeError> {
-        let find = |core: &RuntimeCore, mut kept: Kept| {
+    /// Those with the keys `reopened` are new in any case.
+    pub async fn new_hits(
+        self,
+        id: DecisionId,
+        reopened: Vec<String>,
+    ) -> Result<Option<Vec<KeyedHit>>, RuntimeError> {
+        let find = move |core: &RuntimeCore, mut kept: Kept| {
             let flow = served(core, &kept.stored.flow)?;
             // Without the earlier flow every hit is new.
             let known = kept.hits(core).unwrap_or_default();
             let mut keys = dismissed_keys(core, flow.name(), &kept.unit);
             keys.extend(known.into_iter().map(|hit| hit.key));
+            keys.retain(|key| !reopened.contains(key));
             kept.input.insert(DISMISSED_FIELD.to_owned(), keys.into());
             let hits = flow.hits(&kept.input, clock::now(), &mut NameScratch::default());
             Ok(hits.into_iter().map(Into::into).collect())
@@ -306,8 +351,14 @@ impl Records<'_> {
         let _admitted = self.handle.admit()?;
         // An erasure that follows the read also covers the new record.
         let timing = Timing { is_patient: true, ..Timing::starting_now(DECISION_TIMEOUT) };
-        let Some(kept) = self.with_kept(id, |_, kept| Ok(kept)).await? else { return Ok(()) };
-        let (state, flow) = (self.core.serving.state(), served(self.core, &kept.stored.flow)?);
+        let state = self.core.serving.state();
+        let flows = Arc::clone(&state.flows);
+        let check = move |core: &RuntimeCore, kept: Kept| {
+            let absent = || RuntimeError::FlowNotFound(kept.stored.flow.clone());
+            let flow = Arc::clone(&flows.get(&kept.stored.flow).ok_or_else(absent)?.flow);
+            kept.check_copy(core, &flow).map(|()| (kept, flow))
+        };
+        let Some((kept, flow)) = self.with_kept(id, check).await? else { return Ok(()) };
         let given = [(CAUSE_FIELD, cause.to_owned()), (ORIGIN_FIELD, kept.origin().to_string())];
         let given = given.into_iter().map(|(name, text)| (name.to_owned(), text.into()));
         let own =

@@ -177,7 +177,7 @@ impl ClassifyDefinition {
 }
 
 /// Table and columns that map a label to other codes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Crosswalk {
     /// The table.
@@ -186,6 +186,10 @@ pub struct Crosswalk {
     pub key: String,
     /// The columns to read, by their names in the response.
     pub columns: IndexMap<String, String>,
+    /// Keys of `models` whose best label is a further code, each with the least confidence. The label
+    /// `none` gives no code.
+    #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
+    pub models: IndexMap<String, f64>,
 }
 
 /// Conditions for abstention. An abstention makes the outcome at least `outcome`.
@@ -459,6 +463,16 @@ impl FlowDefinition {
         }
         faults.extend(validate_own_name(name, &self.flow, "flow"));
         faults.extend(self.training_faults());
+        for codes in self.classify.iter().flat_map(|classify| &classify.codes) {
+            if codes
+                .models
+                .keys()
+                .any(|key| !self.models.contains_key(key) || codes.columns.contains_key(key))
+            {
+                let message = "name keys of `models` that `columns` lacks";
+                faults.push(Fault::new(Code::UnknownReference, "classify.codes.models", message));
+            }
+        }
         faults.extend(self.region_faults());
         faults.extend(self.source_faults());
         faults.extend(self.screening_faults());

@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use super::outputs::ClassOutput;
 use super::{CONFLICT_CONFIDENCE_MIN, Session};
+use crate::decision::CodePairs;
 use crate::decision::{LevelCode, shown_probability};
 use crate::ensemble::Distribution;
 use crate::flow::{ClassifyStage, Hierarchy};
+use crate::stage::Stage;
 
 /// A label with its confidence and source.
 #[derive(Debug, Clone, PartialEq)]
@@ -82,6 +84,26 @@ impl LevelLabels {
 }
 
 impl Session {
+    /// Adds the codes that models of their own give, such as an MCC beside a sector.
+    pub(super) fn with_model_codes(&self, mut codes: Option<CodePairs>) -> Option<CodePairs> {
+        let flow = &self.inputs.flow.definition;
+        for (key, least) in &flow.classify.as_ref()?.codes.as_ref()?.models {
+            let best = || {
+                let uses = self.effective_uses(Stage::Risk(flow.models.get_index_of(key)?));
+                let (model, output) =
+                    self.output(uses.first().filter(|it| it.member_of.is_none())?).ok()?;
+                let scored = model.interface.labels.iter().zip(&output.scores);
+                let (label, score) = scored.max_by(|one, other| one.1.total_cmp(other.1))?;
+                (f64::from(*score) >= *least && &**label != "none").then(|| Arc::clone(label))
+            };
+            if let Some(code) = best() {
+                let known = codes.iter().flat_map(|known| known.0.iter().cloned());
+                codes = Some(Arc::new(known.chain([(key.as_str().into(), code)]).collect()));
+            }
+        }
+        codes
+    }
+
     pub(super) fn classify(&self, output: Option<&ClassOutput>) -> Option<ClassificationResult> {
         let stage = self.inputs.flow.classify.as_ref()?;
         let mut candidates = self.rule_candidates();

@@ -140,7 +140,7 @@ impl Session {
             confidence: shown_probability(class.best.confidence),
             source: Arc::clone(&class.best.source),
             alternatives,
-            codes: codes.cloned(),
+            codes: self.with_model_codes(codes.cloned()),
             level: class.path.last().map(|code| Arc::clone(&code.level)),
             levels: class.level.map(|_| class.path.clone()),
         })

@@ -72,7 +72,7 @@ impl Session {
 
     /// Returns the uses that determine the output of a stage: the fallback if there is one, else
     /// the selection.
-    fn effective_uses(&self, stage: Stage) -> SmallVec<[&ModelUse; 4]> {
+    pub(super) fn effective_uses(&self, stage: Stage) -> SmallVec<[&ModelUse; 4]> {
         let uses_with_role = |role: fn(ModelRole) -> bool| -> SmallVec<[&ModelUse; 4]> {
             self.uses.iter().filter(|used| used.stage == stage && role(used.role)).collect()
         };

@@ -25,7 +25,7 @@ function Side({ name, details }: { name: string; details: object }): VNode {
   return (
     <>
       <bdi>
-        <b>{name}</b>
+        <strong>{name}</strong>
       </bdi>
       {others.map(([key, value]) => (
         <div key={key}>

@@ -95,6 +95,7 @@ fn a_dismissal_clears_one_hit_until_the_party_or_the_entry_changes() {
     );
     team.ok("bo", "POST /v1/screenings/join/take-back", &choice);
     wait_for_hits(&team, "a", &NAMES, &["e0", "e1"]);
+    team.wait_for_open(2);
     let replay = team.ok(
         "operator",
         &format!("POST /v1/decisions/{}:replay", cleared["decision_id"].as_str().unwrap()),
@@ -210,4 +211,33 @@ fn a_list_of_names_neither_shrinks_nor_ages_in_silence() {
         team.text("viewer", "screen VestrakovOrlan --list names --type vessel")
             .contains("0 candidate")
     );
+}
+
+#[test]
+fn monitoring_neither_drops_names_nor_lays_them_open() {
+    let team = start(&["eu"], &flow());
+    apply(&team, 0, "a", &NAMES[2..], false);
+    let wait_for = |text: &str| {
+        eventually(|| team.get("ann", "/v1/screenings/join").to_string(), |it| it.contains(text))
+    };
+    let rules = team.get("viewer", "/v1/objects/rule_set/join")["body"].take();
+    let renamed = |it: &Json| {
+        serde_json::from_str(
+            &it.to_string().replace("parties\":", "owners\":").replace("parties)", "owners)"),
+        )
+        .unwrap()
+    };
+    team.put(&[put("flow", "join", &renamed(&flow())), put("rule_set", "join", &renamed(&rules))]);
+    wait_for("has lost a field");
+    let mut open = flow();
+    open["fields"]["ibans"]["sensitive"] = json!(false);
+    team.put(&[
+        put("flow", "join", &open),
+        put("rule_set", "join", &rules),
+        put("list", "names", &list(3)),
+    ]);
+    wait_for("ibans is sensitive");
+    team.put(&[put("flow", "join", &flow())]);
+    assert_eq!(last_screening(&team, 3)["new_hits"], 1);
+    team.wait_for_open(1);
 }
