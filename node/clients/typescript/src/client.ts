@@ -316,12 +316,14 @@ export class Client {
   async resolveCase(
     { id, lease, decisions }: Case,
     reason: string,
-    { listing }: { listing?: Api["Listing"] } = {},
+    { listing, dismiss, code }: { listing?: Api["Listing"]; dismiss?: Api["HitChoice"][]; code?: string } = {},
   ): Promise<Case> {
     return this.#send<Case>("POST", path`/v1/cases/${id}:resolve`, "queue", {
       reason,
       lease: lease?.id,
       decisions_seen: decisions.length,
+      dismiss,
+      code,
       list: listing,
     });
   }

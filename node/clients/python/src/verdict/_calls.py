@@ -333,9 +333,18 @@ class Calls:
         return self._send("POST", _path("/v1/cases/{}:escalate", case["id"]), {"lease": _lease(case)}, has="queue")
 
     @operation
-    def resolve_case(self, case: types.Case, reason: str, *, listing: types.Listing | None = None) -> Steps[types.Case]:
+    def resolve_case(
+        self,
+        case: types.Case,
+        reason: str,
+        *,
+        listing: types.Listing | None = None,
+        dismiss: list[types.HitChoice] | None = None,
+        code: str | None = None,
+    ) -> Steps[types.Case]:
         """Reviews a case. It fails if a decision has joined since `case` was read."""
         body = _present(reason=reason, lease=_lease(case), decisions_seen=len(case["decisions"]), list=listing)
+        body |= _present(dismiss=dismiss, code=code)
         return self._send("POST", _path("/v1/cases/{}:resolve", case["id"]), body, has="queue")
 
     @operation
