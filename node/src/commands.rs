@@ -128,7 +128,7 @@ enum Command {
     )]
     Screen(Box<OverHttp<screening::ScreenArgs>>),
     /// Read the reports of monitoring, take dismissals back, and end the monitoring of units.
-    #[command(after_help = "Example: verdict screening report onboarding")]
+    #[command(after_help = "Example: verdict screening report onboarding", mut_args = share_target)]
     Screening(Box<OverHttp<screening::ScreeningArgs>>),
     /// Read resolutions, decisions or outcomes from a cursor, one line of JSON each.
     #[command(after_help = "Example: verdict stream resolutions --cursor-file resolutions.cursor")]

@@ -43,7 +43,7 @@ rules:
         expect: { hit: false }
 
   - id: party_resembles_sanctioned
-    description: An owner or a director resembles an entry. A reviewer confirms or dismisses each hit.
+    description: An owner or a director needs a manual check against a sanctions list.
     category: sanctions
     severity: high
     when: has(parties) && name_match("sanctioned_names", parties) >= 0.70

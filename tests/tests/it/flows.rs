@@ -70,7 +70,8 @@ fn each_flow_of_the_demo_uses_its_models() {
     let bank = json!({"name": "Haus am See", "description": "Guest rooms with breakfast and a terrace",
         "country": "DE", "registration_number": "HRB 1"});
     let answer = decided(&node, "merchant_onboarding", &bank);
-    let expected = ["classify", "scores.banned", "scores.gambling", "scores.pharmacy"];
+    let expected =
+        ["classify", "scores.banned", "scores.gambling", "scores.pharmacy", "scores.mcc"];
     assert_eq!(stages(&answer), expected, "{answer}");
     assert!(answer["classification"]["source"].as_str().is_some_and(|by| by.starts_with("model:")));
 

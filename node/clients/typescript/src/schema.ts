@@ -934,6 +934,8 @@ export interface components {
             score: number;
             /** @description Explanation of the score. */
             explanation: string;
+            /** @description Every hit of every party, the best first; absent if there is none. */
+            hits?: components["schemas"]["NameHit"][];
             /** @description Further evidence of the same rule. */
             also: components["schemas"]["Evidence"][];
         } | {
@@ -1118,6 +1120,17 @@ export interface components {
          * @enum {string}
          */
         FoundLabel: "positive" | "negative" | "unknown";
+        /** @description A hit of a decision, as its evidence names it. */
+        HitChoice: {
+            /** @description The position of the party. */
+            party: number;
+            /** @description The entry. */
+            entry_id: string;
+            /** @description The list, if two have this hit. */
+            list?: string | null;
+            /** @description The field, if two have this hit. */
+            field?: string | null;
+        };
         /** @description An order to keep all records of a unit. */
         Hold: {
             /** @description The keyed hash of the unit. */
@@ -1208,6 +1221,8 @@ export interface components {
             name: string;
             /** @description The time for which the entry counts, such as `30d`. */
             for: components["schemas"]["Duration"];
+            /** @description The fields whose values are listed instead of the unit, such as an IBAN. */
+            fields?: string[];
         };
         /** @description Parts of a row that contributed to a model's result. */
         ModelContributions: {
@@ -1259,6 +1274,25 @@ export interface components {
          * @enum {string}
          */
         ModelRole: "primary" | "ensemble" | "fallback" | "shadow";
+        /** @description An entry of a list that a party resembles. Of a sensitive field it has only position and score. */
+        NameHit: {
+            /** @description The position of the party in its field, from 0. */
+            party: number;
+            /** @description The party's name. */
+            name: string;
+            /** @description The publisher's id of the entry, or else its name. */
+            entry_id: string;
+            /** @description The entry's name. */
+            entry: string;
+            /** @description Similarity from 0 to 1. */
+            score: number;
+            /** @description How each word and qualifier counted. */
+            explanation: string;
+            /** @description The entry's `type`, `born`, `country`, `identifier` and `programme`. */
+            details: {
+                [key: string]: string;
+            };
+        };
         /** @description A named value. */
         NamedValue: {
             /** @description Name of the field or derived fact, or the window call. */
@@ -1650,6 +1684,10 @@ export interface components {
             label: components["schemas"]["ReviewLabel"];
             /** @description The list to which it adds the unit. */
             list: components["schemas"]["Listing"] | null;
+            /** @description The number of hits that it dismisses; absent if there are none. */
+            dismissed?: number | null;
+            /** @description The right class of the decisions; absent if the reviewer gave none. */
+            code?: string | null;
             /** @description The time. */
             at: components["schemas"]["Timestamp"];
         };

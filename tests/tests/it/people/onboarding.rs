@@ -70,7 +70,7 @@ fn a_dismissal_clears_one_hit_until_the_party_or_the_entry_changes() {
     wait_for_hits(&team, "b", &NAMES, &["e0", "e1"]);
     wait_for_hits(&team, "a", &["Orlan Vestrakow"], &["e0"]);
     let path = format!("/v1/decisions/{}", first["decision_id"].as_str().unwrap());
-    eventually(|| team.get("viewer", &path)["outcomes"].to_string(), |it| it.contains("\"5942\""));
+    eventually(|| team.get("viewer", &path)["observed"].to_string(), |it| it.contains("\"5942\""));
     let forged = json!({ "input": { "shop": "b", "screening.dismissed": [] } });
     assert_eq!(team.send(0, "decider", "POST /v1/decisions/join", &forged).unwrap().status, 400);
 
@@ -102,7 +102,7 @@ fn a_dismissal_clears_one_hit_until_the_party_or_the_entry_changes() {
         &json!({}),
     );
     assert_eq!(
-        [&cleared["outcome"], &replay["identical"]],
+        [&cleared["outcome"], &replay["equal"]],
         [&json!("approve"), &json!(true)],
         "{replay}"
     );

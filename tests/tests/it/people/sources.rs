@@ -39,7 +39,7 @@ fn a_source_is_asked_once_and_its_failures_are_marked() {
     let [first, cached] = [decide("../\"{owner}?"), decide("../\"{owner}?")];
     assert_eq!([&first["outcome"], &cached["outcome"]], ["decline"; 2]);
     let replay = format!("POST /v1/decisions/{}:replay", first["decision_id"].as_str().unwrap());
-    assert_eq!(team.ok("operator", &replay, &json!({}))["identical"], true);
+    assert_eq!(team.ok("operator", &replay, &json!({}))["equal"], true);
     assert_eq!(decide("known")["degraded"], json!([]));
     assert_eq!(decide("..")["degraded"], json!(["source_invalid:registry"]));
     let path = std::mem::replace(&mut flow["sources"]["registry"]["path"], json!("/{owner}"));

@@ -156,7 +156,10 @@ fn a_correction_reaches_filled_windows_and_marks_a_removed_one() {
     cluster.kill(1);
     cluster.start_again(1);
     cluster.apply(&[("flows/pay.yaml", &wider)]);
-    eventually(|| cluster.run(1, &["status"]), |text| text.contains("both versions"));
+    eventually(
+        || cluster.get(1, "/v1/status").body.to_string(),
+        |text| text.contains("both versions"),
+    );
     cluster.run(
         1,
         &["import", "events", "rows.csv", "--flow", "pay", "--complete-from", "2000-01-01"],

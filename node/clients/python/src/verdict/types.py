@@ -149,6 +149,13 @@ class FlagTrace(TypedDict):
 FoundLabel: TypeAlias = Literal["positive", "negative", "unknown"]
 
 
+class HitChoice(TypedDict):
+    party: int
+    entry_id: str
+    list: NotRequired[str | None]
+    field: NotRequired[str | None]
+
+
 LabelValue: TypeAlias = Literal["positive", "negative"]
 
 
@@ -183,6 +190,7 @@ Listing = TypedDict(
     {
         "name": str,
         "for": Duration,
+        "fields": NotRequired[list[str]],
     },
 )
 
@@ -200,6 +208,16 @@ ModelFailure: TypeAlias = Literal["absent", "unfit", "overloaded", "timed_out", 
 
 
 ModelRole: TypeAlias = Literal["primary", "ensemble", "fallback", "shadow"]
+
+
+class NameHit(TypedDict):
+    party: int
+    name: str
+    entry_id: str
+    entry: str
+    score: float
+    explanation: str
+    details: dict[str, str]
 
 
 class NamedValue(TypedDict):
@@ -774,6 +792,8 @@ class Review(TypedDict):
     reason: str
     label: ReviewLabel
     list: Listing | None
+    dismissed: NotRequired[int | None]
+    code: NotRequired[str | None]
     at: Timestamp
 
 
@@ -1051,6 +1071,7 @@ class Evidence3(TypedDict):
     entry: str
     score: float
     explanation: str
+    hits: NotRequired[list[NameHit]]
     also: list[Evidence]
 
 
