@@ -93,16 +93,19 @@ impl Source {
         })
     }
 
-    /// Returns the answer, or the state without one. `is_fresh` judges the time of a cached answer.
+    /// Returns the answer, or the state without one. `is_fresh` judges a cached answer.
     pub async fn ask(
         self: &Arc<Self>,
         call: SourceCall,
         deadline: Instant,
-        is_fresh: impl FnOnce(TimestampMs) -> bool,
+        is_fresh: impl FnOnce(TimestampMs, &Json) -> bool,
     ) -> Result<Json, &'static str> {
         let key = ContentHash::of(format!("{call:?}").as_bytes()).0;
-        if let Some((_, body)) = self.cache.get(&key).filter(|(at, _)| is_fresh(*at)) {
-            return serde_json::from_slice(&body).map_err(|_| FAILED);
+        if let Some((at, body)) = self.cache.get(&key)
+            && let Ok(answer) = serde_json::from_slice(&body)
+            && is_fresh(at, &answer)
+        {
+            return Ok(answer);
         }
         let source = Arc::clone(self);
         let asking = async move {
@@ -152,7 +155,10 @@ impl Source {
         match response.status().as_u16() {
             200..300 => {}
             404 => return Ok(Err(NOT_FOUND)),
-            400 | 413 | 414 | 422 => return Ok(Err(FAILED)),
+            status @ (400 | 413 | 414 | 422) => {
+                tracing::warn!(source = self.name, status, "a source has refused a call");
+                return Ok(Err(FAILED));
+            }
             status => return Err(format!("status {status}")),
         }
         let body = response.read(ANSWER_BYTES_MAX).map_err(|error| error.to_string())?;

@@ -7,7 +7,7 @@ use serde_json::{Map, Value as Json};
 use verdict_config::schema::{DISMISSED_FIELD, is_supplied};
 use verdict_config::time::MINUTE_MS;
 use verdict_config::{Code, Fault, TimestampMs};
-use verdict_decisions::sources::FAILED;
+use verdict_decisions::sources::{ANSWERED, FAILED};
 use verdict_decisions::{CompiledFlow, DecideRequest, RequestRejected, Session};
 use verdict_journal::DecisionId;
 
@@ -65,9 +65,10 @@ impl Decision<'_> {
         let (flow, journal) = (session.flow(), &self.core.recording.journal);
         let calls = flow.definition().sources.iter().zip(session.source_calls());
         let asking = calls.map(|((name, written), call)| async move {
-            let is_fresh = |at: TimestampMs| {
+            let is_fresh = |at: TimestampMs, answer: &Json| {
                 (self.timing.received_at.0 - at.0).abs()
                     < written.cache.map_or(MINUTE_MS, |it| it.0)
+                    && flow.read_answer(name, Ok(answer))[&format!("sources.{name}")] == ANSWERED
                     && !session.unit().is_some_and(|unit| journal.is_name_erased(unit, at))
             };
             let answer = match (call, self.core.sources.find(flow.definition(), name)) {

@@ -47,7 +47,7 @@ fn the_example_names_every_setting_with_its_default() {
         .extract()
         .unwrap();
     let mut expected = schema_leaves();
-    assert!(expected.remove("keys"), "keys are shown as a comment");
+    assert!(expected.remove("keys") && expected.remove("sources"), "these are comments");
     assert!(expected.remove("archive.access_key") && expected.remove("archive.secret_key"));
     assert!(expected.remove("telemetry.proxy") && expected.remove("http.metrics_key"));
     assert!(expected.remove("cluster.secret") && expected.remove("admin.first_key"));
@@ -67,6 +67,7 @@ fn the_key_in_the_example_settings_is_valid() {
     let block: String = text
         .lines()
         .skip_while(|line| *line != "# [[keys]]")
+        .filter(|line| line.contains(['=', '[']))
         .map(|line| format!("{}\n", line.trim_start_matches("# ")))
         .collect();
     let folder = tempfile::tempdir().unwrap();
@@ -74,4 +75,5 @@ fn the_key_in_the_example_settings_is_valid() {
     std::fs::write(&file, block).unwrap();
     let loaded = load(Sources { file: Some(&file), ..Sources::default() }).unwrap();
     assert_eq!(loaded.keys[0].name, "shop");
+    assert_eq!(loaded.sources["registry"].headers.len(), 1);
 }

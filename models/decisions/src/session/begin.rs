@@ -166,7 +166,7 @@ impl CompiledFlow {
     ) -> Result<Session, RequestRejected> {
         let request = options.request;
         let input = self.exact_input(&request);
-        let facts = self
+        let mut facts = self
             .schema
             .read(&input)
             .map_err(|faults| RequestRejected::new(Code::InputInvalid, faults))?;
@@ -178,6 +178,7 @@ impl CompiledFlow {
         });
         let unit = request.unit.as_deref().map(Arc::from).or_else(|| self.unit_of(&facts));
         let as_of = request.as_of.unwrap_or(options.received_at);
+        self.drop_undue_answers(&mut facts, as_of);
         let mut context = EvaluationContext::new(unit.as_deref(), &request.input)
             .in_region(options.region)
             .received_at(options.received_at);

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::fill_template;
 use verdict_config::schema::read_value;
-use verdict_config::{FieldType, Value};
+use verdict_config::{Facts, FieldType, TimestampMs, Value};
 
 use super::Session;
 use crate::flow::CompiledFlow;
 
 /// The state of a source that has answered.
 pub const ANSWERED: &str = "ok";
-/// The state of a source whose condition did not hold, or whose path lacks a value.
+/// The state of a source whose condition did not hold, or whose path or text lacks a value.
 pub const SKIPPED: &str = "skipped";
 /// The state of a source without an answer.
 pub const FAILED: &str = "failed";
@@ -68,16 +68,20 @@ impl Session {
         Some(self.inputs.facts.get(slot).map(Value::to_json).unwrap_or_default())
     }
 
-    fn fill_body(&self, body: &Json) -> Json {
+    fn fill_body(&self, body: &Json, is_whole: &mut bool) -> Json {
         match body {
-            Json::Array(items) => items.iter().map(|item| self.fill_body(item)).collect(),
+            Json::Array(items) => items.iter().map(|item| self.fill_body(item, is_whole)).collect(),
             Json::Object(members) => {
-                members.iter().map(|(key, it)| (key, self.fill_body(it))).collect()
+                members.iter().map(|(key, it)| (key, self.fill_body(it, is_whole))).collect()
             }
             Json::String(text) => {
                 // A field that stands alone keeps its type.
                 let name = text.strip_prefix('{').and_then(|it| it.strip_suffix('}'));
-                let value = |name: &str| text_of(self.field_json(name).unwrap_or_default());
+                let value = |name: &str| {
+                    let value = self.field_json(name).unwrap_or_default();
+                    *is_whole &= !value.is_null();
+                    text_of(value)
+                };
                 let alone =
                     name.filter(|name| !name.contains('.')).and_then(|name| self.field_json(name));
                 alone.unwrap_or_else(|| fill_template(text, value).into())
@@ -101,15 +105,13 @@ impl Session {
                 is_due &= !text.is_empty();
                 percent_encoded(&text)
             });
+            let body = source.body.as_ref().map(|it| self.fill_body(it, &mut is_due).to_string());
             calls.push(match is_due {
                 false => Err(SKIPPED),
                 true if path.split(['/', '?']).any(|step| [".", ".."].contains(&step)) => {
                     Err(INVALID)
                 }
-                true => Ok(SourceCall {
-                    path,
-                    body: source.body.as_ref().map(|it| self.fill_body(it).to_string()),
-                }),
+                true => Ok(SourceCall { path, body }),
             });
         }
         calls
@@ -117,7 +119,9 @@ impl Session {
 
     /// Returns the sources that were due and have neither a state nor a part, as in a test or a backtest.
     pub fn unanswered_sources(&self) -> impl Iterator<Item = &String> {
-        let has = |name: String| self.field_json(&name).is_some_and(|value| !value.is_null());
+        let has = |name: String| {
+            self.field_json(&name).is_some_and(|value| !value.is_null() && value != SKIPPED)
+        };
         let sources = self.inputs.flow.definition.sources.iter().enumerate();
         sources.filter_map(move |(at, (name, source))| {
             let is_given = has(format!("sources.{name}"))
@@ -143,6 +147,27 @@ impl Session {
 }
 
 impl CompiledFlow {
+    /// Drops the answers that a record, a file or a test has for sources whose condition does not hold.
+    pub(super) fn drop_undue_answers(&self, facts: &mut Facts, as_of: TimestampMs) {
+        let conditions = &self.source_conditions;
+        if conditions.features.is_empty() {
+            return;
+        }
+        let values = conditions.evaluate(facts, &[], as_of, |_| None);
+        let undue =
+            conditions.features.iter().zip(values).filter(|it| it.1 != Some(Value::Bool(true)));
+        for (source, _) in undue {
+            let prefix = format!("sources.{}", source.name);
+            for ((name, _), slot) in self.schema.fields().zip(&mut facts.slots) {
+                match name.strip_prefix(&prefix) {
+                    Some("") => *slot = Some(Value::Text(SKIPPED.into())),
+                    Some(part) if part.starts_with('.') => *slot = None,
+                    _ => {}
+                }
+            }
+        }
+    }
+
     /// Returns the fields for the answer of a source, or for its state without one.
     #[must_use]
     pub fn read_answer(&self, source: &str, answer: Result<&Json, &str>) -> Map<String, Json> {
@@ -165,6 +190,10 @@ impl CompiledFlow {
                 Some(value) => drop(fields.insert(name, value.to_json())),
                 None => state = INVALID,
             }
+        }
+        // Some services send their errors with the status 200.
+        if state == ANSWERED && fields.is_empty() {
+            state = NOT_FOUND;
         }
         fields.insert(format!("sources.{source}"), state.into());
         fields

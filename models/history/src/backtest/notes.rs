@@ -135,6 +135,12 @@ fn side_notes(side: &Side, name: &str, rejected: u64) -> Vec<String> {
             side.not_warm
         ));
     }
+    if !timeline.flow().definition().sources.is_empty() {
+        notes.push(format!(
+            "The {name} reads the recorded answers of its sources. A changed `path`, `body` or `at` has no \
+             effect, and a new field is unknown."
+        ));
+    }
     if timeline.unanswered > 0 {
         notes.push(format!(
             "{} decisions have no recorded answer of a source of the {name}, so its fields are unknown.",

@@ -12,6 +12,7 @@ fn a_source_is_asked_once_and_its_failures_are_marked() {
         "200 OK\n\n{\"content\": \"```json\\n{\\\"age\\\": 1}```\"}",
         "200 OK\n\n{\"content\": {\"age\": \"old\"}}",
         "404 Not Found",
+        "200 OK\n\n{\"error\": \"quota\"}",
     ]);
     let settings = format!(
         "[sources.registry]\nurl = \"http://{}/v1?key=k\"\ntimeout_ms = 9000\nheaders = {{ token = \"t\" }}",
@@ -22,7 +23,8 @@ fn a_source_is_asked_once_and_its_failures_are_marked() {
         "fields": { "name": { "type": "string" }, "owner": { "type": "string", "sensitive": true } },
         "sources": { "registry": { "when": "name != \"known\"", "path": "/firms/{name}", "body": { "q": "is {name}" },
             "cache": "1h", "fields": { "age": { "type": "int", "at": "/content/age" } } } },
-        "tests": [{ "input": { "name": "x" }, "sources": { "registry": { "age": 0 } }, "expect": { "outcome": "decline" } }] });
+        "tests": [{ "input": { "name": "x" }, "sources": { "registry": { "age": 0 } }, "expect": { "outcome": "decline" } },
+            { "input": { "name": "known" }, "sources": { "registry": { "age": 0 } }, "expect": { "outcome": "review" } }] });
     let rule = json!({ "id": "young", "when": "sources.registry.age < 2", "unknown": "review", "then": { "outcome": "decline" } });
     team.put(&[
         put("flow", "ask", &flow),
@@ -55,7 +57,9 @@ fn a_source_is_asked_once_and_its_failures_are_marked() {
 
     flow["sources"]["registry"]["path"] = path;
     team.put(&[put("flow", "ask", &flow)]);
-    for (at, state) in ["invalid", "not_found"].into_iter().chain(["failed"; 20]).enumerate() {
+    for (at, state) in
+        ["invalid", "not_found", "not_found"].into_iter().chain(["failed"; 20]).enumerate()
+    {
         let decision = decide(&at.to_string());
         assert_eq!(
             [&decision["outcome"], &decision["degraded"][0]],
