@@ -36,6 +36,11 @@ use crate::stale_check::StaleCheck;
 use crate::windows::filling::Filling;
 use crate::windows::peers::WindowPeers;
 
+/// The changed entries of the last screening, by the flow's hash and the earlier revision.
+pub(crate) type ChangesCache = parking_lot::Mutex<
+    Option<(([u8; 32], u64), Option<Arc<verdict_decisions::screening::ChangedEntries>>)>,
+>;
+
 /// Options that requests read.
 #[derive(Debug, Clone)]
 pub(crate) struct CoreOptions {
@@ -98,7 +103,7 @@ pub(crate) struct SharedCore {
     pub filling: Arc<Filling>,
     pub log: Arc<dyn Log>,
     pub sources: crate::sources::Sources,
-    pub changed_entries: crate::handle::screening::ChangesCache,
+    pub changed_entries: ChangesCache,
     pub blobs: BlobStore,
     pub staging: Staging,
     pub peers: Option<Arc<dyn ReadyPeers>>,

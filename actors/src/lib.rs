@@ -14,6 +14,7 @@
 pub mod backtests;
 mod core;
 mod decide;
+mod dismissals;
 mod error;
 mod fitness;
 mod handle;

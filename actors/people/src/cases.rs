@@ -14,6 +14,7 @@ pub(crate) mod intake;
 mod listing;
 mod reports;
 pub(crate) mod requests;
+pub(crate) mod screening;
 pub(crate) mod upkeep;
 
 use std::sync::Arc;

@@ -7,16 +7,15 @@ pub mod drafts;
 mod handle;
 mod identity_provider;
 pub mod leader_calls;
-mod screening;
 mod sign_on;
 
 use verdict_cluster::duty::leading;
 use verdict_cluster::registry::Tables;
 use verdict_cluster::topic::row;
 
+pub use cases::screening::search::screen;
 pub use handle::People;
 pub use identity_provider::Provider;
-pub use screening::search::screen;
 
 /// The duties and topics of this feature.
 pub const TABLES: Tables<People> = Tables {
@@ -24,15 +23,15 @@ pub const TABLES: Tables<People> = Tables {
         leading::<cases::intake::KeepCases>(),
         leading::<cases::upkeep::TidyCases>(),
         leading::<cases::delivery::DeliverResolutions>(),
-        leading::<screening::monitoring::MonitorUnits>(),
-        leading::<screening::alerts::WatchLists>(),
+        leading::<cases::screening::monitoring::MonitorUnits>(),
+        leading::<cases::screening::alerts::WatchLists>(),
         leading::<drafts::publication::PublishDrafts>(),
     ],
     topics: &[
         row::<cases::events::facts::FactsRequest>(),
         row::<cases::intake::FollowRequest>(),
         row::<cases::intake::SelectRequest>(),
-        row::<screening::Question>(),
+        row::<cases::screening::Question>(),
         row::<leader_calls::LeaderRequest>(),
     ],
     older: None,

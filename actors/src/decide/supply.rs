@@ -12,8 +12,8 @@ use verdict_decisions::{CompiledFlow, DecideRequest, RequestRejected, Session};
 use verdict_journal::DecisionId;
 
 use super::Decision;
+use crate::dismissals::dismissed_keys;
 use crate::error::RuntimeError;
-use crate::handle::screening::dismissed_keys;
 
 pub(super) fn needs_supply(flow: &CompiledFlow) -> bool {
     flow.schema().fields().len() > flow.definition().fields.len()

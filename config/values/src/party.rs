@@ -3,7 +3,7 @@
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 
-use crate::{Code, Field};
+use crate::Code;
 
 /// Maximum number of parties of a field without `max_items`.
 const PARTIES_DEFAULT: u32 = 20;
@@ -143,15 +143,19 @@ impl Party {
     }
 }
 
-pub(crate) fn read_parties(field: &Field, items: &[Json]) -> Result<Box<[Party]>, (Code, String)> {
-    let limit = field.max_items.unwrap_or(PARTIES_DEFAULT);
+pub(crate) fn read_parties(
+    items: &[Json],
+    max_items: Option<u32>,
+    max_chars: Option<u32>,
+) -> Result<Box<[Party]>, (Code, String)> {
+    let limit = max_items.unwrap_or(PARTIES_DEFAULT);
     if items.len() > limit as usize {
         return Err((Code::LimitExceeded, format!("at most {limit} parties, got {}", items.len())));
     }
     let read = |item: &Json| {
         let keys = item.as_object().ok_or("expected an object with `name`")?;
         let party = Party::deserialize(keys).map_err(|error| error.to_string())?;
-        party.check(field.max_chars.unwrap_or(PARTY_CHARS_DEFAULT)).map(|()| party)
+        party.check(max_chars.unwrap_or(PARTY_CHARS_DEFAULT)).map(|()| party)
     };
     let invalid = |at, cause: String| (Code::InvalidValue, format!("party {at}: {cause:.200}"));
     items.iter().enumerate().map(|(at, item)| read(item).map_err(|it| invalid(at, it))).collect()

@@ -323,10 +323,12 @@ pub fn read_value_as(
                 .map(Value::Time)
                 .map_err(|message| (Code::InvalidValue, message))
         }
-        FieldType::Parties => {
-            crate::party::read_parties(field, json.as_array().ok_or_else(mismatch)?)
-                .map(Value::Parties)
-        }
+        FieldType::Parties => crate::party::read_parties(
+            json.as_array().ok_or_else(mismatch)?,
+            field.max_items,
+            field.max_chars,
+        )
+        .map(Value::Parties),
         FieldType::Set => {
             let items = json.as_array().ok_or_else(mismatch)?;
             let limit = field.max_items.unwrap_or(ITEMS_MAX);

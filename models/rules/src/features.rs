@@ -33,7 +33,7 @@ pub struct Feature {
     /// Whether it is a quotient of two ints, which drops the fraction.
     pub divides_ints: bool,
     body: Typed,
-    pub(crate) resources: Resources,
+    resources: Resources,
 }
 
 /// The inputs of a feature.
@@ -106,6 +106,11 @@ impl FeatureSet {
             faults.push(Fault::new(Code::RuleTooCostly, "features", message));
         }
         if faults.is_empty() { Ok(set) } else { Err(faults) }
+    }
+
+    /// Returns the features' calls of `name_match`.
+    pub fn screens(&self) -> impl Iterator<Item = crate::screens::Screen<'_>> {
+        self.features.iter().flat_map(|feature| feature.resources.screens())
     }
 
     /// Returns the names that rules use, with the types.

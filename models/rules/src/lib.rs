@@ -78,6 +78,7 @@ mod folding;
 mod index;
 mod limits;
 mod mask;
+mod party_hit;
 mod phase_run;
 mod resources;
 mod rule;

@@ -157,7 +157,7 @@ pub enum Evidence {
         /// Steps by which the score was computed.
         explanation: Arc<str>,
         /// Every hit, the best first.
-        hits: Arc<[crate::screens::PartyHit]>,
+        hits: Arc<[crate::party_hit::PartyHit]>,
     },
     /// A row of a decision table matched.
     Row {

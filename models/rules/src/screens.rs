@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use verdict_config::definition::{ListDefinition, ListEntry};
+use verdict_config::definition::ListDefinition;
 use verdict_config::{TimestampMs, Value};
 
+use crate::Slot;
 use crate::expression::{AtomKind, Constant, NameCall, Term};
-use crate::names::{MATCH_FROM, NameGap, NameList, NameMatch, NameQuery, NameScratch};
+use crate::names::{MATCH_FROM, NameList, NameQuery, NameScratch};
+pub use crate::party_hit::PartyHit;
 use crate::resources::Resources;
-use crate::{CompiledRuleSet, FeatureSet, Slot};
 
 /// The least score of a hit, whatever a rule compares with.
 const HIT_MIN: f64 = 0.5;
@@ -25,43 +26,6 @@ pub struct Screen<'r> {
     pub(crate) call: &'r NameCall,
     position: u32,
     resources: &'r Resources,
-}
-
-/// An entry that one party resembles.
-#[derive(Debug, Clone, PartialEq)]
-pub struct PartyHit {
-    /// The position of the party, or of the item in the sorted set.
-    pub party: u32,
-    /// The party's name.
-    pub name: String,
-    /// The entry.
-    pub entry: ListEntry,
-    /// The score with its steps.
-    pub found: NameMatch,
-}
-
-impl PartyHit {
-    /// Returns the publisher's id, or else the entry's value.
-    #[must_use]
-    pub fn entry_id(&self) -> &str {
-        self.entry.qualifiers.get("id").unwrap_or(&self.entry.value)
-    }
-
-    /// Returns the steps of the score as one text.
-    #[must_use]
-    pub fn explanation(&self) -> String {
-        explain(Some(&self.found), None)
-    }
-}
-
-pub(crate) fn explain(best: Option<&NameMatch>, gap: Option<NameGap>) -> String {
-    let parts = best.map_or(&[][..], |best| &best.parts);
-    let mut texts: Vec<String> = parts
-        .iter()
-        .map(|part| format!("{}: {} ({:.3})", part.kind, part.detail, part.score))
-        .collect();
-    texts.extend(gap.map(|gap| gap.describe().to_owned()));
-    texts.join("; ")
 }
 
 impl<'r> Screen<'r> {
@@ -139,21 +103,7 @@ impl Resources {
         Some(Screen { list, definition, names, call, position, resources: self })
     }
 
-    fn screens(&self) -> impl Iterator<Item = Screen<'_>> {
+    pub(crate) fn screens(&self) -> impl Iterator<Item = Screen<'_>> {
         (0..).map_while(|position| self.screen(position))
-    }
-}
-
-impl CompiledRuleSet {
-    /// Returns the set's calls of `name_match`.
-    pub fn screens(&self) -> impl Iterator<Item = Screen<'_>> {
-        self.resources.screens()
-    }
-}
-
-impl FeatureSet {
-    /// Returns the features' calls of `name_match`.
-    pub fn screens(&self) -> impl Iterator<Item = Screen<'_>> {
-        self.features.iter().flat_map(|feature| feature.resources.screens())
     }
 }

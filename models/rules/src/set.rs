@@ -31,6 +31,11 @@ pub struct CompiledRuleSet {
 }
 
 impl CompiledRuleSet {
+    /// Returns the set's calls of `name_match`.
+    pub fn screens(&self) -> impl Iterator<Item = crate::screens::Screen<'_>> {
+        self.resources.screens()
+    }
+
     /// Returns the name of the set.
     #[must_use]
     pub fn name(&self) -> &Arc<str> {

@@ -37,6 +37,10 @@ score: { base: 200 }
   "rules/limits.yaml": RULES,
   "labels/fraud.yaml":
     "label: fraud\noutcomes: [{ outcome: chargeback, means: positive }]\nmature_after: 30d\nsilence: negative\n",
+  "flows/shops.yaml":
+    "flow: shops\nunit: shop\nrules: [shops]\nfields: { shop: { type: symbol }, parties: { type: parties, sensitive: true } }\n",
+  "rules/shops.yaml": `rule_set: shops\nflow: shops\nrules: [{ id: near, when: 'name_match("names", parties) >= 0.7', then: { outcome: review } }]\n`,
+  "lists/names.csv": "value,programme\nOrlan Vestrakov,<b>bold</b>\nAdaro Quenby,\n",
   "lists/cards.csv": "value\nstolen\n",
   "queues/desk.yaml": "queue: desk\nlists: [cards]\n",
   "guards/rules.yaml": "guard: rules\nobjects: [rule_set]\noverride_role: releaser\n",
@@ -355,28 +359,18 @@ test("the decisions of a recall and of a search become cases", async () => {
 });
 
 test("a case shows each party beside its entry, and a reviewer dismisses one hit", async () => {
-  const rules = [{ id: "near", when: 'name_match("join", parties) >= 0.7', then: { outcome: "review" } }];
-  const fields = { shop: { type: "symbol" }, parties: { type: "parties", sensitive: true } };
   const names = ["Orlan Vestrakov", "Adaro Quenby"];
-  const objects = {
-    queue: { queue: "join" },
-    list: { entries: names.map((value) => ({ value, qualifiers: { programme: MARKUP } })) },
-    flow: { flow: "join", unit: "shop", fields, rules: ["join"], review: { queue: "join" } },
-    rule_set: { rule_set: "join", flow: "join", rules },
-  };
-  const changes = Object.entries(objects).map(([kind, body]) => ({ kind, name: "join", op: "put", body }));
-  await api("/v1/changes", { request_id: randomUUID(), why: "onboarding", changes });
   const input = { shop: "a", parties: names.map((name) => ({ name, role: MARKUP })) };
-  await api("/v1/decisions/join", { input });
-  const { id } = await eventually(async () => (await api("/v1/cases?queue=join")).cases[0], "a case");
-  const page = await as("ann", `/cases/join/${id}`);
+  const { decision_id } = await api("/v1/decisions/shops", { input });
+  const [id] = (await api("/v1/queues/desk/cases", { decision_ids: [decision_id] })).cases;
+  const page = await as("ann", `/cases/desk/${id}`);
   await page.keyboard.press("t");
   await button(page.getByRole("group", { name: "Hits" }).getByRole("row", { name: /Quenby/ }), "Dismiss").click();
   await check(page);
   await page.keyboard.press("2");
   await page.getByText("It dismisses 1 hit.").waitFor();
   await button(page.getByRole("dialog"), "Resolve").click();
-  const hits = async () => (await api("/v1/decisions/join", { input, test: true })).reasons[0].evidence.hits;
+  const hits = async () => (await api("/v1/decisions/shops", { input, test: true })).reasons[0].evidence.hits;
   await eventually(async () => (await hits()).map((hit) => hit.party).join() === "0", "the dismissal");
 });
 

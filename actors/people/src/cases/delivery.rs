@@ -29,11 +29,11 @@ use verdict_supervision::clock;
 use super::events::cases::{BATCH_MAX, to_events};
 use super::events::{self, Failed, Target};
 use super::intake;
+use super::screening::{Question, ask_about};
 use crate::People;
 use crate::case_book::aside::Aside;
 use crate::case_book::{Book, Head};
 use crate::handle::{Agent, Leader};
-use crate::screening::{Question, ask_about};
 
 /// The author of changes of lists. It is no duty, because a freeze does not stop people.
 const AUTHOR: &str = "service:cases";

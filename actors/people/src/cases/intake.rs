@@ -84,13 +84,13 @@ impl Topic for FollowRequest {
     }
 }
 
-pub(crate) fn check_started(cluster: &People) -> Result<(), ClusterError> {
+pub(super) fn check_started(cluster: &People) -> Result<(), ClusterError> {
     let starting = || ClusterError::new(Code::PeerUnreachable, "The node is starting.", true);
     cluster.may_read().then_some(()).ok_or_else(starting)
 }
 
 /// Decisions that were looked up, with the members that may have further ones.
-pub(crate) struct Found<T = Reviewable> {
+pub(super) struct Found<T = Reviewable> {
     pub decisions: Vec<T>,
     pub silent: Vec<u64>,
 }
@@ -118,7 +118,7 @@ pub(super) async fn look_up(
 }
 
 /// Asks each journal with `ask` for those of some decisions that it may have.
-pub(crate) async fn look_up_by<T, F>(
+pub(super) async fn look_up_by<T, F>(
     cluster: &People,
     runtime: &Handle,
     ids: BTreeSet<DecisionId>,
@@ -153,7 +153,7 @@ where
     found
 }
 
-pub(crate) fn check_room(book: &Book) -> Result<(), ClusterError> {
+pub(super) fn check_room(book: &Book) -> Result<(), ClusterError> {
     let detail = "There is no room for more cases: resolve some, and check that webhooks arrive.";
     let full = || ClusterError::new(Code::LimitExceeded, detail, false);
     (book.bytes < OPEN_BYTES_MAX).then_some(()).ok_or_else(full)

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 use verdict_config::schema::{CAUSE_FIELD, DISMISSED_FIELD, ORIGIN_FIELD, is_supplied, read_value};
@@ -21,20 +20,17 @@ use super::recorded_flow::flow_of;
 use super::reviews::is_unreadable;
 use crate::core::RuntimeCore;
 use crate::decide::{Timing, catch_panic, decide};
+pub use crate::dismissals::NOTES_PREFIX;
+use crate::dismissals::dismissed_keys;
 use crate::error::RuntimeError;
 use crate::handle::parts::Records;
 use crate::recording::{Recording, record_error};
 
-/// The beginning of the checkpoints `UNIT/FLOW` with what the cluster has noted about units.
-pub const NOTES_PREFIX: &str = "case/unit/";
 /// The time after which a page ends.
 const PAGE_TIME: Duration = Duration::from_millis(500);
 /// The pauses of a scan beside decisions, in multiples of its work.
 const PAUSE_FACTOR: u32 = 3;
 const DECISION_TIMEOUT: Duration = Duration::from_secs(8);
-
-/// The changed entries of the last scan, by the flow's hash and the earlier revision.
-pub(crate) type ChangesCache = Mutex<Option<(([u8; 32], u64), Option<Arc<ChangedEntries>>)>>;
 
 /// A screening that has reached every unit.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -111,23 +107,6 @@ impl From<FlowHit<'_>> for KeyedHit {
             (field.to_owned(), list.to_owned(), hit.entry_id().to_owned());
         Self { key: hit.found.key, field, party: hit.party, list, entry_id }
     }
-}
-
-/// Returns the keys of a unit's dismissals that hold.
-pub(crate) fn dismissed_keys(core: &RuntimeCore, flow: &str, unit: &str) -> Vec<String> {
-    let Some(unit) = core.log.unit_key().map(|key| UnitId::new(&key, unit)) else {
-        return Vec::new();
-    };
-    let notes = core.log.checkpoint(&format!("{NOTES_PREFIX}{}/{flow}", hex::encode(unit.0)));
-    let notes: Json = notes.and_then(|it| serde_json::from_slice(&it).ok()).unwrap_or_default();
-    let key_of = |dismissal: &Json| {
-        // The leader removes those of an erased unit a moment later.
-        let decision: DecisionId = dismissal["hit"]["decision_id"].as_str()?.parse().ok()?;
-        let is_erased = core.journals.owned().iter().any(|it| it.is_erased(unit, decision.at()));
-        let holds = dismissal["taken_back"].is_null() && !is_erased;
-        dismissal["hit"]["id"].as_str().filter(|_| holds).map(str::to_owned)
-    };
-    notes["dismissals"].as_array().into_iter().flatten().filter_map(key_of).collect()
 }
 
 /// A record of a unit that is not erased.

@@ -10,7 +10,7 @@ use crate::arithmetic;
 use crate::cost;
 use crate::expression::{NameCall, Relation, Term};
 use crate::names::{NameGap, NameQuery, NameScore};
-use crate::screens::explain;
+use crate::party_hit::explain;
 use crate::{Evidence, UnknownCause};
 
 impl<'a> Evaluator<'a, '_> {
