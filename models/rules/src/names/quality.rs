@@ -219,7 +219,8 @@ fn lists_of_one_entry_reach_the_same_quality_both_ways() {
 #[ignore = "needs name_pairs in VERDICT_TESTDATA"]
 fn a_list_of_other_names_is_rarely_matched() {
     let all = pairs();
-    let (mut asked, mut matched) = (0_u32, 0_u32);
+    let (mut asked, mut matched, mut transcribed) = (0_u32, 0_u32, 0_u32);
+    let is_beyond_cyrillic = |text: &str| text.starts_with(|letter| letter > '\u{52f}');
     let mut scratch = NameScratch::default();
     for fold in 0..FOLDS {
         let (held, others): (Vec<&Labelled>, Vec<&Labelled>) =
@@ -243,10 +244,14 @@ fn a_list_of_other_names_is_rarely_matched() {
                 matched += 1;
                 let best = list.find(&query, TimestampMs(0), &mut scratch);
                 println!("{name:?} is matched by {best:?}");
+                transcribed +=
+                    u32::from(is_beyond_cyrillic(name) || is_beyond_cyrillic(&best.unwrap().value));
             }
         }
     }
     println!("{matched} of {asked} names match a list of some 700 names of other groups");
     // Most of these are the same person in a pair of another spelling, or companies of one group.
-    assert!(f64::from(matched) <= 0.06 * f64::from(asked), "{matched} of {asked}");
+    assert!(f64::from(matched - transcribed) <= 0.06 * f64::from(asked), "{matched} of {asked}");
+    // Four people stand in several groups, each time in another script. They give ten true matches.
+    assert!(transcribed <= 10, "{transcribed}");
 }
