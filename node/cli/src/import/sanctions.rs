@@ -94,6 +94,11 @@ fn read_text(text: &str, reading: &mut Reading) -> Result<Option<Date>, String> 
     }
 }
 
+/// A CSV file that is cut in the last cell of a row still parses, unlike XML and JSON.
+fn ends_inside_a_row(text: &str) -> bool {
+    !text.trim_end_matches([' ', '\u{1a}']).ends_with(['\n', '\r', '>', '}'])
+}
+
 fn invalid(cause: String) -> Failure {
     Failure::new(cause).with_code(Code::InvalidValue)
 }
@@ -116,6 +121,9 @@ fn read_file(path: &Path, reading: &mut Reading) -> Result<Option<(Date, bool)>,
     let bytes = decode_table(&bytes);
     let text = str::from_utf8(&bytes)
         .map_err(|_| "the text is not UTF-8: give the file as it was downloaded".to_owned());
+    if text.as_deref().is_ok_and(ends_inside_a_row) {
+        reading.unfinished.push(path.display().to_string());
+    }
     let stated = text
         .and_then(|text| read_text(text, reading))
         .map_err(|it| failure(Code::InvalidSyntax, &it))?;

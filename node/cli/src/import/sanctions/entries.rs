@@ -35,6 +35,8 @@ const COLUMNS: [&str; 8] =
 /// All that the files have given so far.
 #[derive(Default)]
 pub struct Reading {
+    /// The CSV files whose last line has no end.
+    pub unfinished: Vec<String>,
     entries: IndexMap<String, BTreeMap<Part, IndexSet<String>>>,
     /// What is left out, each with its count and its first example.
     ignored: BTreeMap<&'static str, (u64, String)>,
@@ -173,6 +175,8 @@ impl Reading {
         }
         let describe =
             |(what, (count, example))| format!("left out: {count} {what}, such as {example:?}");
+        let warn = |file| format!("{file} ends inside a line, so it may be cut: download it again");
+        notes.extend(self.unfinished.iter().map(warn));
         notes.extend(self.ignored.into_iter().map(describe));
         Ok((entries, notes))
     }

@@ -68,6 +68,13 @@ fn a_failed_download_is_refused() {
 }
 
 #[test]
+fn a_row_without_its_end_is_noticed() {
+    assert!(ends_inside_a_row("id,number\r\n7,912"));
+    assert!(!ends_inside_a_row(SDN));
+    assert!(!ends_inside_a_row(UN));
+}
+
+#[test]
 #[ignore = "needs onboarding in VERDICT_TESTDATA"]
 fn the_real_files_of_ofac_and_the_un_are_read_whole() {
     let folder =
