@@ -36,6 +36,8 @@ mod models;
 mod networks;
 #[path = "it/routes.rs"]
 mod routes;
+#[path = "it/sampling.rs"]
+mod sampling;
 #[path = "it/settings.rs"]
 mod settings;
 #[path = "it/training.rs"]

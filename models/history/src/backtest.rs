@@ -9,6 +9,7 @@ mod declines;
 mod notes;
 mod options;
 mod page;
+mod pairs;
 mod report;
 mod segments;
 mod side;
@@ -17,6 +18,7 @@ mod totals;
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use verdict_config::definition::{LabelValue, Outcome};
 use verdict_config::{Fault, Value};
 use verdict_decisions::{
@@ -34,7 +36,7 @@ pub use tables::ReportTable;
 use crate::{PastDecision, Timeline};
 use options::Plan;
 use report::Observation;
-use side::Side;
+use side::{Side, SideCounts};
 use totals::Totals;
 
 /// The source of the window values that a record has, by the flow and the window's position in it.
@@ -100,6 +102,14 @@ pub struct Backtest {
     totals: Totals,
     /// The models of the draft, and the cases from their periods of training.
     models: Vec<Arc<ModelInterface>>,
+    trained_on: u64,
+}
+
+/// The counts of one part of a history, for [`Backtest::merge`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct BacktestCounts {
+    sides: Vec<SideCounts>,
+    totals: Totals,
     trained_on: u64,
 }
 
@@ -192,6 +202,27 @@ impl Backtest {
             self.totals.prove(case, compared, seen, base.timeline.flow().content_hash());
         }
         self.totals.add(case, compared, seen, sessions);
+    }
+
+    /// Returns the windows of the draft, and then those of the base.
+    pub fn timelines(&mut self) -> Vec<&mut Timeline> {
+        let sides = std::iter::once(&mut self.draft).chain(&mut self.base);
+        sides.map(|side| &mut side.timeline).collect()
+    }
+
+    /// Returns the counts of the cases so far.
+    #[must_use]
+    pub fn into_counts(self) -> BacktestCounts {
+        let sides = std::iter::once(self.draft).chain(self.base).map(Side::into_counts).collect();
+        BacktestCounts { sides, totals: self.totals, trained_on: self.trained_on }
+    }
+
+    /// Adds the counts of a backtest of other cases, with the same flows and options.
+    pub fn merge(&mut self, other: BacktestCounts) {
+        let sides = std::iter::once(&mut self.draft).chain(&mut self.base);
+        sides.zip(other.sides).for_each(|(side, counts)| side.merge(counts));
+        self.totals.merge(other.totals);
+        self.trained_on += other.trained_on;
     }
 
     /// Returns the report on the cases so far.

@@ -11,5 +11,5 @@ mod undo;
 pub use job::{
     BacktestJob, BacktestProgress, BacktestRows, BacktestState, Blame, PastRevision, Recall,
 };
-pub use timeline::{Knowledge, PastDecision, Timeline};
+pub use timeline::{KeyWork, Knowledge, PastDecision, Timeline};
 pub use undo::undo_change;

@@ -1,5 +1,7 @@
 //! The windows of one flow while past decisions pass in the order of time.
 
+mod by_key;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -17,6 +19,8 @@ use verdict_rules::{Scratch, WindowRead};
 use verdict_windows::{
     Change, Event, EventValue, Query, Scope, StoreOptions, WindowStore, canonical_bytes,
 };
+
+pub use by_key::KeyWork;
 
 /// Maximum series. Beyond them the store evicts, and the decisions that lack events are partial.
 const SERIES_MAX: usize = 16_000_000;
@@ -75,6 +79,13 @@ pub struct Timeline {
     first: Option<TimestampMs>,
     events_until_sweep: u64,
     scratch: Scratch,
+    /// Whether other processes compute the windows, from the recorded outcomes.
+    pub(crate) is_split: bool,
+}
+
+fn empty_store() -> WindowStore {
+    let options = StoreOptions { series_max: SERIES_MAX, ..StoreOptions::default() };
+    WindowStore::new(options, 1)
 }
 
 fn hash(bytes: &[u8]) -> u128 {
@@ -105,15 +116,15 @@ impl Timeline {
             let text = format!("{counted} {measure:?} {}", read.series_text());
             knowledge.covers(&flow, read).then(|| hash(text.as_bytes()))
         };
-        let options = StoreOptions { series_max: SERIES_MAX, ..StoreOptions::default() };
         Self {
             unanswered: 0,
             series: flow.windows().iter().map(name).collect(),
-            store: WindowStore::new(options, 1),
+            store: empty_store(),
             waiting: BTreeMap::new(),
             first: None,
             events_until_sweep: SWEEP_EVENTS_MIN,
             scratch: Scratch::new(),
+            is_split: false,
             flow,
             flags,
         }
@@ -147,10 +158,14 @@ impl Timeline {
         Some(TimestampMs(self.first?.0.saturating_add_unsigned(reach.unwrap_or(0))))
     }
 
-    /// Returns how many series were evicted before their window ended.
+    /// Returns a warning if series were evicted before their window ended.
     #[must_use]
-    pub fn evicted(&self) -> u64 {
-        self.store.evicted()
+    pub fn eviction_warning(&self) -> Option<String> {
+        let evicted = Some(self.store.evicted()).filter(|count| *count > 0)?;
+        Some(format!(
+            "One run holds at most {SERIES_MAX} series of windows, and lost the events of {evicted}. \
+             Some values are too small: use verdict.spark, or fewer or shorter windows."
+        ))
     }
 
     /// Begins a decision with the windows as they were. [`Self::count`] must follow.
@@ -172,21 +187,7 @@ impl Timeline {
         recorded: impl Fn(usize) -> Option<Option<Value>>,
     ) -> Result<Session, RequestRejected> {
         self.advance(past.as_of);
-        let fields = past.input.iter().filter(|(name, _)| self.flow.schema().slot(name).is_some());
-        let mut session = self.flow.begin(BeginOptions {
-            request: DecideRequest {
-                input: fields.map(|(name, value)| (name.clone(), value.clone())).collect(),
-                unit: past.unit.clone(),
-                as_of: Some(past.as_of),
-                ..DecideRequest::default()
-            },
-            flags: &self.flags,
-            region: past.region.as_deref(),
-            id: Arc::clone(&past.id),
-            received_at: past.as_of,
-            revision: 0,
-            snoozes: &[],
-        })?;
+        let mut session = self.open_session(past)?;
         self.unanswered += u64::from(session.unanswered_sources().next().is_some());
         let (queries, mut keys) = (session.window_queries(), KeyHashes::default());
         let names = queries
@@ -206,6 +207,24 @@ impl Timeline {
         Ok(session)
     }
 
+    fn open_session(&self, past: &PastDecision) -> Result<Session, RequestRejected> {
+        let fields = past.input.iter().filter(|(name, _)| self.flow.schema().slot(name).is_some());
+        self.flow.begin(BeginOptions {
+            request: DecideRequest {
+                input: fields.map(|(name, value)| (name.clone(), value.clone())).collect(),
+                unit: past.unit.clone(),
+                as_of: Some(past.as_of),
+                ..DecideRequest::default()
+            },
+            flags: &self.flags,
+            region: past.region.as_deref(),
+            id: Arc::clone(&past.id),
+            received_at: past.as_of,
+            revision: 0,
+            snoozes: &[],
+        })
+    }
+
     /// Runs the rules and the models of a session.
     pub fn decide(&mut self, session: &mut Session, models: &dyn TestScorer) -> BriefDecision {
         session.decide_briefly(models, &mut self.scratch)
@@ -213,6 +232,9 @@ impl Timeline {
 
     /// Counts a decision with the outcome that it has in this timeline, and its labels as they arrive.
     pub fn count(&mut self, session: &Session, past: &PastDecision, outcome: Option<Outcome>) {
+        if self.is_split {
+            return;
+        }
         let events = session.window_events(outcome, &mut self.scratch);
         self.add(&self.stored(&events), past.as_of);
         self.await_labels(&Arc::clone(self.flow.name()), past, outcome);

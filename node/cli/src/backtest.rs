@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::json;
 use verdict_history::backtest::{Backtest, BacktestCosts, BacktestOptions, BacktestReport};
-use verdict_history_files::FileBacktest;
+use verdict_history_files::{FileBacktest, parts};
 
 pub(crate) use tables::print as show_report;
 
 use crate::history::{FolderFlow, HistoryFileArgs, report_problems};
 use crate::output::Output;
 use crate::tables::{Meter, OutArgs, OutFile, added_names, columns};
-use crate::{CommandResult, Failure, data};
+use crate::{CommandResult, EXIT_OK, Failure, data};
 
 /// The text below the options of `backtest`.
 pub const BACKTEST_HELP: &str = "Examples:
@@ -122,14 +122,24 @@ fn run_on_file(
     let backtest =
         Backtest::new(draft.timeline(&history, output), base_timeline, arguments.options());
     let mut run = FileBacktest::new(history, backtest.map_err(|fault| vec![fault])?);
+    let base_models = &base.as_ref().unwrap_or(&draft).models;
+    let part = arguments.history.more.part.as_deref();
+    if let (Some(step), Some(part)) = (arguments.history.step, part) {
+        let summary = parts::run_backtest(run, [&draft.models, base_models], step, part);
+        output.json(&summary.map_err(|fault| vec![fault])?);
+        return Ok(EXIT_OK);
+    }
 
     let create = |path: &Path| create_file(&run, &arguments.format, path, output);
     let mut file = arguments.out.as_deref().map(create).transpose()?;
-    let base_models = &base.as_ref().unwrap_or(&draft).models;
     let mut meter = Meter::new(output, "deciding");
     let mut progress = |done, all| meter.update(done, all, "");
-    let report =
-        run.run([&draft.models, base_models], file.as_mut().map(OutFile::writer), &mut progress);
+    let report = match part {
+        Some(part) => parts::merge_backtests(&mut run, part),
+        None => {
+            run.run([&draft.models, base_models], file.as_mut().map(OutFile::writer), &mut progress)
+        }
+    };
     drop(meter);
     let mut report = report.map_err(|fault| vec![fault])?;
     file.map(OutFile::finish).transpose()?;
@@ -139,7 +149,8 @@ fn run_on_file(
             .notes
             .push("The base defines its label differently. Both sides use the draft's.".into());
     }
-    let status = report_problems(&run.history.problems, output);
+    // The caller of the parts has the examples of their problems, and reports them.
+    let status = part.map_or_else(|| report_problems(&run.history.problems, output), |_| EXIT_OK);
     if output.is_json() {
         let mut document = json!(report);
         document["problems"] = json!(run.history.problems);

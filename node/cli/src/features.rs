@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::json;
-use verdict_history_files::FeatureRows;
+use verdict_history_files::{FeatureRows, parts};
 
 use crate::history::{FolderFlow, HistoryFileArgs, report_evictions, report_problems};
 use crate::output::{GOOD, Output};
 use crate::tables::{self, Meter, OutArgs};
-use crate::{CommandResult, data};
+use crate::{CommandResult, EXIT_OK, data};
 
 /// The text below the options of `features`.
 pub const FEATURES_HELP: &str = "Example:
@@ -44,7 +44,13 @@ pub fn features(arguments: &FeaturesArgs, output: &Output) -> CommandResult {
         folder.label.as_ref(),
         output,
     )?;
-    let mut columns = tables::columns(history.table().header());
+    let timeline = folder.timeline(&history, output);
+    let mut rows = FeatureRows::new(history, timeline, &folder.models);
+    if let (Some(step), Some(part)) = (arguments.history.step, &arguments.history.more.part) {
+        output.json(&parts::run_features(rows, step, part).map_err(|fault| vec![fault])?);
+        return Ok(EXIT_OK);
+    }
+    let mut columns = tables::columns(rows.history.table().header());
     let copied = columns.len();
     let computed = folder.flow.computed_columns().iter().map(|column| &*column.name);
     for name in computed.chain(["label"]) {
@@ -56,8 +62,6 @@ pub fn features(arguments: &FeaturesArgs, output: &Output) -> CommandResult {
         columns.extend(added);
     }
     let mut file = arguments.format.create(&arguments.out, columns.clone())?;
-    let timeline = folder.timeline(&history, output);
-    let mut rows = FeatureRows::new(history, timeline, &folder.models);
     if rows.decides() {
         output.note(
             "Windows count outcomes, so the flow decides each row: --outcome names a column.",

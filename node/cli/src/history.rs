@@ -12,6 +12,7 @@ use verdict_config::{Code, Faults, ObjectKind};
 use verdict_decisions::CompiledFlow;
 use verdict_history::Timeline;
 pub use verdict_history_files::Chronicle;
+use verdict_history_files::parts::{ROW_COLUMN, Step};
 use verdict_history_files::{
     History, HistoryOptions, ID_COLUMNS, ProblemKind, Problems, TIME_COLUMNS, value_column,
 };
@@ -46,6 +47,9 @@ pub struct HistoryArgs {
     /// End of the period, exclusive.
     #[arg(long, value_name = "TIME", help_heading = HEADING)]
     pub until: Option<String>,
+    /// For verdict.spark: the folder with the files of one part of a history.
+    #[arg(long, hide = true, requires = "data")]
+    pub part: Option<PathBuf>,
 }
 
 /// All options of a history.
@@ -60,6 +64,9 @@ pub struct HistoryFileArgs {
     /// Column with the label, 1 or 0, in place of --outcomes.
     #[arg(long, value_name = "COLUMN", requires = "data", help_heading = HEADING)]
     pub label: Option<String>,
+    /// For verdict.spark: the step to run on the part.
+    #[arg(long, hide = true, requires = "part", value_parser = |text: &str| serde_json::from_value::<Step>(text.into()))]
+    pub step: Option<Step>,
     /// The options that `train` has, too.
     #[command(flatten)]
     pub more: HistoryArgs,
@@ -140,6 +147,7 @@ impl FolderFlow {
         }
         Timeline::new(Arc::clone(flow), Arc::clone(&self.flags), knowledge)
             .starting_at(history.span.map(|[first, _]| first))
+            .with_given_windows(history.is_part())
     }
 }
 
@@ -200,6 +208,8 @@ impl HistoryFileArgs {
             time,
             since,
             until,
+            part: self.more.part.clone(),
+            keeps_order: self.step.is_some(),
         })
     }
 
@@ -301,6 +311,7 @@ fn note_columns(
     let read: Vec<&str> = flow.fields.keys().filter_map(|name| table.column_of(name)).collect();
     let is_used = |name: &&str| {
         read.contains(name)
+            || *name == ROW_COLUMN
             || *name == options.time
             || named.iter().any(|it| it.as_deref() == Some(name))
     };
@@ -401,11 +412,5 @@ pub fn report_problems(problems: &Problems, output: &Output) -> u8 {
 
 /// Warns if the windows had more keys than the memory may hold.
 pub fn report_evictions(timeline: &Timeline, output: &Output) {
-    if timeline.evicted() > 0 {
-        output.warn(format!(
-            "The windows had too many keys, and lost the events of {} series. Some values are too \
-             small: remove windows, or shorten them.",
-            timeline.evicted()
-        ));
-    }
+    timeline.eviction_warning().into_iter().for_each(|warning| output.warn(warning));
 }

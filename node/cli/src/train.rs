@@ -13,6 +13,7 @@ mod inputs;
 mod levels;
 mod networks;
 mod risk;
+mod sample;
 mod scope;
 mod score;
 mod serve;
@@ -42,6 +43,7 @@ use checkpoints::TrainingIdentity;
 use history::{HistoryReport, TrainingHistory};
 use host::CommandHost;
 use levels::Validation;
+use sample::Sampled;
 use serve::ServingFlow;
 
 pub use crate::meter::Meter;
@@ -76,9 +78,7 @@ fn selection(features: Option<&str>) -> FeatureSelection {
     }
 }
 
-/// Trains a model and writes its folder. All checks run before the training.
-pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
-    arguments.device.select()?;
+fn check_arguments(arguments: &TrainArgs, output: &Output) -> Result<(), Failure> {
     history::check_arguments(arguments)?;
     if let Some(flow) = &arguments.flow
         && !verdict_config::name::is_plain_name(flow)
@@ -91,11 +91,18 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
         data::check_out_file(path, output.is_json())?;
         card::check_outside(path, &arguments.out)?;
     }
+    Ok(())
+}
+
+/// Trains a model and writes its folder. All checks run before the training.
+pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
+    arguments.device.select()?;
+    check_arguments(arguments, output)?;
     let serving = match (&arguments.catalogue, &arguments.flow) {
         (Some(catalogue), Some(flow)) => Some(ServingFlow::open(catalogue, flow)?),
         _ => None,
     };
-    let Examples { dataset, mut options, flow: computing, history } =
+    let Examples { mut dataset, mut options, flow: computing, history, sampled } =
         read_examples(arguments, serving.as_ref(), output)?;
     if options.positive_label.is_none()
         && let Some(catalogue) = &arguments.catalogue
@@ -113,7 +120,8 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
             .transpose()
     };
     plan(&manifest)?;
-    let warnings = verdict_training::check_data(&dataset, &options).map_err(refused)?;
+    let mut warnings = verdict_training::check_data(&dataset, &options).map_err(refused)?;
+    warnings.extend(sampled.as_ref().map(Sampled::describe));
     let mut notes = [dataset.notes.as_slice(), &warnings].concat();
     for note in &notes {
         output.warn(format!("{}: {note}.", arguments.file().display()));
@@ -124,9 +132,8 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
         verdict_training::train_with(&dataset, &options, &mut host).map_err(refused)?;
     host.stage("writing the model and its card");
     remember_definitions(trained.model.manifest_mut(), computing.as_deref());
-    if !options.head.from_titles {
-        trained.model =
-            super::drift::with_training_profile(trained.model, &dataset, &trained.held_out);
+    if let Some(sampled) = &sampled {
+        trained = sampled.correct(trained, &options);
     }
     let is_risk = options.positive_label.as_deref() == Some(history::POSITIVE);
     let latest = history.as_ref().filter(|_| is_risk);
@@ -143,6 +150,13 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
         output.warn(
             "On the latest rows the model is hardly better than chance: do not serve it yet.",
         );
+    }
+    if let Some(sampled) = &sampled {
+        dataset = sampled.thin(&dataset, &mut trained).map_err(refused)?;
+    }
+    if !options.head.from_titles {
+        trained.model =
+            super::drift::with_training_profile(trained.model, &dataset, &trained.held_out);
     }
     let plan = plan(&manifest)?;
     let Trained { model, held_out, .. } = &trained;
@@ -172,6 +186,7 @@ struct Examples {
     /// The flow, if it has windows or features.
     flow: Option<Arc<CompiledFlow>>,
     history: Option<HistoryReport>,
+    sampled: Option<Sampled>,
 }
 
 fn read_examples(
@@ -187,11 +202,15 @@ fn read_examples(
         (None, Some(serving)) => serving.computing(&options.name)?,
         (None, None) => None,
     };
+    let mut sampled = None;
     let (table, mut columns) = if let Some(history) = &history {
         history.choose(arguments)
     } else {
-        let table = arguments.table.read(arguments.file(), Purpose::Summary, output);
-        let table = table.map_err(|it| it.with_code(verdict_config::Code::TrainingData))?;
+        let reader = arguments.table.open(arguments.file(), Purpose::Summary, output);
+        let sample = arguments.sample.begin(arguments.seed);
+        let read = reader.and_then(|it| sample::read_table(it, arguments.label.as_deref(), sample));
+        let table;
+        (table, sampled) = read.map_err(|it| it.with_code(verdict_config::Code::TrainingData))?;
         let fields = serving.and_then(ServingFlow::fields);
         let columns = match arguments.from_titles {
             Some(_) => titles::choose(arguments, &table, output)?,
@@ -203,7 +222,10 @@ fn read_examples(
     options.head.from_titles = arguments.from_titles.is_some();
     options.ensemble = arguments.heads.read_ensemble(&arguments.out, &mut columns)?;
     let (dataset, history) = if let Some(history) = history {
-        let (dataset, report) = history.read(&columns, output)?;
+        let (dataset, report) = history.read(&columns, arguments, output)?;
+        if report.negative_weight > 1.0 {
+            sampled = Some(Sampled { label: "0".to_owned(), weight: report.negative_weight });
+        }
         if options.head.encoder.is_none() && options.ensemble.members.is_empty() {
             options.network.get_or_insert(Network::Trees);
         }
@@ -218,11 +240,13 @@ fn read_examples(
     } else {
         let mut dataset = Dataset::from_table(&table, &columns)
             .map_err(|faults| data::in_file(faults, arguments.file()))?;
-        dataset.sha256 = Some(inputs::content_hash(arguments.file(), &table, &arguments.table)?);
+        let whole = Some(arguments.file()).filter(|_| sampled.is_none());
+        dataset.sha256 = Some(inputs::content_hash(whole, &table, &arguments.table)?);
         (dataset, None)
     };
     arguments.networks.apply(&mut options)?;
-    Ok(Examples { dataset, options, flow, history })
+    sampled.iter().try_for_each(|it| it.prepare(&dataset, &mut options))?;
+    Ok(Examples { dataset, options, flow, history, sampled })
 }
 
 /// Adds the definitions of a model's columns. Those that members of an ensemble have learnt stay.

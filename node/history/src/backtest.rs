@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 use verdict_config::{Code, Fault};
-use verdict_decisions::{RequestRejected, TestScorer};
+use verdict_decisions::{CompiledFlow, RequestRejected, TestScorer};
 use verdict_experiments::label::LabelState;
 use verdict_history::backtest::{Backtest, BacktestReport, Case, Compared};
 use verdict_history::{PastDecision, Timeline};
@@ -14,10 +14,10 @@ use crate::{History, HistoryRow, ProblemKind, ResultFile};
 pub struct FileBacktest {
     /// The history, with its problems.
     pub history: History,
-    backtest: Backtest,
-    draft_fields: Fields,
+    pub(crate) backtest: Backtest,
+    pub(crate) draft_fields: Fields,
     /// The base's fields, if their names or types differ from the draft's.
-    base_fields: Option<Fields>,
+    pub(crate) base_fields: Option<Fields>,
 }
 
 impl FileBacktest {
@@ -64,17 +64,33 @@ impl FileBacktest {
         progress: Progress<'_>,
     ) -> Result<BacktestReport, Fault> {
         let mut file = writer.map(|writer| ResultFile::new(writer, &self.history));
+        let mut write = |row, added| file.as_mut().map_or(Ok(()), |file| file.write(row, added));
+        let unread = self.decide_all(models, &mut write, progress)?;
+        file.map(ResultFile::finish).transpose()?;
+        Ok(self.report(unread))
+    }
+
+    /// Passes each row of the period to `write`. Returns the number of those that count nowhere.
+    pub(crate) fn decide_all(
+        &mut self,
+        models: [&dyn TestScorer; 2],
+        write: &mut dyn FnMut(HistoryRow, Vec<Json>) -> Result<(), Fault>,
+        progress: Progress<'_>,
+    ) -> Result<u64, Fault> {
         let (width, mut unread) = (self.added_columns().len(), 0_u64);
         while let Some(mut row) = self.history.read(progress)? {
             let compared = self.decide(&mut row, models);
             unread += u64::from(row.is_selected && !row.is_replaced && compared.is_none());
-            if let Some(file) = file.as_mut().filter(|_| row.is_selected) {
+            if row.is_selected {
                 let mut added = compared.as_ref().map(cells).unwrap_or_default();
                 added.resize(width, Json::Null);
-                file.write(row, added)?;
+                write(row, added)?;
             }
         }
-        file.map(ResultFile::finish).transpose()?;
+        Ok(unread)
+    }
+
+    pub(crate) fn report(&self, unread: u64) -> BacktestReport {
         let mut report = self.backtest.finish();
         if unread > 0 {
             report.notes.push(format!(
@@ -92,7 +108,7 @@ impl FileBacktest {
         report
             .notes
             .extend(problems.map(|(kind, it)| format!("{}: {}.", kind.describe(), it.count)));
-        Ok(report)
+        report
     }
 
     fn decide(&mut self, row: &mut HistoryRow, models: [&dyn TestScorer; 2]) -> Option<Compared> {
@@ -112,7 +128,12 @@ impl FileBacktest {
             }
             LabelState::Unknown => None,
         };
-        let case = Case { is_selected: row.is_selected, ..Case::new(&past, label) };
+        let draft_flow = std::sync::Arc::as_ptr(self.backtest.draft().flow());
+        let recorded = &|flow: &CompiledFlow, window| {
+            let side = usize::from(!std::ptr::eq(flow, draft_flow));
+            Some(row.windows.as_ref()?.value(side, window))
+        };
+        let case = Case { is_selected: row.is_selected, recorded, ..Case::new(&past, label) };
         let compared = self.backtest.add_each(case, requests, models);
         self.add_problems(&row.row, &compared);
         Some(compared)

@@ -50,6 +50,10 @@ impl Chronicle {
         progress: Progress<'_>,
         each: &mut dyn FnMut(&Row, TimestampMs),
     ) -> Result<Self, Fault> {
+        if table.rows() >= u64::from(u32::MAX) {
+            let message = format!("one run reads fewer than {} rows: use verdict.spark", u32::MAX);
+            return Err(Fault::new(Code::LimitExceeded, "", message).at(table.name(), 1, 1));
+        }
         let named = id.map(|id| Column::require(table, id, "the ids")).transpose()?;
         // In an export, two decisions may have one request id.
         let own = Column::find(table, "decision_id").filter(|_| id == Some("request_id"));

@@ -131,15 +131,19 @@ impl<'m> FeatureRows<'m> {
     }
 }
 
+pub(crate) fn label_cell(row: &HistoryRow) -> Json {
+    match row.label {
+        LabelState::Known(value) => u8::from(value == LabelValue::Positive).into(),
+        LabelState::Immature | LabelState::Unknown => Json::Null,
+    }
+}
+
 fn write_row(
     file: &mut ResultFile<'_>,
     row: HistoryRow,
     values: Vec<Option<Value>>,
 ) -> Result<(), Fault> {
-    let label = match row.label {
-        LabelState::Known(value) => u8::from(value == LabelValue::Positive).into(),
-        LabelState::Immature | LabelState::Unknown => Json::Null,
-    };
+    let label = label_cell(&row);
     let added = values.into_iter().map(|value| file.cell(value.as_ref())).chain([label]).collect();
     file.write(row, added)
 }
@@ -172,9 +176,10 @@ impl RowCounter<'_> {
         Some(FeatureRow { row, session, is_warm })
     }
 
-    fn count(&mut self, HistoryRow { row, past, .. }: &HistoryRow) -> Option<Session> {
+    fn count(&mut self, HistoryRow { row, past, windows, .. }: &HistoryRow) -> Option<Session> {
         let past = past.as_ref()?;
-        let begun = self.timeline.begin(past).map_err(|rejected| {
+        let given = |window| Some(windows.as_ref()?.value(0, window));
+        let begun = self.timeline.begin_with(past, given).map_err(|rejected| {
             let first = rejected.faults.into_iter().next();
             let fault = || {
                 first.unwrap_or_else(|| Fault::new(rejected.code, "", "the flow rejects the row"))

@@ -79,7 +79,8 @@ pub fn corrected_lines(
 pub fn check_size(table: &TableReader) -> Result<(), Fault> {
     if table.rows() > OUTCOMES_MAX {
         let message = format!(
-            "a history has at most {OUTCOMES_MAX} outcomes: leave out those that silence implies"
+            "one run holds at most {OUTCOMES_MAX} outcomes: leave out those that silence implies, \
+             or use verdict.spark"
         );
         return Err(Fault::new(Code::LimitExceeded, "", message).at(table.name(), 1, 1));
     }

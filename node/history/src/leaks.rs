@@ -54,12 +54,22 @@ fn pure_positives<'a>(groups: impl Iterator<Item = &'a (f64, [usize; 2])>) -> us
 
 /// Returns how a column leaks, given its value and the label in each row. NaN is a missing value.
 pub fn find_leak(rows: impl Iterator<Item = (f64, bool)>, is_category: bool) -> Option<Leak> {
+    find_sampled_leak(rows, is_category, 1.0)
+}
+
+/// Does what [`find_leak`] does, where each negative stands for several.
+pub fn find_sampled_leak(
+    rows: impl Iterator<Item = (f64, bool)>,
+    is_category: bool,
+    negative_weight: f64,
+) -> Option<Leak> {
+    let weights = [negative_weight.round() as usize, 1];
     let mut groups: HashMap<Option<u64>, [usize; 2]> = HashMap::new();
     let mut all = [0, 0];
     for (value, label) in rows {
         let key = (!value.is_nan()).then(|| value.to_bits());
-        groups.entry(key).or_default()[usize::from(label)] += 1;
-        all[usize::from(label)] += 1;
+        groups.entry(key).or_default()[usize::from(label)] += weights[usize::from(label)];
+        all[usize::from(label)] += weights[usize::from(label)];
     }
     let [negatives, positives] = all;
     let rarer = Some(positives.min(negatives)).filter(|rows| *rows >= ROWS_MIN)?;

@@ -44,7 +44,7 @@ pub struct Outcomes {
     id: Column,
     time: Column,
     metric: Option<Column>,
-    value: Option<Column>,
+    pub(crate) value: Option<Column>,
     label: Label,
     /// The first outcome that means positive, with a value that matches it.
     positive: (String, Json),

@@ -1,5 +1,7 @@
 //! The rows of a history in the order of time, each with its label.
 
+use std::path::PathBuf;
+
 use serde_json::{Map, Value as Json};
 use verdict_config::cell::parse_label;
 use verdict_config::csv::quote_excerpt;
@@ -10,6 +12,8 @@ use verdict_history::{Knowledge, PastDecision};
 use verdict_tables::{Fields, Progress, Row, TableReader};
 
 use crate::column::Column;
+use crate::exchange::{GivenWindows, ROW_COLUMN, RowWindows, read_extent};
+use crate::extent::Extent;
 use crate::outcomes::{Labelled, Outcomes, compare_times};
 use crate::sorter::{self, Sorted, Sorter};
 use crate::{Chronicle, ProblemKind, Problems, disk_fault, report};
@@ -31,6 +35,10 @@ pub struct HistoryOptions {
     pub since: Option<TimestampMs>,
     /// Rows from this time on are not used.
     pub until: Option<TimestampMs>,
+    /// The folder with what other processes have computed, if the file is a part of a history.
+    pub part: Option<PathBuf>,
+    /// Whether the rows of a part may come in the order of the file.
+    pub keeps_order: bool,
 }
 
 /// A row of a history.
@@ -48,6 +56,8 @@ pub struct HistoryRow {
     pub past: Option<PastDecision>,
     /// Whether a later row with its id replaces it.
     pub is_replaced: bool,
+    /// Its windows, in a part of a history.
+    pub windows: Option<RowWindows>,
 }
 
 /// A history that is read once, in the order of time.
@@ -59,9 +69,12 @@ pub struct History {
     label: Option<Column>,
     label_time: Option<Column>,
     outcome: Option<Column>,
-    period: [Option<TimestampMs>; 2],
+    pub(crate) options: HistoryOptions,
+    pub(crate) extent: Extent,
+    /// In a part, the column with the numbers of the rows, and their windows.
+    given: Option<(Column, GivenWindows)>,
     definition: Option<Label>,
-    outcomes: Option<Outcomes>,
+    pub(crate) outcomes: Option<Outcomes>,
     /// The rows, if the file is in another order.
     sorted: Option<Sorted>,
     read: u64,
@@ -110,13 +123,23 @@ impl History {
         };
         let mut chronicle =
             Chronicle::read(&mut table, &options.time, options.id.as_deref(), progress, &mut each)?;
-        let span = chronicle.spread.span();
+        let decisions = std::mem::take(&mut chronicle.spread);
+        let mut extent = Extent { decisions, all: times, ..Extent::default() };
+        let mut given = None;
+        if let Some(folder) = &options.part {
+            extent = read_extent(folder)?.unwrap_or(extent);
+            let numbers = Column::require(&table, ROW_COLUMN, "the numbers of the rows")?;
+            given = Some((numbers, GivenWindows::read(folder)?));
+        }
+        let span = extent.decisions.span();
         if let (None, Some(fault)) = (span, chronicle.unreadable.take()) {
             return Err(fault);
         }
-        let newest = times.span().into_iter().chain(span).map(|[_, last]| last).max();
-        let newest = newest.unwrap_or(TimestampMs(i64::MIN));
+        let newest = extent.newest();
         let mut problems = std::mem::take(&mut chronicle.problems);
+        if options.keeps_order {
+            problems.0.remove(&ProblemKind::OutOfOrder);
+        }
         if let Some(outcomes) = &mut outcomes {
             outcomes.finish(chronicle.has_ids, newest, &mut problems)?;
         }
@@ -128,7 +151,9 @@ impl History {
             label,
             label_time,
             outcome,
-            period: [options.since, options.until],
+            options: options.clone(),
+            extent,
+            given,
             definition: definition.map(Label::new),
             outcomes,
             sorted: None,
@@ -179,6 +204,12 @@ impl History {
         !self.problems.0.contains_key(&ProblemKind::OutOfOrder)
     }
 
+    /// Returns whether the file is a part of a history, whose rows come with their windows.
+    #[must_use]
+    pub const fn is_part(&self) -> bool {
+        self.given.is_some()
+    }
+
     /// Returns whether rows have the outcomes of their decisions.
     #[must_use]
     pub const fn has_outcome_column(&self) -> bool {
@@ -217,15 +248,26 @@ impl History {
             let Some((row, number)) = next else { return Ok(None) };
             report(progress, self.read, self.rows());
             self.read += 1;
-            let (at, [since, until]) = (self.chronicle.time_of(&row), self.period);
+            let at = self.chronicle.time_of(&row);
+            let HistoryOptions { since, until, .. } = self.options;
             if at.as_ref().is_ok_and(|at| until.is_some_and(|until| *at >= until)) {
                 continue;
             }
             let is_selected = at.as_ref().map_or(true, |at| Some(*at) >= since);
             let is_replaced = self.chronicle.is_replaced(row.line);
+            let windows = self.given.as_mut().map(|(numbers, all)| all.take(numbers.text(&row)));
+            let windows = windows.transpose()?;
             if is_replaced {
                 let (label, past) = (LabelState::Unknown, None);
-                return Ok(Some(HistoryRow { number, row, is_selected, label, past, is_replaced }));
+                return Ok(Some(HistoryRow {
+                    number,
+                    row,
+                    is_selected,
+                    label,
+                    past,
+                    is_replaced,
+                    windows,
+                }));
             }
             let at = at.map_err(|reason| {
                 Fault::new(Code::InvalidValue, &self.chronicle.time.name, reason)
@@ -237,7 +279,15 @@ impl History {
                     (None, LabelState::Unknown)
                 }
             };
-            return Ok(Some(HistoryRow { number, row, is_selected, label, past, is_replaced }));
+            return Ok(Some(HistoryRow {
+                number,
+                row,
+                is_selected,
+                label,
+                past,
+                is_replaced,
+                windows,
+            }));
         }
     }
 

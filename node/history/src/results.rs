@@ -14,6 +14,11 @@ pub struct ResultFile<'w> {
     sorter: Option<Sorter>,
 }
 
+/// Returns the cell of a value in a format with types.
+pub(crate) fn typed_cell(value: &Value) -> Json {
+    if matches!(value, Value::Decimal(_)) { value.as_f64().into() } else { value.to_json() }
+}
+
 impl<'w> ResultFile<'w> {
     /// Starts the rows of a history.
     pub fn new(writer: &'w mut TableWriter, history: &History) -> Self {
@@ -23,11 +28,8 @@ impl<'w> ResultFile<'w> {
     /// Returns the cell of a value. A decimal keeps its digits in CSV, and is a float elsewhere.
     #[must_use]
     pub fn cell(&self, value: Option<&Value>) -> Json {
-        match value {
-            Some(value @ Value::Decimal(_)) if !self.writer.is_csv() => value.as_f64().into(),
-            Some(value) => value.to_json(),
-            None => Json::Null,
-        }
+        let convert = if self.writer.is_csv() { Value::to_json } else { typed_cell };
+        value.map(convert).unwrap_or_default()
     }
 
     /// Adds a row.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::time::DAY_MS;
 
@@ -9,15 +10,23 @@ use verdict_config::time::DAY_MS;
 const GAP_MIN_MS: i64 = 60 * DAY_MS;
 
 /// The number of times, the first and the last of each day.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Spread(BTreeMap<i64, (i64, [i64; 2])>);
 
 impl Spread {
     pub fn add(&mut self, TimestampMs(at): TimestampMs) {
-        let (count, [first, last]) = self.0.entry(at.div_euclid(DAY_MS)).or_insert((0, [at; 2]));
-        *count += 1;
-        *first = at.min(*first);
-        *last = at.max(*last);
+        self.add_day(1, [at; 2]);
+    }
+
+    pub fn merge(&mut self, other: &Self) {
+        other.0.values().for_each(|(count, ends)| self.add_day(*count, *ends));
+    }
+
+    fn add_day(&mut self, times: i64, ends @ [start, end]: [i64; 2]) {
+        let (count, [first, last]) = self.0.entry(start.div_euclid(DAY_MS)).or_insert((0, ends));
+        *count += times;
+        *first = start.min(*first);
+        *last = end.max(*last);
     }
 
     /// Returns the oldest and the newest time that is not wild. At each end, one in a hundred can be.

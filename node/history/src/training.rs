@@ -2,19 +2,19 @@
 
 use serde::Serialize;
 use sha2::{Digest, Sha256};
+use verdict_config::Fault;
 use verdict_config::definition::LabelValue;
 use verdict_config::model::{ColumnKind, ModelRow, ModelValue};
-use verdict_config::{Code, Fault};
 use verdict_decisions::flow::{ColumnSource, FlowColumn, cell};
 use verdict_experiments::label::LabelState;
 use verdict_rules::WindowFunction;
 use verdict_rules::window::EVER_MS;
 use verdict_tables::Progress;
 
-use crate::leaks::{Leak, find_leak, find_order_leak};
+use crate::leaks::{Leak, find_order_leak, find_sampled_leak};
 use crate::survey::number_of_text;
 use crate::trial::{Gain, Trial};
-use crate::{FeatureRow, FeatureRows};
+use crate::{FeatureRow, FeatureRows, NegativeSample};
 
 /// What became of the rows of the period. Each row counts once, for the first cause that applies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -31,6 +31,8 @@ pub struct TrainingCounts {
     pub immature: u64,
     /// Rows whose label is unknown.
     pub unlabelled: u64,
+    /// Negatives that the sample leaves out.
+    pub not_sampled: u64,
     /// The remaining rows.
     pub used: u64,
     /// Those of them with the label 1.
@@ -56,19 +58,21 @@ pub struct TrainingRows {
     pub units: Vec<Option<u64>>,
     /// The SHA-256 of all cells, labels and times.
     pub sha256: [u8; 32],
+    /// The number of negatives that each one stands for.
+    pub negative_weight: f64,
     /// The counts.
     pub counts: TrainingCounts,
 }
 
 impl FeatureRows<'_> {
-    /// Reads the whole period, and keeps the rows with a mature label.
+    /// Reads the whole period, and keeps the rows with a mature label, or a sample of their negatives.
     ///
     /// # Errors
-    /// A file cannot be read, or more than `rows_max` rows remain.
+    /// A file cannot be read, or there are too many positives.
     pub fn collect_training_rows(
         &mut self,
         columns: &[(&FlowColumn, ColumnKind)],
-        rows_max: u64,
+        mut sample: NegativeSample,
         progress: Progress<'_>,
     ) -> Result<TrainingRows, Fault> {
         let (mut set, mut hash) = (TrainingRows::default(), Sha256::new());
@@ -98,15 +102,13 @@ impl FeatureRows<'_> {
                 continue;
             }
             let is_positive = matches!(row.label, LabelState::Known(LabelValue::Positive));
+            if !is_positive && !sample.keeps(row.row.line) {
+                counts.not_sampled += 1;
+                continue;
+            }
             counts.used += 1;
             counts.used_cold += u64::from(!is_warm);
             counts.positives += u64::from(is_positive);
-            if counts.used > rows_max {
-                let message =
-                    format!("a training has at most {rows_max} rows: give a later --since");
-                let fault = Fault::new(Code::LimitExceeded, "", message);
-                return Err(fault.at(self.history.table().name(), row.row.line, 1));
-            }
             let cells: ModelRow =
                 columns.iter().map(|(column, kind)| cell(*kind, session.value(column))).collect();
             hash_row(&mut hash, &cells);
@@ -120,7 +122,10 @@ impl FeatureRows<'_> {
             set.units.push(unit.map(|it| number_of_text(&it.to_json().to_string()).to_bits()));
             set.lines.push(row.row.line);
             set.times.push(session.as_of().0 as f64);
+            set.fit_into(&mut sample)?;
         }
+        let negatives = (set.counts.used - set.counts.positives).max(1);
+        set.negative_weight = 1.0 + set.counts.not_sampled as f64 / negatives as f64;
         set.sha256 = hash.finalize().into();
         self.blank_cold_counts(&mut set, columns);
         Ok(set)
@@ -171,9 +176,10 @@ impl TrainingRows {
     /// Describes how a column gives the label away.
     #[must_use]
     pub fn find_leak(&self, column: usize, kind: ColumnKind) -> Option<Leak> {
-        find_leak(
+        find_sampled_leak(
             self.labelled().map(|(row, label)| (self.value(row, column), label)),
             kind != ColumnKind::Number,
+            self.negative_weight,
         )
     }
 
@@ -197,16 +203,40 @@ impl TrainingRows {
             |start| trial.judge_from(kinds.iter().enumerate().map(column).collect(), start, warm).0;
         let gain = Gain::of(&losses(warm), &losses(0));
         if gain.certainty > 3.0 && gain.share > 0.05 {
-            self.rows.drain(..cold);
-            self.labels.drain(..cold);
-            self.lines.drain(..cold);
-            self.times.drain(..cold);
-            self.amounts.drain(..cold);
-            self.units.drain(..cold);
-            self.counts.not_warm = std::mem::take(&mut self.counts.used_cold);
-            self.counts.used -= self.counts.not_warm;
+            let is_warm: Vec<bool> = (0..self.rows.len()).map(|row| row >= cold).collect();
+            self.counts.not_warm = self.retain(&is_warm);
             self.counts.positives -= cold_positives;
         }
+    }
+
+    /// Keeps the rows that are marked, and returns the number of the others.
+    fn retain(&mut self, kept: &[bool]) -> u64 {
+        fn filter<T>(values: &mut Vec<T>, kept: &[bool]) {
+            let mut kept = kept.iter();
+            values.retain(|_| kept.next() == Some(&true));
+        }
+        filter(&mut self.rows, kept);
+        filter(&mut self.labels, kept);
+        filter(&mut self.lines, kept);
+        filter(&mut self.times, kept);
+        filter(&mut self.amounts, kept);
+        filter(&mut self.units, kept);
+        let cold = kept.iter().take(self.counts.used_cold as usize);
+        self.counts.used_cold = cold.filter(|is_kept| **is_kept).count() as u64;
+        self.counts.used = self.rows.len() as u64;
+        (kept.len() - self.rows.len()) as u64
+    }
+
+    /// Drops negatives until the rows are within their limit.
+    fn fit_into(&mut self, sample: &mut NegativeSample) -> Result<(), Fault> {
+        while self.counts.used > sample.rows_max {
+            sample.shrink(self.counts.positives)?;
+            let keeps =
+                |row: usize| self.labels.get(row) == Some(&1) || sample.keeps(self.lines[row]);
+            let kept: Vec<bool> = (0..self.rows.len()).map(keeps).collect();
+            self.counts.not_sampled += self.retain(&kept);
+        }
+        Ok(())
     }
 }
 

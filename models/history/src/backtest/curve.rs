@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use verdict_config::definition::LabelValue;
 use verdict_decisions::score::SCORE_MAX;
 use verdict_decisions::{BriefDecision, CompiledFlow};
@@ -15,17 +16,18 @@ const BINS_PER_LOGIT: f64 = 2_048.0;
 /// The bin of the decisions without a score, which no threshold flags.
 const NO_SCORE: i32 = i32::MIN;
 
-/// The number of decisions in each bin, and the mass of those with a label.
-#[derive(Debug, Default)]
-struct Histogram(BTreeMap<i32, (u64, Mass)>);
+/// The number of decisions in each bin, and the four sums of the [`Mass`] of those with a label.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Histogram(BTreeMap<i32, (u64, [f64; 4])>);
 
 impl Histogram {
     fn add(&mut self, bin: Option<i32>, seen: Observation) {
         let (count, mass) = self.0.entry(bin.unwrap_or(NO_SCORE)).or_default();
         *count += 1;
+        let [positives, negatives, positive_amount, negative_amount] = mass;
         let (weight, amount) = match seen.label {
-            Some(LabelValue::Positive) => (&mut mass.positives, &mut mass.positive_amount),
-            Some(LabelValue::Negative) => (&mut mass.negatives, &mut mass.negative_amount),
+            Some(LabelValue::Positive) => (positives, positive_amount),
+            Some(LabelValue::Negative) => (negatives, negative_amount),
             None => return,
         };
         *weight += seen.weight;
@@ -38,11 +40,22 @@ impl Histogram {
     }
 
     fn ranking(&self) -> Ranking {
-        Ranking::new(self.0.iter().map(|(bin, (_, mass))| (f64::from(*bin), *mass)))
+        Ranking::new(self.0.iter().map(|(bin, (_, mass))| {
+            let [positives, negatives, positive_amount, negative_amount] = *mass;
+            (f64::from(*bin), Mass { positives, negatives, positive_amount, negative_amount })
+        }))
+    }
+
+    fn merge(&mut self, other: Self) {
+        for (bin, (count, mass)) in other.0 {
+            let (own_count, own_mass) = self.0.entry(bin).or_default();
+            *own_count += count;
+            own_mass.iter_mut().zip(mass).for_each(|(own, sum)| *own += sum);
+        }
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Scores {
     risk: Histogram,
     stages: Vec<(String, Histogram)>,
@@ -64,6 +77,13 @@ impl Scores {
                 score.map(|it| ((it / (1.0 - it)).ln() * BINS_PER_LOGIT).round() as i32),
                 seen,
             );
+        }
+    }
+
+    pub fn merge(&mut self, other: Self) {
+        self.risk.merge(other.risk);
+        for ((_, own), (_, added)) in self.stages.iter_mut().zip(other.stages) {
+            own.merge(added);
         }
     }
 

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 use verdict_config::definition::{LabelValue, Outcome};
 use verdict_stats::testing::ln_chi_square_tail;
@@ -18,13 +19,13 @@ use super::{BacktestTally, Case, ControlEstimate, Disposition, LetIn};
 const TAIL: f64 = 0.025;
 
 /// A weighted sum over the decisions of one unit.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 struct UnitSum {
     positive: f64,
     all: f64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Group {
     tally: BacktestTally,
     /// The decisions of the control group that have a label.
@@ -33,7 +34,7 @@ struct Group {
     units: BTreeMap<u16, [UnitSum; 2]>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Declines {
     pub count: u64,
     /// The decisions that a control group approved.
@@ -59,6 +60,22 @@ impl Declines {
         for (sum, value) in sums.iter_mut().zip([weight, weight * seen.amount.max(0.0)]) {
             sum.all += value;
             sum.positive += if label == LabelValue::Positive { value } else { 0.0 };
+        }
+    }
+
+    pub fn merge(&mut self, other: Self) {
+        self.count += other.count;
+        self.controls += other.controls;
+        for (outcome, added) in other.by_outcome {
+            let group = self.by_outcome.entry(outcome).or_default();
+            group.tally = group.tally.merged(added.tally);
+            group.sample = group.sample.merged(added.sample);
+            for (unit, sums) in added.units {
+                for (own, sum) in group.units.entry(unit).or_default().iter_mut().zip(sums) {
+                    own.all += sum.all;
+                    own.positive += sum.positive;
+                }
+            }
         }
     }
 

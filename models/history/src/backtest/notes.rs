@@ -147,11 +147,12 @@ fn side_notes(side: &Side, name: &str, rejected: u64) -> Vec<String> {
             timeline.unanswered
         ));
     }
-    if timeline.evicted() > 0 {
+    notes.extend(timeline.eviction_warning().map(|warning| format!("The {name}: {warning}")));
+    let flow = timeline.flow();
+    if timeline.is_split && flow.windows().iter().any(|read| flow.counts_outcomes(read)) {
         notes.push(format!(
-            "The windows of the {name} had too many keys, and lost the events of {} series. Some \
-             values are too small: remove windows, or shorten them.",
-            timeline.evicted()
+            "The {name}'s windows over outcomes count the recorded outcomes, because the history \
+             was split. One run counts the {name}'s own."
         ));
     }
     if side.counts_outcomes {

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use verdict_config::Value;
 use verdict_decisions::Session;
 
@@ -20,7 +21,7 @@ const CATEGORIES_MAX: usize = 250;
 const CHARACTERS_MAX: usize = 100;
 
 /// The segment of a value.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 enum Key {
     Negative,
     /// The numbers with so many digits before the point.
@@ -56,16 +57,17 @@ impl Key {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Column {
     name: String,
     is_money: bool,
+    #[serde(with = "super::pairs")]
     values: BTreeMap<Key, BacktestSegment>,
     /// The decisions whose value came after [`COUNTED_MAX`] others.
     other: BacktestSegment,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Segments {
     columns: Vec<Column>,
     are_named: bool,
@@ -84,9 +86,7 @@ impl Segments {
     pub fn add(&mut self, sessions: &[&Session], seen: Observation) {
         for column in &mut self.columns {
             let key = Key::of(value_of(sessions, &column.name), column.is_money);
-            let has_room = column.values.len() < COUNTED_MAX || column.values.contains_key(&key);
-            let segment =
-                if has_room { column.values.entry(key).or_default() } else { &mut column.other };
+            let segment = column.segment(key);
             segment.tally.add(seen);
             segment.changed += u64::from(seen.from != seen.to);
             if seen.from.is_flagged() {
@@ -97,6 +97,19 @@ impl Segments {
             }
         }
         self.columns.retain(|column| self.are_named || column.values.len() <= CATEGORIES_MAX);
+    }
+
+    pub fn merge(&mut self, mut other: Self) {
+        self.columns.retain_mut(|column| {
+            // A part that lacks the column has found too many values in it.
+            let Some(position) = other.columns.iter().position(|it| it.name == column.name) else {
+                return false;
+            };
+            let added = other.columns.remove(position);
+            column.other.merge(&added.other);
+            added.values.into_iter().for_each(|(key, segment)| column.segment(key).merge(&segment));
+            self.are_named || column.values.len() <= CATEGORIES_MAX
+        });
     }
 
     /// Returns the columns with more values than are counted apart.
@@ -110,7 +123,21 @@ impl Segments {
     }
 }
 
+impl BacktestSegment {
+    fn merge(&mut self, other: &Self) {
+        self.tally = self.tally.merged(other.tally);
+        self.changed += other.changed;
+        self.base_flagged = self.base_flagged.merged(other.base_flagged);
+        self.draft_flagged = self.draft_flagged.merged(other.draft_flagged);
+    }
+}
+
 impl Column {
+    fn segment(&mut self, key: Key) -> &mut BacktestSegment {
+        let has_room = self.values.len() < COUNTED_MAX || self.values.contains_key(&key);
+        if has_room { self.values.entry(key).or_default() } else { &mut self.other }
+    }
+
     /// Returns the values with the most changes, and one segment for all others.
     fn report(&self) -> Vec<BacktestSegment> {
         let mut values: Vec<(&Key, &BacktestSegment)> = self.values.iter().collect();
@@ -119,10 +146,7 @@ impl Column {
         }
         let mut other = self.other.clone();
         for (_, segment) in values.iter().skip(REPORTED_MAX) {
-            other.tally = other.tally.merged(segment.tally);
-            other.changed += segment.changed;
-            other.base_flagged = other.base_flagged.merged(segment.base_flagged);
-            other.draft_flagged = other.draft_flagged.merged(segment.draft_flagged);
+            other.merge(segment);
         }
         let first = values.iter().take(REPORTED_MAX).map(|(key, it)| (key.text(), (*it).clone()));
         let all = first.chain((other.tally.count > 0).then(|| ("(other)".to_owned(), other)));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use verdict_config::definition::Outcome;
 use verdict_decisions::{RequestRejected, Session, TestScorer};
 
@@ -24,11 +25,23 @@ pub(super) struct Side {
     pub first_model_failure: Option<String>,
 }
 
+/// The counts of a side in one part of a history.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct SideCounts {
+    rules: BTreeMap<Arc<str>, RuleTally>,
+    scores: Scores,
+    not_warm: u64,
+    unanswered: u64,
+    model_failures: u64,
+    first_model_failure: Option<String>,
+}
+
 impl Side {
     pub fn new(timeline: Timeline) -> Self {
         let flow = timeline.flow();
         Self {
-            counts_outcomes: flow.windows().iter().any(|read| flow.counts_outcomes(read)),
+            counts_outcomes: !timeline.is_split
+                && flow.windows().iter().any(|read| flow.counts_outcomes(read)),
             rules: flow.rule_names().map(|name| (name.into(), RuleTally::default())).collect(),
             scores: Scores::new(flow),
             not_warm: 0,
@@ -89,6 +102,25 @@ impl Side {
             rule.tally.add(seen);
             rule.changed += u64::from(seen.from != seen.to);
         }
+    }
+
+    pub fn into_counts(self) -> SideCounts {
+        let Self { rules, scores, not_warm, model_failures, first_model_failure, .. } = self;
+        let unanswered = self.timeline.unanswered;
+        SideCounts { rules, scores, not_warm, unanswered, model_failures, first_model_failure }
+    }
+
+    pub fn merge(&mut self, other: SideCounts) {
+        for (name, hits) in other.rules {
+            let rule = self.rules.entry(name).or_default();
+            rule.tally = rule.tally.merged(hits.tally);
+            rule.changed += hits.changed;
+        }
+        self.scores.merge(other.scores);
+        self.not_warm += other.not_warm;
+        self.timeline.unanswered += other.unanswered;
+        self.model_failures += other.model_failures;
+        self.first_model_failure = self.first_model_failure.take().or(other.first_model_failure);
     }
 
     /// Adds the results of rules and models to a report.

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::LabelValue;
 use verdict_decisions::Session;
@@ -27,12 +28,15 @@ const LISTED_MAX: usize = 10;
 /// The base's and the draft's outcome.
 type Pair = (Disposition, Disposition);
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Totals {
+    #[serde(with = "super::pairs")]
     pairs: BTreeMap<Pair, BacktestTally>,
     /// The decisions that one side reviews, by their day since 1970.
+    #[serde(with = "super::pairs")]
     reviews: BTreeMap<(i64, Pair), u64>,
     /// By outcomes and by whether the label is positive, the largest amount first.
+    #[serde(with = "super::pairs")]
     examples: BTreeMap<(Pair, Option<bool>), Vec<BacktestExample>>,
     pub period: Option<[TimestampMs; 2]>,
     /// The decisions whose outcome the history has.
@@ -83,6 +87,11 @@ fn example(
     }
 }
 
+/// Returns the place of an example among others: the largest first, and then the oldest.
+fn rank_example(kept: &[BacktestExample], amount: Option<f64>, at: TimestampMs) -> usize {
+    kept.partition_point(|other| (other.amount, Reverse(other.as_of)) >= (amount, Reverse(at)))
+}
+
 impl Totals {
     pub fn new(plan: &Plan) -> Self {
         Self { segments: Segments::new(plan), ..Self::default() }
@@ -125,8 +134,7 @@ impl Totals {
     ) {
         let (at, pair) = (case.past.as_of, (seen.from, seen.to));
         self.pairs.entry(pair).or_default().add(seen);
-        self.period =
-            Some(self.period.map_or([at; 2], |[first, last]| [first.min(at), last.max(at)]));
+        self.extend_period(at);
         self.with_outcome += u64::from(case.past.outcome.is_some());
         self.without_amount += u64::from(compared.amount.is_none());
         if seen.from == Disposition::Review || seen.to == Disposition::Review {
@@ -141,13 +149,46 @@ impl Totals {
         let is_error = is_positive.is_some_and(|is_positive| is_positive != seen.to.is_flagged());
         if seen.from != seen.to || is_error || seen.to == Disposition::Rejected {
             let kept = self.examples.entry((pair, is_positive)).or_default();
-            let place = kept.partition_point(|other| other.amount >= compared.amount);
+            let place = rank_example(kept, compared.amount, at);
             if place < EXAMPLES_MAX {
                 let sides = [compared.base.as_ref(), compared.draft.as_ref()];
                 kept.insert(place, example(case, compared.amount, pair, sides));
                 kept.truncate(EXAMPLES_MAX);
             }
         }
+    }
+
+    fn extend_period(&mut self, at: TimestampMs) {
+        let [first, last] = self.period.unwrap_or([at; 2]);
+        self.period = Some([first.min(at), last.max(at)]);
+    }
+
+    pub fn merge(&mut self, other: Self) {
+        for (pair, tally) in other.pairs {
+            let own = self.pairs.entry(pair).or_default();
+            *own = own.merged(tally);
+        }
+        for (day, count) in other.reviews {
+            *self.reviews.entry(day).or_default() += count;
+        }
+        for (kind, examples) in other.examples {
+            let kept = self.examples.entry(kind).or_default();
+            for example in examples {
+                kept.insert(rank_example(kept, example.amount, example.as_of), example);
+            }
+            kept.truncate(EXAMPLES_MAX);
+        }
+        other.period.into_iter().flatten().for_each(|at| self.extend_period(at));
+        self.with_outcome += other.with_outcome;
+        self.without_amount += other.without_amount;
+        self.proof.replayed += other.proof.replayed;
+        self.proof.differing += other.proof.differing;
+        self.proof.not_replayed += other.proof.not_replayed;
+        self.proof.examples.extend(other.proof.examples);
+        self.proof.examples.sort_by_key(|example| example.as_of);
+        self.proof.examples.truncate(LISTED_MAX);
+        self.segments.merge(other.segments);
+        self.declines.merge(other.declines);
     }
 
     /// Returns the decisions whose outcomes before and after meet a condition.

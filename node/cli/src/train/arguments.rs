@@ -80,6 +80,8 @@ pub struct TrainArgs {
     /// Seed of all random choices. Equal seeds give equal weights on one machine.
     #[arg(long, default_value_t = 1, value_name = "N", help_heading = "Data and network")]
     pub(super) seed: u64,
+    #[command(flatten)]
+    pub(super) sample: super::sample::SampleArgs,
     /// Share of rows kept for early stopping and calibration; default: 0.1, and 0.2 for a history.
     #[arg(long, value_name = "SHARE", help_heading = "Validation")]
     pub(super) validation_share: Option<f64>,

@@ -8,7 +8,6 @@ use verdict_config::csv::CsvText;
 use verdict_config::model::{ColumnKind, ModelColumn};
 use verdict_decisions::CompiledFlow;
 use verdict_decisions::flow::{ColumnSource, FlowColumn};
-use verdict_engines::dataset::ROWS_MAX;
 use verdict_engines::{Dataset, DatasetOptions, FeatureSelection};
 use verdict_history_files::{FeatureRows, History, Leak, Problems, TrainingCounts, TrainingRows};
 
@@ -57,6 +56,8 @@ pub(super) struct HistoryReport {
     pub amounts: Vec<f64>,
     pub units: Vec<Option<u64>>,
     pub money: Option<String>,
+    /// The number of negatives that each used one stands for.
+    pub negative_weight: f64,
     pub status: u8,
 }
 
@@ -71,6 +72,7 @@ impl TrainingHistory {
             data: Some(arguments.file().to_owned()),
             time: arguments.time.clone(),
             label: arguments.label.clone(),
+            step: None,
             more: arguments.past.clone(),
             table: arguments.table.clone(),
         };
@@ -121,6 +123,7 @@ impl TrainingHistory {
     pub(super) fn read(
         self,
         options: &DatasetOptions,
+        arguments: &TrainArgs,
         output: &Output,
     ) -> Result<(Dataset, HistoryReport), Failure> {
         let Self { folder, history, later, defaults } = self;
@@ -133,10 +136,11 @@ impl TrainingHistory {
             );
         }
         let mut meter = Meter::new(output, "computing");
-        let set = rows.collect_training_rows(&columns, ROWS_MAX, &mut |done, all| {
-            meter.update(done, all, "")
-        });
+        let sample = arguments.sample.begin(arguments.seed);
+        let set = rows
+            .collect_training_rows(&columns, sample, &mut |done, all| meter.update(done, all, ""));
         let mut set = set.map_err(|fault| vec![fault])?;
+        set.negative_weight *= arguments.sample.negative_weight.unwrap_or(1.0);
         drop(meter);
         report_evictions(&rows.counter.timeline, output);
         let is_chosen = options.features != FeatureSelection::Columns(defaults);
@@ -145,6 +149,7 @@ impl TrainingHistory {
         let is_open = |name: &&str| folder.flow.column(name).is_some_and(|it| !it.is_sensitive);
         let report = HistoryReport {
             amounts: set.amounts,
+            negative_weight: set.negative_weight,
             units: set.units,
             money: folder.flow.definition().money().filter(is_open).map(str::to_owned),
             counts: set.counts,
@@ -324,6 +329,7 @@ impl HistoryReport {
 
     pub(super) fn to_json(&self) -> Json {
         let mut report = json!(self.counts);
+        report["negative_weight"] = json!(self.negative_weight);
         report["warm_from"] = json!(self.warm_from);
         report["labels_as_of"] = json!(self.labels_as_of);
         report["problems"] = json!(self.problems);
@@ -341,6 +347,7 @@ impl HistoryReport {
             used,
             positives,
             used_cold,
+            not_sampled,
         } = self.counts;
         let head = [
             "rows",
@@ -355,6 +362,9 @@ impl HistoryReport {
         let counts = [rows, invalid, replaced, not_warm, immature, unlabelled, used, positives];
         output.print(format!("History, with the labels as of {}:", self.labels_as_of));
         output.table(&head, vec![counts.map(|count| count.to_string()).into()]);
+        if not_sampled > 0 {
+            output.print(format!("The sample for --rows-max leaves out {not_sampled} negatives."));
+        }
         if not_warm > 0 {
             output.print("The rows whose windows are not warm are left out, because a model is clearly better without them.");
         } else if used_cold > 0 {

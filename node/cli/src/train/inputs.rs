@@ -111,12 +111,14 @@ fn narrow(columns: &mut Vec<String>, flow: &CompiledFlow, output: &Output) {
 /// Returns the SHA-256 of the file. The cells and options stand for it where the file alone does not
 /// determine the rows, because a training resumes by this hash.
 pub(super) fn content_hash(
-    path: &Path,
+    whole_file: Option<&Path>,
     table: &CsvText,
     options: &TableArgs,
 ) -> Result<String, Failure> {
     let mut hash = Sha256::new();
-    if path.is_file() && *options == TableArgs::default() {
+    if let Some(path) = whole_file.filter(|path| path.is_file())
+        && *options == TableArgs::default()
+    {
         hash.update(data::read_bytes(path)?);
     } else {
         hash.update(format!("{options:?}"));

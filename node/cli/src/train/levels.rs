@@ -119,8 +119,9 @@ impl Validation {
         let rank = |holds: &dyn Fn(usize) -> bool| {
             let rows = held_out.rows.iter().zip(&held_out.scores).filter(|(row, _)| holds(**row));
             Ranking::new(rows.filter_map(|(row, scores)| {
-                let mass =
-                    Mass::row(*dataset.labels.get(*row)? == 1, 1.0, history.amounts[*row].abs());
+                let is_positive = *dataset.labels.get(*row)? == 1;
+                let weight = if is_positive { 1.0 } else { history.negative_weight };
+                let mass = Mass::row(is_positive, weight, history.amounts[*row].abs());
                 Some((f64::from(*scores.get(1)?), mass))
             }))
         };
@@ -131,7 +132,7 @@ impl Validation {
                 rank(&|row| history.units[row].is_some_and(|unit| seen.contains(&unit) == wanted));
             let total = ranking.total();
             Quality {
-                rows: total.weight(),
+                rows: total.weight().round(),
                 positives: total.positives,
                 average_precision: ranking.average_precision(),
             }

@@ -147,7 +147,7 @@ pub fn read_rows(
     let table = options.read(path, Purpose::Summary, output)?;
     let dataset = Dataset::table_for_model(&table, manifest, label);
     let mut dataset = dataset.map_err(|faults| data::in_file(faults, path))?;
-    dataset.sha256 = Some(super::inputs::content_hash(path, &table, options)?);
+    dataset.sha256 = Some(super::inputs::content_hash(Some(path), &table, options)?);
     Ok((dataset, tables::columns(&table.header)))
 }
 
