@@ -18,6 +18,10 @@ from typing import Any
 TEXT_TYPES = (uuid.UUID, ipaddress.IPv4Address, ipaddress.IPv6Address, ipaddress.IPv4Network, ipaddress.IPv6Network)
 
 
+class Encoded(str):
+    """A result of `dumps`, which it passes on unchanged."""
+
+
 def time_text(value: datetime.date) -> str:
     if isinstance(value, datetime.datetime) and value.utcoffset() is None:
         raise ValueError(f"{value} has no time zone: add one, such as tzinfo=datetime.UTC")
@@ -76,6 +80,8 @@ def to_text(value: object) -> str:
 
 def dumps(value: object) -> str:
     """Returns JSON with every digit of a decimal."""
+    if isinstance(value, Encoded):
+        return value
     value = to_plain(value)
     if isinstance(value, float | Decimal):
         if math.isinf(value):

@@ -31,7 +31,7 @@ def _run(command: str, **options: object) -> "pandas.DataFrame":
             if isinstance(value, pandas.DataFrame):
                 options[name] = path = Path(folder, f"{name}.parquet")
                 value.to_parquet(path, index=False)
-        report = _program.run(command, variables=None, **options, out=Path(folder, "out.parquet"))
+        report = _program.run(command, variables=None, is_silent=False, **options, out=Path(folder, "out.parquet"))
         frame = pandas.read_parquet(Path(folder, "out.parquet"))
     frame.attrs["report"] = report
     return frame
