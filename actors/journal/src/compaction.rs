@@ -26,7 +26,9 @@ use super::pack::blocks::{self, Effort, Frame, Writer};
 use super::pack::{FlowSummary, Pack, PackName, Shelf, Summary};
 use super::policy::{Marks, Policy};
 use super::segment::{Segment, SegmentIndex};
-use super::{DecisionId, IMPORT_PREFIX, JournalError, content_hash, events, files, tail};
+use super::{
+    DecisionId, IMPORT_PREFIX, JournalError, content_hash, events, files, low_priority, tail,
+};
 
 /// The pauses of a compaction beside decisions, in multiples of its work.
 const PAUSE_FACTOR: u32 = 3;
@@ -218,7 +220,9 @@ impl JournalCore {
         files::allow_packs(&self.folder)?;
         let first = PackName { number: segment.number, generation: 0, content: 0 };
         let old = segment.with_pack(|pack| pack.name).unwrap_or(first);
-        let pack = packer.finish(&self.shelf, (old, segment.length()), Some(policy))?;
+        let finish = || packer.finish(&self.shelf, (old, segment.length()), Some(policy));
+        let has_time = may_rest && self.maintenance.has_time();
+        let pack = low_priority::run(segment.length(), has_time, finish)?;
         self.replace_segment(segment, Some(pack))
     }
 

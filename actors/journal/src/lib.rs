@@ -49,6 +49,7 @@ mod listing;
 mod lookup;
 mod loss;
 mod lost_events;
+mod low_priority;
 mod maintenance;
 mod maintenance_queue;
 mod matched;

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::JournalError;
 use super::core::JournalCore;
 use super::segment::{Segment, SegmentIndex};
 use super::sidecar::{self, Sidecar};
+use super::{JournalError, low_priority};
 
 /// Interval between retention checks when no segment is full.
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
@@ -89,7 +89,8 @@ impl JournalCore {
         }
         let bytes = segment.length();
         if let SegmentIndex::Live(index) = &*segment.index.read() {
-            sidecar::write(&self.folder, segment.number, bytes, index)?;
+            let write = || sidecar::write(&self.folder, segment.number, bytes, index);
+            low_priority::run(bytes, self.maintenance.has_time(), write)?;
         }
         if let Some(sidecar) = Sidecar::open(&self.folder, segment.number, bytes) {
             *segment.index.write() = SegmentIndex::Sealed(sidecar);

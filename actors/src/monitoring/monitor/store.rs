@@ -28,6 +28,8 @@ use crate::serving::Serving;
 const SAVE_INTERVAL: Duration = Duration::from_secs(30);
 /// Interval between computations of the gauges.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(10);
+/// Samples after which a batch offers its processor to decisions. A whole batch takes milliseconds.
+const SAMPLES_PER_TURN: usize = 32;
 
 /// The parts of a node that monitoring reads.
 pub(crate) struct Sources {
@@ -164,7 +166,10 @@ impl Store {
             self.usage.note_all_flags(at);
         }
         metrics::counter!("verdict_monitoring_sampled_total").increment(batch.samples.len() as u64);
-        for (sample, weight) in batch.samples {
+        for (count, (sample, weight)) in (1usize..).zip(batch.samples) {
+            if count.is_multiple_of(SAMPLES_PER_TURN) {
+                std::thread::yield_now();
+            }
             match sample {
                 Sampled::Decision(observation) => self.add_decision(&observation, weight),
                 Sampled::DirectCall { model, row, output, at } => {
