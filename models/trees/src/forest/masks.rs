@@ -114,6 +114,16 @@ impl Masks {
                 let word = first as usize + usize::from(words[first as usize] == 0);
                 self.leaves[word * WORD_BITS + words[word].trailing_zeros() as usize]
             };
+            if let [margin] = margins
+                && words.len() == self.trees.len()
+            {
+                // With one word for each tree, no position needs a check.
+                let trees = self.leaves.as_chunks::<WORD_BITS>().0.iter().zip(&words);
+                let values =
+                    trees.map(|(leaves, word)| leaves[word.trailing_zeros() as usize % WORD_BITS]);
+                *margin = values.fold(*margin, |sum, value| sum + value);
+                continue;
+            }
             if let [margin] = margins {
                 // This sum stays in a register.
                 *margin = self.trees.iter().fold(*margin, |sum, (first, _)| sum + leaf(*first));
@@ -201,9 +211,11 @@ mod tests {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             (state >> 33) as usize % count
         };
-        for (outputs, precision) in [(1, Precision::Double), (3, Precision::Single)] {
+        let cases =
+            [(1, Precision::Double, 64), (3, Precision::Single, 64), (1, Precision::Single, 32)];
+        for (outputs, precision, leaves_max) in cases {
             let (mut trees, mut depths) = (Vec::new(), Vec::new());
-            for leaves in (1..=64).cycle().take(200) {
+            for leaves in (1..=leaves_max).cycle().take(200) {
                 let mut tree = Tree { output: draw(outputs) as u32, nodes: Vec::new() };
                 grow(&mut tree.nodes, leaves, &mut draw);
                 depths.push(tree.normalise(4, outputs).unwrap());
