@@ -41,7 +41,7 @@ use verdict_decisions::{
     SerializedDecision, Session,
 };
 use verdict_experiments::event::DecisionEvent;
-use verdict_journal::{DecisionId, RequestGuard};
+use verdict_journal::{Appended, DecisionId, RequestGuard};
 use verdict_rules::Scratch;
 use verdict_supervision::pool::{JobResult, PoolError};
 use verdict_supervision::spawn::panic_text;
@@ -184,7 +184,8 @@ impl<'a> Decision<'a> {
                 turn => Ok(turn),
             }
         };
-        match tokio::time::timeout_at(self.timing.deadline.into(), turn).await {
+        let turn = tokio::time::timeout_at(self.timing.deadline.into(), turn).await;
+        match turn {
             Err(_) => Err(RuntimeError::DeadlineExceeded),
             Ok(Err(error)) => Err(error),
             Ok(Ok(RequestTurn::Reserved(guard))) => self.decide_anew(request, Some(guard)).await,
@@ -309,7 +310,16 @@ impl<'a> Decision<'a> {
             // A batch may carry the request as soon as its record is written.
             self.prepare_announcement(id, guard);
         }
-        let recorded = self.record(id, *decided, &features, origin).await?;
+        let started = Instant::now();
+        let (recorded, appended) = self.record(id, *decided, &features, origin, started)?;
+        self.core.copying.end_rest().await;
+        if self.served.flow.record_mode() == RecordMode::Durable {
+            self.core.recording.journal.synced(appended).await?;
+            self.core.copying.wait_if_set(&self.core.recording.journal).await;
+        }
+        let ended = Instant::now();
+        self.durations.journal = ended - started;
+        self.durations.total = ended - self.timing.received;
         if is_announced {
             self.core.window_peers.notify_record();
         }
@@ -402,14 +412,15 @@ impl<'a> Decision<'a> {
         concluding.await.map_err(pool_error)
     }
 
-    async fn record(
-        &mut self,
+    /// Writes the record. An async function would add several copies of the decision to the future.
+    fn record(
+        &self,
         id: DecisionId,
         mut decided: CompletedDecision,
         features: &Features,
         mut origin: RecordOrigin,
-    ) -> Result<SerializedDecision, RuntimeError> {
-        let started = Instant::now();
+        started: Instant,
+    ) -> Result<(SerializedDecision, Appended), RuntimeError> {
         let took_us = self.timing.microseconds_until(started);
         let cluster_version = self.core.log.catalogue().version();
         // The node may have left the service since the request began.
@@ -425,25 +436,14 @@ impl<'a> Decision<'a> {
             lease: self.served.lease.get().map(Arc::as_ref),
             cluster_version,
         };
-        let (recorded, appended) = {
-            let plan = self.core.filling.plan();
-            if !origin.request.as_ref().is_some_and(RequestGuard::is_repeat) {
-                plan.complete_events(&decided.record, &mut decided.window_events);
-            }
-            if plan.has_renamed_since(self.timing.received) {
-                origin.series.clear();
-            }
-            self.core.recording.append(id, decided, origin, options)?
-        };
-        self.core.copying.end_rest().await;
-        if self.served.flow.record_mode() == RecordMode::Durable {
-            self.core.recording.journal.synced(appended).await?;
-            self.core.copying.wait_if_set(&self.core.recording.journal).await;
+        let plan = self.core.filling.plan();
+        if !origin.request.as_ref().is_some_and(RequestGuard::is_repeat) {
+            plan.complete_events(&decided.record, &mut decided.window_events);
         }
-        let ended = Instant::now();
-        self.durations.journal = ended - started;
-        self.durations.total = ended - self.timing.received;
-        Ok(recorded)
+        if plan.has_renamed_since(self.timing.received) {
+            origin.series.clear();
+        }
+        self.core.recording.append(id, decided, origin, options)
     }
 
     /// Returns the events of the exposed units. Their time is that of receipt, because a client

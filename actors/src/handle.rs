@@ -23,6 +23,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use ractor::rpc::CallResult;
 use verdict_consensus::{Log, ProposeError};
+use verdict_decisions::request::parse_body;
 use verdict_decisions::{DecideRequest, RequestRejected};
 use verdict_supervision::admission::AdmittedRequest;
 use verdict_supervision::spawn::TaskError;
@@ -79,6 +80,14 @@ impl DecideOptions {
     }
 }
 
+/// A request with the state whose flow has read it, and must therefore decide it.
+pub struct ParsedRequest<'a> {
+    /// The request.
+    pub request: DecideRequest,
+    flow: &'a str,
+    state: Arc<ServingState>,
+}
+
 /// Handle to a running node's runtime. Clones share it.
 #[derive(Clone)]
 pub struct Handle {
@@ -111,6 +120,37 @@ impl Handle {
         self.core.fitness.check().map_err(RuntimeError::OutOfService)?;
         let state = self.state_for(options).await?;
         catch_panic(decide(&self.core, &state, flow, request, options.timing)).await
+    }
+
+    /// Parses the body of a request to a flow, for [`Self::decide_parsed`].
+    ///
+    /// # Errors
+    /// Those of [`parse_body`].
+    pub fn parse<'a>(
+        &self,
+        flow: &'a str,
+        body: &[u8],
+    ) -> Result<ParsedRequest<'a>, RequestRejected> {
+        let state = self.core.serving.state();
+        // In a rollout, a second flow reads the same input.
+        let served = state.flows.get(flow).filter(|_| state.rollouts.of_flow(flow).is_none());
+        let read = served.and_then(|served| served.reader.as_ref()?.read(body));
+        let request = read.map_or_else(|| parse_body(body), Ok)?;
+        Ok(ParsedRequest { request, flow, state })
+    }
+
+    /// Decides a request on the state that has parsed it.
+    ///
+    /// # Errors
+    /// Those of [`Self::decide`].
+    pub async fn decide_parsed(
+        &self,
+        parsed: ParsedRequest<'_>,
+        timing: Timing,
+    ) -> Result<DecisionResponse, RuntimeError> {
+        let _admitted = self.admit()?;
+        self.core.fitness.check().map_err(RuntimeError::OutOfService)?;
+        catch_panic(decide(&self.core, &parsed.state, parsed.flow, parsed.request, timing)).await
     }
 
     /// Decides many requests on one state. Each has its own result, in order. Requests that share a

@@ -45,10 +45,10 @@ pub use handle::{
     Changes, CopyProgress, DecideOptions, EventImport, EventMark, EventPage, EventQuery,
     Experiments, Explained, ExposurePage, Fingerprint, Handle, Health, HomesOfDecisions, IdMatch,
     IdQuery, ImportResult, Inferred, Journals, KnownEvents, ModelContributions, Models,
-    NewOutcomeInput, NodeBlobs, NodeReadiness, OUTCOMES_MAX, Outcomes, OwnId, PastEvent,
-    PreparedOutcome, Proposal, Proposed, Readiness, Records, Regions, ReplayReport, Rollback,
-    Rollouts, RowError, RuntimeStatus, Snapshot, WindowParts, Windows, apply_offline, job_access,
-    search, too_many_outcomes,
+    NewOutcomeInput, NodeBlobs, NodeReadiness, OUTCOMES_MAX, Outcomes, OwnId, ParsedRequest,
+    PastEvent, PreparedOutcome, Proposal, Proposed, Readiness, Records, Regions, ReplayReport,
+    Rollback, Rollouts, RowError, RuntimeStatus, Snapshot, WindowParts, Windows, apply_offline,
+    job_access, search, too_many_outcomes,
 };
 pub use handle::{NOTE_CHARS_MAX, UnitPage, UnitRecord, events, reviews, screening};
 pub use monitoring::descriptions::describe_metrics;

@@ -17,7 +17,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use metrics_exporter_prometheus::PrometheusHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use verdict_actors::Handle;
@@ -152,7 +151,7 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
         http: settings.http.clone(),
         flags_strict: settings.flags.strict,
         keys,
-        prometheus: prometheus.clone(),
+        prometheus,
         telemetry: telemetry.clone(),
         cluster: Some(cluster.clone()),
         features: Some(member.features.clone()),
@@ -182,7 +181,6 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
         }
         None => None,
     };
-    supervise(runtime, maintain_metrics(prometheus)).await?;
     if !is_clone {
         server.accept_during(enrol_first_operator(&settings, &member)).await?;
         server.accept_during(exact::take_homes(runtime)).await;
@@ -341,7 +339,7 @@ async fn enrol_first_operator(settings: &Settings, member: &Member) -> Result<()
 async fn start_telemetry(
     settings: &Settings,
     member: &Member,
-    prometheus: &PrometheusHandle,
+    prometheus: &metrics::Registry,
 ) -> Result<Option<Arc<Telemetry>>, NodeError> {
     let Member { cluster, runtime, .. } = member;
     let telemetry = Telemetry::new(&settings.telemetry, cluster, runtime, prometheus)
@@ -350,19 +348,6 @@ async fn start_telemetry(
         supervise(runtime, Arc::clone(telemetry).child()).await?;
     }
     Ok(telemetry)
-}
-
-/// Returns the child that removes old samples from the metrics.
-fn maintain_metrics(prometheus: PrometheusHandle) -> ChildSpec {
-    ChildSpec::background("metrics_upkeep", move || {
-        let prometheus = prometheus.clone();
-        async move {
-            loop {
-                tokio::time::sleep(metrics::next_upkeep()).await;
-                prometheus.run_upkeep();
-            }
-        }
-    })
 }
 
 /// Raises the process's limit of open files, and returns how many connections fit below it.

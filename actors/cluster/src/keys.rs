@@ -18,6 +18,7 @@ use verdict_consensus::{Author, Catalogue, ChangeSet, Denied, Proof};
 
 mod catalogue;
 mod labels;
+mod last_key;
 mod operators;
 mod people;
 pub mod sessions;
@@ -25,6 +26,7 @@ mod stream_token;
 
 pub use catalogue::CatalogueKeys;
 pub use labels::unstated_scopes;
+pub use last_key::LastKey;
 pub use operators::{is_enrolled, operator_key, public_key_of};
 pub use stream_token::StreamSecret;
 
@@ -98,6 +100,10 @@ impl KnownKey {
             requests_per_s: None,
             expires: None,
         }
+    }
+
+    fn has_expired(&self) -> bool {
+        self.expires.is_some() && !self.is_valid_at(verdict_supervision::clock::now())
     }
 
     fn is_valid_at(&self, at: TimestampMs) -> bool {
@@ -328,9 +334,7 @@ impl KeyRing {
                 found = Some(Arc::clone(key));
             }
         }
-        found.filter(|key| {
-            key.expires.is_none() || key.is_valid_at(verdict_supervision::clock::now())
-        })
+        found.filter(|key| !key.has_expired())
     }
 }
 

@@ -10,6 +10,7 @@ use verdict_config::definition::{ExperimentDefinition, allows_region};
 use verdict_config::flags::FlagSet;
 use verdict_config::{EvaluationVersion, ObjectId, ObjectKind, OrderedMap, TimestampMs};
 use verdict_consensus::{FormerFields, Object};
+use verdict_decisions::request::SlotReader;
 use verdict_decisions::{CompiledFlow, CompletedDecision, ModelInterface, Session};
 use verdict_journal::flows::FlowLease;
 use verdict_rules::RuleLimits;
@@ -154,6 +155,8 @@ impl std::fmt::Debug for ServingState {
 pub struct ServedFlow {
     /// The flow.
     pub flow: Arc<CompiledFlow>,
+    /// The quick reader of its requests.
+    pub reader: Option<SlotReader>,
     /// Hash of all compilation inputs. An equal hash means an equal flow.
     pub key: [u8; 32],
     /// The same hash for each of its rule sets, by name.
@@ -179,7 +182,9 @@ impl ServedFlow {
     ) -> Self {
         let (tests, windows, lease) = (OnceLock::new(), OnceLock::new(), OnceLock::new());
         let coverage = ArcSwapOption::empty();
-        Self { flow: Arc::new(flow), key, rule_set_keys, sources, tests, windows, coverage, lease }
+        let reader = SlotReader::new(&flow);
+        let flow = Arc::new(flow);
+        Self { flow, reader, key, rule_set_keys, sources, tests, windows, coverage, lease }
     }
 
     /// Returns whether another version of the flow counts in the same series.

@@ -13,6 +13,7 @@ use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use siphasher::sip128::{Hasher128, SipHasher13};
 use verdict_config::Value;
 use verdict_rules::WindowRead;
 
@@ -66,23 +67,28 @@ struct Shard {
 }
 
 /// Names of the series of recent keys, bounded in number.
-#[derive(Debug)]
 pub struct SeriesNames {
     shards: [Mutex<Shard>; SHARDS],
     shard_max: usize,
+    /// It has a random key. Its hashes never leave the process, so they need not be SHA-256.
+    hasher: SipHasher13,
 }
 
 impl SeriesNames {
     /// Creates an empty store for at most `names_max` names.
     pub fn new(names_max: usize) -> Self {
-        Self { shards: Default::default(), shard_max: (names_max / SHARDS).max(1) }
+        let hasher = SipHasher13::new_with_keys(rand::random(), rand::random());
+        Self { hasher, shards: Default::default(), shard_max: (names_max / SHARDS).max(1) }
     }
 
     /// Returns the series of a key in all windows that it selects, in the order of the flow.
     pub fn of_key(&self, secrets: &Keys, of: KeyWindows<'_>, key: &Value) -> Arc<[SeriesId]> {
-        let parts = [&of.flow_hash[..], &of.key_field.to_le_bytes(), &canonical_bytes(key)];
+        let mut hasher = self.hasher;
+        hasher.write(of.flow_hash);
+        hasher.write_u32(of.key_field);
+        hasher.write(&canonical_bytes(key));
         // Names under an earlier window key must not be found.
-        let hash = secrets.hash(b"window key", &parts) ^ u128::from(secrets.window_key_changes());
+        let hash = hasher.finish128().as_u128() ^ u128::from(secrets.window_key_changes());
         let shard = &self.shards[(hash >> 64) as usize % SHARDS];
         if let Some(names) = shard.lock().keys.get(&hash) {
             return Arc::clone(names);

@@ -75,7 +75,28 @@ pub fn hex(digest: &[u8]) -> String {
     text
 }
 
+/// Returns whether JSON has a byte of a text only as an escape.
+#[inline]
+pub(crate) fn needs_escape(byte: u8) -> bool {
+    // One load costs less than three comparisons.
+    static TABLE: [bool; 256] = {
+        let mut table = [false; _];
+        let mut byte = 0;
+        while byte < table.len() {
+            table[byte] = matches!(byte as u8, ..b' ' | b'"' | b'\\');
+            byte += 1;
+        }
+        table
+    };
+    TABLE[usize::from(byte)]
+}
+
 pub(crate) fn write_text(out: &mut Vec<u8>, text: &str) {
+    if !text.bytes().fold(false, |found, byte| found | needs_escape(byte)) {
+        out.push(b'"');
+        out.extend_from_slice(text.as_bytes());
+        return out.push(b'"');
+    }
     // Writing to memory cannot fail, and a string always has a JSON form.
     if serde_json::to_writer(&mut *out, text).is_err() {
         out.extend_from_slice(b"\"\"");

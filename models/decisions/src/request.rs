@@ -6,9 +6,11 @@
 //! different requests from such a body. Broken text becomes the replacement character.
 
 mod body;
+mod cursor;
 mod exact_numbers;
 mod read;
 mod repair;
+mod slots;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +22,7 @@ use verdict_config::{Code, Fault, Faults, TimestampMs};
 use crate::canonical;
 use crate::decision::Detail;
 use read::{Batch, BatchSeed, BodySeed};
+pub use slots::{SlotReader, TypedInput};
 
 /// Maximum nesting of a body.
 pub const JSON_DEPTH_MAX: usize = 64;
@@ -37,6 +40,9 @@ const LISTED_NAMES_MAX: usize = 64;
 pub struct DecideRequest {
     /// Field values by name, before their types are checked.
     pub input: Map<String, Json>,
+    /// The input as a [`SlotReader`] has read it. It replaces `input`, which is then
+    /// empty unless flags or experiments of the flow read it.
+    pub typed: Option<Box<TypedInput>>,
     /// Original text of input numbers that a float cannot represent, by name. The flow reads
     /// decimals from it.
     pub exact_numbers: BTreeMap<String, Box<str>>,
@@ -118,7 +124,10 @@ impl DecideRequest {
             text.extend_from_slice(format!("\"as_of\":{},", as_of.0).as_bytes());
         }
         text.extend_from_slice(b"\"input\":");
-        canonical::write_object(&mut text, self.input.iter());
+        match &self.typed {
+            Some(typed) => text.extend_from_slice(typed.whole.as_ref().unwrap_or(&typed.open)),
+            None => canonical::write_object(&mut text, self.input.iter()),
+        }
         if !self.exact_numbers.is_empty() {
             text.extend_from_slice(b",\"exact\":{");
             for (name, number) in &self.exact_numbers {

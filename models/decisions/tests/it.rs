@@ -31,6 +31,7 @@ mod it {
     pub mod record;
     pub mod replay;
     pub mod sensitive;
+    pub mod slots;
     pub mod support;
     pub mod switches;
     pub mod windows;

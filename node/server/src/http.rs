@@ -15,10 +15,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Version, header};
 use axum::response::IntoResponse;
 use futures::FutureExt;
-use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -32,7 +31,7 @@ use verdict_config::settings::HttpSettings;
 use verdict_consensus::Catalogue;
 
 use crate::features::Features;
-use crate::metrics::HttpMetrics;
+use crate::metrics::{HttpMetrics, Registry};
 use crate::rejections::RecentRejections;
 use crate::telemetry::Telemetry;
 use crate::transfers::Transfers;
@@ -130,7 +129,7 @@ pub const REVISION_WAIT_MAX: Duration = Duration::from_millis(1_000);
 const MODEL_UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);
 /// Header on every response of a node that has lost contact with its cluster.
 const STALE_HEADER: &str = "x-verdict-stale";
-const REQUEST_ID_HEADER: &str = "x-request-id";
+const REQUEST_ID_HEADER: HeaderName = HeaderName::from_static("x-request-id");
 /// The operations that a node out of service refuses beside decisions, because it could lose them.
 const RECORDING: [&str; 2] = ["report_outcomes", "import_events"];
 /// The operations whose handlers run on the threads that decide. Any other handler may compute for
@@ -165,7 +164,7 @@ pub struct GatewayOptions {
     /// Accepted API keys.
     pub keys: KeyRing,
     /// Renders `/metrics`.
-    pub prometheus: PrometheusHandle,
+    pub prometheus: Registry,
     /// The export of traces, if it is on.
     pub telemetry: Option<Arc<Telemetry>>,
     /// The node's cluster.
@@ -438,7 +437,10 @@ impl Gateway {
             return keys.by_stream_token(secret, token, now()).ok_or_else(keys::unknown_key);
         }
         let of_session = sessions::authenticate(&self.services, request);
-        of_session.unwrap_or_else(|| keys::authenticate(keys, request.headers()))
+        of_session.unwrap_or_else(|| match request.extensions().get() {
+            Some(last) => keys::authenticate_after(keys, last, request.headers()),
+            None => keys::authenticate(keys, request.headers()),
+        })
     }
 }
 

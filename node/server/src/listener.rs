@@ -32,6 +32,7 @@ use tokio_util::task::TaskTracker;
 use verdict_cluster::membership::forming::Obstacle;
 use verdict_config::Code;
 
+use crate::http::keys::LastKey;
 use crate::http::problem::Problem;
 use crate::http::{Gateway, PeerAddress, Reserved};
 
@@ -371,8 +372,10 @@ impl Connection {
         let this = Arc::clone(self);
         let (activity, is_reserved) = (Arc::clone(&place.activity), place.is_reserved());
         let stream = HeadTimeout::new(stream, Arc::clone(&activity), self.header_read);
+        let last_key = LastKey::default();
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(from);
+            request.extensions_mut().insert(last_key.clone());
             if is_reserved {
                 request.extensions_mut().insert(Reserved);
             }

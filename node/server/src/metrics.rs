@@ -5,56 +5,29 @@
 //! request can create a new time series.
 
 pub mod process;
+mod recorder;
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use metrics::{Counter, Gauge, Histogram, Unit, counter, gauge, histogram};
-use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
-/// Histogram buckets of request durations, in seconds.
-const DURATION_BUCKETS: [f64; 14] = [
-    0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.5, 1.0,
-    10.0,
-];
+pub use recorder::Registry;
 
 /// Installs the process's metrics recorder once. Later calls return the same handle.
 ///
 /// # Errors
 /// Another library has already installed a recorder.
-pub fn install() -> Result<PrometheusHandle, String> {
-    static HANDLE: OnceLock<Result<PrometheusHandle, String>> = OnceLock::new();
+pub fn install() -> Result<Registry, String> {
+    static HANDLE: OnceLock<Result<Registry, String>> = OnceLock::new();
     HANDLE.get_or_init(build).clone()
 }
 
-fn build() -> Result<PrometheusHandle, String> {
-    let builder = PrometheusBuilder::new()
-        .set_buckets(&DURATION_BUCKETS)
-        .map_err(|error| error.to_string())?;
-    let recorder = builder.build_recorder();
-    let handle = recorder.handle();
-    metrics::set_global_recorder(recorder).map_err(|error| error.to_string())?;
+fn build() -> Result<Registry, String> {
+    let registry = Registry::new();
+    metrics::set_global_recorder(registry.clone()).map_err(|error| error.to_string())?;
     describe();
-    Ok(handle)
-}
-
-/// Interval at which samples are folded into their buckets. It is short, because samples take memory
-/// until then, and because folding many of them delays the requests of a thread.
-const UPKEEP_INTERVAL: Duration = Duration::from_millis(50);
-/// The same while no requests arrive.
-const IDLE_UPKEEP_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Whether a response was counted since the last upkeep.
-static HAS_RESPONDED: AtomicBool = AtomicBool::new(false);
-
-/// Returns the time until the next upkeep.
-pub fn next_upkeep() -> Duration {
-    if HAS_RESPONDED.swap(false, Ordering::Relaxed) {
-        UPKEEP_INTERVAL
-    } else {
-        IDLE_UPKEEP_INTERVAL
-    }
+    Ok(registry)
 }
 
 fn describe() {
@@ -167,9 +140,5 @@ impl HttpMetrics {
         let class = usize::from(status / 100).clamp(1, 5) - 1;
         metrics.by_class[class].increment(1);
         metrics.duration.record(took.as_secs_f64());
-        // A store in every request would move the cache line between the cores.
-        if !HAS_RESPONDED.load(Ordering::Relaxed) {
-            HAS_RESPONDED.store(true, Ordering::Relaxed);
-        }
     }
 }

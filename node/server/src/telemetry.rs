@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use metrics::{Counter, counter, describe_counter, gauge};
-use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::time::sleep;
 use verdict_actors::Handle;
 use verdict_cluster::Cluster;
@@ -16,6 +15,8 @@ use verdict_supervision::clock;
 use verdict_supervision::spawn;
 use verdict_supervision::supervisor::ChildSpec;
 use verdict_telemetry::{Export, ExportError, Exporter, KeyValue, Trace, Tracer, with_environment};
+
+use crate::metrics::Registry;
 
 /// The most traces in one export.
 const BATCH_TRACES: usize = 256;
@@ -63,7 +64,7 @@ impl Signal {
 pub struct Telemetry {
     pub(crate) tracer: Tracer,
     exporter: Exporter,
-    prometheus: PrometheusHandle,
+    prometheus: Registry,
     revision: tokio::sync::watch::Receiver<u64>,
     started: SystemTime,
     metrics_interval: Duration,
@@ -88,7 +89,7 @@ impl Telemetry {
         settings: &TelemetrySettings,
         cluster: &Cluster,
         runtime: &Handle,
-        prometheus: &PrometheusHandle,
+        prometheus: &Registry,
     ) -> Result<Option<Arc<Self>>, Fault> {
         const DROPPED: &str = "verdict_telemetry_traces_dropped_total";
         let settings = &with_environment(settings).unwrap_or_else(|reason| {

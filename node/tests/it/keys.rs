@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::http::Request;
 use http_body_util::BodyExt;
 use serde_json::{Value as Json, json};
-use verdict_cluster::keys::digest;
+use verdict_cluster::keys::{LastKey, digest};
 use verdict_config::Code;
 use verdict_consensus::Limits;
 
@@ -55,11 +55,18 @@ async fn a_catalogue_key_is_accepted_until_it_is_revoked() {
     let watch = Request::get("/v1/watch").header("x-api-key", "vk_shop");
     let watched = world.gateway.handle(watch.body(Body::empty()).unwrap()).await;
     assert_eq!(watched.status(), 200);
+    let last_key = LastKey::default();
+    let on_kept_connection = || {
+        let request = Request::get("/v1/session").header("x-api-key", "vk_shop");
+        world.send_request(request.extension(last_key.clone()).body(Body::empty()).unwrap())
+    };
+    assert_eq!(on_kept_connection().await.status, 200);
     let delete = json!([{"kind": "key", "name": "shop", "op": "delete"}]);
     assert_eq!(change(&world, "operator", "r5", delete).await.status, 200);
     let text = watched.into_body().collect().await.unwrap().to_bytes();
     assert!(text.is_empty(), "not even the change that ended it: {text:?}");
     assert_eq!(decide(&world, "vk_shop", "payment").await, 401);
+    assert_eq!(on_kept_connection().await.status, 401);
     assert!(events.next().await.is_none());
 }
 

@@ -68,10 +68,14 @@ impl CatalogueKeys {
         find_session(&self.catalogues.borrow(), key, verdict_supervision::clock::now())
     }
 
+    pub(super) fn revision(&self) -> u64 {
+        self.catalogues.borrow().revision()
+    }
+
     /// Returns the keys of the newest revision, without sessions.
     pub(super) fn current(&self) -> Arc<[Arc<KnownKey>]> {
         let read = self.read.load();
-        if self.catalogues.borrow().revision() == read.revision {
+        if self.revision() == read.revision {
             return Arc::clone(&read.keys);
         }
         // Two requests may read concurrently, and the older result may be stored last. The next

@@ -3,10 +3,13 @@
 //! Names of fields are most of a response, and serde_json looks at each of their bytes for an escape.
 //! The result here is that of `Serialize`, which still writes numbers and the rarer parts.
 
+use std::sync::Arc;
+
 use serde::Serialize;
 use serde_json::Result;
 
 use super::{Decision, Evidence, ModelReport, Reason, Risk, RulesReport, WindowsReport};
+use crate::canonical::write_text;
 
 /// A part of a response.
 pub trait WriteJson {
@@ -25,13 +28,14 @@ fn nested(value: &impl WriteJson, out: &mut Vec<u8>) -> Result<()> {
 /// Implements [`WriteJson`] for a struct. A field that the list lacks is an error of the compiler.
 macro_rules! object {
     ($name:ident {
-        $first:ident: plain $(, $field:ident: $write:ident)* $(; $optional:ident: $is_absent:ident)*
+        $first:ident: $write_first:ident
+        $(, $field:ident: $write:ident)* $(; $optional:ident: $is_absent:ident)*
     }) => {
         impl WriteJson for $name {
             fn write_json(&self, out: &mut Vec<u8>) -> Result<()> {
                 let Self { $first, $($field,)* $($optional,)* } = self;
                 out.extend_from_slice(concat!("{\"", stringify!($first), "\":").as_bytes());
-                plain($first, out)?;
+                $write_first($first, out)?;
                 $(
                     out.extend_from_slice(concat!(",\"", stringify!($field), "\":").as_bytes());
                     $write($field, out)?;
@@ -52,24 +56,24 @@ macro_rules! object {
 }
 
 object!(Decision {
-    decision_id: plain, flow: plain, outcome: plain, classification: plain, risk: nested,
+    decision_id: nested, flow: nested, outcome: plain, classification: plain, risk: nested,
     reasons: nested, principal_reasons: plain, abstained: plain, experiment: plain,
-    exposures: plain, flags: plain, rules: nested, models: nested, shadow: plain, missing: plain,
-    as_of: plain, test: plain, request_id: plain, revision: plain, stale: plain, degraded: plain,
+    exposures: plain, flags: plain, rules: nested, models: nested, shadow: plain, missing: nested,
+    as_of: plain, test: plain, request_id: nested, revision: plain, stale: plain, degraded: nested,
     cost_units: plain, took_us: plain, windows: nested; control_group: is_none;
     ignored_fields: is_empty; repaired_fields: is_empty
 });
 object! { Risk { score: plain, level: plain, categories: plain, source: plain } }
 object! { Reason {
-    code: plain, source: plain, points: plain, outcome: plain, unknown: plain, evidence: nested
+    code: nested, source: nested, points: plain, outcome: plain, unknown: plain, evidence: nested
 } }
 object! { RulesReport {
-    set: plain, sets: plain, hits: plain, unknown: plain, unknown_others: plain, snoozed: plain,
-    suppressed: plain, truncated: plain
+    set: nested, sets: nested, hits: nested, unknown: plain, unknown_others: plain, snoozed: nested,
+    suppressed: nested, truncated: plain
 } }
 object! { ModelReport {
-    stage: plain, model: plain, role: plain, score: plain, label: plain, points: plain,
-    failure: plain, detail: plain
+    stage: nested, model: nested, role: plain, score: plain, label: nested, points: plain,
+    failure: plain, detail: nested
 } }
 object! { WindowsReport { lag_ms: plain, partial: plain } }
 
@@ -77,13 +81,32 @@ impl WriteJson for Evidence {
     fn write_json(&self, out: &mut Vec<u8>) -> Result<()> {
         match self {
             Self::Values { values, also } if also.is_empty() => {
-                out.extend_from_slice(br#"{"kind":"values","values":"#);
-                plain(values, out)?;
+                out.extend_from_slice(br#"{"kind":"values","values":{"#);
+                for (name, value) in &values.0 {
+                    write_text(out, name);
+                    out.push(b':');
+                    plain(value, out)?;
+                    out.push(b',');
+                }
+                out.pop_if(|last| *last == b',');
+                out.extend_from_slice(br#"},"also":[]}"#);
+                Ok(())
+            }
+            Self::Model { score, also } if also.is_empty() => {
+                out.extend_from_slice(br#"{"kind":"model","score":"#);
+                plain(score, out)?;
                 out.extend_from_slice(br#","also":[]}"#);
                 Ok(())
             }
             other => plain(other, out),
         }
+    }
+}
+
+impl WriteJson for Arc<str> {
+    fn write_json(&self, out: &mut Vec<u8>) -> Result<()> {
+        write_text(out, self);
+        Ok(())
     }
 }
 

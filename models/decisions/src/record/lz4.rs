@@ -18,7 +18,7 @@ const HASH_BITS: u32 = 11;
 #[derive(Debug, PartialEq, Eq)]
 pub struct Dictionary {
     pub bytes: Vec<u8>,
-    /// For each hash of five bytes, the low bits of a position at which they stand.
+    /// For each hash of eight bytes, the low bits of a position at which they stand.
     positions: [u16; 1 << HASH_BITS],
 }
 
@@ -42,14 +42,18 @@ impl Dictionary {
         let mut positions = self.positions;
         let mut written = self.bytes.len();
         let mut at = written;
+        let mut step = 1;
         while at < text.len().saturating_sub(END_WITHOUT_STARTS) {
             let word = word_at(at);
             let seen = std::mem::replace(&mut positions[hash(word)], at as u16);
             let distance = (at as u16).wrapping_sub(seen);
             let mut from = at - usize::from(distance);
-            if word_at(from) as u32 != word as u32 || distance == 0 {
+            // A match of less than a word saves few bytes, and takes as long as any other.
+            if word_at(from) != word || distance == 0 {
+                // Two walks with the steps 1, 2 and 4 meet within seven bytes, wherever they began.
                 // Longer steps pass quickly over bytes that do not repeat.
-                at += 1 + (at - written) / 32;
+                at += step + (at - written) / 128 * 7;
+                step = if step == 4 { 1 } else { 2 * step };
                 continue;
             }
             let end =
@@ -69,9 +73,9 @@ impl Dictionary {
     }
 }
 
-/// Fibonacci hashing of the first five bytes.
+/// Fibonacci hashing.
 const fn hash(word: u64) -> usize {
-    ((word << 24).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - HASH_BITS)) as usize
+    (word.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - HASH_BITS)) as usize
 }
 
 /// Counts equal bytes at the start. It leaves out a last part of less than eight, if all before is equal.

@@ -18,7 +18,7 @@ use crate::canonical;
 use crate::decision::{Detail, Exposure};
 use crate::flow::{CompiledFlow, FlowSet, Replacements, SwitchFlags};
 use crate::record::RequestMark;
-use crate::request::{DecideRequest, RequestRejected};
+use crate::request::{DecideRequest, RequestRejected, TypedInput};
 
 /// Inputs of a decision. They never change and are shared with the rules worker.
 #[derive(Debug)]
@@ -164,12 +164,11 @@ impl CompiledFlow {
         options: BeginOptions<'_>,
         pinned: Option<PinnedVariants<'_, '_>>,
     ) -> Result<Session, RequestRejected> {
-        let request = options.request;
-        let input = self.exact_input(&request);
-        let mut facts = self
-            .schema
-            .read(&input)
-            .map_err(|faults| RequestRejected::new(Code::InputInvalid, faults))?;
+        let mut request = options.request;
+        let TypedInput { mut facts, open, sensitive, .. } = match request.typed.take() {
+            Some(typed) => *typed,
+            None => self.check_input(&request)?,
+        };
         let mark = request.request_id.as_ref().map(|request_id| RequestMark {
             request_id: request_id.as_str().into(),
             // A plain hash would allow guesses about the body after its unit was erased. The
@@ -205,7 +204,6 @@ impl CompiledFlow {
         let exposures = assignments.exposures(self);
         let enrolments = if request.test { Vec::new() } else { assignments.enrolments(&context) };
         let snoozed = self.snoozed(unit.as_deref(), as_of, options.snoozes);
-        let (input_open, input_sensitive) = self.split_input(&input);
         let inputs = DecisionInputs {
             flow: Arc::clone(self),
             id: options.id,
@@ -216,8 +214,8 @@ impl CompiledFlow {
             request: mark,
             unit_sensitive: self.unit_slot.is_some_and(|slot| self.is_sensitive(slot)),
             unit,
-            input_open,
-            input_sensitive,
+            input_open: open,
+            input_sensitive: sensitive,
             facts,
             stages,
             disabled: self.disabled(&flags),
@@ -227,10 +225,32 @@ impl CompiledFlow {
             exposures,
             enrolments,
             detail: request.detail,
-            ignored_fields: request.ignored_fields.clone(),
-            repaired_fields: request.repaired_fields.clone(),
+            ignored_fields: request.ignored_fields,
+            repaired_fields: request.repaired_fields,
         };
         Ok(Session::new(inputs))
+    }
+
+    fn check_input(&self, request: &DecideRequest) -> Result<TypedInput, RequestRejected> {
+        let input = self.exact_input(request);
+        let facts = self.schema.read(&input);
+        let facts = facts.map_err(|faults| RequestRejected::new(Code::InputInvalid, faults))?;
+        let (open, sensitive) = self.split_input(&input);
+        Ok(TypedInput { facts, open, sensitive, whole: None })
+    }
+
+    /// Returns the value of one field, without checking the others.
+    fn read_slot(
+        &self,
+        request: &DecideRequest,
+        input: &Map<String, Json>,
+        slot: u32,
+    ) -> Option<Value> {
+        if let Some(typed) = &request.typed {
+            return typed.facts.get(slot).cloned();
+        }
+        let (name, field) = self.schema.field(slot)?;
+        read_value_as(field, input.get(name)?, self.schema.decimals()).ok()
     }
 
     /// Returns the input. Numbers of decimal fields are text if a float would lose digits. A number
@@ -273,10 +293,7 @@ impl CompiledFlow {
             return keys;
         }
         let input = self.exact_input(request);
-        let value_of = |slot| {
-            let (name, field) = self.schema.field(slot)?;
-            read_value_as(field, input.get(name)?, self.schema.decimals()).ok()
-        };
+        let value_of = |slot| self.read_slot(request, &input, slot);
         for read in &self.windows {
             if keys.iter().any(|(known, _)| known.key_field == read.key_field) {
                 continue;
@@ -303,9 +320,7 @@ impl CompiledFlow {
     #[must_use]
     pub fn unit_in(&self, request: &DecideRequest) -> Option<(Arc<str>, &Arc<str>)> {
         let unit = request.unit.as_deref().map(Arc::from).or_else(|| {
-            let (name, field) = self.schema.field(self.unit_slot?)?;
-            let value = read_value_as(field, request.input.get(name)?, self.schema.decimals());
-            Self::unit_text(&value.ok()?)
+            Self::unit_text(&self.read_slot(request, &request.input, self.unit_slot?)?)
         });
         Some((unit?, &self.unit_name))
     }

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use verdict_config::model::ModelScores;
 use verdict_config::{Facts, TimestampMs};
 use verdict_rules::{RuleMask, Scratch};
 
@@ -27,7 +28,13 @@ impl CompiledFlow {
         let mut session = Session::new(self.empty_inputs());
         session.set_windows(Vec::new(), 0);
         session.run_rules(&mut scratch);
-        session.model_calls();
+        // Most records have the text of a model that succeeded.
+        for call in session.model_calls() {
+            let labels = session.calls[call.call as usize].model.interface.labels.len().max(1);
+            let scores = vec![1.0 / labels as f32; labels];
+            let output = ModelScores { scores, ood_distance: None, kernel: String::new() };
+            session.set_output(call.call, Ok(output));
+        }
         let sealed = session.conclude(&mut scratch).seal(0, false);
         let mut template =
             sealed.and_then(|sealed| sealed.record.encode_open()).unwrap_or_default();

@@ -157,6 +157,9 @@ async fn drain(body: Body, bytes_max: usize) {
 /// # Errors
 /// [`Code::MediaTypeUnsupported`].
 pub fn require_json(headers: &HeaderMap) -> HandlerResult<()> {
+    if headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind == "application/json") {
+        return Ok(());
+    }
     match media_type(headers) {
         None => Ok(()),
         Some(kind) if is_json(&kind) => Ok(()),

@@ -1,13 +1,13 @@
 //! The waits by which a request sees changes that were acknowledged before it.
 
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Request};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Request};
 use verdict_config::Code;
 
 use super::problem::{HandlerResult, Problem};
 use super::{Services, majority, problem_of};
 
-const MIN_REVISION_HEADER: &str = "x-verdict-min-revision";
+const MIN_REVISION_HEADER: HeaderName = HeaderName::from_static("x-verdict-min-revision");
 
 /// Handles `?consistency=linearizable`: waits, for a limited time, until the node serves every
 /// change acknowledged before this request. The parameter is removed before the handler runs.

@@ -7,12 +7,11 @@ use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use verdict_actors::serving::ServingState;
-use verdict_actors::{DecideOptions, DecisionResponse as Decided, RuntimeError};
+use verdict_actors::{DecideOptions, DecisionResponse as Decided, ParsedRequest, RuntimeError};
 use verdict_api as api;
 use verdict_config::Code;
-use verdict_decisions::DecideRequest;
 use verdict_decisions::decision::Detail;
-use verdict_decisions::request::{parse_batch, parse_body, parse_lines};
+use verdict_decisions::request::{parse_batch, parse_lines};
 
 use super::decision_trace::DecisionTrace;
 use super::idempotency::IdempotencyKey;
@@ -55,10 +54,11 @@ async fn decide_one(
     let (parts, content) = request.into_parts();
     body::require_json(&parts.headers)?;
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
-    let mut request = DecideRequest { detail, ..parse_one(services, &bytes)? };
+    let mut parsed = parse_one(services, flow, &bytes)?;
+    parsed.request.detail = detail;
     let mut key = IdempotencyKey::of(&parts.headers);
-    key.name_request(&mut request);
-    let decided = services.runtime.decide(flow, request, options).await;
+    key.name_request(&mut parsed.request);
+    let decided = services.runtime.decide_parsed(parsed, options.timing).await;
     if let Some(trace) = DecisionTrace::sample(services, &parts.headers, flow, options) {
         trace.finish_one(&decided);
     }
@@ -79,11 +79,15 @@ fn runtime_timeout(services: &Services) -> Duration {
     Duration::from_millis(services.http.request_timeout_ms) * 9 / 10
 }
 
-fn parse_one(services: &Services, bytes: &[u8]) -> HandlerResult<DecideRequest> {
+fn parse_one<'a>(
+    services: &Services,
+    flow: &'a str,
+    bytes: &[u8],
+) -> HandlerResult<ParsedRequest<'a>> {
     if services.http.json_depth_max < verdict_decisions::JSON_DEPTH_MAX {
         body::check_depth(bytes, services.http.json_depth_max)?;
     }
-    parse_body(bytes).map_err(|rejected| rejected_problem(&rejected))
+    services.runtime.parse(flow, bytes).map_err(|rejected| rejected_problem(&rejected))
 }
 
 fn require_known_flow(services: &Services, state: &ServingState, flow: &str) -> HandlerResult<()> {

@@ -3,12 +3,12 @@
 //! Earlier releases ignored the header, and libraries add it by themselves. So an unusable key is
 //! no error: the response reports it. A key that returns with another body is still a conflict.
 
-use axum::http::{HeaderMap, HeaderValue};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use sha2::{Digest, Sha256};
 use verdict_decisions::DecideRequest;
 use verdict_decisions::request::REQUEST_ID_CHARS_MAX;
 
-const KEY_HEADER: &str = "idempotency-key";
+const KEY_HEADER: HeaderName = HeaderName::from_static("idempotency-key");
 const REPLAYED_HEADER: &str = "idempotent-replayed";
 const WARNING_HEADER: &str = "x-verdict-warning";
 

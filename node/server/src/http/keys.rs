@@ -3,7 +3,9 @@
 use axum::http::{HeaderMap, header};
 use verdict_config::Code;
 
-pub use verdict_cluster::keys::{Caller, CatalogueKeys, KeyDigest, KeyEntry, KeyRing, digest};
+pub use verdict_cluster::keys::{
+    Caller, CatalogueKeys, KeyDigest, KeyEntry, KeyRing, LastKey, digest,
+};
 
 use super::problem::{HandlerResult, Problem};
 
@@ -13,9 +15,19 @@ use super::problem::{HandlerResult, Problem};
 /// # Errors
 /// [`Code::Unauthenticated`].
 pub fn authenticate(keys: &KeyRing, headers: &HeaderMap) -> HandlerResult<Caller> {
+    authenticate_after(keys, &LastKey::default(), headers)
+}
+
+/// Does what [`authenticate`] does, with the last key of the request's connection.
+pub(super) fn authenticate_after(
+    keys: &KeyRing,
+    last: &LastKey,
+    headers: &HeaderMap,
+) -> HandlerResult<Caller> {
     let mut found: Option<Caller> = None;
     for credential in presented_keys(headers) {
-        let caller = credential.and_then(|key| keys.caller(key)).ok_or_else(unknown_key)?;
+        let caller =
+            credential.and_then(|key| keys.caller_after(last, key)).ok_or_else(unknown_key)?;
         found = Some(match found {
             Some(first) if first.role < caller.role => first,
             _ => caller,
@@ -71,6 +83,15 @@ mod tests {
         check("x-api-key", "vk_sho", None);
         check("x-api-key", "", None);
         check("accept", "vk_shop", None);
+    }
+
+    #[test]
+    fn each_request_of_a_connection_has_its_own_key() {
+        let (ring, last) = (ring(), LastKey::default());
+        let keys = ["vk_desk", "vk_desk", "vk_des", "", "vk_shop", "vk_desk"];
+        let names =
+            keys.map(|key| ring.caller_after(&last, key).map_or(String::new(), |it| it.name));
+        assert_eq!(names, ["desk", "desk", "", "", "shop", "desk"]);
     }
 
     #[test]

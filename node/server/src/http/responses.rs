@@ -4,14 +4,14 @@ use std::marker::PhantomData;
 use std::ops::{Deref, DerefMut};
 
 use axum::body::{Body, HttpBody};
-use axum::http::{HeaderValue, Response, StatusCode, header};
+use axum::http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use serde::Serialize;
 use serde_json::{Map, Value as Json};
 use verdict_config::Code;
 
 use super::problem::{HandlerResult, Problem};
 
-pub(super) const REVISION_HEADER: &str = "x-verdict-revision";
+pub(super) const REVISION_HEADER: HeaderName = HeaderName::from_static("x-verdict-revision");
 
 /// The result of the handler of a route whose response is an `R`.
 pub(super) type Handled<R = ()> = HandlerResult<Reply<R>>;

@@ -4,7 +4,6 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -16,7 +15,7 @@ use verdict_config::settings::HttpSettings;
 use super::console::Console;
 use super::keys::KeyRing;
 use crate::features::Features;
-use crate::metrics::HttpMetrics;
+use crate::metrics::{HttpMetrics, Registry};
 use crate::rejections::RecentRejections;
 use crate::telemetry::Telemetry;
 use crate::transfers::Transfers;
@@ -32,7 +31,7 @@ pub(crate) struct Services {
     pub(crate) http: HttpSettings,
     /// The setting `flags.strict`.
     pub(crate) flags_strict: bool,
-    pub(crate) prometheus: PrometheusHandle,
+    pub(crate) prometheus: Registry,
     pub(crate) telemetry: Option<Arc<Telemetry>>,
     pub(crate) metrics: HttpMetrics,
     pub(crate) cluster: Option<Cluster>,

@@ -1,0 +1,173 @@
+//! A reader that takes a body straight into the slots of one flow, without a tree of JSON.
+//!
+//! Most values already have their canonical text, so the record copies it. The reader gives up at a
+//! fault, an unknown field or a rare spelling. The general parser then reads the body and reports faults.
+
+use std::borrow::Cow;
+
+use serde_json::{Map, Value as Json};
+use verdict_config::schema::{Decimals, is_supplied, read_value_as};
+use verdict_config::{Facts, Field, Presence};
+
+use super::body::Body;
+use super::cursor::Cursor;
+use super::{DecideRequest, scan};
+use crate::canonical;
+use crate::flow::CompiledFlow;
+
+/// An input that one flow has read and checked. Only that flow may decide it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct TypedInput {
+    pub(crate) facts: Facts,
+    /// The fields that are not sensitive, as canonical JSON.
+    pub(crate) open: Vec<u8>,
+    /// The same of the sensitive fields; empty if the request has none.
+    pub(crate) sensitive: Vec<u8>,
+    /// The same of all fields, for the hash of the body; `None` means `open`.
+    pub(crate) whole: Option<Vec<u8>>,
+}
+
+#[derive(Debug)]
+struct Slot {
+    prefix: u64,
+    name: String,
+    /// The name as JSON, with its colon.
+    key: Vec<u8>,
+    number: usize,
+    field: Field,
+}
+
+/// What a body has for a field.
+enum Given<'b> {
+    Nothing,
+    Null,
+    Canonical(Cow<'b, [u8]>),
+}
+
+/// The prepared fields of a flow.
+#[derive(Debug)]
+pub struct SlotReader {
+    /// Sorted by name, as canonical JSON has them.
+    slots: Vec<Slot>,
+    decimals: Decimals,
+    /// Whether flags or experiments read the fields by name.
+    has_targeting: bool,
+}
+
+/// Returns the first bytes of a name as a number, which sorts as they do and compares faster.
+fn prefix_of(name: &str) -> u64 {
+    let bytes = name.bytes().take(8).enumerate();
+    bytes.fold(0, |prefix, (at, byte)| prefix | u64::from(byte) << (56 - 8 * at))
+}
+
+impl SlotReader {
+    /// Returns `None` if the flow stores another input than the client sends.
+    #[must_use]
+    pub fn new(flow: &CompiledFlow) -> Option<Self> {
+        let mut slots = Vec::new();
+        for (number, (name, field)) in flow.schema.fields().enumerate() {
+            if is_supplied(name) || field.normalise.is_some() {
+                return None;
+            }
+            let mut key = Vec::new();
+            canonical::write_text(&mut key, name);
+            key.push(b':');
+            let prefix = prefix_of(name);
+            slots.push(Slot { prefix, name: name.to_owned(), key, number, field: field.clone() });
+        }
+        slots.sort_unstable_by(|left, right| left.name.cmp(&right.name));
+        let has_targeting = !flow.flags.is_empty() || !flow.experiments.is_empty();
+        Some(Self { slots, decimals: flow.schema.decimals(), has_targeting })
+    }
+
+    /// Reads a body, unless it needs [`super::parse_body`].
+    #[must_use]
+    pub fn read(&self, bytes: &[u8]) -> Option<DecideRequest> {
+        let mut cursor = Cursor::new(str::from_utf8(bytes).ok()?);
+        let mut body = Body::default();
+        let mut by_name = self.has_targeting.then(|| Map::with_capacity(self.slots.len()));
+        let mut typed = None;
+        cursor.read_object(|cursor, name| {
+            let place = match name {
+                "input" if typed.is_none() => {
+                    typed = Some(Box::new(self.read_input(cursor, &mut by_name)?));
+                    return Some(());
+                }
+                "request_id" => &mut body.request_id,
+                "unit" => &mut body.unit,
+                "as_of" => &mut body.as_of,
+                "test" => &mut body.test,
+                _ => return None,
+            };
+            let (json, _) = cursor.read_value()?;
+            place.replace(json).is_none().then_some(())
+        })?;
+        let is_too_deep = cursor.has_nested_values && scan(bytes).is_err();
+        if typed.is_none() || is_too_deep || !cursor.is_at_end() {
+            return None;
+        }
+        body.input = Some(by_name.unwrap_or_default());
+        Some(DecideRequest { typed, ..body.into_request().ok()? })
+    }
+
+    fn read_input(
+        &self,
+        cursor: &mut Cursor<'_>,
+        by_name: &mut Option<Map<String, Json>>,
+    ) -> Option<TypedInput> {
+        let mut facts = Facts { slots: self.slots.iter().map(|_| None).collect() };
+        let mut given: Vec<Given<'_>> = self.slots.iter().map(|_| Given::Nothing).collect();
+        let mut has_sensitive = false;
+        cursor.read_object(|cursor, name| {
+            let position = self.position_of(name)?;
+            let Slot { number, field, .. } = &self.slots[position];
+            let (json, text) = cursor.read_value()?;
+            let is_twice = !matches!(given[position], Given::Nothing);
+            let converted = field.unit.and_then(|unit| unit.read(json.as_str()?, field.field_type));
+            if is_twice || converted.is_some() {
+                return None;
+            }
+            if json.is_null() {
+                given[position] = Given::Null;
+            } else {
+                facts.slots[*number] = Some(read_value_as(field, &json, self.decimals).ok()?);
+                given[position] = Given::Canonical(text);
+                has_sensitive |= field.sensitive;
+            }
+            if let Some(by_name) = by_name {
+                by_name.insert(name.to_owned(), json);
+            }
+            Some(())
+        })?;
+        let mut required = self.slots.iter().filter(|slot| slot.field.need == Presence::Required);
+        if required.any(|slot| facts.slots[slot.number].is_none()) {
+            return None;
+        }
+        let open = self.write_object(&given, |field| !field.sensitive);
+        let sensitive = has_sensitive.then(|| self.write_object(&given, |field| field.sensitive));
+        let whole = has_sensitive.then(|| self.write_object(&given, |_| true));
+        Some(TypedInput { facts, open, sensitive: sensitive.unwrap_or_default(), whole })
+    }
+
+    fn position_of(&self, name: &str) -> Option<usize> {
+        let wanted = (prefix_of(name), name);
+        self.slots.binary_search_by(|slot| (slot.prefix, slot.name.as_str()).cmp(&wanted)).ok()
+    }
+
+    fn write_object(&self, given: &[Given<'_>], is_wanted: impl Fn(&Field) -> bool) -> Vec<u8> {
+        let mut object = Vec::with_capacity(self.slots.len() * 32);
+        object.push(b'{');
+        for (slot, given) in self.slots.iter().zip(given) {
+            if let Given::Canonical(text) = given
+                && is_wanted(&slot.field)
+            {
+                object.extend_from_slice(&slot.key);
+                object.extend_from_slice(text);
+                object.push(b',');
+            }
+        }
+        object.pop_if(|last| *last == b',');
+        object.push(b'}');
+        object
+    }
+}
