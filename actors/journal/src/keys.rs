@@ -3,15 +3,19 @@
 //! `keys/master` holds 32 random bytes, from which the node's own keys are derived. `keys/units`
 //! holds slots of 128 bytes, each with a unit's key encrypted with the master key. Erasing a unit
 //! overwrites its slot in place and syncs. The key is then gone, while the slot still records which
-//! unit was erased, as a keyed hash. Only the owner can read both files. A slot is freed when the
+//! unit was erased, as a keyed hash. Only the owner can read both files. A slot is freed after the
 //! last segment that can refer to it is gone. The next key in the slot has another id, so an old
 //! record never matches a new key.
 //!
 //! A copy of the folder that the cluster does not manage, or a file system that keeps old blocks,
 //! keeps old keys.
 
+mod generations;
 pub mod notes;
 mod slots;
+#[cfg(test)]
+mod tests;
+mod unit_index;
 mod window_key;
 
 use std::collections::HashMap;
@@ -43,6 +47,8 @@ const CACHED_MAX: usize = 4_096;
 /// Allowed difference between the clocks of two nodes in milliseconds, since each is within an hour
 /// of the newest change. A key that seems slightly newer than an erasure may be older.
 pub const CLOCK_DIFFERENCE_MAX_MS: i64 = 7_200_000;
+/// Slots that a collection searches while it holds the lock.
+const SLOTS_PER_SEARCH: u32 = 1 << 16;
 /// Maximum recent erasures in memory.
 const ERASED_MAX: usize = 65_536;
 
@@ -133,8 +139,8 @@ impl Keys {
         };
         let unit = self.unit_hash(unit);
         let mut slots = self.slots.lock();
-        if let Some(slot) = slots.find_unit(unit) {
-            slots.mark_used(slot, segment);
+        while let Some(slot) = slots.indexed_slot(unit)? {
+            slots.generations.mark_used(slot, segment);
             if let Some(key) =
                 self.cached.lock().get(&slot).filter(|key| key.reference.unit == unit)
             {
@@ -145,6 +151,7 @@ impl Keys {
             {
                 return Ok(self.cache(slot, &slot_key));
             }
+            slots.forget(slot, unit)?;
         }
         let mut key = [0; 32];
         rand::rng().fill_bytes(&mut key);
@@ -217,7 +224,7 @@ impl Keys {
         let unit = self.unit_hash(unit);
         let now = verdict_supervision::clock::now().0;
         let until = ordered.map_or(now, |at| at.0).saturating_add(CLOCK_DIFFERENCE_MAX_MS);
-        let slots = self.slots.lock();
+        let mut slots = self.slots.lock();
         // Latest creation time that a trusted clock can have given to an existing key.
         let latest = {
             let mut erased = self.erased.lock();
@@ -231,7 +238,7 @@ impl Keys {
         };
         let is_newer = |key: &Slot| (until.saturating_add(1)..=latest).contains(&key.created_ms);
         let meant = |key: &Slot| key.unit == unit && (ordered.is_none() || !is_newer(key));
-        let found = match slots.find_unit(unit) {
+        let found = match slots.find_unit(unit)? {
             Some(slot) if matches!(slots.read(slot)?, SlotState::Live(key) if meant(&key)) => {
                 Some(slot)
             }
@@ -243,8 +250,8 @@ impl Keys {
     /// Destroys a key durably, whenever it was made, without a note for later keys of its name.
     pub fn destroy(&self, name: &str) -> Result<(), JournalError> {
         let unit = self.unit_hash(name);
-        let slots = self.slots.lock();
-        let found = slots.find_unit(unit);
+        let mut slots = self.slots.lock();
+        let found = slots.find_unit(unit)?;
         self.erase_slot(slots, found, unit)
     }
 
@@ -257,8 +264,8 @@ impl Keys {
         unit: u128,
     ) -> Result<(), JournalError> {
         if let Some(slot) = slot {
-            slots.erase(slot, unit)?;
             self.cached.lock().remove(&slot);
+            slots.erase(slot, unit)?;
         }
         let file = slots.handle();
         drop(slots);
@@ -274,12 +281,23 @@ impl Keys {
         }
     }
 
-    /// Frees the slots that no segment from `oldest` on can refer to.
+    /// Frees the slots that no segment from `oldest` on can refer to. Calls must not overlap.
     pub fn collect(&self, oldest: u64) -> Result<(), JournalError> {
-        let freed = self.slots.lock().collect(oldest)?;
-        let mut cached = self.cached.lock();
-        for slot in freed {
-            cached.remove(&slot);
+        let mut slots = self.slots.lock();
+        while slots.generations.has_ended(oldest) {
+            let mut next = 0;
+            while next < slots.generations.slots() {
+                let end = next.saturating_add(SLOTS_PER_SEARCH).min(slots.generations.slots());
+                let found = slots.generations.find_oldest(next..end);
+                if let Some(slot) = found {
+                    self.cached.lock().remove(&slot);
+                    slots.free(slot)?;
+                }
+                next = found.unwrap_or(end);
+                // Decisions wait for this lock.
+                MutexGuard::bump(&mut slots);
+            }
+            slots.generations.drop_oldest();
         }
         Ok(())
     }
@@ -309,8 +327,9 @@ impl Keys {
         self.cached.lock().clear();
     }
 
+    /// Returns whether a unit may have a key. A failed read must not stop an erasure.
     pub fn has_unit(&self, unit: &str) -> bool {
-        self.slots.lock().find_unit(self.unit_hash(unit)).is_some()
+        self.slots.lock().find_unit(self.unit_hash(unit)) != Ok(None)
     }
 
     /// Returns the number of units with a key.

@@ -1,8 +1,7 @@
 //! Key file of the journal: slots of 128 bytes.
 //!
 //! `[state u8][0; 3][crc32 of the rest][key id u64][unit u128][nonce 24][sealed key 48][made at
-//! i64][0; 16]`. In memory a unit costs one map entry and four bytes per slot. Keys are read on
-//! demand.
+//! i64][0; 16]`. A slot costs about one byte of memory. Keys and their index are read on demand.
 
 mod repair;
 
@@ -14,7 +13,9 @@ use std::sync::Arc;
 
 use chacha20poly1305::XChaCha20Poly1305;
 
-use super::{open, seal};
+use super::generations::Generations;
+use super::unit_index::{UnitIndex, hash_of};
+use super::{NODE_SLOT, open, seal};
 use crate::{JournalError, files};
 
 pub const SLOT_BYTES: usize = 128;
@@ -23,8 +24,10 @@ const STATE_LIVE: u8 = 1;
 const STATE_ERASED: u8 = 2;
 const SEALED_BYTES: usize = 24 + 32 + 16;
 const CREATED_AT_OFFSET: usize = 32 + SEALED_BYTES;
-/// Maximum units of one node.
-const UNITS_MAX: usize = 16_000_000;
+const INDEX_FILE: &str = "units.index";
+/// The index is built in at most this many batches. Each writes to all its pages.
+const INDEX_BATCHES_MAX: usize = 16;
+const INDEX_BATCH_ENTRIES_MIN: usize = if cfg!(test) { 500 } else { 1 << 19 };
 const SLOTS_PER_READ: usize = 8_192;
 /// Maximum changes that are noted for a copy. After more, the copy compares all slots.
 const CHANGES_MAX: usize = 262_144;
@@ -70,25 +73,15 @@ pub struct Slots {
     file: Arc<File>,
     path: PathBuf,
     cipher: XChaCha20Poly1305,
-    /// Live slots by the low half of their unit's hash.
-    by_unit: HashMap<u64, u32>,
-    /// Newest segment that can refer to each slot.
-    last_used: Vec<u32>,
-    free: Vec<u32>,
+    /// The live slots.
+    by_unit: UnitIndex,
+    pub generations: Generations,
     corrupted: u64,
     is_dirty: bool,
     /// The slots that the journal's copy lacks; `None` while that is not known.
     pub changed: Option<Vec<u32>>,
     /// The changed slots of a file that must stay as it is.
     pub scratch: Option<HashMap<u32, [u8; SLOT_BYTES]>>,
-}
-
-fn short(unit: u128) -> u64 {
-    unit as u64
-}
-
-fn segment_short(segment: u64) -> u32 {
-    u32::try_from(segment).unwrap_or(u32::MAX)
 }
 
 impl Slots {
@@ -99,76 +92,118 @@ impl Slots {
     ) -> Result<Self, JournalError> {
         let path = folder.join("units");
         let file = files::open_private(&path)?;
+        let length = file.metadata().map_err(|error| JournalError::io(&path, &error))?.len();
+        // An incomplete slot was being added when the process ended, so no record refers to it.
+        let count = u32::try_from(length / SLOT_BYTES as u64).unwrap_or(NODE_SLOT);
         let mut slots = Self {
             file: Arc::new(file),
             path,
             cipher,
-            by_unit: HashMap::new(),
-            last_used: Vec::new(),
-            free: Vec::new(),
+            by_unit: UnitIndex::new(folder.join(INDEX_FILE), 0),
+            generations: Generations::new(count, newest_segment),
             corrupted: 0,
             is_dirty: false,
             changed: None,
             scratch: None,
         };
-        slots.load(newest_segment)?;
+        slots.load()?;
         Ok(slots)
     }
 
-    fn load(&mut self, newest_segment: u64) -> Result<(), JournalError> {
-        let io = |error: &std::io::Error| JournalError::io(&self.path, error);
-        let length = self.file.metadata().map_err(|error| io(&error))?.len();
-        // An incomplete slot was being added when the process ended, so no record refers to it.
-        let count = usize::try_from(length).unwrap_or(usize::MAX) / SLOT_BYTES;
-        let mut buffer = vec![0; SLOT_BYTES * SLOTS_PER_READ];
-        for start in (0..count).step_by(SLOTS_PER_READ) {
-            let bytes = &mut buffer[..SLOT_BYTES * SLOTS_PER_READ.min(count - start)];
-            self.file
-                .read_exact_at(bytes, (start * SLOT_BYTES) as u64)
-                .map_err(|error| io(&error))?;
-            for (slot, bytes) in (start..).zip(bytes.as_chunks::<SLOT_BYTES>().0) {
-                let slot = u32::try_from(slot).unwrap_or(u32::MAX);
-                match read_state(bytes) {
-                    Some((STATE_LIVE, _, unit)) => {
-                        self.by_unit.insert(short(unit), slot);
-                    }
-                    Some((STATE_FREE, ..)) => self.free.push(slot),
+    /// Checks all slots, and builds their index.
+    fn load(&mut self) -> Result<(), JournalError> {
+        let count = self.generations.slots();
+        let mut index = UnitIndex::new(self.path.with_file_name(INDEX_FILE), count);
+        let batch_max = INDEX_BATCH_ENTRIES_MIN.max(count as usize / INDEX_BATCHES_MAX);
+        let mut batch = Vec::with_capacity(batch_max.min(count as usize));
+        let length =
+            self.file.metadata().map_err(|error| JournalError::io(&self.path, &error))?.len();
+        self.corrupted = 0;
+        for first in (0..count).step_by(SLOTS_PER_READ) {
+            let end = first.saturating_add(SLOTS_PER_READ as u32).min(count);
+            let mut bytes = self.read_bytes(offset(first)..offset(end).min(length))?;
+            // The file may have been cut off, and that of a copy lacks its new slots.
+            bytes.resize((end - first) as usize * SLOT_BYTES, 0);
+            for (slot, bytes) in (first..end).zip(bytes.as_chunks::<SLOT_BYTES>().0) {
+                match read_state(self.in_scratch(slot).unwrap_or(bytes)) {
+                    Some((STATE_LIVE, _, unit)) => batch.push((hash_of(unit), slot)),
+                    Some((STATE_FREE, ..)) => self.generations.free(slot),
                     Some(_) => {}
                     None => self.corrupted += 1,
                 }
+                if batch.len() == batch_max {
+                    index.add(&mut batch);
+                    batch.clear();
+                }
             }
         }
-        self.last_used = vec![segment_short(newest_segment); count];
+        index.add(&mut batch);
+        self.by_unit = index;
         Ok(())
+    }
+
+    /// Uses the index. If that fails, it builds the index again and retries.
+    fn with_index<T>(
+        &mut self,
+        access: impl Fn(&mut UnitIndex) -> std::io::Result<T>,
+    ) -> Result<T, JournalError> {
+        access(&mut self.by_unit).or_else(|error| {
+            let path = self.path.with_file_name(INDEX_FILE);
+            let error = JournalError::io(&path, &error);
+            tracing::warn!(code = %error.code(), %error, "the node rebuilds the index of unit keys");
+            self.load()?;
+            access(&mut self.by_unit).map_err(|error| JournalError::io(&path, &error))
+        })
     }
 
     pub const fn corrupted(&self) -> u64 {
         self.corrupted
     }
 
-    pub fn units(&self) -> u64 {
-        self.by_unit.len() as u64
+    pub const fn units(&self) -> u64 {
+        self.by_unit.entries()
     }
 
-    pub fn find_unit(&self, unit: u128) -> Option<u32> {
-        self.by_unit.get(&short(unit)).copied()
+    /// Returns the slot that the index has for a unit. The caller must check its content.
+    pub fn indexed_slot(&mut self, unit: u128) -> Result<Option<u32>, JournalError> {
+        self.with_index(|index| index.get(hash_of(unit)))
     }
 
-    pub fn mark_used(&mut self, slot: u32, segment: u64) {
-        if let Some(last_used) = self.last_used.get_mut(slot as usize) {
-            *last_used = (*last_used).max(segment_short(segment));
+    /// Returns the slot of a unit's key, which may be corrupted.
+    pub fn find_unit(&mut self, unit: u128) -> Result<Option<u32>, JournalError> {
+        let Some(slot) = self.indexed_slot(unit)? else { return Ok(None) };
+        // A slot that was corrupted when it was freed stays in the index.
+        let content = read_state(&self.read_slot(slot)?);
+        let is_own = content.is_none_or(|(state, _, owner)| state == STATE_LIVE && owner == unit);
+        Ok(is_own.then_some(slot))
+    }
+
+    /// Takes a unit's slot out of the index.
+    pub fn forget(&mut self, slot: u32, unit: u128) -> Result<(), JournalError> {
+        self.with_index(|index| index.remove((hash_of(unit), slot)))
+    }
+
+    fn in_scratch(&self, slot: u32) -> Option<&[u8; SLOT_BYTES]> {
+        self.scratch.as_ref()?.get(&slot)
+    }
+
+    fn read_slot(&self, slot: u32) -> Result<[u8; SLOT_BYTES], JournalError> {
+        let mut bytes = [0; SLOT_BYTES];
+        match self.in_scratch(slot) {
+            Some(changed) => Ok(*changed),
+            None => self.read_at(&mut bytes, offset(slot)).map(|()| bytes),
         }
+    }
+
+    fn file_bytes(&self) -> u64 {
+        offset(self.generations.slots())
     }
 
     pub fn read(&self, slot: u32) -> Result<SlotState, JournalError> {
-        if slot as usize >= self.last_used.len() {
+        if slot >= self.generations.slots() {
             return Ok(SlotState::Corrupted);
         }
-        let mut bytes = [0; SLOT_BYTES];
-        match self.scratch.as_ref().and_then(|scratch| scratch.get(&slot)) {
-            Some(changed) => bytes = *changed,
-            None => self.read_at(&mut bytes, offset(slot))?,
-        }
+        let bytes = self.read_slot(slot)?;
         Ok(match read_state(&bytes) {
             Some((STATE_FREE, ..)) => SlotState::Free,
             Some((STATE_ERASED, ..)) => SlotState::Erased,
@@ -184,7 +219,7 @@ impl Slots {
 
     /// Reads a range of the file, up to its last slot.
     pub fn read_bytes(&self, range: std::ops::Range<u64>) -> Result<Vec<u8>, JournalError> {
-        let end = range.end.min((self.last_used.len() * SLOT_BYTES) as u64);
+        let end = range.end.min(self.file_bytes());
         let mut bytes = vec![0; end.saturating_sub(range.start) as usize];
         self.read_at(&mut bytes, range.start).map(|()| bytes)
     }
@@ -194,44 +229,33 @@ impl Slots {
     }
 
     pub fn insert(&mut self, key: &Slot, segment: u64) -> Result<u32, JournalError> {
-        if self.by_unit.len() >= UNITS_MAX {
-            return Err(JournalError::Overloaded);
+        let slot = self.generations.next_free();
+        if slot == NODE_SLOT {
+            let limit = self.file_bytes() as usize;
+            let what = "a file of unit keys";
+            return Err(JournalError::TooLarge { what, bytes: limit + SLOT_BYTES, limit });
         }
-        let next = u32::try_from(self.last_used.len()).unwrap_or(u32::MAX);
-        let slot = self.free.pop().unwrap_or(next);
         let sealed = seal(&self.cipher, &key.key, &context(key.id, key.unit))?;
         let content = [sealed.as_slice(), &key.created_ms.to_le_bytes()].concat();
         self.write(slot, &encode_slot(STATE_LIVE, key.id, key.unit, &content))?;
         // A slot that a full disk has refused does not count, or it would seem lost.
-        self.last_used.extend((slot == next).then_some(0));
-        self.by_unit.insert(short(key.unit), slot);
-        self.mark_used(slot, segment);
+        self.generations.mark_used(slot, segment);
+        self.by_unit.add(&mut [(hash_of(key.unit), slot)]);
         Ok(slot)
     }
 
     /// Overwrites a key. The slot still records the key's unit.
     pub fn erase(&mut self, slot: u32, unit: u128) -> Result<(), JournalError> {
         self.write(slot, &erased_slot(unit))?;
-        self.by_unit.remove(&short(unit));
-        Ok(())
+        self.forget(slot, unit)
     }
 
-    /// Frees and returns the slots that no segment from `oldest` on refers to.
-    pub fn collect(&mut self, oldest: u64) -> Result<Vec<u32>, JournalError> {
-        let oldest = segment_short(oldest);
-        let free: std::collections::HashSet<u32> = self.free.iter().copied().collect();
-        let unused: Vec<u32> = (0u32..)
-            .zip(&self.last_used)
-            .filter(|(slot, last_used)| **last_used < oldest && !free.contains(slot))
-            .map(|(slot, _)| slot)
-            .collect();
-        for &slot in &unused {
-            self.write(slot, &encode_slot(STATE_FREE, 0, 0, &[]))?;
-            self.free.push(slot);
-        }
-        let gone: std::collections::HashSet<u32> = unused.iter().copied().collect();
-        self.by_unit.retain(|_, slot| !gone.contains(slot));
-        Ok(unused)
+    /// Frees a slot to which no segment refers.
+    pub fn free(&mut self, slot: u32) -> Result<(), JournalError> {
+        let key = self.read_slot(slot).ok().and_then(|bytes| live_key(&bytes));
+        self.write(slot, &encode_slot(STATE_FREE, 0, 0, &[]))?;
+        self.generations.free(slot);
+        key.map_or(Ok(()), |key| self.forget(slot, key.unit))
     }
 
     fn write(&mut self, slot: u32, bytes: &[u8; SLOT_BYTES]) -> Result<(), JournalError> {

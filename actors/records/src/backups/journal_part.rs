@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -146,22 +146,27 @@ fn write_files(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPa
         damaged.extend((!is_stored).then(|| file.name.clone()));
     }
     for JournalFile { name, bytes, kind } in own {
+        let object = match kind {
+            FileKind::Key => format!("keys/{id}/{journal_id}/{}", name.trim_start_matches("keys/")),
+            _ => format!("backups/{id}/journals/{journal_id}/{name}"),
+        };
+        if name == UNITS && folder.join(UNITS).exists() {
+            let path = path_in(&trial, UNITS)?;
+            damaged.extend((!copy_units(&folder.join(UNITS), &path)?).then_some(name));
+            // Erasures change the object, so it has no hash.
+            keys.push(Item { sha256: None, ..places.put_file(UNITS, object, &path)? });
+            std::fs::remove_file(path)?;
+            continue;
+        }
         let mut local = files::read_if_present(&folder, &name)?;
         if let Some(content) = local.as_mut().filter(|_| kind == FileKind::Growing) {
             content.truncate(bytes as usize);
         }
         let is_whole = |content: &[u8]| content.len() as u64 >= bytes || kind != FileKind::Growing;
         let is_good = local.as_deref().is_some_and(|it| is_whole(it) && is_intact(&name, it));
-        let object = match kind {
-            FileKind::Key => format!("keys/{id}/{journal_id}/{}", name.trim_start_matches("keys/")),
-            _ => format!("backups/{id}/journals/{journal_id}/{name}"),
-        };
         damaged.extend((!is_good).then(|| name.clone()));
         let Some(content) = local else { continue };
-        let mut item = places.put(&name, object, &content)?;
-        if name == UNITS {
-            item.sha256 = None;
-        }
+        let item = places.put(&name, object, &content)?;
         if kind == FileKind::Key {
             std::fs::write(path_in(&trial, &name)?, content)?;
             keys.push(item);
@@ -192,6 +197,22 @@ fn write_files(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPa
         evicted,
         damaged: damaged.into_iter().collect(),
     })
+}
+
+/// Copies the keys of units, which may exceed the memory. Returns whether all are intact.
+fn copy_units(from: &Path, to: &Path) -> Step<bool> {
+    const BLOCK_BYTES: u64 = 1 << 20;
+    let source = File::open(from)?;
+    let mut source = (&source).take(source.metadata()?.len());
+    let mut target = files::open_private(to)?;
+    let mut block = Vec::with_capacity(BLOCK_BYTES as usize);
+    let mut is_good = true;
+    while source.by_ref().take(BLOCK_BYTES).read_to_end(&mut block)? > 0 {
+        is_good &= is_intact(UNITS, &block);
+        target.write_all(&block)?;
+        block.clear();
+    }
+    Ok(is_good)
 }
 
 /// Runs [`share`] for each file.

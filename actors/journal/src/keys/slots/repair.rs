@@ -4,7 +4,9 @@ use std::io::Seek;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{SLOT_BYTES, SLOTS_PER_READ, Slots, erased_slot, live_key, offset, read_state, short};
+use super::{
+    SLOT_BYTES, SLOTS_PER_READ, Slots, erased_slot, hash_of, live_key, offset, read_state,
+};
 use crate::keys::Keys;
 use crate::{JournalError, files};
 
@@ -12,7 +14,7 @@ impl Slots {
     /// Gives the open file its name and its length again, if it has lost them.
     fn rewrite_file(&mut self) -> Result<(), JournalError> {
         let io = |error: std::io::Error| JournalError::io(&self.path, &error);
-        let length = (self.last_used.len() * SLOT_BYTES) as u64;
+        let length = self.file_bytes();
         if self.file.metadata().map_err(io)?.len() < length {
             // Zeros are corrupted slots.
             self.file.set_len(length).map_err(io)?;
@@ -39,7 +41,7 @@ impl Keys {
 
     /// Returns the bytes of all slots.
     pub fn file_bytes(&self) -> u64 {
-        (self.slots.lock().last_used.len() * SLOT_BYTES) as u64
+        self.slots.lock().file_bytes()
     }
 
     /// Writes the files of keys again that are gone, and the window key if it is corrupted.
@@ -55,7 +57,7 @@ impl Keys {
         let count = {
             let mut slots = self.slots.lock();
             slots.rewrite_file()?;
-            slots.last_used.len() as u32
+            slots.generations.slots()
         };
         let mut corrupted = Vec::new();
         for first in (0..count).step_by(SLOTS_PER_READ) {
@@ -73,8 +75,8 @@ impl Keys {
         let pairs = own.as_chunks::<SLOT_BYTES>().0.iter().zip(copied.as_chunks::<SLOT_BYTES>().0);
         for (slot, (own, copied)) in ((start / SLOT_BYTES as u64) as u32..).zip(pairs) {
             if let Some(key) = live_key(own).filter(|key| *copied == erased_slot(key.unit)) {
-                slots.erase(slot, key.unit)?;
                 self.cached.lock().remove(&slot);
+                slots.erase(slot, key.unit)?;
             }
             if Self::is_intact_slot(own) || !Self::is_intact_slot(copied) {
                 continue;
@@ -86,10 +88,11 @@ impl Keys {
             let erased_until = self.erased.lock().get(&key.unit).copied();
             if erased_until.is_some_and(|until| key.created_ms <= until) {
                 slots.write(slot, &erased_slot(key.unit))?;
-            } else if slots.find_unit(key.unit).is_none_or(|known| known == slot) {
+            } else if slots.indexed_slot(key.unit)?.is_none_or(|known| known == slot) {
                 // A unit must not get a second key, because an erasure destroys one.
                 slots.write(slot, copied)?;
-                slots.by_unit.insert(short(key.unit), slot);
+                slots.forget(slot, key.unit)?;
+                slots.by_unit.add(&mut [(hash_of(key.unit), slot)]);
             }
         }
         slots.sync()
