@@ -20,7 +20,7 @@ const TAGS_MAX: usize = 4_096;
 pub const ERASED_TAG: &str = "\0erased";
 
 /// Searchable data of one record.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Row {
     pub id: u128,
     pub at_ms: i64,

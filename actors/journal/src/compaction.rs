@@ -129,7 +129,9 @@ impl Packer {
         let holds = policy.map_or(0, Policy::holds_mark);
         let summary = Summary { bytes: file.len() as u64, flows, holds };
         let length = length.max(self.end.into());
-        Pack::write(shelf, (name, length), &self.index, (&summary, &table), self.effort)
+        let has_outline = policy.is_some_and(|policy| !policy.has_older_readers);
+        let blocks = (&summary, &*file, &*table);
+        Pack::write(shelf, (name, length), &self.index, blocks, self.effort, has_outline)
     }
 
     /// Builds a lost index again. Returns it with the number of corrupted blocks, which it drops.

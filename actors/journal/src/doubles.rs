@@ -2,7 +2,7 @@
 //!
 //! The frame that takes a double out of the windows also marks it for every reader, in copies too.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use verdict_config::time::HOUR_MS;
@@ -76,7 +76,7 @@ impl Journal {
     pub(super) fn add_doubles(
         &self,
         mut range: Range<Place>,
-        doubles: &mut HashSet<u128>,
+        doubles: &mut BTreeSet<u128>,
     ) -> Result<(), JournalError> {
         while !range.is_empty() {
             let page = self.doubles_in(&range)?;

@@ -1,6 +1,6 @@
 //! The content of compacted segments without their sensitive parts, for tables outside the node.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 use verdict_decisions::decision::Exposure;
@@ -160,13 +160,13 @@ impl Journal {
         visit: Visitor<'_>,
     ) -> Result<BTreeSet<u64>, JournalError> {
         let (core, start) = (self.core(), Place::new(number, 0));
-        let (mut outcomes, mut ids, mut outdated) = (Vec::new(), HashSet::new(), BTreeSet::new());
+        let (mut outcomes, mut ids, mut outdated) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
         let Some(segment) = self.first_segment(&(start..start.after())) else {
             return Ok(outdated);
         };
         let mut older = core.newest_first();
         older.retain(|other| other.number < number);
-        let mut doubles = HashSet::new();
+        let mut doubles = BTreeSet::new();
         self.add_doubles(start..self.places().end, &mut doubles)?;
         core.each_frame(&segment, &mut |frame| {
             let at = frame.offsets.start.into();

@@ -106,7 +106,7 @@ use verdict_windows::Query;
 
 pub use checks::is_intact;
 pub use copy::{CopyFolder, CopyLink, Holdings, Likeness, LinkProgress, Piece, Push, Witness};
-pub use counts::TimedOutcome;
+pub use counts::{Distinctions, TimedOutcome};
 pub use entries::{CompactedSegment, SegmentEntry};
 pub use error::JournalError;
 pub use events::slot_of_key;
@@ -126,6 +126,7 @@ pub use options::{
     JournalStatus, MayExpire,
 };
 pub use outcomes::KnownOutcome;
+pub use pack::outline::OUTLINES_SINCE;
 pub use past::{Counted, PastEvents};
 pub use places::PAGE_ROWS_MAX;
 pub use policy::{FlowPolicy, Policy};

@@ -10,6 +10,8 @@
 //! and the filters of outcomes and of recent requests, and no file stays open.
 
 pub mod blocks;
+mod groups;
+pub mod outline;
 mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +34,9 @@ use super::recent::Recent;
 use super::sidecar::{self, Sidecar};
 use super::{Archive, DecisionId, JournalError, JournalId, JournalPart, files, is_intact};
 
-const INDEX_VERSION: u32 = 2;
+const INDEX_VERSION: u32 = 3;
+/// The version with all rows in one piece and no outline, which clusters before version 12 need.
+const WHOLE_ROWS_VERSION: u32 = 2;
 /// The sections of the index that differ from those of a sidecar.
 const SUMMARY: usize = 0;
 const REQUEST_FILTER: usize = 1;
@@ -134,6 +138,14 @@ pub struct Summary {
     pub holds: u64,
 }
 
+impl Summary {
+    /// Returns for each name the mark of the flow that has it, or 0.
+    fn marks(&self, names: &[String]) -> Vec<u32> {
+        let flow_of = |name: &String| self.flows.iter().find(|flow| flow.name == *name);
+        names.iter().map(|name| flow_of(name).map_or(0, |flow| flow.mark)).collect()
+    }
+}
+
 /// The frames of one flow in a segment.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct FlowSummary {
@@ -151,6 +163,7 @@ pub struct Pack {
     pub name: PackName,
     pub index: Sidecar,
     pub summary: Summary,
+    has_outline: bool,
     shelf: Arc<Shelf>,
     is_local: AtomicBool,
     /// Whether this run has seen intact blocks in the archive.
@@ -187,8 +200,9 @@ impl Pack {
         shelf: &Arc<Shelf>,
         (name, length): (PackName, u64),
         index: &Index,
-        (summary, table): (&Summary, &[Block]),
+        (summary, file, table): (&Summary, &[u8], &[Block]),
         effort: Effort,
+        has_outline: bool,
     ) -> Result<Self, JournalError> {
         let mut terms = index.columns.terms.clone();
         terms.sort_unstable();
@@ -203,15 +217,22 @@ impl Pack {
         };
         let mut summary_bytes = Vec::new();
         push_head(&mut summary_bytes, summary).map_err(JournalError::Failed)?;
+        let columns = &index.columns;
+        let (version, [rows, names]) = if has_outline {
+            (INDEX_VERSION, outline::encode(columns, file, table, effort)?)
+        } else {
+            let rows = compress(&rows::Rows::of(columns, &columns.rows), effort)?;
+            (WHOLE_ROWS_VERSION, [rows, compress(&columns.names, effort)?])
+        };
         let sections = [
             summary_bytes,
             Bloom::from_keys(requests.into_iter()).to_bytes(),
             compress(&table, effort)?,
             terms.iter().flat_map(encode).collect(),
-            compress(&rows::Rows::of(&index.columns), effort)?,
-            compress(&index.columns.names, effort)?,
+            rows,
+            names,
         ];
-        let bytes = sidecar::encode(INDEX_VERSION, length, index, sections);
+        let bytes = sidecar::encode(version, length, index, sections);
         files::replace_file(&shelf.folder, &name.index(), &bytes)?;
         Self::open(shelf, name).ok_or_else(|| JournalError::Io {
             file: name.index(),
@@ -221,11 +242,24 @@ impl Pack {
 
     /// Opens an index. Returns `None` if it is not intact.
     pub fn open(shelf: &Arc<Shelf>, name: PackName) -> Option<Self> {
-        let index = Sidecar::open_file(shelf.folder.join(name.index()), INDEX_VERSION)?;
+        let open = |version| Sidecar::open_file(shelf.folder.join(name.index()), version);
+        let index = open(INDEX_VERSION);
+        let has_outline = index.is_some();
+        let index = index.or_else(|| open(WHOLE_ROWS_VERSION))?;
         let (summary, _) = read_head(&index.section(SUMMARY).ok()?).ok()?;
         let is_local = shelf.folder.join(name.blocks()).exists().into();
         let (shelf, (is_archived, requests, obsolete)) = (Arc::clone(shelf), Default::default());
-        Some(Self { name, index, summary, shelf, is_local, is_archived, requests, obsolete })
+        Some(Self {
+            name,
+            index,
+            summary,
+            has_outline,
+            shelf,
+            is_local,
+            is_archived,
+            requests,
+            obsolete,
+        })
     }
 
     pub fn is_local(&self) -> bool {
@@ -293,19 +327,28 @@ impl Pack {
     }
 
     fn read<T: DeserializeOwned>(&self, section: usize) -> Result<T, JournalError> {
-        let packed = self.index.section(section);
-        let bytes = blocks::decompress(&packed.inspect_err(|_| self.suspect())?);
+        self.decode(&self.index.section(section).inspect_err(|_| self.suspect())?)
+    }
+
+    fn decode<T: DeserializeOwned>(&self, packed: &[u8]) -> Result<T, JournalError> {
+        let bytes = blocks::decompress(packed);
         let value = bytes.and_then(|bytes| Some(read_head(&bytes).ok()?.0));
         value.ok_or_else(|| self.corrupted(0, "its index cannot be decoded"))
     }
 
     pub fn names(&self) -> Result<Vec<String>, JournalError> {
-        self.read(NAMES)
+        self.outline()?.map_or_else(|| self.read(NAMES), |outline| Ok(outline.names))
     }
 
     /// Reads the columns, without their terms.
     pub fn columns(&self) -> Result<Columns, JournalError> {
-        Ok(self.read::<rows::Rows>(ROWS)?.into_columns(self.names()?, &self.summary))
+        if let Some(outline) = self.outline()? {
+            return self.select(outline, &|_| true, &|_| true);
+        }
+        let mut columns = Columns { names: self.names()?, ..Columns::default() };
+        let marks = self.summary.marks(&columns.names);
+        self.read::<rows::Rows>(ROWS)?.append_to(&mut columns, &marks, &|_| true);
+        Ok(columns)
     }
 
     pub fn terms(&self) -> Result<Vec<(u64, u32)>, JournalError> {
@@ -371,7 +414,7 @@ impl Pack {
         let path = self.shelf.folder.join(self.name.blocks());
         let archived = || self.fetch_range(range.clone()).and_then(decode);
         match files::read_range(&path, range.clone()).and_then(decode) {
-            Err(_) if !self.is_local() => archived(),
+            Err(_) if !self.is_local() => self.read_repeated(&range).map_or_else(archived, Ok),
             Err(error) => {
                 self.suspect();
                 archived().or(Err(error))

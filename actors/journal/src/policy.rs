@@ -41,6 +41,9 @@ pub struct Policy {
     /// Whether the node can no longer return to a program that cannot read compacted segments.
     #[serde(skip)]
     pub may_compact: bool,
+    /// Whether a member may run a program that cannot read indexes with an outline.
+    #[serde(skip)]
+    pub has_older_readers: bool,
     /// Whether the node is in touch with its cluster. Otherwise it may have missed a hold.
     #[serde(skip)]
     pub is_current: bool,

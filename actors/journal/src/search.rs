@@ -9,6 +9,7 @@ use super::columns::{Columns, Row, Tag, TermKind, is_same_term, outcome_number, 
 use super::core::JournalCore;
 use super::index::Index;
 use super::matched::{Match, UnitsByOffset};
+use super::pack::outline::Chunk;
 use super::policy::Marks;
 use super::policy::Retention;
 use super::query::{FLAG_PREFIX, IMPORT_PREFIX, Page, Rank, SearchQuery};
@@ -17,7 +18,7 @@ use super::{JournalError, Place, request_hash};
 
 const PAGE_DEFAULT: usize = 50;
 const PAGE_MAX: usize = 1_000;
-/// Up to this many records of a compacted segment cost less to read than its columns.
+/// Without an outline, up to this many records of a segment cost less to read than its columns.
 const SINGLE_READS_MAX: usize = 4;
 /// The cost of reading a record for its facts, in rows of columns.
 const RECORD_COST: usize = 20;
@@ -31,8 +32,8 @@ pub type Visitor<'a> = &'a mut dyn FnMut(&Columns, &Row);
 /// A query, prepared for the segments of one journal.
 pub struct Filter<'a> {
     core: &'a JournalCore,
-    query: &'a SearchQuery,
-    retention: Arc<Retention>,
+    pub query: &'a SearchQuery,
+    pub retention: Arc<Retention>,
     /// The terms of the unit and of fields. A row must have all.
     terms: Vec<u64>,
     /// The units whose rows the caller must recognise, by their terms.
@@ -136,8 +137,17 @@ impl<'a> Filter<'a> {
             return Ok(0);
         }
         let candidates = self.candidates(flows(), &|term| pack.offsets_of(term))?;
+        if candidates.as_ref().is_some_and(|it| it.offsets.is_empty()) {
+            return Ok(0);
+        }
+        if self.selects_single_rows()
+            && let Some(outline) = pack.outline()?
+        {
+            let may_have = |chunk: &Chunk| self.may_match(chunk, candidates.as_ref());
+            let columns = pack.select(outline, &may_have, &|_| true)?;
+            return Ok(self.scan_rows(&columns, candidates.as_ref(), visit));
+        }
         match &candidates {
-            Some(few) if few.offsets.is_empty() => Ok(0),
             Some(few) if few.offsets.len() <= SINGLE_READS_MAX && pack.is_local() => {
                 let mut index = Index::default();
                 let mut marks = Marks::new(policy);
@@ -153,8 +163,23 @@ impl<'a> Filter<'a> {
         }
     }
 
+    /// Returns whether the query names a term or a score, which the rows of a group do not share.
+    pub fn selects_single_rows(&self) -> bool {
+        let query = self.query;
+        !self.terms.is_empty()
+            || query.request_id.is_some()
+            || query.score_min.or(query.score_max).is_some()
+    }
+
+    fn may_match(&self, chunk: &Chunk, only: Option<&Candidates>) -> bool {
+        let scores = chunk.scores.as_ref();
+        only.is_none_or(|only| only.offsets.range(chunk.offsets.clone()).next().is_some())
+            && self.query.score_min.is_none_or(|min| scores.is_some_and(|it| *it.end() >= min))
+            && self.query.score_max.is_none_or(|max| scores.is_some_and(|it| *it.start() <= max))
+    }
+
     /// Scans columns that have their terms in memory.
-    fn scan_whole(&self, columns: &Columns, visit: Visitor<'_>) -> Result<usize, JournalError> {
+    pub fn scan_whole(&self, columns: &Columns, visit: Visitor<'_>) -> Result<usize, JournalError> {
         let offsets_of = |wanted| {
             let found = columns.terms.iter().filter(|(term, _)| is_same_term(*term, wanted));
             Ok(found.map(|(_, offset)| *offset).collect())

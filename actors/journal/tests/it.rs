@@ -29,6 +29,8 @@ mod retention;
 mod search;
 #[path = "it/shared_windows.rs"]
 mod shared_windows;
+#[path = "it/summaries.rs"]
+mod summaries;
 #[path = "it/support.rs"]
 mod support;
 #[path = "it/windows.rs"]

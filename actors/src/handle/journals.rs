@@ -43,6 +43,7 @@ pub(crate) fn policy_of(core: &RuntimeCore) -> Policy {
         flows: flows.collect(),
         unit_key: core.log.unit_key(),
         may_compact: core.log.command_version() >= JOURNALS_SINCE,
+        has_older_readers: core.log.command_version() < verdict_journal::OUTLINES_SINCE,
         is_current: is_in_touch && state.revision >= revision,
         // Read last, so that they are as new as the contact.
         holds: crate::holds::held_units(&*core.log).into_iter().chain(monitored).collect(),

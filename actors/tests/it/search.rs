@@ -19,7 +19,13 @@ async fn compact(handle: &Handle) {
     handle.windows().install_window_key([7; 32]).await.unwrap();
     let journal = handle.journals().current();
     until("the compaction", || {
-        journal.set_policy(Policy { may_compact: true, ..handle.journals().policy() }).unwrap();
+        journal
+            .set_policy(Policy {
+                may_compact: true,
+                has_older_readers: false,
+                ..handle.journals().policy()
+            })
+            .unwrap();
         journal.compact().unwrap();
         // The runtime may have set its own policy meanwhile, under which nothing is compacted.
         let was_allowed = journal.policy().may_compact;
@@ -120,7 +126,12 @@ async fn filters_find_records_before_and_after_compaction_and_not_after_an_erasu
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn counts_and_the_filter_of_labels_equal_a_recount() {
-    const INTERVAL_MS: i64 = 3;
+    // Only the long interval can use the summaries of segments.
+    compare_with_recount(3).await;
+    compare_with_recount(3_600_000).await;
+}
+
+async fn compare_with_recount(interval_ms: i64) {
     let node = shop(1).await;
     let handle = &node.handle;
     publish(handle, [label("0s", "negative")]).await;
@@ -154,14 +165,14 @@ async fn counts_and_the_filter_of_labels_equal_a_recount() {
             let at = TimestampMs::parse(hit["at"].as_str().unwrap()).unwrap().0;
             let outcome = Outcome::ALL.iter().position(|it| hit["outcome"] == it.as_str());
             let label = LABELS.iter().position(|it| *it == label);
-            let sum = recount.entry((at - at % INTERVAL_MS, outcome, label)).or_default();
+            let sum = recount.entry((at - at % interval_ms, outcome, label)).or_default();
             sum.0 += 1;
             sum.1 += (hit["input"]["amount"].as_f64().unwrap() * AMOUNT_SCALE) as i128;
         }
         let (search, reader) = (Search::default(), Reader::default());
         let (mut counted, mut next) = (BTreeMap::<_, (u64, i128)>::new(), Some(u64::MAX));
         while let Some(end) = next {
-            let counts = handle.records().count(search.clone(), reader.clone(), INTERVAL_MS, end);
+            let counts = handle.records().count(search.clone(), reader.clone(), interval_ms, end);
             let counts = counts.await.unwrap();
             for (start, bucket) in counts.buckets {
                 for (at, tally) in bucket.iter().flatten().enumerate().filter(|it| it.1.count > 0) {

@@ -3,7 +3,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Summary;
 use crate::columns::{Columns, Row};
 
 #[derive(Default, Serialize, Deserialize)]
@@ -21,9 +20,9 @@ pub struct Rows {
 }
 
 impl Rows {
-    pub fn of(columns: &Columns) -> Self {
+    pub fn of(columns: &Columns, chosen: &[Row]) -> Self {
         let (mut rows, mut at_ms, mut offset) = (Self::default(), 0, 0);
-        for row in &columns.rows {
+        for row in chosen {
             rows.times.push(row.at_ms.wrapping_sub(std::mem::replace(&mut at_ms, row.at_ms)));
             rows.id_heads.push(((row.id >> 64) as i64).wrapping_sub(row.at_ms << 16));
             rows.id_tails.push((row.id as u64).to_le_bytes());
@@ -36,10 +35,9 @@ impl Rows {
         rows
     }
 
-    pub fn into_columns(self, names: Vec<String>, summary: &Summary) -> Columns {
-        let mark_of = |name: &String| summary.flows.iter().find(|flow| flow.name == *name);
-        let marks: Vec<u32> = names.iter().map(|it| mark_of(it).map_or(0, |it| it.mark)).collect();
-        let (mut at_ms, mut offset, mut start) = (0i64, 0u32, 0u32);
+    /// Adds the rows that `keeps` accepts. `marks` has the mark of each flow, by its number.
+    pub fn append_to(self, columns: &mut Columns, marks: &[u32], keeps: &dyn Fn(&Row) -> bool) {
+        let (mut at_ms, mut offset, mut start) = (0i64, 0u32, columns.reasons.len() as u32);
         let ids = self.id_heads.into_iter().zip(self.id_tails);
         let places = self.times.into_iter().zip(self.offsets);
         let facts = self.scores.into_iter().zip(self.amounts);
@@ -66,6 +64,7 @@ impl Rows {
                 mark: marks.get(usize::from(flow)).copied().unwrap_or(0),
             }
         });
-        Columns { rows: rows.collect(), reasons: self.names, names, terms: Vec::new() }
+        columns.rows.extend(rows.filter(keeps));
+        columns.reasons.extend(self.names);
     }
 }

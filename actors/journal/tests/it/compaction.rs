@@ -271,3 +271,20 @@ async fn a_copy_keeps_its_segments_as_they_are() {
     let journal = open(&bench, policy());
     assert_eq!(journal.files(journal.places().end).unwrap(), files);
 }
+
+#[tokio::test]
+async fn units_and_scattered_outcomes_are_found_without_the_archive() {
+    let mut bench = Bench::new();
+    let journal = open(&bench, policy());
+    let ids: Vec<_> = (0..300).map(|unit| expose(&bench, &journal, &unit.to_string())).collect();
+    journal.record_outcomes(chargeback(ids[200])).await.unwrap();
+    journal.compact().unwrap();
+    drop(journal);
+    bench.options.bytes_max = 1;
+    let journal = open_as(&bench, JournalRole::Own, Some(Arc::new(Shelf::default())));
+    journal.set_policy(policy()).unwrap();
+    journal.evict(&|_| true).unwrap();
+    assert!(journal.get(ids[200]).is_err(), "the archive is empty");
+    assert_eq!(of_unit(&journal, "200"), [ids[200]]);
+    assert_eq!(journal.outcomes_of(OutcomeTarget::Decision(ids[200])).unwrap().len(), 1);
+}

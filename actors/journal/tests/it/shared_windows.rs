@@ -167,7 +167,13 @@ fn a_double_is_taken_out_once_and_stays_out() {
     assert_eq!(two.take_out_doubles(&|_| Vec::new()).unwrap(), 0);
     assert!(two.is_taken_out(late).unwrap() && !one.is_taken_out(early).unwrap());
     let (mut scanned, limits) = (Vec::new(), (u64::MAX, Instant::now() + Duration::from_secs(60)));
-    two.scan(&SearchQuery::default(), &[], limits, &mut |found| scanned.push(found.id)).unwrap();
+    two.scan(
+        &SearchQuery::default(),
+        &super::summaries::nothing_apart(),
+        limits,
+        &mut |found, _| scanned.push(found.id),
+    )
+    .unwrap();
     assert!(scanned.len() == 1 && scanned != [late], "counts leave out the double: {scanned:?}");
     pull(&one, 2, &two);
     assert_eq!([&one, &two].map(|journal| counted(journal, "c", second.at())), [2, 2]);

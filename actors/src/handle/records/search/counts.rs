@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::{LabelValue, Outcome};
-use verdict_journal::Match;
+use verdict_journal::{Distinctions, Match};
 
 use super::labels::{Labels, limit_exceeded};
 use super::{LeftOut, Search};
@@ -104,7 +104,7 @@ pub(super) fn count(
     let deadline = deadline.max(Instant::now() + SCAN_TIME / 2);
     // Neighbours share their interval, so most rows need no lookup of it.
     let (mut counts, mut current) = (Counts::default(), None::<(i64, Bucket)>);
-    let mut visit = |found: &Match<'_>| {
+    let mut visit = |found: &Match<'_>, count| {
         let label = labels.of(found);
         if search.label.is_some_and(|wanted| wanted != label) {
             return;
@@ -118,7 +118,7 @@ pub(super) fn count(
         });
         let outcome = Outcome::ALL.iter().position(|it| *it == found.outcome).unwrap_or(0);
         let label = LABELS.iter().position(|it| *it == label).unwrap_or(0);
-        let tally = Tally { count: 1, amount: found.amount.into() };
+        let tally = Tally { count, amount: found.amount.into() };
         bucket[outcome][label].add(tally);
         for rule in found.rules().take_while(|_| search.by_rule) {
             if let Some(tallies) = counts.rules.get_mut(rule) {
@@ -128,8 +128,18 @@ pub(super) fn count(
             }
         }
     };
+    let is_same_time = |flow: &str, [first, last]: [i64; 2]| {
+        first.div_euclid(interval_ms) == last.div_euclid(interval_ms)
+            && labels.is_mature(flow, first) == labels.is_mature(flow, last)
+    };
+    let apart = Distinctions {
+        units: labels.units(),
+        decisions: labels.decisions().collect(),
+        reads_rules: search.by_rule,
+        is_same_time: &is_same_time,
+    };
     let journal = &core.recording.journal;
-    let next = journal.scan(&search.query, &labels.units(), (end, deadline), &mut visit)?;
+    let next = journal.scan(&search.query, &apart, (end, deadline), &mut visit)?;
     if let Some((start, bucket)) = current {
         counts.add_bucket(start, &bucket);
     }

@@ -133,6 +133,16 @@ impl Labels {
         with_outcomes.chain(self.erased.keys().copied()).collect()
     }
 
+    /// Returns the ids of the decisions that have outcomes.
+    pub fn decisions(&self) -> impl Iterator<Item = u128> {
+        self.of_decisions.keys().copied()
+    }
+
+    /// Returns whether silence can label a flow's decisions of a time.
+    pub fn is_mature(&self, flow: &str, at_ms: i64) -> bool {
+        self.by_flow.get(flow).is_some_and(|label| is_mature(label, at_ms, self.now))
+    }
+
     /// Returns the label of a decision; `None` if it is unknown.
     pub fn of(&self, found: &Match<'_>) -> Option<LabelValue> {
         let label = self.by_flow.get(found.flow)?;
