@@ -15,7 +15,7 @@ use verdict_history::backtest::{Backtest, BacktestOptions, Case, Compared};
 
 use crate::board::{Needs, Rows};
 use crate::gathering::Records;
-use crate::pages::Decided;
+use crate::pages::Origin;
 use crate::version::Version;
 use crate::work::Work;
 
@@ -144,46 +144,49 @@ impl Comparison {
         let models = work.handle.job_access().scorer();
         let (is_unchanged, base_hash) = (draft.is_same(&base), *base.flow.content_hash());
         let targeted_at = base.targeting.iter().map(|object| object.revision).max().unwrap_or(0);
-        let is_of_base = |it: &Decided| it.flow_hash == base_hash && it.revision >= targeted_at;
+        let is_of_base = |it: &Origin| it.flow_hash == base_hash && it.revision >= targeted_at;
         let warm_from = records.warm_from(&draft.flow).max(records.warm_from(&base.flow));
         let (mut degraded, mut cold) = (0, 0);
-        work.progress.total = records.entries.len() as u64;
-        for (flow, entry) in &records.entries {
+        let is_recorded = |version: &Version, origin: &Origin, at: usize| {
+            let read = &version.flow.windows()[at];
+            let may_differ = origin.is_partial
+                || version.flow.counts_outcomes(read)
+                || (is_relabelled && read.counts_labels());
+            // A replay of the same flow reads what the decision read, complete or not.
+            let is_replay = is_unchanged && is_of_base(origin);
+            (is_replay || !may_differ)
+                && records.position(origin, &version.definitions[at]).is_some()
+        };
+        work.progress.total = records.count;
+        for record in records.all() {
             work.progress.done += 1;
             work.step()?;
-            let past = entry.to_past();
-            let Some(decided) = entry
-                .decided
-                .as_ref()
-                .filter(|_| **flow == *work.flow && period.contains(entry.as_of))
+            let record = record?;
+            let entry = &record.entry;
+            let past = record.to_past();
+            let Some((origin, decided)) = records.selected(&record).zip(entry.decided.as_ref())
             else {
-                backtest.count_only(flow, &past);
+                backtest.count_only(&record.flow, &past);
                 continue;
             };
-            // A replay of the same flow reads what the decision read, complete or not.
-            let is_replay = is_unchanged && is_of_base(decided);
             let is_computed = std::cell::Cell::new(false);
             let recorded = |flow: &CompiledFlow, at: usize| {
                 let version = if std::ptr::eq(flow, &*draft.flow) { &draft } else { &base };
-                let read = flow.windows().get(at)?;
-                let may_differ = decided.is_partial
-                    || flow.counts_outcomes(read)
-                    || (is_relabelled && read.counts_labels());
                 let value = records
                     .recorded(entry, version.definitions.get(at)?)
-                    .filter(|_| is_replay || !may_differ);
+                    .filter(|_| is_recorded(version, &origin, at));
                 is_computed.set(is_computed.get() || value.is_none());
                 value
             };
             let case = Case {
                 control_weight: decided.control_weight,
                 // The hash of a flow does not cover its flags.
-                decided_by: Some(if is_of_base(decided) { base_hash } else { [0; 32] }),
+                decided_by: Some(if is_of_base(&origin) { base_hash } else { [0; 32] }),
                 recorded: &recorded,
                 ..Case::new(&past, decided.label)
             };
             let compared = backtest.add(case, [&models, &models]);
-            degraded += u64::from(decided.is_degraded && is_of_base(decided));
+            degraded += u64::from(decided.is_degraded && is_of_base(&origin));
             cold += u64::from(is_computed.get() && Some(entry.as_of) < warm_from);
             if let Some(rows) = &mut rows {
                 rows.push(layout.row(&past, &compared))?;

@@ -3,21 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use verdict_actors::backtests::{Period, refusal};
+use serde::{Deserialize, Serialize};
+use verdict_actors::backtests::Period;
 use verdict_actors::placement::regions_of_flow;
 use verdict_actors::{Handle, RuntimeError};
 use verdict_config::definition::LabelDefinition;
 use verdict_config::{Code, TimestampMs, Value};
 use verdict_decisions::CompiledFlow;
+use verdict_history::PastDecision;
 use verdict_journal::{DecisionId, JournalId};
 
-use crate::pages::{self, Entry, Page, PageQuery};
+use crate::pages::{self, Entry, Origin, Page, PageQuery};
 use crate::peers::Peers;
+use crate::sorting::Sorter;
 use crate::version::{Version, reach_ms};
 use crate::work::Work;
-
-/// The most memory for the records of a job.
-const BYTES_MAX: usize = 512 << 20;
 
 async fn read_page(
     handle: &Handle,
@@ -49,43 +49,120 @@ pub(super) async fn find_decision(
             page => break (key, page?),
         }
     };
-    let (flow, mut records) = (page.flow.clone(), Records::default());
+    let (flow, mut records) = (page.flow.clone(), Records::new(handle));
     records.add(handle, node, page)?;
     Ok((flow, records))
 }
 
+/// The `as_of` of a record, the time in its id, and its number.
+pub(super) type Rank = (TimestampMs, TimestampMs, u64);
+
+/// A gathered record.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Record {
+    /// Its number in the gathering, so that one node's decisions of one millisecond keep their order.
+    pub number: u64,
+    pub flow: Arc<str>,
+    /// The region of its node.
+    pub region: Option<Arc<str>>,
+    pub entry: Entry,
+}
+
+impl Record {
+    pub const fn rank(&self) -> Rank {
+        (self.entry.as_of, DecisionId(self.entry.id).at(), self.number)
+    }
+
+    pub fn to_past(&self) -> PastDecision {
+        let entry = &self.entry;
+        PastDecision {
+            id: DecisionId(entry.id).to_string().into(),
+            as_of: entry.as_of,
+            unit: entry.unit.as_deref().map(str::to_owned),
+            region: self.region.clone(),
+            input: serde_json::from_str(&entry.input).unwrap_or_default(),
+            outcome: entry.outcome,
+            labels: entry.labels.clone(),
+        }
+    }
+}
+
+/// The number of some decisions, and the least and the greatest `as_of`.
+#[derive(Clone, Copy)]
+pub(super) struct Extent {
+    pub count: u64,
+    pub first: TimestampMs,
+    pub last: TimestampMs,
+}
+
+impl Extent {
+    pub const fn of(entry: &Entry) -> Self {
+        Self { count: 1, first: entry.as_of, last: entry.as_of }
+    }
+
+    pub fn merged(self, other: Self) -> Self {
+        let count = self.count + other.count;
+        Self { count, first: self.first.min(other.first), last: self.last.max(other.last) }
+    }
+}
+
 /// Gathered records.
-#[derive(Default)]
 pub(super) struct Records {
-    /// Each with its flow.
-    pub entries: Vec<(Arc<str>, Entry)>,
+    sorted: Sorter<Rank, Record>,
+    pub count: u64,
+    /// The job's flow and period. Other records only count in windows.
+    selection: Option<(String, Period)>,
+    /// The selected decisions by their origin.
+    pub origins: BTreeMap<Origin, Extent>,
     /// The fields that some record holds as sensitive.
     pub hidden: BTreeSet<String>,
     definitions: BTreeMap<[u8; 32], Vec<String>>,
     /// The latest time before which a node has dropped records.
     retained_since: Option<TimestampMs>,
-    bytes: usize,
 }
 
 impl Records {
-    fn add(&mut self, handle: &Handle, key: u64, page: Page) -> Result<(), RuntimeError> {
-        self.bytes += page.entries.iter().map(Entry::bytes).sum::<usize>();
-        if self.bytes > BYTES_MAX {
-            let (count, limit) = (self.entries.len(), BYTES_MAX >> 20);
-            let detail = format!(
-                "the period and the windows before it have more than {count} records, which fill the \
-                 {limit} MiB of a backtest: shorten the period"
-            );
-            return Err(refusal(Code::BacktestLimit, detail));
+    fn new(handle: &Handle) -> Self {
+        Self {
+            sorted: Sorter::new(handle.job_access().journal().folder()),
+            count: 0,
+            selection: None,
+            origins: BTreeMap::new(),
+            hidden: BTreeSet::new(),
+            definitions: BTreeMap::new(),
+            retained_since: None,
         }
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = Result<Record, RuntimeError>> {
+        self.since(TimestampMs(i64::MIN))
+    }
+
+    pub fn since(&self, as_of: TimestampMs) -> impl Iterator<Item = Result<Record, RuntimeError>> {
+        self.sorted.read(Some((as_of, TimestampMs(i64::MIN), 0))).map(|pair| Ok(pair?.1))
+    }
+
+    /// Returns the origin of a record that is a decision of the job's flow and period.
+    pub fn selected(&self, record: &Record) -> Option<Origin> {
+        let (flow, period) = self.selection.as_ref()?;
+        let is_selected = **flow == *record.flow && period.contains(record.entry.as_of);
+        record.entry.origin().filter(|_| is_selected)
+    }
+
+    fn add(&mut self, handle: &Handle, key: u64, page: Page) -> Result<(), RuntimeError> {
         let flow: Arc<str> = page.flow.into();
         let node = u64::from(JournalId(key).node());
         let region = handle.serving().regions.get(&node).map(|region| Arc::from(&**region));
-        let place = |mut entry: Entry| {
-            entry.region.clone_from(&region);
-            (Arc::clone(&flow), entry)
-        };
-        self.entries.extend(page.entries.into_iter().map(place));
+        for entry in page.entries {
+            let one = Extent::of(&entry);
+            let flow = Arc::clone(&flow);
+            let record = Record { number: self.count, flow, region: region.clone(), entry };
+            if let Some(origin) = self.selected(&record) {
+                self.origins.entry(origin).and_modify(|it| *it = it.merged(one)).or_insert(one);
+            }
+            self.sorted.push(record.rank(), &record)?;
+            self.count += 1;
+        }
         self.hidden.extend(page.hidden);
         self.definitions.extend(page.definitions);
         self.retained_since = self.retained_since.max(page.retained_since);
@@ -108,7 +185,8 @@ impl Records {
         }
         let reach = versions.iter().map(|it| reach_ms(&it.flow)).max().unwrap_or(0);
         let since = period.since.map(|since| TimestampMs(since.0.saturating_sub_unsigned(reach)));
-        let mut records = Self::default();
+        let mut records = Self::new(work.handle);
+        records.selection = Some((work.flow.clone(), period));
         for (flow, label) in labels {
             work.admit_flow(&flow)?;
             records.gather_flow(work, &flow, label, Period { since, ..period })?;
@@ -121,8 +199,6 @@ impl Records {
         if let Some(retained) = records.retained_since.filter(|it| Some(*it) > period.since) {
             work.note(format!("Retention has dropped records before {retained}."));
         }
-        // The sort is stable, so one node's decisions of one millisecond keep their order.
-        records.entries.sort_by_key(|(_, entry)| (entry.as_of, DecisionId(entry.id).at()));
         Ok(records)
     }
 
@@ -153,7 +229,7 @@ impl Records {
                 unreadable += page.unreadable;
                 let next = page.next.filter(|next| Some(*next) > from);
                 self.add(handle, node, page)?;
-                work.progress.records = self.entries.len() as u64;
+                work.progress.records = self.count;
                 work.step()?;
                 let Some(next) = next else { break };
                 from = Some(next);
@@ -174,12 +250,17 @@ impl Records {
         Some(TimestampMs(self.retained_since?.0.saturating_add_unsigned(reach_ms(flow))))
     }
 
+    /// Returns where decisions have their value of a window of this definition, if they have one.
+    pub fn position(&self, origin: &Origin, definition: &str) -> Option<usize> {
+        let definitions = self.definitions.get(&origin.flow_hash)?;
+        definitions.iter().take(origin.windows).position(|it| it == definition)
+    }
+
     /// Returns the value that a decision read for a window of this definition, if it had one.
     #[expect(clippy::option_option, reason = "a recorded value may be unknown")]
     pub fn recorded(&self, entry: &Entry, definition: &str) -> Option<Option<Value>> {
         let decided = entry.decided.as_ref()?;
-        let position =
-            self.definitions.get(&decided.flow_hash)?.iter().position(|it| it == definition)?;
+        let position = self.position(&entry.origin()?, definition)?;
         Some(decided.windows.get(position)?.as_ref().map(Value::from))
     }
 }

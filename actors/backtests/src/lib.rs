@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A job has one blocking thread, its own windows, and the pace of a reader. It uses neither the
-//! rules pool nor the queues of models, and it writes nothing. It lives in the memory of its node.
+//! rules pool nor the queues of models, and it writes only a temporary file. It ends with its node.
 
 mod board;
 mod compare;
@@ -16,6 +16,7 @@ mod jobs;
 mod pages;
 mod peers;
 mod revisions;
+mod sorting;
 mod version;
 mod work;
 

@@ -1,7 +1,6 @@
 //! The pages in which a journal's records travel to a backtest. A node keeps no state between them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
@@ -19,7 +18,6 @@ use verdict_decisions::record::StoredValue;
 use verdict_decisions::{DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_experiments::label::Label;
-use verdict_history::PastDecision;
 use verdict_journal::{DecisionId, Place, Sensitive, StoredRecord};
 use verdict_supervision::clock;
 use verdict_supervision::pace::Pace;
@@ -66,9 +64,6 @@ pub struct Page {
 /// A decision or an imported event.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Entry {
-    /// The region of its node, which the gathering adds.
-    #[serde(skip)]
-    pub region: Option<Arc<str>>,
     pub id: u128,
     pub as_of: TimestampMs,
     /// The unit, if it is not the value of the flow's unit field.
@@ -95,6 +90,16 @@ pub(super) struct Decided {
     pub is_degraded: bool,
 }
 
+/// The properties of a decision that determine which of its window values a job can use.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Origin {
+    pub revision: u64,
+    pub flow_hash: [u8; 32],
+    /// The number of its window values.
+    pub windows: usize,
+    pub is_partial: bool,
+}
+
 impl Entry {
     /// Estimates the size in memory.
     pub fn bytes(&self) -> usize {
@@ -102,16 +107,14 @@ impl Entry {
         size_of::<Self>() + self.input.len() + self.unit.as_ref().map_or(0, |it| it.len()) + windows
     }
 
-    pub fn to_past(&self) -> PastDecision {
-        PastDecision {
-            id: DecisionId(self.id).to_string().into(),
-            as_of: self.as_of,
-            unit: self.unit.as_deref().map(str::to_owned),
-            region: self.region.clone(),
-            input: serde_json::from_str(&self.input).unwrap_or_default(),
-            outcome: self.outcome,
-            labels: self.labels.clone(),
-        }
+    /// Returns `None` for an imported event.
+    pub fn origin(&self) -> Option<Origin> {
+        self.decided.as_ref().map(|it| Origin {
+            revision: it.revision,
+            flow_hash: it.flow_hash,
+            windows: it.windows.len(),
+            is_partial: it.is_partial,
+        })
     }
 }
 
@@ -175,7 +178,7 @@ impl Reader<'_> {
         let mut pace = Pace::new(began, journal.records_written());
         for (place, row) in index.rows {
             pace.rest(journal.records_written());
-            match self.read_entry(DecisionId(row.id)) {
+            match self.read_entry(place, DecisionId(row.id)) {
                 Ok(entry) => {
                     bytes += entry.as_ref().map_or(0, Entry::bytes);
                     self.page.entries.extend(entry);
@@ -196,11 +199,12 @@ impl Reader<'_> {
     }
 
     /// Returns `None` for a record outside the period, and for the double of another decision.
-    fn read_entry(&mut self, id: DecisionId) -> Result<Option<Entry>, RuntimeError> {
+    fn read_entry(&mut self, place: Place, id: DecisionId) -> Result<Option<Entry>, RuntimeError> {
         let stored = self
             .access
             .journal()
-            .get(id)?
+            .record_at(place)?
+            .filter(|stored| stored.id == id)
             .ok_or_else(|| RuntimeError::DecisionNotFound(id.to_string()))?;
         if stored.is_import() {
             return self.read_import(&stored);
@@ -233,7 +237,6 @@ impl Reader<'_> {
         Ok(Some(Entry {
             id,
             as_of: row.at,
-            region: None,
             unit: None,
             input,
             outcome: row.outcome,
@@ -295,7 +298,6 @@ impl Reader<'_> {
         Ok(Entry {
             id: stored.id.0,
             as_of: open.as_of,
-            region: None,
             unit: own_unit.map(Into::into),
             outcome: Some(open.outcome),
             labels: self.read_arrivals(stored.id)?,

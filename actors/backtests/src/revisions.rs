@@ -13,18 +13,20 @@ use verdict_config::definition::Outcome;
 use verdict_config::{Code, ObjectId, ObjectKind, TimestampMs};
 use verdict_consensus::{Catalogue, HistoryEntry};
 use verdict_history::backtest::BacktestOptions;
-use verdict_history::{Blame, PastRevision, Recall, undo_change};
+use verdict_history::{Blame, PastRevision, Recall, Timeline, undo_change};
 use verdict_journal::DecisionId;
 
 use crate::board::Rows;
 use crate::compare::amount_field;
-use crate::gathering::Records;
-use crate::pages::Entry;
+use crate::gathering::{Extent, Rank, Record, Records};
+use crate::pages::Origin;
 use crate::version::{Version, reach_ms};
 use crate::work::Work;
 
 /// The most objects that the description of a revision names.
 const OBJECTS_NAMED_MAX: usize = 20;
+/// The most altered decisions of a recall, about as many as the rows of a job hold.
+const ALTERED_MAX: usize = 2_500_000;
 
 fn changes_of(catalogue: &Catalogue, revision: u64) -> impl Iterator<Item = &Arc<HistoryEntry>> {
     let entries = catalogue.history_entries().skip_while(move |it| it.head.revision > revision);
@@ -47,48 +49,59 @@ fn objects_at(catalogue: &Catalogue, revision: u64) -> Result<CatalogueObjects, 
     Ok(CatalogueObjects::from(&catalogue.at_revision(revision)?))
 }
 
-/// Returns whether a version has a window that a decision did not read.
-fn lacks_windows(version: &Version, records: &Records, entry: &Entry) -> bool {
-    version.definitions.iter().any(|definition| records.recorded(entry, definition).is_none())
+/// Returns whether a version has a window that the decisions of an origin did not read.
+fn lacks_windows(version: &Version, records: &Records, origin: &Origin) -> bool {
+    version.definitions.iter().any(|definition| records.position(origin, definition).is_none())
 }
 
-/// Decides the entries at some ascending positions. `None` is a request that the flow rejects.
-fn decide(
-    work: &mut Work<'_>,
-    version: &Version,
-    records: &Records,
-    chosen: &[usize],
-) -> Result<Vec<Option<Outcome>>, RuntimeError> {
-    let (entries, mut timeline) = (&records.entries, version.timeline());
-    let computes = chosen.iter().any(|at| lacks_windows(version, records, &entries[*at].1));
-    let first = chosen.first().map_or_else(TimestampMs::default, |at| entries[*at].1.as_of);
-    if let Some(warm) = records.warm_from(&version.flow).filter(|warm| computes && first < *warm) {
-        work.note(format!("Computed windows lack dropped records until {warm}."));
-    }
-    let start_ms = first.0.saturating_sub_unsigned(reach_ms(&version.flow));
-    let mut counted = entries.partition_point(|(_, entry)| entry.as_of.0 < start_ms);
-    let models = work.handle.job_access().scorer();
-    let mut outcomes = Vec::with_capacity(chosen.len());
-    for &position in chosen {
-        for (flow, earlier) in
-            entries.get(counted..position).filter(|_| computes).unwrap_or_default()
+/// A version that decides some of the records. The caller passes all from `since` on, in order.
+struct Replay<'a> {
+    version: &'a Version,
+    records: &'a Records,
+    timeline: Timeline,
+    /// Whether it computes a window.
+    computes: bool,
+    since: TimestampMs,
+}
+
+impl<'a> Replay<'a> {
+    /// Prepares for the decisions of some origins, from the `as_of` of the first.
+    fn new(
+        work: &mut Work<'_>,
+        version: &'a Version,
+        records: &'a Records,
+        origins: &[Origin],
+        first: TimestampMs,
+    ) -> Self {
+        let computes = origins.iter().any(|origin| lacks_windows(version, records, origin));
+        if let Some(warm) =
+            records.warm_from(&version.flow).filter(|warm| computes && first < *warm)
         {
-            timeline.count_only(flow, &earlier.to_past());
-            work.step()?;
+            work.note(format!("Computed windows lack dropped records until {warm}."));
         }
-        counted = position;
-        let entry = &entries[position].1;
-        let recorded = |at: usize| records.recorded(entry, version.definitions.get(at)?);
-        let session = timeline.begin_with(&entry.to_past(), recorded).ok();
-        let decision = session.map(|mut session| timeline.decide(&mut session, &models));
-        if let Some(failure) = decision.as_ref().and_then(|it| it.model_failure.as_deref()) {
+        let reach = if computes { reach_ms(&version.flow) } else { 0 };
+        let since = TimestampMs(first.0.saturating_sub_unsigned(reach));
+        Self { version, records, timeline: version.timeline(), computes, since }
+    }
+
+    fn count(&mut self, record: &Record) {
+        if self.computes && record.entry.as_of >= self.since {
+            self.timeline.count_only(&record.flow, &record.to_past());
+        }
+    }
+
+    /// Returns `None` for a request that the flow rejects.
+    fn decide(&mut self, work: &mut Work<'_>, record: &Record) -> Option<Outcome> {
+        let recorded =
+            |at: usize| self.records.recorded(&record.entry, self.version.definitions.get(at)?);
+        let mut session = self.timeline.begin_with(&record.to_past(), recorded).ok()?;
+        let decision = self.timeline.decide(&mut session, &work.handle.job_access().scorer());
+        if let Some(failure) = &decision.model_failure {
             let model = failure.split(':').next().unwrap_or_default();
             work.note(format!("The model {model} failed on some requests."));
         }
-        outcomes.push(decision.map(|it| it.outcome));
-        work.step()?;
+        Some(decision.outcome)
     }
-    Ok(outcomes)
 }
 
 /// Decides the only entry of `single`, and gathers its past if the version needs that.
@@ -97,19 +110,26 @@ fn decide_one(
     version: &Version,
     single: &Records,
 ) -> Result<Option<Outcome>, RuntimeError> {
-    let Some((flow, entry)) = single.entries.first() else { return Ok(None) };
-    if !lacks_windows(version, single, entry) {
-        return Ok(decide(work, version, single, &[0])?.pop().flatten());
+    let Some(record) = single.all().next().transpose()? else { return Ok(None) };
+    let Some(origin) = record.entry.origin() else { return Ok(None) };
+    let as_of = record.entry.as_of;
+    if !lacks_windows(version, single, &origin) {
+        return Ok(Replay::new(work, version, single, &[origin], as_of).decide(work, &record));
     }
-    let until = TimestampMs(entry.as_of.0.saturating_add(1));
-    let mut past =
-        Records::gather(work, &[version], Period { since: Some(entry.as_of), until: Some(until) })?;
-    // A test and a double are not among the gathered records.
-    let position = past.entries.iter().position(|(_, it)| it.id == entry.id).unwrap_or_else(|| {
-        past.entries.push((Arc::clone(flow), entry.clone()));
-        past.entries.len() - 1
-    });
-    Ok(decide(work, version, &past, &[position])?.pop().flatten())
+    let until = TimestampMs(as_of.0.saturating_add(1));
+    let past =
+        Records::gather(work, &[version], Period { since: Some(as_of), until: Some(until) })?;
+    let mut replay = Replay::new(work, version, &past, &[origin], as_of);
+    // A test and a double are not among the gathered records, so they follow all.
+    for earlier in past.all() {
+        let earlier = earlier?;
+        if earlier.entry.id == record.entry.id {
+            break;
+        }
+        replay.count(&earlier);
+        work.step()?;
+    }
+    Ok(replay.decide(work, &record))
 }
 
 /// Finds the revision from which the only entry of `single` came out as it did.
@@ -118,8 +138,8 @@ pub(super) fn blame(
     catalogue: &Catalogue,
     single: &Records,
 ) -> Result<(), RuntimeError> {
-    let found =
-        single.entries.first().and_then(|(_, it)| Some((it.id, it.outcome?, it.decided.as_ref()?)));
+    let entry = single.all().next().transpose()?.map(|record| record.entry);
+    let found = entry.and_then(|it| Some((it.id, it.outcome?, it.decided?)));
     let (id, outcome, decided) =
         found.ok_or_else(|| RuntimeError::internal("the page has no decision"))?;
     let access = work.handle.job_access();
@@ -251,36 +271,29 @@ impl RecallSearch {
         let records = Records::gather(work, &versions, period)?;
         let field = amount_field(&newest, &self.options)?;
         work.admit_fields(&field.iter().cloned().collect(), &records.hidden)?;
-        let mut by_revision: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
-        for (position, (flow, entry)) in records.entries.iter().enumerate() {
-            let decided = entry.decided.as_ref().filter(|it| it.revision >= self.cause.revision);
-            if let Some(decided) =
-                decided.filter(|_| **flow == *work.flow && period.contains(entry.as_of))
-            {
-                by_revision.entry(decided.revision).or_default().push(position);
-                work.progress.total += 1;
-            }
-        }
+        let origins = records.origins.keys().filter(|it| it.revision >= self.cause.revision);
+        let origins: Vec<Origin> = origins.copied().collect();
+        work.progress.total = origins.iter().map(|origin| records.origins[origin].count).sum();
         let (mut altered, mut skipped, mut first_error) = (BTreeMap::new(), 0, None);
-        for (revision, chosen) in by_revision {
+        for origins in origins.chunk_by(|left, right| left.revision == right.revision) {
+            let extents = origins.iter().map(|origin| records.origins[origin]);
+            let Some(extent) = extents.reduce(Extent::merged) else { continue };
+            let revision = origins[0].revision;
+            let done = work.progress.done + extent.count;
             match self.versions(work, &changes, revision) {
                 Ok([with, without]) if with.is_same(&without) => {}
-                Ok([with, without]) => {
-                    let outcomes = decide(work, &with, &records, &chosen)?.into_iter();
-                    let outcomes = outcomes.zip(decide(work, &without, &records, &chosen)?);
-                    // A control group may have given the outcome that the change took away.
-                    let is_altered = |(at, (with, without)): &(usize, (_, _))| {
-                        with != without && records.entries[*at].1.outcome != *without
-                    };
-                    let found = chosen.iter().copied().zip(outcomes).filter(is_altered);
-                    altered.extend(found.map(|(at, (_, without))| (at, without)));
+                Ok(versions) => {
+                    let begin =
+                        |version| Replay::new(work, version, &records, origins, extent.first);
+                    let replays = versions.each_ref().map(begin);
+                    find_altered(work, replays, revision, extent.last, &mut altered)?;
                 }
                 Err(error) => {
-                    skipped += chosen.len() as u64;
+                    skipped += extent.count;
                     first_error.get_or_insert_with(|| format!("revision {revision}: {error}"));
                 }
             }
-            work.progress.done += chosen.len() as u64;
+            work.progress.done = done;
             work.step()?;
         }
         if let Some(error) = first_error {
@@ -288,7 +301,7 @@ impl RecallSearch {
                 "Decisions that cannot be made without the revision: {skipped}. At {error}."
             ));
         }
-        let (rows, amount) = list(&work.flow, &records, &altered, field.as_deref())?;
+        let (rows, amount) = list(work, &records, &altered, field.as_deref())?;
         let recall = Recall {
             cause: self.cause,
             decisions: work.progress.total - skipped,
@@ -301,23 +314,62 @@ impl RecallSearch {
     }
 }
 
+/// Adds the decisions of a revision, up to an `as_of`, that come out differently without the change.
+fn find_altered(
+    work: &mut Work<'_>,
+    [mut with, mut without]: [Replay<'_>; 2],
+    revision: u64,
+    last: TimestampMs,
+    altered: &mut BTreeMap<Rank, Option<Outcome>>,
+) -> Result<(), RuntimeError> {
+    let records = with.records;
+    for record in records.since(with.since.min(without.since)) {
+        let record = record?;
+        if record.entry.as_of > last {
+            break;
+        }
+        if records.selected(&record).is_some_and(|origin| origin.revision == revision) {
+            work.progress.done += 1;
+            let outcome = without.decide(work, &record);
+            // A control group may have given the outcome that the change took away.
+            if with.decide(work, &record) != outcome && record.entry.outcome != outcome {
+                altered.insert(record.rank(), outcome);
+            }
+        }
+        if altered.len() > ALTERED_MAX {
+            let detail = format!(
+                "the revision altered more than {ALTERED_MAX} decisions: shorten the period"
+            );
+            return Err(refusal(Code::BacktestLimit, detail));
+        }
+        with.count(&record);
+        without.count(&record);
+        work.step()?;
+    }
+    Ok(())
+}
+
 /// Returns a row for each altered decision, and the sum of their money.
 fn list(
-    flow: &str,
+    work: &mut Work<'_>,
     records: &Records,
-    altered: &BTreeMap<usize, Option<Outcome>>,
+    altered: &BTreeMap<Rank, Option<Outcome>>,
     field: Option<&str>,
 ) -> Result<(Rows, f64), RuntimeError> {
     let columns = ["decision_id", "flow", "as_of", "outcome", "outcome_without", "amount"];
     let (mut rows, mut sum) = (Rows::new(columns.map(str::to_owned).into()), 0.0);
-    for (position, without) in altered {
-        let past = records.entries[*position].1.to_past();
+    let Some((first, ..)) = altered.keys().next() else { return Ok((rows, sum)) };
+    for record in records.since(*first) {
+        work.step()?;
+        let record = record?;
+        let Some(without) = altered.get(&record.rank()) else { continue };
+        let past = record.to_past();
         let money = field.and_then(|name| past.input.get(name));
         let money = money.and_then(|json| json.as_f64().or_else(|| json.as_str()?.parse().ok()));
         sum += money.unwrap_or(0.0);
         rows.push([
             json!(*past.id),
-            json!(flow),
+            json!(work.flow),
             json!(past.as_of),
             json!(past.outcome),
             json!(without),
