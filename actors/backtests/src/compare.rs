@@ -17,6 +17,7 @@ use crate::board::{Needs, Rows};
 use crate::gathering::Records;
 use crate::pages::Origin;
 use crate::version::Version;
+use crate::windows::ComputedWindows;
 use crate::work::Work;
 
 /// A draft and a base that compile.
@@ -157,26 +158,36 @@ impl Comparison {
             (is_replay || !may_differ)
                 && records.position(origin, &version.definitions[at]).is_some()
         };
-        work.progress.total = records.count;
+        let versions = [&draft, &base];
+        let computed = compute_windows(work, &mut backtest, versions, &records, &is_recorded)?;
+        let mut computed =
+            computed.each_ref().map(|it| it.as_ref().map(ComputedWindows::by_record));
+        work.begin_pass(records.count);
         for record in records.all() {
-            work.progress.done += 1;
-            work.step()?;
+            work.advance()?;
+            let [of_draft, of_base] = computed.each_mut().map(|values| values.as_mut()?.next());
+            let values = [of_draft.transpose()?, of_base.transpose()?];
             let record = record?;
             let entry = &record.entry;
             let past = record.to_past();
             let Some((origin, decided)) = records.selected(&record).zip(entry.decided.as_ref())
             else {
-                backtest.count_only(&record.flow, &past);
+                let sides = backtest.timelines().into_iter().zip(&values);
+                for (timeline, _) in sides.filter(|(_, values)| values.is_none()) {
+                    timeline.count_only(&record.flow, &past);
+                }
                 continue;
             };
             let is_computed = std::cell::Cell::new(false);
             let recorded = |flow: &CompiledFlow, at: usize| {
-                let version = if std::ptr::eq(flow, &*draft.flow) { &draft } else { &base };
-                let value = records
-                    .recorded(entry, version.definitions.get(at)?)
-                    .filter(|_| is_recorded(version, &origin, at));
-                is_computed.set(is_computed.get() || value.is_none());
-                value
+                // Both sides may share one compiled flow, and then have the same values.
+                let side = usize::from(!std::ptr::eq(flow, &*draft.flow));
+                if is_recorded(versions[side], &origin, at) {
+                    return records.recorded(entry, &versions[side].definitions[at]);
+                }
+                is_computed.set(true);
+                let found = values[side].as_ref()?.iter().find(|(window, _)| *window == at);
+                Some(found.map(|(_, value)| value.clone()))
             };
             let case = Case {
                 control_weight: decided.control_weight,
@@ -203,6 +214,29 @@ impl Comparison {
         work.job.update(|shared| (shared.status.report, shared.rows) = (Some(report), rows));
         Ok(())
     }
+}
+
+/// Computes the windows of each side that allows it. Such a side then counts nothing in memory.
+fn compute_windows(
+    work: &mut Work<'_>,
+    backtest: &mut Backtest,
+    versions: [&Version; 2],
+    records: &Records,
+    is_recorded: &dyn Fn(&Version, &Origin, usize) -> bool,
+) -> Result<[Option<ComputedWindows>; 2], RuntimeError> {
+    let first = records.all().next().transpose()?.map(|record| record.entry.as_of);
+    let mut computed = [None, None];
+    for (side, timeline) in backtest.timelines().into_iter().enumerate() {
+        let version = versions[side];
+        let needs = |origin: &Origin| {
+            (0..version.definitions.len()).any(|at| !is_recorded(version, origin, at))
+        };
+        computed[side] = ComputedWindows::new(work, version, records, needs)?;
+        if computed[side].is_some() {
+            *timeline = version.timeline().with_given_windows(true).starting_at(first);
+        }
+    }
+    Ok(computed)
 }
 
 /// The columns of the rows.

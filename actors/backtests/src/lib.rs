@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A job has one blocking thread, its own windows, and the pace of a reader. It uses neither the
-//! rules pool nor the queues of models, and it writes only a temporary file. It ends with its node.
+//! rules pool nor the queues of models, and it writes only temporary files. It ends with its node.
 
 mod board;
 mod compare;
@@ -18,6 +18,7 @@ mod peers;
 mod revisions;
 mod sorting;
 mod version;
+mod windows;
 mod work;
 
 pub use jobs::Backtests;

@@ -51,6 +51,18 @@ impl<'a> Work<'a> {
         if self.job.stop.is_cancelled() { Err(RuntimeError::Draining) } else { Ok(()) }
     }
 
+    /// Begins the progress of a pass with a number of steps.
+    pub const fn begin_pass(&mut self, total: u64) {
+        self.progress.done = 0;
+        self.progress.total = total;
+    }
+
+    /// Counts a step of the pass as done.
+    pub fn advance(&mut self) -> Result<(), RuntimeError> {
+        self.progress.done += 1;
+        self.step()
+    }
+
     /// Blocks until a future ends or the job must stop.
     pub fn wait<T>(
         &mut self,

@@ -177,3 +177,26 @@ async fn blame_and_recall_compute_a_window_that_a_revision_removed() {
     let page = Backtests::new(handle).rows(&job.id, 0, &grant(false), None).unwrap();
     assert_eq!(page.rows[0]["decision_id"], altered);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn windows_of_several_keys_equal_a_recount() {
+    let node = shop(1).await;
+    let handle = &node.handle;
+    let mut paid = Vec::new();
+    let mut expected = Vec::new();
+    for number in 0..40 {
+        let keys = [number % 7, number * number % 5];
+        let earlier = |at: usize| paid.iter().filter(|it: &&[i32; 2]| it[at] == keys[at]).count();
+        expected.push(earlier(0) + 4 > earlier(1));
+        // A card and a shop may have the same value.
+        let [card, shop] = keys.map(|key| format!("k{key}"));
+        pay(handle, json!({"card": card, "shop": shop, "amount": 1})).await;
+        paid.push(keys);
+    }
+    let draft = rules("window_count(\"2h\", card) + 4 > window_count(\"2h\", shop)");
+    let job = run(handle, compare(vec![draft]), Other::Absent).await;
+    let page = Backtests::new(handle).rows(&job.id, 0, &grant(false), None).unwrap();
+    let reviewed: Vec<_> = page.rows.iter().map(|row| row["outcome"] == "review").collect();
+    assert!(expected.contains(&true) && expected.contains(&false));
+    assert_eq!(reviewed, expected);
+}
