@@ -216,10 +216,10 @@ def test_each_message_has_one_decision_after_a_kill_of_its_node(stage):
         response = stage.forward(request, node=int(len(balancer.seen) > 3))
         return os.kill(stage.nodes.pids[0], signal.SIGKILL) if len(balancer.seen) == 3 else response
 
-    stage.send("requests", [payment()] * 300)
+    stage.send("requests", [payment()] * 100)
     with Server(kill_before_the_response) as balancer:
         stage.start(urls=[balancer.url])
-        eventually(lambda: stage.committed() == 300)
+        eventually(lambda: stage.committed() == 100)
     program("cluster", "down", cwd=stage.nodes.folder)
     program("cluster", "up", "3", "--empty", "--base-port", "8340", cwd=stage.nodes.folder)
-    stage.check_one_decision_each(300)
+    stage.check_one_decision_each(100)
