@@ -13,14 +13,14 @@ use crate::catalogue::{
     AppliedRequest, Catalogue, ChangeHead, HistoryEntry, Object, Version, reference_index,
 };
 use crate::command::{AppliedChange, Author, Change, ChangeSet, Command, Op, Propose};
-use crate::digest::ContentHash;
 use crate::error::{ChangeRejected, Conflict, ShortHash, short_hash};
 use crate::experiments::Replaced;
-use crate::json::compact_json;
+use crate::json::compacted;
 use crate::references;
 use crate::rollouts::is_withdrawal;
 use crate::validate::Validator;
 
+mod patches;
 mod time;
 
 pub(crate) use time::TIME_RESET_SINCE;
@@ -106,10 +106,11 @@ pub(crate) fn apply_in_place(
     let reset = time::reset_by(next, set)?;
     let at = if reset.is_some() { propose.at } else { at };
     check_expectations(next, set, &objects)?;
+    let written = patches::write_all(next, set, &objects)?;
     let before = UndoState::of(next, &objects);
     next.revision = next.next_revision();
     next.at = at;
-    put_objects(next, set, &objects);
+    put_objects(next, &written, &objects);
     let replaced = Replaced {
         touched: &objects,
         before: &before.objects,
@@ -126,7 +127,7 @@ pub(crate) fn apply_in_place(
     if reset.is_some() {
         time::restamp_requests(next, at);
     }
-    let command = AppliedCommand { propose, place, at, trims: reset.is_none() };
+    let command = AppliedCommand { propose, written, place, at, trims: reset.is_none() };
     record_history(before.objects, next, command, &objects);
     Ok(response(next.revision, set, &objects))
 }
@@ -179,7 +180,7 @@ impl UndoState {
 fn response(revision: u64, set: &ChangeSet, objects: &[ObjectId]) -> Applied {
     let change = |(object, change): (&ObjectId, &Change)| AppliedChange {
         object: object.clone(),
-        op: change.op,
+        op: change.op.reported(),
     };
     let applied = objects.iter().zip(&set.changes).map(change).collect();
     Applied { revision, applied, repeated: false }
@@ -226,13 +227,13 @@ fn check_form(set: &ChangeSet) -> Result<Vec<ObjectId>, ChangeRejected> {
             Err(fault) => faults.push(fault.under(&path)),
         }
         let fault = match (change.op, &change.body) {
-            (Op::Put, Some(body)) => match compact_json(body) {
-                Ok(compact) if compact == *body => None,
+            (Op::Put | Op::Patch, Some(body)) => match compacted(body) {
+                Ok(compact) if compact.len() == body.len() => None,
                 Ok(_) => Some((Code::InvalidSyntax, "the body is not compact".to_owned())),
                 Err(fault) => Some((fault.code, fault.message)),
             },
             (Op::Delete, None) => None,
-            (Op::Put, None) => Some((Code::MissingKey, "a put needs a body".to_owned())),
+            (op, None) => Some((Code::MissingKey, format!("a {} needs a body", op.as_str()))),
             (Op::Delete, Some(_)) => Some((Code::InvalidValue, "a delete has no body".to_owned())),
         };
         if let Some((code, message)) = fault {
@@ -280,21 +281,11 @@ fn check_expectations(
 
 /// Puts and deletes the objects, then records their references. References may point to objects of
 /// the same change set.
-fn put_objects(next: &mut Catalogue, set: &ChangeSet, objects: &[ObjectId]) {
-    let bodies: Vec<_> = set.changes.iter().map(|change| change.body.as_deref()).collect();
-    for (id, body) in objects.iter().zip(&bodies) {
+fn put_objects(next: &mut Catalogue, written: &[patches::Written], objects: &[ObjectId]) {
+    for (id, (object, _)) in objects.iter().zip(written) {
         reference_index::remove_references(next, id);
-        match body {
-            Some(body) => {
-                let object = Object {
-                    id: id.clone(),
-                    body: Arc::from(*body),
-                    hash: ContentHash::of(body),
-                    revision: next.revision,
-                    references: Vec::new(),
-                };
-                next.objects.insert(id.clone(), Arc::new(object));
-            }
+        match object {
+            Some(object) => next.objects.insert(id.clone(), Arc::clone(object)),
             None => {
                 next.objects.remove(id);
             }
@@ -335,7 +326,7 @@ fn check_result(
     for (position, id) in objects.iter().enumerate() {
         let Some(object) = next.get(id) else { continue };
         let path = format!("changes[{position}].body");
-        let body_faults = validator.check_body(id, &object.body);
+        let body_faults = validator.check_object(object);
         faults.extend(body_faults.into_iter().map(|fault| fault.under(&path)));
     }
     if validator.checks_references() {
@@ -358,6 +349,7 @@ fn check_result(
 
 struct AppliedCommand<'command> {
     propose: &'command Propose,
+    written: Vec<patches::Written>,
     place: LogPosition,
     at: TimestampMs,
     /// Whether history beyond the limits is dropped.
@@ -371,7 +363,7 @@ fn record_history(
     command: AppliedCommand<'_>,
     objects: &[ObjectId],
 ) {
-    let AppliedCommand { propose, place, at, trims } = command;
+    let AppliedCommand { propose, written, place, at, trims } = command;
     let set = &propose.change_set;
     let head = Arc::new(ChangeHead {
         revision: next.revision,
@@ -389,7 +381,8 @@ fn record_history(
         let entry = HistoryEntry {
             head: Arc::clone(&head),
             object: id.clone(),
-            op: change.op,
+            op: change.op.reported(),
+            patch: written[position as usize].1.clone(),
             before: before.map(|object| Version::from(&*object)),
             after: next.get(id).map(|object| Version::from(&**object)),
         };
@@ -397,7 +390,7 @@ fn record_history(
             chain.push_change(position, &entry);
         }
         next.former_fields.add_change(&entry);
-        next.history.push(position, entry);
+        next.history.record(position, entry);
     }
     if trims {
         let (limits, bound) = (next.limits, next.trims_at_once());
@@ -433,7 +426,8 @@ fn drop_expired_requests(next: &mut Catalogue) -> Result<(), ChangeRejected> {
     Ok(())
 }
 
-/// The difference that a change set would make to one object.
+/// The difference that a change set would make to one object. For a patch, the values have only the
+/// entries that change.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Difference {
     /// The object.
@@ -478,17 +472,23 @@ pub fn dry_run(
         let repeated = Some(applied.revision);
         return Ok(DryRun { revision: applied.revision, differences: Vec::new(), repeated });
     }
-    let difference = |change: AppliedChange| {
+    let Command::Propose(Propose { change_set, .. }) = &command;
+    let difference = |(change, sent): (AppliedChange, &Change)| {
         let (before, after) = (catalogue.get(&change.object), next.get(&change.object));
         let unchanged = before.map(|object| object.hash) == after.map(|object| object.hash);
-        Difference {
+        let mut difference = Difference {
             before: before.map(|object| Version::from(&**object)),
             after: after.map(|object| Version::from(&**object)),
             object: change.object,
             op: change.op,
             unchanged,
+        };
+        if let (Op::Patch, Some(before), Some(patch)) = (sent.op, before, &sent.body) {
+            patches::narrow(&mut difference, before, patch);
         }
+        difference
     };
-    let differences = applied.applied.into_iter().map(difference).collect();
+    let differences =
+        applied.applied.into_iter().zip(&change_set.changes).map(difference).collect();
     Ok(DryRun { revision: applied.revision, differences, repeated: None })
 }

@@ -7,6 +7,8 @@ pub mod audit;
 mod former_fields;
 mod gaps;
 mod history;
+mod lists;
+mod patch_history;
 pub(crate) mod reference_index;
 mod snapshot;
 
@@ -24,6 +26,8 @@ pub use gaps::{REVISION_STEP, RevisionGap};
 pub use history::{
     ChangeHead, ChangeSummary, HistoryEntry, HistoryError, HistoryPage, HistoryQuery, Version,
 };
+pub use lists::{ListSize, PATCHES_SINCE};
+pub use patch_history::AppliedPatch;
 pub(crate) use snapshot::Bytes;
 pub use snapshot::{SNAPSHOT_BYTES_MAX, decode_snapshot, encode_snapshot};
 
@@ -82,6 +86,7 @@ pub struct Object {
     pub revision: u64,
     /// The objects that the value refers to.
     pub(crate) references: Vec<Reference>,
+    list: lists::ParsedList,
 }
 
 impl Object {
@@ -89,7 +94,11 @@ impl Object {
     #[must_use]
     pub fn new(id: ObjectId, body: Arc<[u8]>, revision: u64) -> Self {
         let hash = ContentHash::of(&body);
-        Self { id, body, hash, revision, references: Vec::new() }
+        Self::hashed(id, body, hash, revision)
+    }
+
+    fn hashed(id: ObjectId, body: Arc<[u8]>, hash: ContentHash, revision: u64) -> Self {
+        Self { id, body, hash, revision, references: Vec::new(), list: Default::default() }
     }
 
     /// Parses the value as JSON.

@@ -14,7 +14,7 @@ use verdict_config::{
 };
 
 use crate::digest::{ContentHash, PartsHasher};
-use crate::json::compact_json;
+use crate::json::make_compact;
 use crate::proof::Proof;
 
 /// The most objects in a change set.
@@ -43,6 +43,8 @@ pub enum Op {
     Put,
     /// Deletes the object.
     Delete,
+    /// Adds entries to a list, and removes entries from it.
+    Patch,
 }
 
 /// One applied change.
@@ -72,6 +74,16 @@ impl Op {
         match self {
             Self::Put => "put",
             Self::Delete => "delete",
+            Self::Patch => "patch",
+        }
+    }
+
+    /// Returns the operation for responses and the history. Earlier clients read them, and to those a
+    /// patch is a put of its result.
+    pub(crate) const fn reported(self) -> Self {
+        match self {
+            Self::Put | Self::Patch => Self::Put,
+            Self::Delete => Self::Delete,
         }
     }
 }
@@ -88,7 +100,7 @@ pub struct Change {
     /// The revision of the object's last change as the author read it. 0 means that the object does
     /// not exist. `None` skips the comparison.
     pub expected_revision: Option<u64>,
-    /// The value as JSON text, for `put` only.
+    /// The value or the patch as JSON text.
     pub body: Option<Vec<u8>>,
     /// The reference to the blob that holds the value, if the log does not store it inline. `body`
     /// must be filled in before the change is applied.
@@ -129,6 +141,11 @@ impl Change {
     pub fn put(kind: ObjectKind, name: impl Into<String>, body: impl Into<Vec<u8>>) -> Self {
         let (name, body) = (name.into(), Some(body.into()));
         Self { kind, name, op: Op::Put, expected_revision: None, body, blob: None }
+    }
+
+    /// Creates a patch of a list.
+    pub fn patch(name: impl Into<String>, body: impl Into<Vec<u8>>) -> Self {
+        Self { op: Op::Patch, ..Self::put(ObjectKind::List, name, body) }
     }
 
     /// Creates a delete.
@@ -215,13 +232,15 @@ impl ChangeSet {
     /// nodes' stores before it proposes the change set.
     #[must_use]
     pub fn with_large_values_as_blobs(mut self) -> Self {
-        for change in &mut self.changes {
-            let large = change.body.as_ref().filter(|body| body.len() > INLINE_BYTES_MAX);
+        // A patch stays in the log, because no version of an object would keep its blob.
+        for change in self.changes.iter_mut().filter(|change| change.op != Op::Patch) {
+            let large = change.body.as_mut().filter(|body| body.len() > INLINE_BYTES_MAX);
             // `normalised` reports invalid JSON later, with its path.
-            let Some(Ok(compact)) = large.map(|body| compact_json(body)) else { continue };
-            let is_large = compact.len() > INLINE_BYTES_MAX;
-            change.blob = is_large.then(|| BlobRef::of(&compact));
-            change.body = Some(compact);
+            if let Some(body) = large
+                && make_compact(body).is_ok()
+            {
+                change.blob = (body.len() > INLINE_BYTES_MAX).then(|| BlobRef::of(body));
+            }
         }
         self
     }
@@ -241,22 +260,21 @@ impl ChangeSet {
             if let Err(fault) = change.object() {
                 faults.push(fault.under(&path));
             }
-            match (change.op, change.body.take()) {
-                (Op::Put, Some(body)) => match compact_json(&body) {
-                    Ok(compact) => {
-                        if change.blob.is_some_and(|stored| stored != BlobRef::of(&compact)) {
+            match (change.op, change.body.as_mut()) {
+                (Op::Put | Op::Patch, Some(body)) => match make_compact(body) {
+                    Ok(()) => {
+                        if change.blob.is_some_and(|stored| stored != BlobRef::of(body)) {
                             let message = "the body is not the one that its hash names";
                             let path = format!("{path}.body");
                             faults.push(Fault::new(Code::InvalidValue, path, message));
                         }
-                        change.body = Some(compact);
                     }
                     Err(fault) => faults.push(fault.under(&format!("{path}.body"))),
                 },
-                (Op::Put, None) => faults.push(Fault::new(
+                (Op::Put | Op::Patch, None) => faults.push(Fault::new(
                     Code::MissingKey,
                     format!("{path}.body"),
-                    "a put needs a body",
+                    format!("a {} needs a body", change.op.as_str()),
                 )),
                 (Op::Delete, Some(_)) => faults.push(Fault::new(
                     Code::InvalidValue,

@@ -75,12 +75,14 @@ pub fn is_open(draft: &Object) -> bool {
 /// Returns the changes of a draft as the log takes them.
 #[must_use]
 pub fn changes_of(draft: &ChangeDraft) -> Vec<Change> {
-    let convert = |DraftedChange { kind, name, expected_revision, body }: &DraftedChange| {
+    let convert = |drafted: &DraftedChange| {
+        let DraftedChange { kind, name, body, patch, .. } = drafted;
         let change = match body.is_null() {
             true => Change::delete(*kind, name),
             false => Change::put(*kind, name, body.to_string()),
         };
-        change.expecting(*expected_revision)
+        let op = if *patch { Op::Patch } else { change.op };
+        Change { op, expected_revision: drafted.expectation(), ..change }
     };
     draft.changes.iter().map(convert).collect()
 }

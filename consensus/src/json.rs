@@ -1,5 +1,7 @@
 //! Validation of JSON values, and their compact form for storage and hashing.
 
+use std::borrow::Cow;
+
 use verdict_config::{Code, Fault};
 
 /// The deepest nesting of a value.
@@ -12,16 +14,33 @@ pub const DEPTH_MAX: usize = 64;
 /// # Errors
 /// The fault, without a path.
 pub fn compact_json(text: &[u8]) -> Result<Vec<u8>, Fault> {
-    let mut compact = Vec::with_capacity(text.len());
+    compacted(text).map(Cow::into_owned)
+}
+
+/// Makes a value compact in its place.
+pub(crate) fn make_compact(text: &mut Vec<u8>) -> Result<(), Fault> {
+    if let Cow::Owned(compact) = compacted(text)? {
+        *text = compact;
+    }
+    Ok(())
+}
+
+/// Works like [`compact_json`], but copies no text that is compact already.
+pub(crate) fn compacted(text: &[u8]) -> Result<Cow<'_, [u8]>, Fault> {
+    let mut compact = Vec::new();
+    let mut copied = 0;
     let (mut depth, mut in_text, mut escaped) = (0usize, false, false);
-    for &byte in text {
+    for (offset, &byte) in text.iter().enumerate() {
         if in_text {
             (escaped, in_text) = (byte == b'\\' && !escaped, byte != b'"' || escaped);
-            compact.push(byte);
             continue;
         }
         match byte {
-            b' ' | b'\n' | b'\r' | b'\t' => continue,
+            b' ' | b'\n' | b'\r' | b'\t' => {
+                compact.reserve(text.len() - copied);
+                compact.extend_from_slice(&text[copied..offset]);
+                copied = offset + 1;
+            }
             b'"' => in_text = true,
             b'{' | b'[' => depth += 1,
             b'}' | b']' => depth = depth.saturating_sub(1),
@@ -31,7 +50,6 @@ pub fn compact_json(text: &[u8]) -> Result<Vec<u8>, Fault> {
             let message = format!("the JSON is nested deeper than {DEPTH_MAX} levels");
             return Err(Fault::new(Code::LimitExceeded, "", message));
         }
-        compact.push(byte);
     }
     // Parses the original text, because the compact form of the invalid `1 2` is the valid `12`.
     serde_json::from_slice::<serde::de::IgnoredAny>(text).map_err(|error| {
@@ -42,7 +60,11 @@ pub fn compact_json(text: &[u8]) -> Result<Vec<u8>, Fault> {
     std::str::from_utf8(text).map_err(|_| {
         Fault::new(Code::InvalidSyntax, "", "the text is not UTF-8: send it as UTF-8")
     })?;
-    Ok(compact)
+    if copied == 0 {
+        return Ok(text.into());
+    }
+    compact.extend_from_slice(&text[copied..]);
+    Ok(compact.into())
 }
 
 #[cfg(test)]

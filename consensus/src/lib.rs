@@ -52,8 +52,9 @@ mod validate;
 
 pub use apply::{Applied, Difference, DryRun, LogPosition, Transition, apply, apply_at, dry_run};
 pub use catalogue::{
-    Catalogue, ChangeHead, ChangeSummary, FormerFields, HistoryEntry, HistoryError, HistoryPage,
-    HistoryQuery, Limits, Object, REVISION_STEP, RevisionGap, Version, audit,
+    AppliedPatch, Catalogue, ChangeHead, ChangeSummary, FormerFields, HistoryEntry, HistoryError,
+    HistoryPage, HistoryQuery, Limits, ListSize, Object, PATCHES_SINCE, REVISION_STEP, RevisionGap,
+    Version, audit,
 };
 pub use checkpoints::{
     CASE_PREFIX, CHECKPOINT_BYTES_MAX, CHECKPOINTS_BYTES_MAX, CheckpointWrites, Checkpoints,

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use verdict_config::kinds::Reference;
-use verdict_config::{Code, Fault, Faults, ObjectId};
+use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 
 use crate::catalogue::{Catalogue, Object};
 use crate::digest::{ContentHash, PartsHasher};
@@ -74,7 +74,10 @@ fn unmet_reference(next: &Catalogue, reference: &Reference) -> Option<String> {
 pub fn interface_hash(object: &Object) -> ContentHash {
     let mut hasher = PartsHasher::new("verdict interface 1");
     hasher.part(object.id.kind.as_str().as_bytes());
-    let interface = object.id.object_type().interface_in_text(&object.body);
+    let interface = match object.id.kind {
+        ObjectKind::List => object.list().ok().map(|list| list.interface()),
+        _ => object.id.object_type().interface_in_text(&object.body),
+    };
     for part in interface.unwrap_or_else(|| vec![object.hash.0.to_vec()]) {
         hasher.part(&part);
     }

@@ -21,7 +21,7 @@ use verdict_config::definition::{
     Category, RuleSetDefinition, SNOOZE_SALTS_MAX, SNOOZES_MAX, SnoozeDefinition,
 };
 use verdict_config::error_messages::parse_typed;
-use verdict_config::kinds::{Ownership, OwnershipPlace};
+use verdict_config::kinds::{Kind, Ownership, OwnershipPlace};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName, ObjectType};
 
 use crate::catalogue::{Catalogue, Object};
@@ -31,6 +31,11 @@ use crate::experiments::{self, Replaced};
 pub trait Validator: Send + Sync {
     /// Returns the faults of one value, with paths into it.
     fn check_body(&self, object: &ObjectId, body: &[u8]) -> Faults;
+
+    /// Returns the faults of an object's value.
+    fn check_object(&self, object: &Object) -> Faults {
+        self.check_body(&object.id, &object.body)
+    }
 
     /// Returns whether references must have a target.
     fn checks_references(&self) -> bool;
@@ -90,6 +95,13 @@ pub struct DefinitionValidator;
 impl Validator for DefinitionValidator {
     fn check_body(&self, object: &ObjectId, body: &[u8]) -> Faults {
         object.object_type().validate_text(object.name.as_str(), body)
+    }
+
+    fn check_object(&self, object: &Object) -> Faults {
+        if object.id.kind != ObjectKind::List {
+            return self.check_body(&object.id, &object.body);
+        }
+        object.list().map_or_else(|faults| faults, |list| list.validate(object.id.name.as_str()))
     }
 
     fn checks_references(&self) -> bool {

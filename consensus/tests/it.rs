@@ -25,6 +25,8 @@ mod history;
 mod kinds;
 #[path = "it/learning.rs"]
 mod learning;
+#[path = "it/list_patches.rs"]
+mod list_patches;
 #[path = "it/properties.rs"]
 mod properties;
 #[path = "it/raft.rs"]

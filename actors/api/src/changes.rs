@@ -17,6 +17,8 @@ pub enum Operation {
     Put,
     /// Deletes the object.
     Delete,
+    /// Adds entries to a list, and removes entries from it. Results and the history report a `put`.
+    Patch,
 }
 
 /// A change set: changes that are applied together or not at all.
@@ -53,7 +55,8 @@ pub struct ObjectChange {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 9_007_199_254_740_991_u64))]
     pub expected_revision: Option<u64>,
-    /// The object's value; only with `put`. Its text is kept as it is.
+    /// With `put`, the object's value, whose text is kept as it is. With `patch`, the entries to `add`
+    /// and the values to `remove`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<serde_json::Map<String, serde_json::Value>>")]
     pub body: Option<Box<RawValue>>,
@@ -130,7 +133,7 @@ pub enum ChangeResponse {
     Applied(Applied),
 }
 
-/// An object before and after a change.
+/// An object before and after a change. For a `patch`, the values have only the entries that change.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ObjectDifference {
     /// Kind of the object.
@@ -197,6 +200,9 @@ pub struct HistoryEntry {
     pub before: Option<ObjectVersion>,
     /// The new version; `null` if the object was deleted.
     pub after: Option<ObjectVersion>,
+    /// The patch that made the change. The versions of a long list then have no values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub patch: Option<serde_json::Value>,
     /// The nodes that had loaded the models activated by the change set.
     pub evidence: Vec<ReadinessEvidence>,
     /// The revision that a rollback restored; `null` for other changes.

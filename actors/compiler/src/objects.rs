@@ -83,12 +83,22 @@ impl CatalogueObjects {
     #[must_use]
     pub fn changed(&self, changes: &[verdict_consensus::Change]) -> Self {
         let mut next = self.clone();
+        let revision = self.revision.saturating_add(1);
         for change in changes {
             let Ok(id) = change.object() else { continue };
             match (change.op, &change.body) {
-                (Op::Put, Some(body)) => next.put(id, body.clone()),
+                (Op::Put, Some(body)) => {
+                    next.objects.insert(id.clone(), Arc::new(Object::copied(id, body, revision)));
+                }
+                (Op::Patch, Some(patch)) => {
+                    let object = match Object::patched(next.objects.get(&id), patch, revision) {
+                        Ok((object, _)) => object,
+                        Err(faults) => Object::faulty_list(id.clone(), faults),
+                    };
+                    next.objects.insert(id, Arc::new(object));
+                }
                 (Op::Delete, _) => next.delete(&id),
-                (Op::Put, None) => {}
+                (Op::Put | Op::Patch, None) => {}
             }
         }
         next
@@ -126,6 +136,15 @@ pub(crate) struct TypedObject {
 
 impl TypedObject {
     pub(crate) fn read(id: &ObjectId, object: &Object) -> Result<Self, Faults> {
+        if id.kind == ObjectKind::List {
+            let list = object.list()?;
+            let faults = list.validate(id.name.as_str());
+            return if faults.is_empty() {
+                Ok(Self::new(object, TypedValue::List(list)))
+            } else {
+                Err(faults)
+            };
+        }
         let json: serde_json::Value = serde_json::from_slice(&object.body).map_err(|error| {
             vec![Fault::new(
                 Code::InvalidSyntax,
@@ -141,9 +160,6 @@ impl TypedObject {
             }
             Ok(ObjectValue::Metric(metric)) => TypedValue::Metric(Arc::from(metric)),
             Ok(ObjectValue::Label(label)) => TypedValue::Label(Arc::from(label)),
-            Ok(ObjectValue::List(list) | ObjectValue::SnoozeList(list)) => {
-                TypedValue::List(Arc::from(list))
-            }
             Ok(ObjectValue::Table(table)) => TypedValue::Table(Arc::from(table)),
             Ok(ObjectValue::RuleSet(set)) => TypedValue::RuleSet(Arc::from(set)),
             Ok(ObjectValue::Flow(flow)) => TypedValue::Flow(Arc::from(flow)),
@@ -156,8 +172,12 @@ impl TypedObject {
             Err(_) if id.object_type() == ObjectType::Snooze => TypedValue::Other,
             Err(faults) => return Err(faults),
         };
+        Ok(Self::new(object, value))
+    }
+
+    fn new(object: &Object, value: TypedValue) -> Self {
         let reads = Arc::new(value.reads());
-        Ok(Self { hash: object.hash.0, revision: object.revision, value, reads })
+        Self { hash: object.hash.0, revision: object.revision, value, reads }
     }
 }
 

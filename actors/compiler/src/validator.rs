@@ -11,7 +11,7 @@ use verdict_config::flags::check_standalone_flag;
 use verdict_config::kinds::CompiledInto;
 use verdict_config::{Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::experiments::Replaced;
-use verdict_consensus::{Catalogue, DefinitionValidator, Validator};
+use verdict_consensus::{Catalogue, DefinitionValidator, Object, Validator};
 use verdict_rules::RuleLimits;
 
 use super::{CatalogueObjects, CompileOptions, LastCompiled, ServingState, compile};
@@ -60,6 +60,10 @@ fn check_independent_flags(next: &Catalogue, touched: &[ObjectId]) -> Option<Fau
 impl Validator for CompilingValidator {
     fn check_body(&self, object: &ObjectId, body: &[u8]) -> Faults {
         DefinitionValidator.check_body(object, body)
+    }
+
+    fn check_object(&self, object: &Object) -> Faults {
+        DefinitionValidator.check_object(object)
     }
 
     fn checks_references(&self) -> bool {

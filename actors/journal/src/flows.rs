@@ -20,8 +20,8 @@ mod tests;
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use verdict_consensus::{ContentHash, Object};
@@ -53,6 +53,8 @@ pub struct FlowLease {
     /// The bytes that the flow's records have in common.
     pub template: RecordTemplate,
     objects: Vec<ObjectEntry>,
+    /// The values of these objects, while the node has them.
+    sources: Vec<Weak<Object>>,
     /// No record of the flow is in a later segment; `None` if it has no record.
     last_segment: Mutex<Option<u64>>,
 }
@@ -172,7 +174,8 @@ impl FlowStore {
         entry.set_last_segment(&self.folder, hash, None)?;
         let lease = inventory.leases.entry(hash).or_insert_with(|| {
             let (template, last_segment) = (manifest.record_template(hash), known_segment.into());
-            Arc::new(FlowLease { template, objects: manifest.objects, last_segment })
+            let sources = flow.objects.iter().map(Arc::downgrade).collect();
+            Arc::new(FlowLease { template, objects: manifest.objects, sources, last_segment })
         });
         files::sync_folder(&self.folder)?;
         self.cache(lease.template.clone());
@@ -190,7 +193,18 @@ impl FlowStore {
         let mut leased = inventory.leases.values().flat_map(|lease| &lease.objects);
         let chunks = match leased.find(|entry| entry.hash == object.hash) {
             Some(entry) => entry.chunks.clone(),
-            None => chunks::write(&self.folder, &object.body)?,
+            None => {
+                let leases = inventory.leases.values();
+                let versions = leases.flat_map(|lease| lease.objects.iter().zip(&lease.sources));
+                let earlier = versions
+                    .filter(|(entry, _)| entry.id == object.id)
+                    .filter_map(|(entry, source)| Some((entry, source.upgrade()?)))
+                    .max_by_key(|(entry, _)| entry.revision);
+                let earlier = earlier
+                    .as_ref()
+                    .map(|(entry, source)| chunks::Earlier::new(&source.body, &entry.chunks));
+                chunks::write(&self.folder, &object.body, &earlier.unwrap_or_default())?
+            }
         };
         Ok(ObjectEntry {
             id: object.id.clone(),

@@ -44,7 +44,8 @@ pub(crate) fn view(
     let is_open = draft.published.is_none();
     let demand = is_open.then(|| demand(catalogue, &changes_of(&draft))).flatten();
     let has_moved = |it: &&DraftedChange| {
-        is_open && revision_of(catalogue, it.kind, &it.name) != it.expected_revision
+        let found = revision_of(catalogue, it.kind, &it.name);
+        is_open && it.expectation().map_or(found == 0, |expected| expected != found)
     };
     let reference = |it: &DraftedChange| ObjectReference { kind: it.kind, name: it.name.clone() };
     let conflicts: Vec<_> = draft.changes.iter().filter(has_moved).map(reference).collect();

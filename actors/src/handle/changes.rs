@@ -305,7 +305,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
     let mut report = compilation.report;
     report.findings.extend(withdrawn_challengers(&catalogue, &change_set));
     if change_set.restores.is_none() {
-        let put = change_set.changes.iter().filter(|change| change.op == Op::Put);
+        let put = change_set.changes.iter().filter(|change| change.op != Op::Delete);
         let put: Vec<ObjectId> = put.filter_map(|change| change.object().ok()).collect();
         report.refuse(&put);
         if let Some(state) = &compilation.state {
@@ -325,7 +325,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         // A rollback restores a state that passed its tests, and an emergency may require it.
         if change_set.restores.is_none() {
             report.faults.extend(state.flipped_risks(&serving));
-            report.faults.extend(outside::shrinking_lists(&change_set.changes, &serving));
+            report.faults.extend(outside::shrinking_lists(&change_set.changes, &objects, &serving));
             report.findings.extend(outside::unusable_sources(core, &state));
             let models = NodeModels(&core.inference);
             report.flow_tests = run_flow_tests(&state, Some(&serving), &models);

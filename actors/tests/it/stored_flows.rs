@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::json;
 use verdict_actors::{DecisionResponse, Handle, Runtime, RuntimeOptions};
 use verdict_config::{Code, ObjectKind};
-use verdict_consensus::{Catalogue, Limits, MemoryLog};
+use verdict_consensus::{Catalogue, Change, Limits, MemoryLog};
 use verdict_decisions::{DecideRequest, ExplainOptions};
 
 use crate::support::{
@@ -171,4 +171,33 @@ async fn a_reader_of_another_flow_follows_its_types_and_replays_without_it() {
     assert!(
         node.handle.records().replay(&response.decision_id, false).await.unwrap().replayed.equal
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_replay_with_their_version_of_a_patched_list() {
+    let node = small_node().await;
+    let entries: Vec<_> = (0..20_000).map(|it| json!({"value": format!("card-{it}")})).collect();
+    let long = put(ObjectKind::List, "blocked_cards", &json!({"entries": entries}));
+    propose(&node.handle, "long", vec![long]).await.unwrap();
+    let mut responses = Vec::new();
+    for (id, patch, hits) in [
+        ("add", r#"{"add":[{"value":"STOLEN"}]}"#, json!(["blocked", "large"])),
+        ("other", r#"{"remove":["card-7"]}"#, json!(["blocked", "large"])),
+        ("remove", r#"{"remove":["STOLEN"]}"#, json!(["large"])),
+    ] {
+        let chunks = stored_files(&node, "chunk").len();
+        propose(&node.handle, id, vec![Change::patch("blocked_cards", patch)]).await.unwrap();
+        assert!(stored_files(&node, "chunk").len() <= chunks + 2);
+        let response = pay(&node.handle, id).await;
+        assert_eq!(json_of(&response)["rules"]["hits"], hits);
+        responses.push(response);
+    }
+    let unwritable = Change::patch("blocked_cards", r#"{"add":[{"value":"a\nb"}]}"#);
+    assert!(propose(&node.handle, "bad", vec![unwritable]).await.is_err());
+    trim_history(&node.handle, responses[2].revision).await;
+    let node = drain_and_restart(node).await;
+    for response in responses {
+        let replay = node.handle.records().replay(&response.decision_id, false).await.unwrap();
+        assert!(replay.replayed.equal);
+    }
 }

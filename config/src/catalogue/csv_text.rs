@@ -143,7 +143,7 @@ pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListD
         }
     }
     if faults.is_empty() {
-        Ok(ListDefinition { entries, ..ListDefinition::default() })
+        Ok(ListDefinition { entries: entries.into(), ..ListDefinition::default() })
     } else {
         Err(faults.finish())
     }
@@ -287,14 +287,14 @@ fn write_csv(header: &[&str], rows: impl Iterator<Item = Vec<String>> + Clone) -
 #[must_use]
 pub fn write_list(list: &ListDefinition) -> Vec<u8> {
     let mut qualifiers = indexmap::IndexSet::new();
-    for entry in &list.entries {
-        qualifiers.extend(entry.qualifiers.keys().map(String::as_str));
+    for entry in list.entries.iter() {
+        qualifiers.extend(entry.qualifiers.into_keys());
     }
     let with_expires = list.entries.iter().any(|entry| entry.expires.is_some());
     let with_comment = list.entries.iter().any(|entry| entry.comment.is_some());
     let mut header = vec!["value"];
     header.extend(with_expires.then_some("expires"));
-    header.extend(qualifiers.iter());
+    header.extend(qualifiers.iter().map(String::as_str));
     header.extend(with_comment.then_some("comment"));
     let rows = list.entries.iter().map(|entry| {
         header
@@ -338,8 +338,8 @@ mod tests {
     fn a_list_round_trips_through_its_file() {
         let text = "value,expires,country,comment\n\"a, b\",2026-01-01T00:00:00Z,,x\nc,,XX,\n";
         let list = read_list("l.csv", text.as_bytes()).unwrap();
-        assert_eq!(list.entries[0].value, "a, b");
-        assert_eq!(list.entries[1].qualifiers["country"], "XX");
+        assert_eq!(list.entries.get(0).unwrap().value, "a, b");
+        assert_eq!(list.entries.get(1).unwrap().qualifiers["country"], "XX");
         assert_eq!(read_list("l.csv", &write_list(&list)).unwrap(), list);
     }
 
@@ -426,7 +426,7 @@ mod tests {
     fn an_unused_column_is_a_finding() {
         let mut remarks = Faults::new();
         let list = super::read_list("l.csv", b"value,colour\nx,red\n", &mut remarks).unwrap();
-        assert_eq!(list.entries[0].qualifiers["colour"], "red");
+        assert_eq!(list.entries.get(0).unwrap().qualifiers["colour"], "red");
         assert_eq!((remarks[0].line, remarks[0].column), (Some(1), Some(7)), "{}", remarks[0]);
     }
 

@@ -8,7 +8,7 @@ use serde::Serialize;
 use verdict_config::{Code, ObjectId, ObjectKind, OrderedMap, TimestampMs};
 
 use super::reference_index;
-use super::{Catalogue, Limits, Object};
+use super::{AppliedPatch, Catalogue, Limits, Object};
 use crate::command::{AppliedChange, Author, Change, ChangeSet, Evidence, Op, Restores};
 use crate::digest::ContentHash;
 use crate::error::{ChangeRejected, short_hash};
@@ -73,6 +73,8 @@ pub struct HistoryEntry {
     pub before: Option<Version>,
     /// The object after, or `None` if it was deleted.
     pub after: Option<Version>,
+    /// The patch that made the change, as long as values are retained.
+    pub patch: Option<Arc<AppliedPatch>>,
 }
 
 /// A query of the history.
@@ -177,6 +179,35 @@ pub(crate) struct History {
 }
 
 impl History {
+    /// Adds a new change. The undo of a patch replaces the values on both its sides.
+    pub(crate) fn record(&mut self, position: u32, mut entry: HistoryEntry) {
+        if entry.undo().is_some() {
+            for version in [&mut entry.before, &mut entry.after].into_iter().flatten() {
+                version.body = None;
+            }
+            self.drop_previous_result(&entry);
+        }
+        self.push(position, entry);
+    }
+
+    /// Drops the value that an object's previous change wrote.
+    fn drop_previous_result(&mut self, entry: &HistoryEntry) -> Option<()> {
+        let revision = entry.before.as_ref()?.revision;
+        let key = (revision, *self.by_object.get(&(entry.object.clone(), revision))?);
+        let mut previous = HistoryEntry::clone(self.entries.get(&key)?);
+        previous.after.as_mut()?.body.take()?;
+        self.entries.insert(key, Arc::new(previous));
+        Some(())
+    }
+
+    /// Adds the patch to an entry that was read from a snapshot.
+    pub(super) fn attach(&mut self, key: (u64, u32), patch: Arc<AppliedPatch>) -> Option<()> {
+        let entry = HistoryEntry::clone(self.entries.get(&key)?);
+        self.body_bytes -= superseded_bytes(&entry);
+        self.push(key.1, HistoryEntry { patch: Some(patch), ..entry });
+        Some(())
+    }
+
     pub(crate) fn push(&mut self, position: u32, entry: HistoryEntry) {
         let revision = entry.head.revision;
         self.body_bytes += superseded_bytes(&entry);
@@ -227,6 +258,7 @@ impl History {
             for version in [&mut entry.before, &mut entry.after].into_iter().flatten() {
                 version.body = None;
             }
+            entry.patch = None;
             self.entries.insert(key, Arc::new(entry));
         }
         self.restorable_from = revision;
@@ -247,7 +279,10 @@ impl History {
 
 /// Returns the bytes that only the history retains.
 fn superseded_bytes(entry: &HistoryEntry) -> u64 {
-    entry.before.as_ref().filter(|version| version.body.is_some()).map_or(0, |v| v.bytes)
+    let whole = entry.before.as_ref().filter(|version| version.body.is_some());
+    let patch = entry.patch.as_ref().map_or(0, |patch| patch.body.len());
+    let undo = entry.undo().map_or(0, |undo| undo.bytes());
+    whole.map_or(0, |version| version.bytes) + (patch + undo) as u64
 }
 
 impl Catalogue {
@@ -372,7 +407,7 @@ impl Catalogue {
         let Some(next) = self.history.of_object_after(id, revision).next() else {
             return Ok(self.objects.get(id).cloned());
         };
-        self.object_from_version(id, next.before.as_ref(), revision)
+        self.object_before(next, revision)
     }
 
     /// Rebuilds the catalogue at a revision, without history and request ids.
@@ -389,7 +424,7 @@ impl Catalogue {
             if !undone.insert(&entry.object) {
                 continue;
             }
-            match self.object_from_version(&entry.object, entry.before.as_ref(), revision)? {
+            match self.object_before(entry, revision)? {
                 Some(object) => objects.insert(entry.object.clone(), object),
                 None => {
                     objects.remove(&entry.object);
@@ -406,21 +441,15 @@ impl Catalogue {
         Ok(older)
     }
 
-    fn object_from_version(
+    fn object_before(
         &self,
-        id: &ObjectId,
-        version: Option<&Version>,
+        entry: &HistoryEntry,
         revision: u64,
     ) -> Result<Option<Arc<Object>>, ChangeRejected> {
-        let Some(version) = version else { return Ok(None) };
-        let body = version.body.clone().ok_or_else(|| self.not_retained(revision))?;
-        Ok(Some(Arc::new(Object {
-            id: id.clone(),
-            body,
-            hash: version.hash,
-            revision: version.revision,
-            references: Vec::new(),
-        })))
+        let Some(version) = &entry.before else { return Ok(None) };
+        let body = self.value_before(entry).ok_or_else(|| self.not_retained(revision))?;
+        let object = Object::hashed(entry.object.clone(), body, version.hash, version.revision);
+        Ok(Some(Arc::new(object)))
     }
 
     /// Returns the revision that a request id made.

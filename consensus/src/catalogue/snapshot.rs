@@ -14,7 +14,8 @@ use super::former_fields::{FormerFields, StoredName};
 use super::history::History;
 use super::reference_index;
 use super::{
-    AppliedRequest, Catalogue, ChangeHead, HistoryEntry, Limits, Object, RevisionGap, Version,
+    AppliedPatch, AppliedRequest, Catalogue, ChangeHead, HistoryEntry, Limits, Object, RevisionGap,
+    Version,
 };
 use crate::command::{
     APPLICATIONS_SINCE, Author, EnvelopeError, EvidenceV2, ObjectIdV1, Op, Restores, decode, open,
@@ -23,7 +24,7 @@ use crate::command::{
 use crate::digest::ContentHash;
 
 const SNAPSHOT_MAGIC: [u8; 4] = *b"VDCS";
-const SNAPSHOT_VERSION: u16 = 6;
+const SNAPSHOT_VERSION: u16 = 7;
 /// The longest snapshot in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
 
@@ -79,6 +80,15 @@ struct PayloadV6 {
     audit: Option<ChainV1>,
     former_fields: Vec<StoredName>,
 }
+
+/// Version 7 adds the patches of lists, by the revision and position of their history entries.
+#[derive(Serialize, Deserialize)]
+struct PayloadV7 {
+    payload: PayloadV6,
+    patches: Patches,
+}
+
+type Patches = BTreeMap<(u64, u32), Arc<AppliedPatch>>;
 
 #[derive(Serialize, Deserialize)]
 struct HeadV1 {
@@ -227,10 +237,18 @@ pub fn encode_snapshot(catalogue: &Catalogue) -> Result<Vec<u8>, EnvelopeError> 
     // receive it.
     let gaps = catalogue.gaps.iter().map(|gap| (gap.after, gap.from)).collect();
     let former_fields = catalogue.former_fields.stored();
-    let bytes = if catalogue.version >= APPLICATIONS_SINCE && !former_fields.is_empty() {
+    let history = catalogue.history.entries.iter();
+    let patches: Patches =
+        history.filter_map(|(key, it)| Some((*key, it.patch.clone()?))).collect();
+    let has_former_fields = catalogue.version >= APPLICATIONS_SINCE && !former_fields.is_empty();
+    let bytes = if has_former_fields || !patches.is_empty() {
         let payload = PayloadV4 { payload: snapshot, gaps };
         let audit = catalogue.audit.as_ref().map(ChainV1::from);
-        seal(SNAPSHOT_MAGIC, 6, &PayloadV6 { payload, audit, former_fields })?
+        let payload = PayloadV6 { payload, audit, former_fields };
+        match patches.is_empty() {
+            true => seal(SNAPSHOT_MAGIC, 6, &payload)?,
+            false => seal(SNAPSHOT_MAGIC, 7, &PayloadV7 { payload, patches })?,
+        }
     } else if let Some(chain) = &catalogue.audit {
         let payload = PayloadV4 { payload: snapshot, gaps };
         seal(SNAPSHOT_MAGIC, 5, &PayloadV5 { payload, audit: chain.into() })?
@@ -324,8 +342,15 @@ pub fn decode_snapshot(bytes: &[u8]) -> Result<Catalogue, EnvelopeError> {
             Ok(Catalogue { audit: Some(audit.into()), ..restore_with_gaps(payload)? })
         }
         _ => {
-            let PayloadV6 { payload, audit, former_fields } = decode(payload)?;
+            let PayloadV7 { payload, patches } = match version {
+                6 => PayloadV7 { payload: decode(payload)?, patches: Patches::new() },
+                _ => decode(payload)?,
+            };
+            let PayloadV6 { payload, audit, former_fields } = payload;
             let mut catalogue = restore_with_gaps(payload)?;
+            for (key, patch) in patches {
+                catalogue.history.attach(key, patch).ok_or_else(|| missing_value("a change"))?;
+            }
             catalogue.audit = audit.map(Into::into);
             catalogue.former_fields.add(former_fields);
             return Ok(catalogue);
@@ -349,8 +374,7 @@ fn restore<Head: Into<HeadV3>>(snapshot: Payload<Head>) -> Result<Catalogue, Env
     catalogue.at = TimestampMs(snapshot.at_ms);
     for (id, place, revision) in snapshot.objects {
         let (id, body) = (ObjectId::try_from(id)?, body(place)?);
-        let hash = ContentHash::of(&body);
-        let object = Object { id: id.clone(), body, hash, revision, references: Vec::new() };
+        let object = Object::new(id.clone(), body, revision);
         catalogue.objects.insert(id, Arc::new(object));
     }
     let heads =
@@ -376,6 +400,7 @@ fn restore<Head: Into<HeadV3>>(snapshot: Payload<Head>) -> Result<Catalogue, Env
             op: entry.op,
             before: entry.before.map(version).transpose()?,
             after: entry.after.map(version).transpose()?,
+            patch: None,
         };
         history.push(entry.position, restored);
     }

@@ -240,7 +240,7 @@ fn find_snoozed(catalogue: &Catalogue, change: &Change) -> Vec<Place> {
             let rule_set = snooze["rule_set"].as_str().unwrap_or_default();
             vec![(ObjectKind::RuleSet, rule_set.to_owned())]
         }
-        (ObjectType::SnoozeList, Op::Put) => {
+        (ObjectType::SnoozeList, Op::Put | Op::Patch) => {
             let flow = change.name.strip_prefix(SNOOZE_LIST_PREFIX).unwrap_or_default();
             find_used(catalogue, flow, ObjectKind::RuleSet)
         }

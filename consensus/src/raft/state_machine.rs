@@ -462,6 +462,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             replies.push(reply);
         }
         let changes = state.catalogue.revision().saturating_sub(revision);
+        // A patch is short, but a restart that applies it again copies its whole list.
+        bytes += state.catalogue.patched_bytes_since(revision) / 64;
         shared.bytes_since_snapshot.fetch_add(bytes, Ordering::Relaxed);
         shared.changes_since_snapshot.fetch_add(changes, Ordering::Relaxed);
         let shown = catch_panic(|| {

@@ -244,6 +244,7 @@ fn what_an_approved_change_brings_in_is_guarded_until_its_publication() {
     let body: Json =
         serde_json::from_slice(&flow(&json!({ "rules": ["copy"] })).body.unwrap()).unwrap();
     let drafted = DraftedChange {
+        patch: false,
         kind: Flow,
         name: "pay".to_owned(),
         expected_revision: 1,

@@ -60,6 +60,10 @@ fn list(values: impl Iterator<Item = String>) -> ListDefinition {
     ListDefinition { entries: values.map(entry).collect(), ..ListDefinition::default() }
 }
 
+fn value_at(list: &ListDefinition, position: usize) -> String {
+    list.entries.get(position).map(|entry| entry.value).unwrap_or_default()
+}
+
 /// Returns a text of at least `chars` characters of invented words.
 fn text(seeded: &mut Seeded, chars: usize) -> String {
     let mut text = String::new();
@@ -90,7 +94,7 @@ fn keywords(criterion: &mut Criterion) {
         let Ok(matcher) = KeywordMatcher::build(&named) else { return };
         let miss = text(&mut seeded, 300);
         let mut hit = text(&mut seeded, 280);
-        hit.insert_str(100, &format!(" {} ", lists[7].entries[1].value));
+        hit.insert_str(100, &format!(" {} ", value_at(&lists[7], 1)));
         let marked = miss.replacen("an", "án", 3);
         let mut scratch = KeywordScratch::default();
         let mut hits = KeywordHits::default();
@@ -107,7 +111,7 @@ fn keywords(criterion: &mut Criterion) {
             });
             // The peer is the same automaton crate, used as in its documentation, over the same
             // text.
-            let values = lists.iter().flat_map(|list| &list.entries).map(|entry| &entry.value);
+            let values = lists.iter().flat_map(|list| list.entries.iter()).map(|entry| entry.value);
             if let Ok(peer) =
                 aho_corasick::AhoCorasick::builder().ascii_case_insensitive(true).build(values)
             {
@@ -124,7 +128,7 @@ fn codes_and_names(criterion: &mut Criterion) {
     let mut seeded = Seeded(2);
     let definition = list((0..10_000).map(|_| seeded.word(4)).collect::<Vec<_>>().into_iter());
     if let Ok(codes) = CodeList::build(&definition) {
-        let known = definition.entries[77].value.to_uppercase();
+        let known = value_at(&definition, 77).to_uppercase();
         criterion.bench_function("codes/contains", |bencher| {
             bencher.iter(|| codes.contains(black_box(&known), AS_OF));
         });
@@ -134,7 +138,7 @@ fn codes_and_names(criterion: &mut Criterion) {
             list((0..count).map(|_| seeded.phrase(2 + count % 2)).collect::<Vec<_>>().into_iter());
         let Ok(names) = NameList::build(&definition) else { return };
         let mut scratch = NameScratch::default();
-        let exact = definition.entries[count / 2].value.clone();
+        let exact = value_at(&definition, count / 2);
         let mut typo = exact.clone();
         typo.remove(2);
         let stranger = "Wilhelmina Quackenbush-Featherstone".to_owned();

@@ -73,7 +73,7 @@ fn names(criterion: &mut Criterion) {
         let ordinary = list((0..count).map(|_| seeded.name(&given)));
         let same = |at: usize| (0..8).map(|nth| long_word(at + nth)).collect::<Vec<_>>().join(" ");
         let hostile = list((0..count).map(|at| same(at).chars().take(512).collect()));
-        let exact = ordinary.entries[count / 2].value.clone();
+        let exact = ordinary.entries.get(count / 2).map(|it| it.value).unwrap_or_default();
         let mut typo = exact.clone();
         typo.remove(2);
         let words = (0..32).map(long_word).collect::<Vec<_>>().join(" ");
@@ -99,7 +99,7 @@ fn names(criterion: &mut Criterion) {
             let built = NameList::build_for(&ordinary, version).unwrap();
             let built_hostile = NameList::build_for(&hostile, version).unwrap();
             let mut scratch = NameScratch::default();
-            let time = |entry: &ListEntry| {
+            let time = |entry: ListEntry| {
                 let query = NameQuery { name: &entry.value[1..], ..NameQuery::default() };
                 let started = std::time::Instant::now();
                 black_box(built.score(&query, AS_OF, &mut scratch));

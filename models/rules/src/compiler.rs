@@ -178,7 +178,8 @@ fn content_hash(
     lists.dedup();
     for name in lists {
         if let Some(list) = environment.lists.get(name) {
-            add("list", name, serde_json::to_vec(&**list));
+            let digest = list.digest(environment.limits.evaluation);
+            add("list", name, digest.map_or_else(|| serde_json::to_vec(&**list), Ok));
         }
     }
     let decision_tables = definition.rules.iter().filter_map(|rule| rule.table.as_ref());

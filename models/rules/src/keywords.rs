@@ -130,10 +130,10 @@ impl KeywordMatcher {
                 faults.push(Fault::new(Code::LimitExceeded, format!("lists[{list}]"), message));
                 continue;
             }
-            let mut of_list = crate::lists::check_size(definition);
+            let mut of_list = crate::lists::check_size(definition, KEYWORDS_MAX);
             for (index, entry) in definition.entries.iter().enumerate().take(KEYWORDS_MAX) {
                 match check_keyword(&entry.value, index, evaluation) {
-                    Ok(normal) => builder.add(*list, entry, normal),
+                    Ok(normal) => builder.add(*list, &entry, normal),
                     Err(fault) => of_list.push(fault),
                 }
             }

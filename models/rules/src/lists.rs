@@ -8,36 +8,34 @@
 //! Keyword lists find texts inside other texts, and name lists find names with several spellings;
 //! both have their own matchers.
 
+mod table;
+
 use std::borrow::Cow;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use verdict_config::definition::{ListDefinition, ListEntry};
-use verdict_config::{Code, EvaluationVersion, Fault, Faults, TimestampMs};
+use verdict_config::definition::{ENTRIES_MAX, ListDefinition, ListDelta, ListEntry, ListIndex};
+use verdict_config::{Code, EvaluationVersion, Fault, Faults, NormalForm, TimestampMs};
 
+use self::table::Table;
 use crate::folding::{fold_code, has_single_spaces, single_spaces};
 
-/// Maximum number of entries of a list.
-pub const ENTRIES_MAX: usize = 1_000_000;
 /// Maximum length of a code list's entry in bytes.
 pub const ENTRY_BYTES_MAX: usize = 1_024;
 
 /// Maximum number of keys among the hashed entries of a list. A look-up hashes once for each.
 const HASH_KEYS_MAX: usize = 4;
+/// Maximum number of entries that leave a compiled list one by one. For more it is built again.
+const REMOVED_MAX: usize = 1_000;
 
 /// A list compiled for exact look-ups.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct CodeList {
-    entries: HashMap<Box<str>, EntryInfo>,
-    /// The keys of the entries that are hashes of texts.
-    hash_keys: Vec<Box<str>>,
+    entries: Table,
+    /// The keys of the entries that are hashes of texts, each with the number of its entries.
+    hash_keys: BTreeMap<Box<str>, usize>,
+    form: Option<NormalForm>,
     evaluation: EvaluationVersion,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct EntryInfo {
-    /// Position of the entry in the definition.
-    entry: u32,
-    expires: Option<TimestampMs>,
 }
 
 impl CodeList {
@@ -58,38 +56,70 @@ impl CodeList {
         definition: &ListDefinition,
         evaluation: EvaluationVersion,
     ) -> Result<Self, Faults> {
-        let mut faults = check_size(definition);
-        let mut entries: HashMap<Box<str>, _> =
-            HashMap::with_capacity(definition.entries.len().min(ENTRIES_MAX));
-        for (index, entry) in (0u32..).zip(&definition.entries).take(ENTRIES_MAX) {
-            if let Err(fault) = check_value(&entry.value, index) {
-                faults.push(fault);
-                continue;
-            }
-            let info = EntryInfo { entry: index, expires: entry.expires };
-            let folded = fold(&entry.value, evaluation);
-            if folded.is_empty() {
-                // The entry has only invisible characters.
-                continue;
-            }
-            entries
-                .entry(folded.into())
-                .and_modify(|known: &mut EntryInfo| {
-                    if lasts_longer(entry.expires, known.expires) {
-                        *known = info;
-                    }
-                })
-                .or_insert(info);
+        Self::build_in_form(definition, None, evaluation)
+    }
+
+    /// Returns the compiled list that all rules share, with its entries in a normal form.
+    pub(crate) fn shared(
+        definition: &ListDefinition,
+        form: Option<NormalForm>,
+        evaluation: EvaluationVersion,
+    ) -> Result<Arc<Self>, Faults> {
+        let name = format!("codes {form:?} {evaluation:?}");
+        definition.entries.index(&name, || Self::build_in_form(definition, form, evaluation))
+    }
+
+    fn build_in_form(
+        definition: &ListDefinition,
+        form: Option<NormalForm>,
+        evaluation: EvaluationVersion,
+    ) -> Result<Self, Faults> {
+        let mut faults = check_size(definition, ENTRIES_MAX);
+        let entries = Table::with_capacity(definition.entries.len());
+        let mut list = Self { entries, hash_keys: BTreeMap::new(), form, evaluation };
+        for (position, entry) in definition.entries.iter().enumerate().take(ENTRIES_MAX) {
+            faults.extend(list.add(&entry, position).err());
         }
-        let keys = entries.keys().filter_map(|value| ListEntry::hash_key(value));
-        let keys: BTreeSet<&str> = keys.filter(|_| evaluation >= EvaluationVersion::V3).collect();
-        if keys.len() > HASH_KEYS_MAX {
+        list.entries.sort();
+        if list.hash_keys.len() > HASH_KEYS_MAX {
             let message =
                 format!("hashed entries have at most {HASH_KEYS_MAX} keys: split the list");
             faults.push(Fault::new(Code::LimitExceeded, "entries", message));
         }
-        let hash_keys = keys.into_iter().map(Box::from).collect();
-        if faults.is_empty() { Ok(Self { entries, hash_keys, evaluation }) } else { Err(faults) }
+        if faults.is_empty() { Ok(list) } else { Err(faults) }
+    }
+
+    fn normalise<'v>(&self, value: &'v str) -> Cow<'v, str> {
+        let form = self.form.filter(|_| ListEntry::hash_key(value).is_none());
+        let normal = form.map(|form| form.apply(value)).filter(|normal| !normal.is_empty());
+        normal.map_or(Cow::Borrowed(value), Cow::Owned)
+    }
+
+    fn add(&mut self, entry: &ListEntry, position: usize) -> Result<(), Fault> {
+        let value = self.normalise(&entry.value);
+        check_value(&value, position)?;
+        let folded = fold(&value, self.evaluation);
+        // An entry of invisible characters matches nothing.
+        if !folded.is_empty() {
+            self.entries.push(&folded, expires_ms(entry));
+        }
+        if let Some(key) = ListEntry::hash_key(&folded)
+            && self.evaluation >= EvaluationVersion::V3
+        {
+            *self.hash_keys.entry(key.into()).or_default() += 1;
+        }
+        Ok(())
+    }
+
+    fn remove(&mut self, entry: &ListEntry) -> Option<()> {
+        let value = self.normalise(&entry.value);
+        let folded = fold(&value, self.evaluation);
+        if let Some(count) = ListEntry::hash_key(&folded).and_then(|it| self.hash_keys.get_mut(it))
+        {
+            *count -= 1;
+        }
+        self.hash_keys.retain(|_, count| *count > 0);
+        self.entries.remove(&folded, expires_ms(entry))
     }
 
     /// Returns the value of a hashed entry that matches a text in every spelling.
@@ -104,55 +134,57 @@ impl CodeList {
         &self,
         is_right: impl Fn(&str) -> bool,
     ) -> Option<(&str, usize)> {
-        let wrong = || self.entries.keys().map(|text| &**text).filter(|text| !is_right(text));
-        wrong().min().map(|first| (first, wrong().count()))
+        let wrong: BTreeSet<&str> = self.entries.texts().filter(|text| !is_right(text)).collect();
+        wrong.first().map(|first| (*first, wrong.len()))
     }
 
     /// Checks whether a text is an entry that has not expired at `as_of`. Does not allocate for
     /// ASCII texts of at most 64 bytes with single spaces.
     #[must_use]
     pub fn contains(&self, text: &str, as_of: TimestampMs) -> bool {
-        self.find(text, as_of).is_some()
-    }
-
-    /// Returns the position in the definition of the entry that equals a text, unless it has
-    /// expired at `as_of`.
-    #[must_use]
-    pub fn find(&self, text: &str, as_of: TimestampMs) -> Option<u32> {
+        let is_valid = |text: &str| self.entries.expires_ms(text).is_some_and(|end| as_of.0 < end);
         let mut small = [0u8; 64];
-        let info = match fold_short_ascii(text.trim(), &mut small) {
-            Some(folded) => self.entries.get(folded),
-            None => self.entries.get(fold(text, self.evaluation).as_ref()),
+        let is_listed = match fold_short_ascii(text.trim(), &mut small) {
+            Some(folded) => is_valid(folded),
+            None => is_valid(&fold(text, self.evaluation)),
         };
-        let hashed = self.hash_keys.iter().map(|key| Self::hashed_entry(key, text));
-        let mut found = info.into_iter().chain(hashed.filter_map(|it| self.entries.get(&*it)));
-        found.find(|info| info.expires.is_none_or(|expires| as_of < expires)).map(|info| info.entry)
+        is_listed || self.hash_keys.keys().any(|key| is_valid(&Self::hashed_entry(key, text)))
     }
+}
 
-    /// Returns the number of different texts in the list, expired ones included.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.entries.len()
+impl ListIndex for CodeList {
+    /// After a fault the list is built again, which reports it.
+    fn patch(&self, delta: &ListDelta) -> Option<Arc<dyn ListIndex>> {
+        let mut list = (delta.removed.len() <= REMOVED_MAX).then(|| self.clone())?;
+        for entry in delta.removed.values() {
+            list.remove(entry)?;
+        }
+        for (position, entry) in &delta.added {
+            list.add(entry, *position).ok()?;
+        }
+        if list.hash_keys.len() > HASH_KEYS_MAX || list.entries.is_crowded() {
+            return None;
+        }
+        list.entries.sort();
+        Some(Arc::new(list))
     }
+}
 
-    /// Checks whether the list is empty.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
-    }
+fn expires_ms(entry: &ListEntry) -> i64 {
+    entry.expires.map_or(i64::MAX, |expires| expires.0)
 }
 
 /// Returns a fault if a list has too many entries.
-pub(crate) fn check_size(definition: &ListDefinition) -> Faults {
+pub(crate) fn check_size(definition: &ListDefinition, entries_max: usize) -> Faults {
     let count = definition.entries.len();
-    if count <= ENTRIES_MAX {
+    if count <= entries_max {
         return Faults::new();
     }
-    let message = format!("at most {ENTRIES_MAX} entries, got {count}: split the list");
+    let message = format!("at most {entries_max} entries, got {count}: split the list");
     vec![Fault::new(Code::LimitExceeded, "entries", message)]
 }
 
-fn check_value(value: &str, index: u32) -> Result<(), Fault> {
+fn check_value(value: &str, index: usize) -> Result<(), Fault> {
     let path = || format!("entries[{index}].value");
     if value.trim().is_empty() {
         let message = "the entry is empty: write a value or remove the line";
@@ -163,16 +195,6 @@ fn check_value(value: &str, index: u32) -> Result<(), Fault> {
         return Err(Fault::new(Code::LimitExceeded, path(), message));
     }
     Ok(())
-}
-
-/// Checks whether an entry that expires at `one` is valid for longer than one that expires at
-/// `other`.
-pub(crate) fn lasts_longer(one: Option<TimestampMs>, other: Option<TimestampMs>) -> bool {
-    match (one, other) {
-        (None, Some(_)) => true,
-        (Some(one), Some(other)) => one > other,
-        (_, None) => false,
-    }
 }
 
 fn fold(text: &str, evaluation: EvaluationVersion) -> Cow<'_, str> {
@@ -208,7 +230,7 @@ fn fold_short_ascii<'b>(trimmed: &str, buffer: &'b mut [u8; 64]) -> Option<&'b s
 mod tests {
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
-    use verdict_config::definition::ListEntry;
+    use verdict_config::definition::ListPatch;
 
     use super::*;
 
@@ -222,7 +244,7 @@ mod tests {
     }
 
     fn list(entries: Vec<ListEntry>) -> ListDefinition {
-        ListDefinition { entries, ..ListDefinition::default() }
+        ListDefinition { entries: entries.into(), ..ListDefinition::default() }
     }
 
     #[test]
@@ -233,19 +255,19 @@ mod tests {
             entry("OLD", Some(1_000)),
         ]))
         .unwrap();
-        let check = |text: &str, as_of: i64, expected: Option<u32>| {
-            assert_eq!(codes.find(text, TimestampMs(as_of)), expected, "{text:?} at {as_of}");
+        let check = |text: &str, as_of: i64, expected: bool| {
+            assert_eq!(codes.contains(text, TimestampMs(as_of)), expected, "{text:?} at {as_of}");
         };
-        check("gb", 0, Some(0));
-        check("\t Gb\n", 0, Some(0));
-        check("GBR", 0, None);
-        check("G B", 0, None);
-        check("", 0, None);
-        check("STRAßE", 0, Some(1));
-        check("strasse", 0, Some(1));
-        check("old", 999, Some(2));
-        check("old", 1_000, None);
-        check(&"x".repeat(200), 0, None);
+        check("gb", 0, true);
+        check("\t Gb\n", 0, true);
+        check("GBR", 0, false);
+        check("G B", 0, false);
+        check("", 0, false);
+        check("STRAßE", 0, true);
+        check("strasse", 0, true);
+        check("old", 999, true);
+        check("old", 1_000, false);
+        check(&"x".repeat(200), 0, false);
     }
 
     #[test]
@@ -300,7 +322,6 @@ mod tests {
             vec![entry("a", None), entry("A", Some(5))],
         ] {
             let codes = CodeList::build(&list(entries)).unwrap();
-            assert_eq!(codes.len(), 1);
             assert!(codes.contains("a", TimestampMs(100)));
         }
     }
@@ -313,7 +334,7 @@ mod tests {
                 .unwrap_err();
         let places: Vec<_> = faults.iter().map(|fault| fault.path.as_str()).collect();
         assert_eq!(places, ["entries[0].value", "entries[2].value"]);
-        assert!(CodeList::build(&list(vec![])).unwrap().is_empty());
+        assert!(!CodeList::build(&list(vec![])).unwrap().contains("a", TimestampMs(0)));
     }
 
     proptest! {
@@ -322,6 +343,35 @@ mod tests {
             failure_persistence: None,
             ..ProptestConfig::default()
         })]
+
+        #[test]
+        fn a_patched_list_matches_what_a_new_one_does(
+            steps in proptest::collection::vec(
+                ("[abAB]{1,2}", proptest::option::of(1..4_i64), any::<bool>(), any::<bool>()),
+                1..30,
+            ),
+        ) {
+            let compile = |list: &_| CodeList::shared(list, None, EvaluationVersion::CURRENT).unwrap();
+            let mut definition = list(Vec::new());
+            for (text, expires, is_hashed, removes) in &steps {
+                let hashed = CodeList::hashed_entry(&"0".repeat(32), text);
+                let value = if *is_hashed { &hashed } else { text };
+                let patch = match removes {
+                    true => ListPatch { remove: vec![value.clone()], add: Vec::new() },
+                    false => ListPatch { remove: Vec::new(), add: vec![entry(value, *expires)] },
+                };
+                let Ok(delta) = patch.delta(&definition.entries) else { continue };
+                definition = definition.patched(&delta).0;
+                let patched = compile(&definition);
+                let built = CodeList::build(&definition).unwrap();
+                prop_assert_eq!(&patched.hash_keys, &built.hash_keys);
+                for (text, ..) in &steps {
+                    for as_of in (0..4).map(TimestampMs) {
+                        prop_assert_eq!(patched.contains(text, as_of), built.contains(text, as_of));
+                    }
+                }
+            }
+        }
 
         #[test]
         fn look_ups_agree_with_a_naive_scan(

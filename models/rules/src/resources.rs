@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use verdict_config::definition::{ListDefinition, ListEntry};
+use verdict_config::definition::ListDefinition;
 use verdict_config::schema::{CHARS_MAX, ITEMS_MAX};
 use verdict_config::{Fault, Faults, Field, FieldType};
 
@@ -51,7 +51,7 @@ pub(crate) struct Resources {
     pub(crate) atoms: Vec<Atom>,
     pub(crate) keyword_lists: Vec<Arc<str>>,
     pub(crate) scans: Vec<Scan>,
-    pub(crate) code_lists: Vec<(Arc<str>, CodeList)>,
+    pub(crate) code_lists: Vec<(Arc<str>, Arc<CodeList>)>,
     pub(crate) name_lists: Vec<(Arc<str>, NameList)>,
     pub(crate) name_calls: Vec<NameCall>,
     pub(crate) lookup_tables: Vec<(Arc<str>, LookupTable)>,
@@ -189,17 +189,8 @@ impl<'e> ResourcesBuilder<'e> {
         if let Some(known) = self.code_lists.get(&key) {
             return Some(*known);
         }
-        let mut list = std::borrow::Cow::Borrowed(&**self.environment.lists.get(name)?);
-        if let Some(form) = form {
-            let entries = list.to_mut().entries.iter_mut();
-            for entry in entries.filter(|entry| ListEntry::hash_key(&entry.value).is_none()) {
-                let normal = form.apply(&entry.value);
-                if !normal.is_empty() {
-                    entry.value = normal;
-                }
-            }
-        }
-        let built = CodeList::build_for(&list, self.environment.limits.evaluation);
+        let list = self.environment.lists.get(name)?;
+        let built = CodeList::shared(list, form, self.environment.limits.evaluation);
         let built = self.collect_faults(built, "lists", name);
         let id = built.map(|list| {
             self.built.code_lists.push((name.into(), list));

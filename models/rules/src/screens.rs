@@ -86,7 +86,9 @@ impl<'r> Screen<'r> {
         let (from, mut hits) = (self.threshold(), Vec::new());
         for (party, query) in (0..).zip(queries) {
             for found in self.names.search(query, (from, as_of), scratch).1 {
-                let entry = self.definition.entries[found.entry as usize].clone();
+                let Some(entry) = self.definition.entries.get(found.entry as usize) else {
+                    continue;
+                };
                 hits.push(PartyHit { party, name: query.name.to_owned(), entry, found });
             }
         }

@@ -232,7 +232,15 @@ fn show(client: &mut dyn Client, found: &DraftView, output: &Output) {
             &format!("{}, by {}: {}", found.name, draft.authors.join(", "), draft.why),
         ),
     );
-    for DraftedChange { kind, name, expected_revision, body } in &draft.changes {
+    for DraftedChange { kind, name, expected_revision, body, patch } in &draft.changes {
+        if *patch {
+            output.print(format!("{kind} {name}"));
+            for (field, sign) in [("remove", '-'), ("add", '+')] {
+                let entries = body[field].as_array().into_iter().flatten();
+                entries.for_each(|entry| output.print(format!("  {sign} {entry}")));
+            }
+            continue;
+        }
         let revision = Some(*expected_revision)
             .filter(|_| found.state == DraftState::Published || !found.conflicts.is_empty());
         let request = Request::Object { kind: *kind, name: name.clone(), revision };

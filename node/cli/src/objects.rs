@@ -307,7 +307,7 @@ fn change_line(change: &Change, output: &Output) -> String {
     let sign = match (change.op, change.expected_revision) {
         (Op::Delete, _) => output.styled(BAD, "-"),
         (Op::Put, Some(0)) => output.styled(GOOD, "+"),
-        (Op::Put, _) => output.styled(WARN, "~"),
+        (Op::Put | Op::Patch, _) => output.styled(WARN, "~"),
     };
     format!("{sign} {} {}", change.kind, change.name)
 }

@@ -55,8 +55,8 @@ export function editable({
   const hasText = (id: string): boolean => changes.some(({ kind, name }) => kind === "source" && name === id);
   if (
     !changes.every(
-      ({ kind, name, body }) =>
-        body != null && (kind === "source" || isEditedAsValue(kind) || hasText(`${kind}/${name}`)),
+      ({ kind, name, body, patch }) =>
+        !patch && body != null && (kind === "source" || isEditedAsValue(kind) || hasText(`${kind}/${name}`)),
     )
   )
     return null;

@@ -9,7 +9,7 @@ pub(super) fn describe_change(change: &Change, catalogue: &Catalogue) -> String 
     let known = change.object().is_ok_and(|id| catalogue.get(&id).is_some());
     let sign = match (change.op, known) {
         (Op::Delete, _) => '-',
-        (Op::Put, true) => '~',
+        (Op::Put, true) | (Op::Patch, _) => '~',
         (Op::Put, false) => '+',
     };
     format!("{sign} {} {}", change.kind, change.name)

@@ -4,10 +4,12 @@
 use std::sync::Arc;
 
 use serde_json::Value as Json;
-use verdict_config::{ObjectId, is_invisible};
+use verdict_config::definition::ListEntry;
+use verdict_config::{ObjectId, ObjectKind, is_invisible};
 use verdict_consensus::Object;
 
 use super::Compiler;
+use super::list_entries::doubtful_entries;
 use crate::ObjectFinding;
 
 /// Maximum places that are reported per object.
@@ -64,12 +66,26 @@ fn find_invisible(json: &Json, path: &str, found: &mut Vec<(String, char)>) {
     }
 }
 
+/// Returns whether a compared text of an entry has an invisible character.
+pub(super) fn has_invisible(entry: &ListEntry) -> bool {
+    let qualifiers = entry.qualifiers.iter().flat_map(|(name, text)| [name, text]);
+    qualifiers.chain([&entry.value]).any(|text| first_invisible(text).is_some())
+}
+
 fn finding_of(id: &ObjectId, object: &Object) -> Option<ObjectFinding> {
-    // Values are compact JSON, which does not escape such characters.
-    let text = std::str::from_utf8(&object.body).ok()?;
-    first_invisible(text)?;
     let mut found = Vec::new();
-    find_invisible(&serde_json::from_str(text).ok()?, "", &mut found);
+    if id.kind == ObjectKind::List {
+        let list = object.list().ok()?;
+        for (at, entry) in doubtful_entries(&list).filter(|(_, entry)| has_invisible(entry)) {
+            let entry = serde_json::to_value(entry).ok()?;
+            find_invisible(&entry, &format!("entries[{at}]"), &mut found);
+        }
+    } else {
+        // Values are compact JSON, which does not escape such characters.
+        let text = std::str::from_utf8(&object.body).ok()?;
+        first_invisible(text)?;
+        find_invisible(&serde_json::from_str(text).ok()?, "", &mut found);
+    }
     let (first, char) = found.first()?.clone();
     let others: Vec<String> =
         found.iter().skip(1).take(PLACES_MAX - 1).map(|(path, _)| path.clone()).collect();
@@ -101,7 +117,7 @@ impl Compiler<'_> {
 
 #[cfg(test)]
 mod tests {
-    use verdict_config::{ObjectKind, ObjectName};
+    use verdict_config::ObjectName;
 
     use super::*;
 

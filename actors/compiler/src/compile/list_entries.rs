@@ -7,7 +7,8 @@ use verdict_config::definition::{ListDefinition, ListEntry};
 use verdict_config::{ChangeRejection, Code, ObjectId};
 
 use super::Compiler;
-use super::unwritable_cells::{find_in_list, find_in_table};
+use super::invisible_characters::has_invisible;
+use super::unwritable_cells::{find_in_entry, find_in_list, find_in_table};
 use crate::ObjectFinding;
 use crate::objects::TypedValue;
 
@@ -39,6 +40,16 @@ fn find_misspelt_qualifier(entry: &ListEntry) -> Option<(&str, &'static str)> {
     entry.qualifiers.keys().find_map(|name| Some((name.as_str(), suggest_qualifier(name)?)))
 }
 
+/// Iterates over the entries that may have any finding. A patch tests only those that it adds.
+pub(super) fn doubtful_entries(list: &ListDefinition) -> impl Iterator<Item = (usize, ListEntry)> {
+    list.entries.select("doubtful", |entry| {
+        describe_suspicious_value(&entry.value).is_some()
+            || find_misspelt_qualifier(entry).is_some()
+            || find_in_entry(entry).is_some()
+            || has_invisible(entry)
+    })
+}
+
 /// Returns the finding that blocks the next change of a list.
 fn find_refusal(id: &ObjectId, list: &ListDefinition) -> Option<ObjectFinding> {
     find_misspelt(id, list).or_else(|| find_in_list(id, list))
@@ -46,9 +57,9 @@ fn find_refusal(id: &ObjectId, list: &ListDefinition) -> Option<ObjectFinding> {
 
 /// Returns the finding for the first misspelt qualifier of a list.
 fn find_misspelt(id: &ObjectId, list: &ListDefinition) -> Option<ObjectFinding> {
-    let mut entries = list.entries.iter().enumerate();
-    let (at, (name, meant)) =
-        entries.find_map(|(at, entry)| Some((at, find_misspelt_qualifier(entry)?)))?;
+    let (at, entry) =
+        doubtful_entries(list).find(|(_, it)| find_misspelt_qualifier(it).is_some())?;
+    let (name, meant) = find_misspelt_qualifier(&entry)?;
     let path = format!("entries[{at}].qualifiers.{name}");
     let message = format!("nothing reads the qualifier {name:?}: name it `{meant}`");
     Some(ObjectFinding {
@@ -59,9 +70,9 @@ fn find_misspelt(id: &ObjectId, list: &ListDefinition) -> Option<ObjectFinding> 
 
 fn findings_of(id: &ObjectId, list: &ListDefinition) -> Vec<ObjectFinding> {
     let mut findings: Vec<ObjectFinding> = find_refusal(id, list).into_iter().collect();
-    let doubted = list.entries.iter().enumerate();
-    let doubted = doubted
-        .filter_map(|(at, entry)| Some((at, entry, describe_suspicious_value(&entry.value)?)));
+    let doubted = doubtful_entries(list).filter_map(|(at, entry)| {
+        describe_suspicious_value(&entry.value).map(|doubt| (at, entry, doubt))
+    });
     findings.extend(doubted.take(NAMED_MAX).map(|(at, entry, doubt)| {
         let shown: String = entry.value.chars().take(40).collect();
         let message = format!("the entry {shown:?} probably matches nothing: {doubt}");

@@ -13,7 +13,17 @@ impl Compiler<'_> {
         let findings: Vec<ObjectFinding> = self
             .changed
             .iter()
-            .filter_map(|changed| review_finding(changed.key, &changed.after?.body, at))
+            .filter_map(|changed| {
+                let object = changed.after?;
+                if object.id.kind == verdict_config::ObjectKind::List {
+                    return review_finding(
+                        &object.id,
+                        &object.list().ok()?.text_without_entries(),
+                        at,
+                    );
+                }
+                review_finding(&object.id, &object.body, at)
+            })
             .collect();
         self.report.findings.extend(findings);
     }

@@ -4,6 +4,7 @@
 use verdict_config::definition::{ListDefinition, ListEntry, TableDefinition};
 use verdict_config::{ChangeRejection, Code, ObjectId};
 
+use super::list_entries::doubtful_entries;
 use crate::ObjectFinding;
 
 /// Returns why no cell can hold a text. Only comments can have several lines.
@@ -30,7 +31,7 @@ fn refusal(id: &ObjectId, path: String, message: &str) -> ObjectFinding {
     }
 }
 
-fn find_in_entry(entry: &ListEntry) -> Option<(String, &'static str)> {
+pub(super) fn find_in_entry(entry: &ListEntry) -> Option<(String, &'static str)> {
     let comment = entry.comment.as_deref().and_then(|text| describe_unwritable(text, true));
     let found = describe_unwritable(&entry.value, false).map(|message| ("value", message));
     let found = found.or_else(|| comment.map(|message| ("comment", message)));
@@ -44,8 +45,8 @@ fn find_in_entry(entry: &ListEntry) -> Option<(String, &'static str)> {
 
 /// Returns the finding for a list's first text that its file cannot hold.
 pub(super) fn find_in_list(id: &ObjectId, list: &ListDefinition) -> Option<ObjectFinding> {
-    list.entries.iter().enumerate().find_map(|(at, entry)| {
-        let (key, message) = find_in_entry(entry)?;
+    doubtful_entries(list).find_map(|(at, entry)| {
+        let (key, message) = find_in_entry(&entry)?;
         Some(refusal(id, format!("entries[{at}].{key}"), message))
     })
 }

@@ -24,13 +24,50 @@ fn path_of(folder: &Path, chunk: &Chunk) -> PathBuf {
     folder.join(file_name(chunk.hash))
 }
 
-/// Writes the chunks of a value that are absent or corrupted. The caller syncs the folder.
-pub fn write(folder: &Path, value: &[u8]) -> Result<Vec<Chunk>, JournalError> {
+/// The number of bytes by which a chunk of an earlier value is looked up.
+const HEAD_BYTES: usize = 256;
+
+/// The stored chunks of an earlier value by their first bytes. To compare a chunk costs far less than
+/// to cut it, hash it and read its file.
+#[derive(Default)]
+pub struct Earlier<'a>(HashMap<&'a [u8], (&'a [u8], Chunk)>);
+
+impl<'a> Earlier<'a> {
+    pub fn new(mut value: &'a [u8], chunks: &[Chunk]) -> Self {
+        let locate = |chunk: &Chunk| {
+            let bytes = value.split_off(..chunk.bytes as usize)?;
+            Some((bytes.get(..HEAD_BYTES)?, (bytes, *chunk)))
+        };
+        Self(chunks.iter().filter_map(locate).collect())
+    }
+
+    fn find_start(&self, rest: &[u8]) -> Option<Chunk> {
+        let (bytes, chunk) = self.0.get(rest.get(..HEAD_BYTES)?)?;
+        rest.starts_with(bytes).then_some(*chunk)
+    }
+}
+
+/// Writes the chunks of a value that an earlier one lacks, if they are absent or corrupted. The caller
+/// syncs the folder.
+pub fn write(
+    folder: &Path,
+    mut value: &[u8],
+    earlier: &Earlier<'_>,
+) -> Result<Vec<Chunk>, JournalError> {
     let mut chunks = Vec::new();
-    for cut in FastCDC::new(value, CHUNK_BYTES_MIN, CHUNK_BYTES_MEAN, CHUNK_BYTES_MAX) {
-        let bytes = &value[cut.offset..cut.offset + cut.length];
-        let chunk = Chunk { hash: ContentHash::of(bytes), bytes: bytes.len() as u64 };
-        files::ensure_file(folder, &file_name(chunk.hash), bytes)?;
+    while !value.is_empty() {
+        let chunk = match earlier.find_start(value) {
+            Some(chunk) => chunk,
+            None => {
+                let mut cuts =
+                    FastCDC::new(value, CHUNK_BYTES_MIN, CHUNK_BYTES_MEAN, CHUNK_BYTES_MAX);
+                let bytes = cuts.next().map_or(value, |cut| &value[..cut.length]);
+                let chunk = Chunk { hash: ContentHash::of(bytes), bytes: bytes.len() as u64 };
+                files::ensure_file(folder, &file_name(chunk.hash), bytes)?;
+                chunk
+            }
+        };
+        value = &value[chunk.bytes as usize..];
         chunks.push(chunk);
     }
     Ok(chunks)

@@ -15,12 +15,12 @@ use verdict_api::Case;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_config::definition::{
-    CODE_OUTCOME, ListDefinition, ListEntry, RESOLUTION_OUTCOME, ReviewLabel,
+    CODE_OUTCOME, ListEntries, ListEntry, ListPatch, RESOLUTION_OUTCOME, ReviewLabel,
 };
 use verdict_config::settings::WebhookEvent;
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, ObjectKind, TimestampMs};
-use verdict_consensus::{Author, Change, ChangeSet, ContentHash, Log};
+use verdict_consensus::{Author, Change, ChangeSet, ContentHash, Log, PATCHES_SINCE};
 use verdict_journal::DecisionId;
 use verdict_outbound::RetryPauses;
 use verdict_records::outcomes::is_refusal;
@@ -42,6 +42,8 @@ const RETRY: Duration = Duration::from_millis(250);
 const ASIDE_RETRY: Duration = Duration::from_secs(60);
 /// The age from which it is given up.
 const ASIDE_MS_MAX: i64 = 7 * DAY_MS;
+/// The most expired entries that one listing removes.
+const SWEPT_MAX: usize = 1_000;
 /// The time before a loss of records whose resolutions are recorded again.
 const REPEATED_MS: u64 = DAY_MS.unsigned_abs();
 
@@ -372,6 +374,19 @@ async fn extend_lists(
     result
 }
 
+/// Returns the values among some entries of a list that have expired wherever the list has them.
+fn find_expired(all: &ListEntries, among: impl Iterator<Item = ListEntry>) -> Vec<String> {
+    let now = clock::now();
+    let is_over = |entry: &ListEntry| entry.expires.is_some_and(|at| at < now);
+    let mut values: Vec<String> =
+        among.filter(is_over).take(SWEPT_MAX).map(|it| it.value).collect();
+    let equal = all.with_values(&values.iter().map(String::as_str).collect());
+    for (_, valid) in equal.iter().filter(|(_, entry)| !is_over(entry)) {
+        values.retain(|value| *value != valid.value);
+    }
+    values
+}
+
 async fn extend_list(
     cluster: &People,
     runtime: &Handle,
@@ -380,20 +395,19 @@ async fn extend_list(
 ) -> Result<(), ClusterError> {
     let catalogue = cluster.log().catalogue();
     let object = catalogue.find(ObjectKind::List, name);
-    let Some((revision, mut list)) =
-        object.and_then(|it| Some((it.revision, it.parse::<ListDefinition>().ok()?)))
-    else {
+    let Some((revision, list)) = object.and_then(|it| Some((it.revision, it.list().ok()?))) else {
         let detail = format!("the list {name} has been deleted");
         return Err(ClusterError::new(Code::ObjectNotFound, detail, false));
     };
-    let known = list.entries.iter().find_map(|entry| ListEntry::hash_key(&entry.value));
+    let hashed = || list.entries.select("hashed", |it| ListEntry::hash_key(&it.value).is_some());
+    let first = hashed().next();
+    let known = first.as_ref().and_then(|(_, entry)| ListEntry::hash_key(&entry.value));
     let key = known.map_or_else(|| hex::encode(rand::random::<[u8; 16]>()), str::to_owned);
     let ids_of = |case: &Case| -> Vec<DecisionId> {
         case.decisions.iter().flat_map(|id| id.parse()).collect()
     };
     let ids = listed.iter().flat_map(|(case, ..)| ids_of(case)).collect();
     let found = intake::look_up(cluster, runtime, ids, Some(key.clone())).await.complete()?;
-    let (before, now, mut causes) = (list.clone(), clock::now(), Vec::new());
     let mut values = Vec::new();
     for (case, until, fields) in listed {
         let ids = ids_of(case);
@@ -410,33 +424,37 @@ async fn extend_list(
         let entries: Vec<Vec<String>> = ask_about(cluster, runtime, ids, question).await?;
         values.extend(entries.into_iter().flatten().map(|value| (value, case, until)));
     }
+    let present = list.entries.with_values(&values.iter().map(|it| it.0.as_str()).collect());
+    let mut patch = ListPatch::default();
+    let mut causes = Vec::new();
     for (value, case, until) in values {
         let lasts =
             |entry: &ListEntry| entry.value == value && entry.expires.is_none_or(|it| it >= *until);
-        if !list.entries.iter().any(lasts) {
+        if !present.iter().map(|(_, entry)| entry).chain(&patch.add).any(lasts) {
             let by = case.reviews.last().map_or("", |review| &review.lease.reviewer);
             let comment = Some(format!("case {} by {by}", case.id));
-            list.entries.retain(|entry| entry.value != value);
-            list.entries.push(ListEntry {
-                value,
-                expires: Some(*until),
-                comment,
-                qualifiers: Default::default(),
-            });
+            let expires = Some(*until);
+            patch.add.push(ListEntry { value, expires, comment, qualifiers: Default::default() });
             causes.push(case.id.to_string());
         }
     }
     causes.dedup();
-    if list == before {
+    if causes.is_empty() {
         return Ok(());
     }
-    let is_over = |it: &ListEntry| {
-        ListEntry::hash_key(&it.value).is_some() && it.expires.is_some_and(|at| at < now)
-    };
-    list.entries.retain(|entry| !is_over(entry));
-    let body = serde_json::to_vec(&list).unwrap_or_default();
-    let request_id = format!("cases-{revision}-{}", ContentHash::of(&body));
-    let change = Change::put(ObjectKind::List, name, body).expecting(revision);
+    patch.remove = find_expired(&list.entries, hashed().map(|(_, entry)| entry));
+    let mut change = Change::patch(name, serde_json::to_vec(&patch).unwrap_or_default());
+    if catalogue.version() < PATCHES_SINCE
+        && let Ok(delta) = patch.delta(&list.entries)
+    {
+        let whole = serde_json::to_vec(&list.patched(&delta).0).unwrap_or_default();
+        change = Change::put(ObjectKind::List, name, whole).expecting(revision);
+    } else if known.is_none() || !patch.remove.is_empty() {
+        // Another change may bring a key, or renew an expired entry.
+        change = change.expecting(revision);
+    }
+    let hash = ContentHash::of(change.body.as_deref().unwrap_or_default());
+    let request_id = format!("cases-{revision}-{hash}");
     let change_set =
         ChangeSet::new(request_id, format!("resolved cases {}", causes.join(", ")), vec![change]);
     let proposal = Proposal { change_set, author: Author::named(AUTHOR) };

@@ -151,15 +151,16 @@ impl Asked<'_> {
             body.map(|it| parse::<serde_json::Value>(it.get())).transpose()?.unwrap_or_default();
         if body.is_null() != (op == Operation::Delete) {
             return Err(invalid(format!(
-                "{kind}/{name}: a put needs a body, and a delete takes none."
+                "{kind}/{name}: a put or a patch needs a body, and a delete takes none."
             )));
         }
         if kind == ObjectKind::Flag && !self.cluster.flags_strict {
             relax_flag(&mut body, "");
         }
-        let expected_revision =
-            expected_revision.unwrap_or_else(|| revision_of(catalogue, kind, &name));
-        Ok(DraftedChange { kind, name, expected_revision, body })
+        let patch = op == Operation::Patch;
+        let present = if patch { 0 } else { revision_of(catalogue, kind, &name) };
+        let expected_revision = expected_revision.unwrap_or(present);
+        Ok(DraftedChange { kind, name, expected_revision, body, patch })
     }
 
     pub(crate) async fn save_draft(&self) -> Answer {

@@ -120,6 +120,7 @@ mod tests {
                 name: list.to_owned(),
                 expected_revision: 0,
                 body: serde_json::Value::Null,
+                patch: false,
             };
             let (by, at) = ("ann".to_owned(), TimestampMs(at));
             let order = Some(Publication { by, role: Role::Editor, at, emergency: None });

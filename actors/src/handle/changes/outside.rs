@@ -1,6 +1,6 @@
 //! The checks of a change for lists of names, sources and the duties of compliance.
 
-use verdict_compiler::{ObjectFault, ObjectFinding, ServingState};
+use verdict_compiler::{CatalogueObjects, ObjectFault, ObjectFinding, ServingState};
 use verdict_config::ObjectKind;
 use verdict_config::definition::{ListDefinition, RolloutDefinition};
 use verdict_consensus::Change;
@@ -9,7 +9,11 @@ use verdict_supervision::clock;
 use crate::core::RuntimeCore;
 
 /// Returns a fault for each list of names that would lose half of its entries, also by a rollout.
-pub(super) fn shrinking_lists(changes: &[Change], serving: &ServingState) -> Vec<ObjectFault> {
+pub(super) fn shrinking_lists(
+    changes: &[Change],
+    next: &CatalogueObjects,
+    serving: &ServingState,
+) -> Vec<ObjectFault> {
     let check = |name: &str, body: &[u8]| {
         let mut screens = serving.flows.values().flat_map(|served| served.flow.screens());
         let before = screens.find(|screen| **screen.list == *name)?.definition;
@@ -17,7 +21,9 @@ pub(super) fn shrinking_lists(changes: &[Change], serving: &ServingState) -> Vec
     };
     let fault_of = |change: &Change| {
         let fault = match change.kind {
-            ObjectKind::List => check(&change.name, change.body.as_ref()?),
+            ObjectKind::List => {
+                check(&change.name, &next.objects.get(&change.object().ok()?)?.body)
+            }
             ObjectKind::Rollout => {
                 let changes = serde_json::from_slice::<RolloutDefinition>(change.body.as_ref()?)
                     .ok()?

@@ -43,11 +43,23 @@ pub struct DraftedChange {
     pub kind: ObjectKind,
     /// Name of the object.
     pub name: String,
-    /// The revision of the object that the draft replaces; 0 for a new object.
+    /// The revision of the object that the draft replaces; 0 for a new object, and for a patch that
+    /// fits any revision.
     pub expected_revision: u64,
     /// The new value; `null` deletes the object.
     #[serde(default)]
     pub body: Json,
+    /// Whether `body` is a patch of a list: entries to `add`, and values to `remove`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub patch: bool,
+}
+
+impl DraftedChange {
+    /// Returns the revision that the object must have at the publication, if any.
+    #[must_use]
+    pub fn expectation(&self) -> Option<u64> {
+        (!self.patch || self.expected_revision > 0).then_some(self.expected_revision)
+    }
 }
 
 /// The totals of a backtest. They name no decision.

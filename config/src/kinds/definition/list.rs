@@ -1,16 +1,28 @@
 //! Lists of values: keywords, codes, names.
 
+mod entries;
+mod indexes;
+mod patch;
+mod splice;
+
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::entries::ListEntries;
+pub use self::indexes::ListIndex;
+pub use self::patch::{ListDelta, ListPatch};
+pub use self::splice::TextUndo;
 use crate::fault::BoundedFaults;
 use crate::kinds::{CompiledInto, FileFormat, FileSpelling, Kind, Properties, parse_stored};
 use crate::time::{DAY_MS, DurationMs};
-use crate::{Code, Date, Fault, Faults, TimestampMs};
+use crate::{Code, Date, EvaluationVersion, Fault, Faults, TimestampMs};
 
-/// Maximum number of entries in a list.
-pub const ENTRIES_MAX: usize = 1_000_000;
+/// Maximum number of entries in a list: a million, and room to add to them.
+pub const ENTRIES_MAX: usize = 1_100_000;
+/// Maximum number of entries that the hash of a flow covers one by one.
+const HASHED_WHOLE_MAX: usize = 10_000;
 /// Prefix of the names of lists with units for which rules of a flow have no effect.
 pub const SNOOZE_LIST_PREFIX: &str = "snooze.";
 
@@ -19,7 +31,8 @@ pub const SNOOZE_LIST_PREFIX: &str = "snooze.";
 #[serde(deny_unknown_fields)]
 pub struct ListDefinition {
     /// Entries in the order of the file.
-    pub entries: Vec<ListEntry>,
+    #[schemars(with = "Vec<ListEntry>")]
+    pub entries: ListEntries,
     /// Who answers for the object: a person or a team.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
@@ -44,6 +57,45 @@ pub struct ListDefinition {
 const GUARDED_ENTRIES_MIN: usize = 100;
 
 impl ListDefinition {
+    /// Parses a stored value without validating it. With the usual spelling, the entries share its text.
+    ///
+    /// # Errors
+    /// The value has another type.
+    pub fn read(text: &Arc<[u8]>) -> Result<Self, Faults> {
+        let shared = ListEntries::scan(text).and_then(|entries| {
+            let rest = [entries::OPENING, &text[entries.end()..]].concat();
+            Some(Self { entries, ..parse_stored(&rest)? })
+        });
+        let parsed = shared.or_else(|| parse_stored(text));
+        parsed.ok_or_else(|| crate::ObjectType::List.validate_text("", text))
+    }
+
+    /// Returns the JSON that the list would have if it were empty.
+    #[must_use]
+    pub fn text_without_entries(&self) -> Vec<u8> {
+        let empty = Self { entries: ListEntries::default(), ..self.clone() };
+        serde_json::to_vec(&empty).unwrap_or_default()
+    }
+
+    /// Returns the bytes that replace a long list in the hash of a flow, so that a patch needs no pass
+    /// over the entries. Records name that hash, so earlier versions of evaluation have none.
+    #[must_use]
+    pub fn digest(&self, evaluation: EvaluationVersion) -> Option<Vec<u8>> {
+        (evaluation >= EvaluationVersion::V4 && self.entries.len() > HASHED_WHOLE_MAX).then(|| {
+            let mut digest = self.text_without_entries();
+            digest.extend(self.entries.hash_until(self.entries.end()));
+            digest
+        })
+    }
+
+    /// Returns the names of the qualifiers, against which other objects are compiled.
+    #[must_use]
+    pub fn interface(&self) -> Vec<Vec<u8>> {
+        let qualified = self.entries.select("qualified", |entry| !entry.qualifiers.is_empty());
+        let names: BTreeSet<_> = qualified.flat_map(|(_, it)| it.qualifiers.into_keys()).collect();
+        names.into_iter().map(String::into_bytes).collect()
+    }
+
     /// Returns the time from which the list is stale.
     #[must_use]
     pub fn stale_from(&self) -> Option<TimestampMs> {
@@ -88,6 +140,10 @@ pub struct ListEntry {
 const HASH_PREFIX: &str = "hash:";
 
 impl ListEntry {
+    fn is_blank(&self) -> bool {
+        self.value.trim().is_empty()
+    }
+
     /// Returns the value of an entry that matches a text without containing it.
     #[must_use]
     pub fn hashed_value(key: &str, text: &str) -> String {
@@ -119,28 +175,27 @@ impl Kind for ListDefinition {
     fn validate(&self, _: &str) -> Faults {
         let mut faults = BoundedFaults::default();
         if self.entries.len() > ENTRIES_MAX {
-            let message = format!("a list has at most {ENTRIES_MAX} entries");
+            let message = format!(
+                "a list has at most {ENTRIES_MAX} entries, and this one would have {}: remove \
+                 entries, or split the list",
+                self.entries.len()
+            );
             faults.push(Fault::new(Code::LimitExceeded, "entries", message));
         }
         if self.max_age.is_some() && self.published.is_none() {
             let message = "an age needs a date: add `published`";
             faults.push(Fault::new(Code::MissingKey, "max_age", message));
         }
-        for (position, entry) in self.entries.iter().enumerate() {
-            if entry.value.trim().is_empty() {
-                let path = format!("entries[{position}].value");
-                faults.push(Fault::new(Code::InvalidValue, path, "an entry needs a value"));
-            }
+        for (position, _) in self.entries.select("blank", ListEntry::is_blank) {
+            let path = format!("entries[{position}].value");
+            faults.push(Fault::new(Code::InvalidValue, path, "an entry needs a value"));
         }
         faults.finish()
     }
 
     /// The names of the qualifiers.
     fn interface_in_text(text: &[u8]) -> Option<Vec<Vec<u8>>> {
-        let list: Self = parse_stored(text)?;
-        let qualifiers: BTreeSet<_> =
-            list.entries.iter().flat_map(|entry| entry.qualifiers.keys()).collect();
-        Some(qualifiers.into_iter().map(|name| name.clone().into_bytes()).collect())
+        Some(parse_stored::<Self>(text)?.interface())
     }
 }
 

@@ -143,6 +143,7 @@ impl Entry {
             evidence: self.evidence.iter().map(evidence).collect(),
         };
         Some(HistoryEntry {
+            patch: None,
             head: Arc::new(head),
             object: ObjectId { kind, name: ObjectName::new(kind, self.name.as_str()).ok()? },
             op: if self.after.is_some() { Op::Put } else { Op::Delete },

@@ -459,7 +459,9 @@ impl<'a> Compiler<'a> {
         for feature in self.definition.features.values() {
             let names = verdict_config::kinds::ExpressionNames::parse(feature.expression());
             for list in names.lists.iter().filter_map(|it| self.dependencies.lists.get(it)) {
-                member("feature list", &json(serde_json::to_value(list.as_ref())));
+                let digest = list.digest(self.dependencies.limits.evaluation);
+                let whole = || json(serde_json::to_value(list.as_ref()));
+                member("feature list", &digest.unwrap_or_else(whole));
             }
             for table in names.lookups.iter().filter_map(|it| self.dependencies.tables.get(&it.0)) {
                 member("feature table", &json(serde_json::to_value(table.as_ref())));

@@ -39,12 +39,9 @@ pub struct ChangedEntries(Vec<NameList>);
 
 /// Returns the entries of a list that an earlier one lacks in this form.
 #[must_use]
-pub fn changed_entries<'l>(
-    list: &'l ListDefinition,
-    before: &ListDefinition,
-) -> Vec<&'l ListEntry> {
+pub fn changed_entries(list: &ListDefinition, before: &ListDefinition) -> Vec<ListEntry> {
     let key = |entry: &ListEntry| (entry.value.clone(), entry.qualifiers.get("id").cloned());
-    let known: HashMap<_, _> = before.entries.iter().map(|entry| (key(entry), entry)).collect();
+    let known: HashMap<_, _> = before.entries.iter().map(|entry| (key(&entry), entry)).collect();
     list.entries.iter().filter(|entry| known.get(&key(entry)) != Some(entry)).collect()
 }
 
@@ -77,7 +74,7 @@ impl CompiledFlow {
     ) -> Option<ChangedEntries> {
         let compile = |screen: Screen<'_>| {
             let changed = changed_entries(screen.definition, &before(screen.list)?);
-            let entries = changed.into_iter().cloned().collect();
+            let entries = changed.into();
             NameList::build(&ListDefinition { entries, ..ListDefinition::default() }).ok()
         };
         self.screens().map(compile).collect::<Option<_>>().map(ChangedEntries)

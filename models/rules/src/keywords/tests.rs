@@ -6,7 +6,7 @@ use super::*;
 
 fn list(values: &[&str]) -> ListDefinition {
     let entries = values.iter().map(|value| entry(value, None)).collect();
-    ListDefinition { entries, ..ListDefinition::default() }
+    ListDefinition { entries: entries.into(), ..ListDefinition::default() }
 }
 
 fn entry(value: &str, expires: Option<i64>) -> ListEntry {
@@ -109,7 +109,8 @@ fn lists_share_entries_and_report_separate_hits() {
 #[test]
 fn entries_expire_at_the_time_of_the_decision() {
     let definition = ListDefinition {
-        entries: vec![entry("word", Some(1_000)), entry("twice", Some(5)), entry("Twice", None)],
+        entries: vec![entry("word", Some(1_000)), entry("twice", Some(5)), entry("Twice", None)]
+            .into(),
         ..ListDefinition::default()
     };
     let matcher = KeywordMatcher::build(&[(0, &definition)]).unwrap();

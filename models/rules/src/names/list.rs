@@ -114,7 +114,8 @@ impl NameList {
         let mut list = Self { is_refined, ..Self::default() };
         let mut words: Vec<Vec<Box<str>>> = Vec::new();
         let mut reads: Vec<(u32, Option<Script>)> = Vec::new();
-        for (index, entry) in (0u32..).zip(&definition.entries) {
+        for (index, entry) in (0u32..).zip(definition.entries.iter()) {
+            let entry = &entry;
             match spellings_of(entry, index, is_refined) {
                 Err(of_entry) => faults.extend(of_entry),
                 Ok(spellings) => {

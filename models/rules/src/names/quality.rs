@@ -201,7 +201,7 @@ fn lists_of_one_entry_reach_the_same_quality_both_ways() {
             let listed =
                 ListEntry { value, expires: None, comment: None, qualifiers: Default::default() };
             let list = NameList::build(&ListDefinition {
-                entries: vec![listed],
+                entries: vec![listed].into(),
                 ..ListDefinition::default()
             })
             .unwrap();

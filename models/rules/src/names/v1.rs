@@ -96,7 +96,8 @@ impl NameList {
         }
         let mut list = Self::default();
         let mut names: Vec<Vec<Box<str>>> = Vec::new();
-        for (index, entry) in (0u32..).zip(&definition.entries) {
+        for (index, entry) in (0u32..).zip(definition.entries.iter()) {
+            let entry = &entry;
             match spellings_of(entry, index) {
                 Err(of_entry) => faults.extend(of_entry),
                 Ok(spellings) => {

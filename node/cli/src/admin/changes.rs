@@ -110,17 +110,27 @@ pub fn replace(
 ) -> CommandResult {
     let Object { kind, name, revision, body, .. } = object;
     if edited == *body {
-        if output.is_json() {
-            output.json(&Unchanged { revision: *revision, applied: [], unchanged: true });
-        } else {
-            output.print(format!(
-                "Nothing to change: {kind} {name} says so already, since revision {revision}."
-            ));
-        }
-        return Ok(EXIT_OK);
+        return show_unchanged(*kind, name, *revision, output);
     }
     let change = put(*kind, name, Some(*revision), edited);
     propose(client, vec![change], edit.write, &edit.why, output)
+}
+
+/// Reports that an edit would leave an object as it is.
+pub fn show_unchanged(
+    kind: ObjectKind,
+    name: &str,
+    revision: u64,
+    output: &Output,
+) -> CommandResult {
+    if output.is_json() {
+        output.json(&Unchanged { revision, applied: [], unchanged: true });
+    } else {
+        output.print(format!(
+            "Nothing to change: {kind} {name} says so already, since revision {revision}."
+        ));
+    }
+    Ok(EXIT_OK)
 }
 
 /// Sends a change set, or shows its effect with `--dry-run`.
@@ -183,7 +193,7 @@ pub fn show_applied(response: &Response, output: &Output) -> CommandResult {
             for change in done.applied {
                 let sign = match change.op {
                     Operation::Delete => output.styled(BAD, "-"),
-                    Operation::Put => output.styled(GOOD, "+"),
+                    Operation::Put | Operation::Patch => output.styled(GOOD, "+"),
                 };
                 output.print(format!("{sign} {} {}", change.kind, change.name));
             }

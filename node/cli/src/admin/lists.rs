@@ -1,14 +1,23 @@
 //! The command `verdict admin list`.
 
+use std::collections::BTreeSet;
+
 use clap::Subcommand;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value as Json};
+use serde_json::{Map, Value as Json, json};
+use verdict_admin::{ObjectChange, Request};
+use verdict_api::DryRun;
 use verdict_config::ObjectKind;
+use verdict_config::definition::{ListDefinition, ListPatch};
+use verdict_consensus::{Op, PATCHES_SINCE};
 
 use super::changes::{self, Edit, WriteArgs};
 use crate::client::Client;
 use crate::output::{Output, as_text};
 use crate::{CommandResult, EXIT_OK, Failure, completion};
+
+/// Maximum length of the values in a default reason.
+const NAMED_BYTES_MAX: usize = 1_500;
 
 /// The value of a list.
 #[derive(Serialize, Deserialize)]
@@ -16,7 +25,7 @@ struct List {
     entries: Vec<Entry>,
 }
 
-/// An entry of a list. Edits keep its other members.
+/// An entry of a list.
 #[derive(Serialize, Deserialize)]
 struct Entry {
     value: String,
@@ -78,56 +87,91 @@ pub fn run(command: &ListCommand, client: &mut dyn Client, output: &Output) -> C
         ListCommand::Show { name: None } => show_all(client, output),
         ListCommand::Show { name: Some(name) } => show(client, name, output),
         ListCommand::Add { name, values, expires, comment, write } => {
-            let why = format!("add {} to list {name}", values.join(", "));
-            edit(client, name, write, &why, output, |entries| {
-                for value in values {
-                    let (expires, comment) = (expires.clone(), comment.clone());
-                    match entries.iter_mut().find(|known| known.value == *value) {
-                        // Without a new expiry or comment the existing entry stays unchanged.
-                        Some(_) if expires.is_none() && comment.is_none() => {}
-                        Some(known) => (known.expires, known.comment) = (expires, comment),
-                        None => {
-                            let (value, others) = (value.clone(), Map::new());
-                            entries.push(Entry { value, expires, comment, others });
-                        }
-                    }
-                }
-                Ok(())
-            })
+            let entry = |value: &String| Entry {
+                value: value.clone(),
+                expires: expires.clone(),
+                comment: comment.clone(),
+                others: Map::new(),
+            };
+            let entries: Vec<Entry> = values.iter().map(entry).collect();
+            let why = format!("add {} to list {name}", describe(values));
+            send_patch(client, name, json!({ "add": entries }), &Edit { write, why }, output)
         }
         ListCommand::Remove { name, values, write } => {
-            let why = format!("remove {} from list {name}", values.join(", "));
-            edit(client, name, write, &why, output, |entries| {
-                for value in values {
-                    let before = entries.len();
-                    entries.retain(|known| known.value != *value);
-                    if entries.len() == before {
-                        return Err(Failure::new(format!(
-                            "{value:?} is not in the list {name}: `verdict admin list show {name}` \
-                             shows its values"
-                        )));
-                    }
-                }
-                Ok(())
-            })
+            let why = format!("remove {} from list {name}", describe(values));
+            send_patch(client, name, json!({ "remove": values }), &Edit { write, why }, output)
         }
     }
 }
 
-fn edit(
+/// Names values for a reason, whose length is limited.
+fn describe(values: &[String]) -> String {
+    let named = values.join(", ");
+    if named.len() <= NAMED_BYTES_MAX { named } else { format!("{} values", values.len()) }
+}
+
+/// Sends a patch, unless its dry run shows that the list would stay as it is.
+fn send_patch(
     client: &mut dyn Client,
     name: &str,
-    write: &WriteArgs,
-    why: &str,
+    patch: Json,
+    edit: &Edit<'_>,
     output: &Output,
-    change: impl Fn(&mut Vec<Entry>) -> Result<(), Failure>,
+) -> CommandResult {
+    let mut patch = ListPatch::read(patch.to_string().as_bytes())?;
+    let to_changes = |patch: &ListPatch| {
+        let change = changes::put(ObjectKind::List, name, None, changes::to_value(patch)?);
+        Ok::<_, Failure>(vec![ObjectChange { op: Op::Patch, ..change }])
+    };
+    let trial = WriteArgs { dry_run: true, ..edit.write.clone() };
+    let effect: DryRun = match changes::send(client, to_changes(&patch)?, &trial, &edit.why) {
+        Ok(response) => response.read()?,
+        Err(_) if lacks_patches(client) => return put_whole(client, name, patch, edit, output),
+        Err(failure) => return Err(failure),
+    };
+    if let Some((before, after)) =
+        effect.differences.into_iter().find_map(|it| it.before.zip(it.after))
+    {
+        let replaced = ListDefinition::deserialize(&before.body).unwrap_or_default();
+        keep_expiries(&mut patch, &replaced);
+        if before.body == after.body || patch == ListPatch::default() {
+            return changes::show_unchanged(ObjectKind::List, name, before.revision, output);
+        }
+    }
+    changes::propose(client, to_changes(&patch)?, edit.write, &edit.why, output)
+}
+
+/// Leaves out each value that is still listed, unless it gets a new expiry or comment.
+fn keep_expiries(patch: &mut ListPatch, present: &ListDefinition) {
+    let now = Some(verdict_supervision::clock::now());
+    let lasting = present.entries.iter().filter(|entry| entry.expires > now);
+    let lasting: BTreeSet<String> = lasting.map(|entry| entry.value).collect();
+    patch
+        .add
+        .retain(|it| it.expires.is_some() || it.comment.is_some() || !lasting.contains(&it.value));
+}
+
+fn lacks_patches(client: &mut dyn Client) -> bool {
+    let status = client.call(&Request::Status {});
+    status.is_ok_and(|it| it.json["cluster"]["version"].as_u64() < Some(PATCHES_SINCE.into()))
+}
+
+/// Applies a patch here, for a cluster of an earlier version.
+fn put_whole(
+    client: &mut dyn Client,
+    name: &str,
+    mut patch: ListPatch,
+    edit: &Edit<'_>,
+    output: &Output,
 ) -> CommandResult {
     let object = changes::read(client, ObjectKind::List, name)?;
-    let mut list: List = changes::value(&object)?;
-    change(&mut list.entries)?;
-    let mut edited = object.body.clone();
-    changes::patch(&mut edited, &list)?;
-    changes::replace(client, &object, edited, &Edit { write, why: why.to_owned() }, output)
+    let list: ListDefinition = changes::value(&object)?;
+    keep_expiries(&mut patch, &list);
+    if patch == ListPatch::default() {
+        return changes::show_unchanged(ObjectKind::List, name, object.revision, output);
+    }
+    let delta = patch.delta(&list.entries)?;
+    changes::replace(client, &object, changes::to_value(&list.patched(&delta).0)?, edit, output)
 }
 
 fn show_all(client: &mut dyn Client, output: &Output) -> CommandResult {

@@ -106,6 +106,7 @@ fn drafted(change: &verdict_admin::ObjectChange) -> ObjectChange {
         op: match change.op {
             Op::Put => Operation::Put,
             Op::Delete => Operation::Delete,
+            Op::Patch => Operation::Patch,
         },
         expected_revision: change.expected_revision,
         body: change.body.as_ref().and_then(|body| to_raw_value(body).ok()),

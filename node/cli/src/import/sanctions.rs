@@ -66,18 +66,18 @@ pub struct SanctionsArgs {
 }
 
 #[derive(Serialize)]
-struct Named<'a> {
-    id: &'a str,
-    name: &'a str,
+struct Named {
+    id: String,
+    name: String,
 }
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct Report {
     entries: usize,
     published: Option<Date>,
-    came: Vec<Named<'a>>,
-    went: Vec<Named<'a>>,
-    changed: Vec<Named<'a>>,
+    came: Vec<Named>,
+    went: Vec<Named>,
+    changed: Vec<Named>,
     notes: Vec<String>,
     dry_run: bool,
 }
@@ -170,7 +170,7 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
             shrinks_to: arguments.allow_shrink.then_some(entries.len() as u64),
             published: arguments.published.or(dates.into_iter().map(|(date, _)| date).min()),
             max_age: arguments.max_age.or(before.max_age),
-            entries,
+            entries: entries.into(),
             ..before.clone()
         };
         check(arguments, &list, before).map(|()| list)
@@ -252,8 +252,10 @@ fn find_loss(list: &ListDefinition, before: &ListDefinition) -> Option<String> {
     let aliases =
         |entry: &ListEntry| entry.qualifiers.get("aliases").map_or(0, |it| it.split(';').count());
     let [old, new] = [before, list].map(|list| {
-        let counts =
-            list.entries.iter().filter_map(|it| Some((it.qualifiers.get("id")?, aliases(it))));
+        let counts = list
+            .entries
+            .iter()
+            .filter_map(|it| Some((it.qualifiers.get("id")?.clone(), aliases(&it))));
         counts.collect::<BTreeMap<_, _>>()
     });
     let gone = old.keys().filter(|id| !new.contains_key(*id)).count();
@@ -266,21 +268,21 @@ fn find_loss(list: &ListDefinition, before: &ListDefinition) -> Option<String> {
         .then(|| format!("lose {lost} aliases of entries that stay"))
 }
 
-fn named(entry: &ListEntry) -> Named<'_> {
-    Named { id: entry.qualifiers.get("id").unwrap_or(&entry.value), name: &entry.value }
+fn named(entry: ListEntry) -> Named {
+    Named { id: entry.qualifiers.get("id").unwrap_or(&entry.value).clone(), name: entry.value }
 }
 
-fn compare<'a>(before: &'a ListDefinition, list: &'a ListDefinition) -> Report<'a> {
+fn compare(before: &ListDefinition, list: &ListDefinition) -> Report {
     let [old, new] =
         [before, list].map(|it| it.entries.iter().map(|it| named(it).id).collect::<BTreeSet<_>>());
     let (changed, came) =
-        changed_entries(list, before).into_iter().map(named).partition(|it| old.contains(it.id));
-    let went = before.entries.iter().map(named).filter(|it| !new.contains(it.id)).collect();
+        changed_entries(list, before).into_iter().map(named).partition(|it| old.contains(&it.id));
+    let went = before.entries.iter().map(named).filter(|it| !new.contains(&it.id)).collect();
     let (entries, published) = (list.entries.len(), list.published);
     Report { entries, published, came, went, changed, notes: Vec::new(), dry_run: false }
 }
 
-fn show(report: &Report<'_>, output: &Output) {
+fn show(report: &Report, output: &Output) {
     if output.is_json() {
         return output.json(report);
     }
@@ -290,7 +292,7 @@ fn show(report: &Report<'_>, output: &Output) {
         // At a first import everybody comes.
         let count = if all.len() == *entries { 10 } else { SHOWN_MAX };
         rows.extend(
-            all.iter().take(count).map(|it| [word, it.id, it.name].map(str::to_owned).to_vec()),
+            all.iter().take(count).map(|it| [word, &it.id, &it.name].map(str::to_owned).to_vec()),
         );
         if all.len() > count {
             rows.push(vec![

@@ -25,7 +25,7 @@ function compare({ state, revision, draft }: Saved): Promise<Compared[]> {
     draft.changes.map(async (change) => ({
       ...change,
       at,
-      before: await object(change.kind, change.name, at).catch(unlessMissing),
+      before: change.patch ? null : await object(change.kind, change.name, at).catch(unlessMissing),
     })),
   );
 }
@@ -43,8 +43,20 @@ function Challenger({ change: { kind, name, body }, at }: { change: Change; at?:
   );
 }
 
+/** A change that has only the entries which it removes from a list, or adds to it. */
+function Patch({ change: { name, body } }: { change: Change }): VNode {
+  const { remove = [], add = [] } = body as { remove?: string[]; add?: unknown[] };
+  return (
+    <Card title={`Entries of list ${name}`}>
+      <Diff before={asText("list", { entries: remove })} after={asText("list", { entries: add })} />
+    </Card>
+  );
+}
+
 /** A text need not agree with the value that nodes serve, so an approver sees both. */
-function Difference({ change: { kind, name, body, before, at } }: { change: Compared }): VNode {
+function Difference({ change }: { change: Compared }): VNode {
+  if (change.patch) return <Patch change={change} />;
+  const { kind, name, body, before, at } = change;
   const challenger = (kind === "rollout" && (body as { changes?: Change[] } | null)?.changes) || [];
   const whole = <Diff before={asText(kind, before?.body)} after={asText(kind, body)} />;
   return (

@@ -61,6 +61,7 @@ fn with_values(entry: Entry, catalogue: &Catalogue, bodies: bool) -> Json {
         for field in ["before", "after", "evidence"] {
             line.insert(field.to_owned(), full[field].take());
         }
+        line.extend(full.get_mut("patch").map(|patch| ("patch".to_owned(), patch.take())));
     }
     line
 }

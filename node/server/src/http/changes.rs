@@ -202,7 +202,7 @@ pub(crate) fn reject_cluster_objects(set: &ChangeSet) -> HandlerResult<()> {
 
 /// Converts a change of a request to a change of the log.
 pub(super) fn into_change(change: ObjectChange, flags_strict: bool) -> Change {
-    let mut body = change.body.map(|body| body.get().as_bytes().to_vec());
+    let mut body = change.body.map(|body| String::from(Box::<str>::from(body)).into_bytes());
     if !flags_strict
         && change.kind == ObjectKind::Flag
         && let Some(text) = &mut body
@@ -217,6 +217,7 @@ pub(super) fn into_change(change: ObjectChange, flags_strict: bool) -> Change {
         op: match change.op {
             Operation::Put => Op::Put,
             Operation::Delete => Op::Delete,
+            Operation::Patch => Op::Patch,
         },
         expected_revision: change.expected_revision,
         body,
@@ -228,6 +229,7 @@ pub(super) const fn operation(op: Op) -> Operation {
     match op {
         Op::Put => Operation::Put,
         Op::Delete => Operation::Delete,
+        Op::Patch => Operation::Patch,
     }
 }
 
@@ -352,6 +354,7 @@ pub(super) fn entry_response(entry: &HistoryEntry, bodies: bool) -> api::History
         model: evidence.model.to_hex(),
         at: evidence.at,
     });
+    let patch = entry.patch.as_ref().filter(|_| bodies);
     api::HistoryEntry {
         revision: head.revision,
         log_index: head.log_index,
@@ -365,6 +368,7 @@ pub(super) fn entry_response(entry: &HistoryEntry, bodies: bool) -> api::History
         op: operation(entry.op),
         before: entry.before.as_ref().map(version),
         after: entry.after.as_ref().map(version),
+        patch: patch.and_then(|patch| serde_json::from_slice(&patch.body).ok()),
         evidence: evidence.collect(),
         restores: head.restores.as_ref().map(|restores| restores.to_revision),
     }

@@ -393,3 +393,23 @@ fn the_admin_port_apply_and_the_watched_folder_stop_at_a_guard() {
     eventually(|| node.log(), |log| log.contains(MISSING));
     assert!(!node.get("/v1/objects/list/bad_words").text.contains("raffle"));
 }
+
+#[test]
+fn two_drafts_that_patch_one_guarded_list_merge() {
+    let team = Team::guarded(&["eu", "eu"], &["list"]);
+    team.approve_and_publish("new", &[put("list", "cards", &json!({ "entries": [] }))]);
+    let add = |value: &str| {
+        let body = json!({ "add": [{ "value": value }] });
+        [json!({ "kind": "list", "name": "cards", "op": "patch", "body": body })]
+    };
+    let alone = team.send(1, "operator", "POST /v1/changes", &set(&add("a"))).unwrap();
+    assert_eq!(alone.body["code"], MISSING);
+    let waiting = team.save("releaser", "waiting", &add("a"));
+    team.ok("operator", "POST /v1/drafts/waiting/approve", &waiting);
+    team.approve_and_publish("faster", &add("b"));
+    team.ok("releaser", "POST /v1/drafts/waiting/publish", &waiting);
+    let list = team.get("viewer", "/v1/objects/list/cards?consistency=linearizable");
+    assert_eq!(each(&list["body"]["entries"], "value"), json!(["b", "a"]));
+    let history = team.get("viewer", "/v1/history?kind=list&name=cards");
+    assert_eq!(history["entries"][0]["patch"], add("a")[0]["body"]);
+}

@@ -54,9 +54,9 @@ fn search(list: &ListDefinition, names: &NameList, request: &ScreenRequest) -> C
     let (party, now) = (&request.party, clock::now());
     let bounds = (request.min_score.unwrap_or(0.5), now);
     let (score, found) = names.search(&party.into(), bounds, &mut NameScratch::default());
-    let hits = found.into_iter().map(|found| {
-        let entry = list.entries[found.entry as usize].clone();
-        NameHit::of(&PartyHit { party: 0, name: party.name.clone(), entry, found }, false)
+    let hits = found.into_iter().filter_map(|found| {
+        let entry = list.entries.get(found.entry as usize)?;
+        Some(NameHit::of(&PartyHit { party: 0, name: party.name.clone(), entry, found }, false))
     });
     let stale = list.stale_from().filter(|from| *from <= now);
     let stale = stale.map(|from| format!("the list has been stale since {from}"));

@@ -13,7 +13,8 @@ fn entry(value: &str, qualifiers: &[(&str, &str)], expires: Option<i64>) -> List
 }
 
 fn list(entries: Vec<ListEntry>) -> NameList {
-    NameList::build(&ListDefinition { entries, ..ListDefinition::default() }).unwrap()
+    NameList::build(&ListDefinition { entries: entries.into(), ..ListDefinition::default() })
+        .unwrap()
 }
 
 fn names(values: &[&str]) -> NameList {
@@ -150,7 +151,8 @@ fn every_fault_is_reported() {
         entry(&long, &[], None),
     ];
     let faults =
-        NameList::build(&ListDefinition { entries, ..ListDefinition::default() }).unwrap_err();
+        NameList::build(&ListDefinition { entries: entries.into(), ..ListDefinition::default() })
+            .unwrap_err();
     let paths: Vec<_> = faults.iter().map(|fault| fault.path.as_str()).collect();
     assert_eq!(paths, ["entries[0].qualifiers.aliases", "entries[1].value", "entries[2].value"]);
     assert_eq!(names(&[]).len(), 0);

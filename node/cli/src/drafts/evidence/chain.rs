@@ -137,13 +137,17 @@ impl<'a> Chain<'a> {
         let draft = draft
             .filter(|it| it.content == content_of(it))
             .ok_or("the draft is not the one that was published")?;
-        let is_published = |DraftedChange { kind, name, body, .. }: &&DraftedChange| {
+        let is_published = |DraftedChange { kind, name, body, patch, .. }: &&DraftedChange| {
             let value = (!body.is_null()).then(|| ContentHash::of(body.to_string().as_bytes()));
             let found =
                 self.published.iter().find(|it| it.kind == kind.as_str() && it.name == *name);
             // The leader adds the times of experiments, and their marks in flags.
             found.is_none_or(|it| {
-                hashes(it)[1] == value || ["experiment", "flag"].contains(&kind.as_str())
+                // The audit has the hash of a patched list, and not that of the patch.
+                let is_patched = *patch && hashes(it).iter().all(Option::is_some);
+                is_patched
+                    || hashes(it)[1] == value
+                    || ["experiment", "flag"].contains(&kind.as_str())
             })
         };
         if let Some(DraftedChange { kind, name, .. }) =

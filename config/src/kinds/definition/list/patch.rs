@@ -1,0 +1,139 @@
+//! Patches: changes that carry only the entries which they add to a list or remove from it.
+//!
+//! Every node applies a patch to its own copy of the list, so the resulting bytes must never change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{ListEntries, ListEntry};
+use crate::fault::BoundedFaults;
+use crate::{Code, Fault, Faults};
+
+/// Maximum number of entries and values in a patch.
+const PATCH_ENTRIES_MAX: usize = 100_000;
+
+/// The value of a change with the operation `patch`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ListPatch {
+    /// The values whose entries are removed first. Each must be in the list.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub remove: Vec<String>,
+    /// The entries to append. One that is in the list keeps its place, and gets the new expiry.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub add: Vec<ListEntry>,
+}
+
+/// The effect of a patch on one list. An updated entry counts as removed and added.
+#[derive(Debug, Default)]
+pub struct ListDelta {
+    /// The removed entries by their old positions.
+    pub removed: BTreeMap<usize, ListEntry>,
+    /// The added entries by their new positions.
+    pub added: BTreeMap<usize, ListEntry>,
+    /// The ascending old positions that no updated entry takes.
+    pub(super) gaps: Vec<usize>,
+}
+
+impl ListDelta {
+    /// Returns the new position of an entry that stays as it is.
+    pub(super) fn new_position(&self, old: usize) -> Option<usize> {
+        (!self.removed.contains_key(&old)).then(|| self.shift(old))
+    }
+
+    pub(super) fn shift(&self, old: usize) -> usize {
+        old - self.gaps.partition_point(|gap| *gap < old)
+    }
+}
+
+/// A value with its qualifiers, which separate two parties of one name.
+type Identity<'a> = (&'a str, BTreeMap<&'a String, &'a String>);
+
+/// Registers an entry under its identity and its plain value, unless an earlier entry has them.
+fn register<'a>(places: &mut BTreeMap<Identity<'a>, usize>, entry: &'a ListEntry, at: usize) {
+    places.entry((&entry.value, entry.qualifiers.iter().collect())).or_insert(at);
+    places.entry((&entry.value, BTreeMap::new())).or_insert(at);
+}
+
+impl ListPatch {
+    /// Parses a patch.
+    ///
+    /// # Errors
+    /// The text has another type.
+    pub fn read(text: &[u8]) -> Result<Self, Faults> {
+        crate::error_messages::parse_typed(text).map_err(|fault| vec![fault])
+    }
+
+    /// Computes what the patch does to some entries.
+    ///
+    /// # Errors
+    /// The patch is empty or too long, adds a blank value, or removes an absent one.
+    pub fn delta(&self, entries: &ListEntries) -> Result<ListDelta, Faults> {
+        let removed: BTreeSet<&str> = self.remove.iter().map(String::as_str).collect();
+        let added = self.add.iter().map(|entry| entry.value.as_str());
+        let present = entries.with_values(&added.chain(removed.iter().copied()).collect());
+        self.check(&present)?;
+        let mut delta = ListDelta::default();
+        let mut places = BTreeMap::new();
+        for (position, entry) in &present {
+            if removed.contains(entry.value.as_str()) {
+                delta.removed.insert(*position, entry.clone());
+                delta.gaps.push(*position);
+            } else {
+                register(&mut places, entry, *position);
+            }
+        }
+        let mut written = BTreeMap::new();
+        let mut end = entries.len();
+        for entry in &self.add {
+            let identity = (entry.value.as_str(), entry.qualifiers.iter().collect());
+            let position = places.get(&identity).copied().unwrap_or(end);
+            if position == end {
+                register(&mut places, entry, end);
+                end += 1;
+            }
+            let first = || entries.get(position).unwrap_or_else(|| entry.clone());
+            let target = written.entry(position).or_insert_with(first);
+            target.expires = entry.expires;
+            if entry.expires.is_some() || entry.comment.is_some() {
+                target.comment.clone_from(&entry.comment);
+            }
+        }
+        for (position, entry) in written {
+            let before = entries.get(position);
+            if before.as_ref() != Some(&entry) {
+                delta.removed.extend(before.map(|before| (position, before)));
+                delta.added.insert(delta.shift(position), entry);
+            }
+        }
+        Ok(delta)
+    }
+
+    fn check(&self, present: &[(usize, ListEntry)]) -> Result<(), Faults> {
+        let mut faults = BoundedFaults::default();
+        let count = self.add.len() + self.remove.len();
+        if count == 0 {
+            let message = "a patch needs entries in `add` or values in `remove`";
+            faults.push(Fault::new(Code::MissingKey, "add", message));
+        } else if count > PATCH_ENTRIES_MAX {
+            let message =
+                format!("a patch has at most {PATCH_ENTRIES_MAX} entries, got {count}: split it");
+            faults.push(Fault::new(Code::LimitExceeded, "", message));
+        }
+        for (position, _) in self.add.iter().enumerate().filter(|(_, entry)| entry.is_blank()) {
+            let path = format!("add[{position}].value");
+            faults.push(Fault::new(Code::InvalidValue, path, "an entry needs a value"));
+        }
+        let present: BTreeSet<&String> = present.iter().map(|(_, entry)| &entry.value).collect();
+        for (position, value) in self.remove.iter().enumerate() {
+            if !present.contains(value) {
+                let value = crate::csv::quote_excerpt(value);
+                let message = format!("{value} is not in the list: write it as the list has it");
+                let path = format!("remove[{position}]");
+                faults.push(Fault::new(Code::UnknownReference, path, message));
+            }
+        }
+        if faults.is_empty() { Ok(()) } else { Err(faults.finish()) }
+    }
+}

@@ -1,0 +1,98 @@
+//! The step from changes to their new objects, which for a patch depends on the present list.
+
+use std::sync::Arc;
+
+use verdict_config::definition::{ListDefinition, ListEntry, ListPatch};
+use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
+
+use super::Difference;
+use crate::catalogue::{AppliedPatch, Catalogue, Object, PATCHES_SINCE};
+use crate::command::{Change, ChangeSet, Op};
+use crate::error::ChangeRejected;
+
+/// The most entries of a list that programs without patches can compile.
+const EARLIER_ENTRIES_MAX: usize = 1_000_000;
+
+/// The object after a change, and the history's record of a patch.
+pub(super) type Written = (Option<Arc<Object>>, Option<Arc<AppliedPatch>>);
+
+/// Returns what each change writes.
+pub(super) fn write_all(
+    catalogue: &Catalogue,
+    set: &ChangeSet,
+    objects: &[ObjectId],
+) -> Result<Vec<Written>, ChangeRejected> {
+    let mut all = Vec::with_capacity(objects.len());
+    let mut faults = Faults::new();
+    for (position, (change, id)) in set.changes.iter().zip(objects).enumerate() {
+        match write(catalogue, change, id) {
+            Ok(written) => all.push(written),
+            Err(found) => {
+                let path = format!("changes[{position}].body");
+                faults.extend(found.into_iter().map(|fault| fault.under(&path)));
+            }
+        }
+    }
+    if faults.is_empty() { Ok(all) } else { Err(ChangeRejected::Invalid(faults)) }
+}
+
+fn write(catalogue: &Catalogue, change: &Change, id: &ObjectId) -> Result<Written, Faults> {
+    let Some(body) = &change.body else { return Ok((None, None)) };
+    let revision = catalogue.next_revision();
+    let version = catalogue.version();
+    let too_early = |code, what: &str| {
+        let message = format!(
+            "{what} needs version {PATCHES_SINCE} of the cluster, which has version {version}: \
+             upgrade every node first, and release the version if it is held"
+        );
+        Err(vec![Fault::new(code, "", message)])
+    };
+    if change.op == Op::Put {
+        let object = Object::copied(id.clone(), body, revision);
+        if version < PATCHES_SINCE
+            && id.kind == ObjectKind::List
+            && object.list().is_ok_and(|list| list.entries.len() > EARLIER_ENTRIES_MAX)
+        {
+            let what = format!("a list of more than {EARLIER_ENTRIES_MAX} entries");
+            return too_early(Code::LimitExceeded, &what);
+        }
+        return Ok((Some(Arc::new(object)), None));
+    }
+    if version < PATCHES_SINCE {
+        return too_early(Code::UnknownKey, "a patch");
+    }
+    let before = catalogue.get(id);
+    let (object, undo) = Object::patched(before, body, revision)?;
+    let undo = before.is_some_and(|before| before.is_long()).then_some(undo);
+    Ok((Some(Arc::new(object)), Some(Arc::new(AppliedPatch { body: body.clone(), undo }))))
+}
+
+/// Reduces the values in the difference of a patch to the entries that it changes.
+pub(super) fn narrow(difference: &mut Difference, before: &Object, patch: &[u8]) -> Option<()> {
+    let delta = ListPatch::read(patch).ok()?.delta(&before.list().ok()?.entries).ok()?;
+    let text_of = |entries: Vec<ListEntry>| {
+        let list = ListDefinition { entries: entries.into(), ..ListDefinition::default() };
+        serde_json::to_vec(&list).ok().map(Arc::from)
+    };
+    difference.op = Op::Patch;
+    difference.before.as_mut()?.body = text_of(delta.removed.into_values().collect());
+    difference.after.as_mut()?.body = text_of(delta.added.into_values().collect());
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_patch_waits_for_the_upgrade_of_all_nodes() {
+        let change = Change::patch("l", r#"{"add":[{"value":"a"}]}"#);
+        let id = change.object().unwrap();
+        let mut catalogue = Catalogue::default();
+        let list = Object::copied(id.clone(), br#"{"entries":[]}"#, 1);
+        catalogue.objects.insert(id.clone(), Arc::new(list));
+        assert!(write(&catalogue, &change, &id).is_ok());
+        let faults = write(&catalogue.at_version(PATCHES_SINCE - 1), &change, &id).unwrap_err();
+        assert!(faults[0].message.contains("needs version 12"), "{faults:?}");
+    }
+}

@@ -1,0 +1,53 @@
+//! The history of patched lists.
+//!
+//! Two whole versions of a long list would displace the values of all other objects. So the history
+//! keeps only the way back from each patch, and rebuilds an earlier version from a later one.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use verdict_config::definition::TextUndo;
+
+use super::{Catalogue, HistoryEntry};
+use crate::digest::ContentHash;
+
+/// A patch in the history. Snapshots store it, so its form is fixed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AppliedPatch {
+    /// The patch as its author sent it.
+    pub body: Vec<u8>,
+    /// The way back. A short list has none, because the history keeps its values whole.
+    pub(crate) undo: Option<TextUndo>,
+}
+
+impl HistoryEntry {
+    pub(super) fn undo(&self) -> Option<&TextUndo> {
+        self.patch.as_ref()?.undo.as_ref()
+    }
+}
+
+impl Catalogue {
+    /// Returns the value that a change replaced, if the history retains it.
+    pub(super) fn value_before(&self, entry: &HistoryEntry) -> Option<Arc<[u8]>> {
+        let before = entry.before.as_ref()?;
+        let Some(first) = entry.undo() else { return before.body.clone() };
+        let mut undos = vec![first];
+        let mut whole = self.get(&entry.object).map(|object| &object.body);
+        for later in self.history.of_object_after(&entry.object, entry.head.revision) {
+            let Some(undo) = later.undo() else {
+                whole = later.before.as_ref()?.body.as_ref();
+                break;
+            };
+            undos.push(undo);
+        }
+        let text = undos.iter().rev().try_fold(whole?.to_vec(), |text, undo| undo.apply(text))?;
+        (ContentHash::of(&text) == before.hash).then(|| text.into())
+    }
+
+    /// Returns the bytes of the lists that patches have written after a revision.
+    pub(crate) fn patched_bytes_since(&self, revision: u64) -> u64 {
+        let entries = self.history.entries.range_from(&(revision.saturating_add(1), 0));
+        let patched = entries.filter(|(_, entry)| entry.patch.is_some());
+        patched.filter_map(|(_, entry)| Some(entry.after.as_ref()?.bytes)).sum()
+    }
+}
