@@ -104,7 +104,7 @@ impl ListEntries {
     }
 
     /// Iterates over the entries.
-    pub fn iter(&self) -> impl Iterator<Item = ListEntry> + '_ {
+    pub fn iter(&self) -> impl Iterator<Item = ListEntry> + Clone + '_ {
         (0..self.len()).filter_map(|position| self.get(position))
     }
 
