@@ -183,7 +183,7 @@ async fn records_replay_with_their_version_of_a_patched_list() {
     for (id, patch, hits) in [
         ("add", r#"{"add":[{"value":"STOLEN"}]}"#, json!(["blocked", "large"])),
         ("other", r#"{"remove":["card-7"]}"#, json!(["blocked", "large"])),
-        ("remove", r#"{"remove":["STOLEN"]}"#, json!(["large"])),
+        ("remove", r#"{"remove":["STOLEN"]}"#, json!(["large", "velocity"])),
     ] {
         let chunks = stored_files(&node, "chunk").len();
         propose(&node.handle, id, vec![Change::patch("blocked_cards", patch)]).await.unwrap();

@@ -162,6 +162,8 @@ pub struct ChangeSummary {
     pub changes: Vec<AppliedChange>,
 }
 
+/// The longest value that the entry of a put keeps after a patch has followed it.
+const PATCHED_BASE_BYTES_MAX: u64 = 1 << 20;
 const PAGE_DEFAULT: usize = 100;
 const PAGE_MAX: usize = 1_000;
 /// The most entries that one page scans. It bounds a query for a rare kind.
@@ -190,9 +192,10 @@ impl History {
         self.push(position, entry);
     }
 
-    /// Drops the value that an object's previous change wrote.
+    /// Drops the value that an object's previous change wrote, if a second copy would cost much.
     fn drop_previous_result(&mut self, entry: &HistoryEntry) -> Option<()> {
-        let revision = entry.before.as_ref()?.revision;
+        let revision =
+            entry.before.as_ref().filter(|it| it.bytes > PATCHED_BASE_BYTES_MAX)?.revision;
         let key = (revision, *self.by_object.get(&(entry.object.clone(), revision))?);
         let mut previous = HistoryEntry::clone(self.entries.get(&key)?);
         previous.after.as_mut()?.body.take()?;

@@ -153,8 +153,8 @@ fn write_lines(
                 target.write_all(seal.line(line, false).as_bytes()).map_err(&failed)?;
             }
             let lacks_value = |version: &Json| version.is_object() && version["body"].is_null();
-            summary.without_values +=
-                u64::from(lacks_value(&entry["before"]) || lacks_value(&entry["after"]));
+            let lacks_any = lacks_value(&entry["before"]) || lacks_value(&entry["after"]);
+            summary.without_values += u64::from(lacks_any && entry["patch"].is_null());
             summary.oldest_revision = entry["revision"].as_u64().unwrap_or_default();
             summary.newest_revision = summary.newest_revision.max(summary.oldest_revision);
             summary.entries += 1;
