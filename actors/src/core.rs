@@ -101,6 +101,8 @@ pub(crate) struct SharedCore {
     pub tallies: Tallies,
     pub window_peers: Arc<WindowPeers>,
     pub filling: Arc<Filling>,
+    pub valkey: Option<Arc<crate::windows::valkey::Valkey>>,
+    pub limits: crate::limits::Limits,
     pub log: Arc<dyn Log>,
     pub sources: crate::sources::Sources,
     pub changed_entries: ChangesCache,

@@ -5,7 +5,7 @@
 //!   -> request id known? return its first response (concurrent requests with one id: one decides)
 //!   -> sources and dismissals, if the flow has any                               all calls at once
 //!   -> begin: facts, flags -> windows (a read of shared memory)
-//!   -> homes of exact windows, if the flow has any                               one round trip
+//!   -> Valkey, or the homes of exact windows, if the flow has any                one round trip
 //!   -> rules pool: rules, and the conclusion if no model is needed
 //!   -> models: all calls at once, then the fallbacks of failed ones              one hop per batch
 //!   -> rules pool: late rules and the conclusion, if models ran
@@ -26,6 +26,7 @@ mod rollout;
 mod shadow;
 mod supply;
 mod timing;
+mod valkey;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -137,6 +138,8 @@ struct Decision<'a> {
     readings: Vec<Reading>,
     /// Whether the windows are those of an earlier attempt, so that no home is asked.
     has_first_windows: bool,
+    /// Whether an embedded window lacks events of the past, which Valkey may have.
+    lacks_past: bool,
 }
 
 impl<'a> Decision<'a> {
@@ -163,6 +166,7 @@ impl<'a> Decision<'a> {
             shared_body: 0,
             readings: Vec::new(),
             has_first_windows: false,
+            lacks_past: false,
         }
     }
 
@@ -226,8 +230,9 @@ impl<'a> Decision<'a> {
         let id = self.core.recording.journal.id_for(self.timing.received_at);
         let mut session = self.begin(id, request)?;
         let series = self.read_windows(&mut session);
-        let mut origin = RecordOrigin { request: guard, series, tickets: None };
+        let mut origin = RecordOrigin { request: guard, series, ..RecordOrigin::default() };
         self.read_exact(&mut session, &mut origin).await;
+        self.read_valkey(id, &mut session, Some(&mut origin)).await;
         let features = session.features();
         let decided = self.evaluate(session).await?;
         self.respond(id, decided, features, origin).await
@@ -330,7 +335,7 @@ impl<'a> Decision<'a> {
     }
 
     fn read_windows(&mut self, session: &mut Session) -> ReadSeries {
-        if session.window_queries().is_empty() {
+        if session.window_queries().is_empty() || self.served.flow.definition().uses_valkey() {
             return ReadSeries::new();
         }
         let started = Instant::now();
@@ -343,13 +348,17 @@ impl<'a> Decision<'a> {
             });
         let mut found = self.core.recording.read_windows(session);
         self.leave_out_first_attempt(session, &mut found);
-        let ReadWindows { values, series, complete } = found;
+        let ReadWindows { values, series, complete, may_be_evicted } = found;
+        self.lacks_past = lacks_past;
         let (lag_ms, lacks_member) = horizon.map_or((0, false), |horizon| peers.judge(horizon));
         session.set_windows(values, lag_ms);
         if self.core.filling.is_partial(before) || lacks_member || !complete {
             session.mark_windows_partial();
         } else if lacks_past {
             session.mark_record_partial();
+        }
+        if may_be_evicted {
+            session.mark_windows_failed();
         }
         self.durations.windows = Some(started.elapsed());
         self.durations.starts_us.windows = self.timing.microseconds_until(started) as u32;

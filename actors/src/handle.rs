@@ -6,6 +6,7 @@ mod archive;
 mod batch;
 mod changes;
 mod experiments;
+mod growth;
 mod health;
 pub mod job_access;
 mod journals;

@@ -22,6 +22,7 @@ pub mod holds;
 pub mod journals;
 pub mod labels;
 pub mod learning;
+pub mod limits;
 pub mod monitoring;
 pub mod observation;
 pub mod outbox;

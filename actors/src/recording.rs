@@ -20,6 +20,8 @@ use verdict_journal::{
     RequestGuard, Reservation, Sensitive, SeriesId, StoredRecord,
 };
 use verdict_rules::WindowRead;
+use verdict_windows::Query;
+use verdict_windows::valkey::Key;
 
 pub(crate) use events::{UnitEvents, exposure_events};
 pub use response::DecisionResponse;
@@ -47,6 +49,8 @@ pub(crate) struct ReadWindows {
     /// Whether every value counts all requests of its window. A series keeps only the window that ends
     /// with its newest request, so a window in the past may be incomplete.
     pub complete: bool,
+    /// Whether an eviction may be the cause of that.
+    pub may_be_evicted: bool,
 }
 
 /// Data that the node adds to a decision before it is written.
@@ -73,6 +77,8 @@ pub(crate) struct RecordOrigin {
     pub series: ReadSeries,
     /// Tickets of the request's exact windows.
     pub tickets: Option<crate::windows::exact::Tickets>,
+    /// Its reservations in Valkey.
+    pub reserved: Option<crate::windows::valkey::Reserved>,
 }
 
 /// Result of waiting for a request id.
@@ -184,25 +190,34 @@ impl Recording {
         })
     }
 
-    /// Returns the values of a session's windows, and the series read.
-    pub(crate) fn read_windows(&self, session: &Session) -> ReadWindows {
-        let as_of = session.as_of();
+    /// Returns the series of a session's windows.
+    pub(crate) fn series_of_session(&self, session: &Session) -> ReadSeries {
         let mut keys =
             RequestKeys { journal: &self.journal, flow: session.flow(), keys: SmallVec::new() };
-        let mut complete = true;
-        let read = |query: &WindowQuery| {
-            let series = keys.next_series(query);
-            let reading = self.journal.read_series(series, &query.read, as_of);
-            complete &= reading.as_ref().is_none_or(|reading| reading.complete);
-            let value = reading.and_then(|reading| reading.value.ok());
-            (value, (Arc::clone(&query.read), series))
+        session
+            .window_queries()
+            .iter()
+            .map(|query| (Arc::clone(&query.read), keys.next_series(query)))
+            .collect()
+    }
+
+    /// Returns the values of a session's windows, and the series read.
+    pub(crate) fn read_windows(&self, session: &Session) -> ReadWindows {
+        let series = self.series_of_session(session);
+        let (mut complete, mut may_be_evicted) = (true, false);
+        let read = |(read, series): &(Arc<WindowRead>, SeriesId)| {
+            let query = Query::of(series.name(), read, session.as_of())?;
+            let reading = self.journal.windows().read(query);
+            complete &= reading.complete;
+            may_be_evicted |= !reading.complete && self.journal.windows().may_be_evicted(query);
+            reading.value.ok()
         };
-        let (values, series) = session.window_queries().iter().map(read).unzip();
-        ReadWindows { values, series, complete }
+        let values = series.iter().map(read).collect();
+        ReadWindows { values, series, complete, may_be_evicted }
     }
 
     /// Returns the series of an event. Most series were already read for the same request.
-    fn series_of(&self, flow: &str, event: &WindowEvent, read: &ReadSeries) -> SeriesId {
+    pub(crate) fn series_of(&self, flow: &str, event: &WindowEvent, read: &ReadSeries) -> SeriesId {
         let known = read.iter().find(|(read, _)| Arc::ptr_eq(read, &event.read));
         match known.filter(|_| event.read.adds_to_read_series()) {
             Some((_, series)) => *series,
@@ -220,7 +235,7 @@ impl Recording {
         options: RecordOptions<'_>,
     ) -> Result<(SerializedDecision, Appended), RuntimeError> {
         let RecordOptions { took_us, stale, lease, cluster_version, unit_events } = options;
-        let RecordOrigin { request, series, tickets } = origin;
+        let RecordOrigin { request, series, tickets, reserved } = origin;
         let unit = decided.unit.take();
         let window_events = std::mem::take(&mut decided.window_events);
         let sealed = decided.seal(took_us, stale).map_err(record_error)?;
@@ -256,6 +271,9 @@ impl Recording {
             window_events: &events,
         };
         let appended = self.journal.append_with_events(record, unit_events)?;
+        if let Some(mut reserved) = reserved {
+            reserved.keys.retain(|key| events.iter().all(|it| Key::of(it.series.name()) != *key));
+        }
         if let Some(tickets) = tickets {
             tickets.settle(|series| events.iter().any(|event| event.series.name() == series));
         }

@@ -174,13 +174,14 @@ impl RuntimeOptions {
                 sync_ms_max: journal.sync_interval_ms,
                 request_hours: journal.request_id_hours,
                 window_series_max: journal.window_keys_max,
+                window_bytes_max: journal.window_bytes_max,
                 window_requests_max: settings.windows.request_ids_max,
                 ..JournalOptions::default()
             },
             archive: None,
             copy: journal.copy,
             wait_for_copy: journal.wait_for_copy,
-            windows: settings.windows,
+            windows: settings.windows.clone(),
             monitoring: settings.monitoring.clone(),
             revision_wait: Duration::from_secs(5),
             stale_after: Duration::from_millis(settings.cluster.stale_after_ms),
@@ -228,6 +229,10 @@ impl Runtime {
         let sources =
             sources.map_err(|it| StartError::Journal { code: it.code, detail: it.to_string() })?;
         let journal = journals.own.clone();
+        *filling.inherited.lock() = journals.owned().split_off(1);
+        let valkey = crate::windows::valkey::Valkey::new(journal.clone(), Arc::clone(&filling));
+        let valkey =
+            valkey.map_err(|it| StartError::Journal { code: it.code, detail: it.to_string() })?;
         let rules = Pool::new(PoolOptions {
             name: "rules",
             workers: workers_or_cores(options.rules_workers),
@@ -263,14 +268,17 @@ impl Runtime {
             reporter.child(),
         ];
         children.extend(options.monitoring.enabled.then(|| monitor.child()));
+        children.extend(valkey.as_ref().map(|valkey| valkey.child()));
         let root =
             Supervisor::start_root(Arc::clone(&tree), children).await.map_err(StartError::Tree)?;
         let is_alone = options.log.members().members.len() <= 1;
         let exact =
-            ExactWindows::new(options.node_id.into(), is_alone, options.windows, spawner.clone());
+            ExactWindows::new(options.node_id.into(), is_alone, &options.windows, spawner.clone());
         let shared = SharedCore {
             sources,
             changed_entries: Default::default(),
+            valkey: valkey.clone(),
+            limits: Default::default(),
             journals,
             copying: Copying::new(options.copy, options.wait_for_copy),
             is_misplaced: false.into(),
@@ -329,6 +337,9 @@ impl Runtime {
         drop(handle.supervise(filler).await);
         drop(handle.supervise(retention).await);
         filling.wait_for_own_parts().await;
+        if let Some(valkey) = valkey {
+            valkey.wait_for_start().await;
+        }
         Ok((handle, StartReport { journal: recovery }))
     }
 }
@@ -374,7 +385,7 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
     let serving =
         Publisher::first_state(&catalogue, &inference, options.rule_limits, &options.compiled)
             .map_err(StartError::Catalogue)?;
-    let window_peers = Arc::new(WindowPeers::open(journal.folder(), options.windows));
+    let window_peers = Arc::new(WindowPeers::open(journal.folder(), options.windows.clone()));
     let filling =
         Arc::new(Filling::open(journal.clone(), &recovery, window_peers, &serving.state()));
     Recording { journal: journal.clone() }.store_first_flows(&serving.state());

@@ -6,3 +6,4 @@ pub(crate) mod filling;
 pub(crate) mod labels;
 pub mod peers;
 pub mod readings;
+pub(crate) mod valkey;

@@ -488,6 +488,65 @@ tests:
     alert_rule_test:
       - { alertname: VerdictMemoryHigh, eval_time: 1h, exp_alerts: [] }
 
+  - name: LimitNear fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_limit_used{job="verdict",instance="a",limit="holds"}', values: 80x60 }
+      - { series: 'verdict_limit_max{job="verdict",instance="a",limit="holds"}', values: 100x60 }
+    alert_rule_test:
+      - alertname: VerdictLimitNear
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a, limit: holds }
+            exp_annotations:
+              summary: A limit is 80 % full. `verdict doctor` names the remedy.
+              runbook: docs/runbook.md#verdictlimitnear
+  - name: LimitNear does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_limit_used{job="verdict",instance="a",limit="holds"}', values: 79x60 }
+      - { series: 'verdict_limit_max{job="verdict",instance="a",limit="holds"}', values: 100x60 }
+    alert_rule_test:
+      - { alertname: VerdictLimitNear, eval_time: 1h, exp_alerts: [] }
+
+  - name: WindowsEvicted fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_windows_evicted_total{job="verdict",instance="a"}', values: 0+1x60 }
+    alert_rule_test:
+      - alertname: VerdictWindowsEvicted
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a }
+            exp_annotations:
+              summary: Windows are evicted, so limits count too little. Raise their budgets.
+              runbook: docs/runbook.md#verdictwindowsevicted
+  - name: WindowsEvicted does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_windows_evicted_total{job="verdict",instance="a"}', values: 7x60 }
+    alert_rule_test:
+      - { alertname: VerdictWindowsEvicted, eval_time: 1h, exp_alerts: [] }
+
+  - name: WindowsUnavailable fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_windows_unavailable_total{job="verdict",instance="a"}', values: 0+1x60 }
+    alert_rule_test:
+      - alertname: VerdictWindowsUnavailable
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a }
+            exp_annotations:
+              summary: Decisions lack their windows. Check Valkey.
+              runbook: docs/runbook.md#verdictwindowsunavailable
+  - name: WindowsUnavailable does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_windows_unavailable_total{job="verdict",instance="a"}', values: 7x60 }
+    alert_rule_test:
+      - { alertname: VerdictWindowsUnavailable, eval_time: 1h, exp_alerts: [] }
+
   - name: CertificateEnds fires
     interval: 1m
     input_series:

@@ -51,6 +51,27 @@ groups:
         annotations:
           summary: The node uses over 90 % of its memory. Give it more, or lower its budgets.
           runbook: docs/runbook.md#verdictmemoryhigh
+      - alert: VerdictLimitNear
+        expr: verdict_limit_used / verdict_limit_max >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A limit is 80 % full. `verdict doctor` names the remedy.
+          runbook: docs/runbook.md#verdictlimitnear
+      - alert: VerdictWindowsEvicted
+        expr: increase(verdict_windows_evicted_total[15m]) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Windows are evicted, so limits count too little. Raise their budgets.
+          runbook: docs/runbook.md#verdictwindowsevicted
+      - alert: VerdictWindowsUnavailable
+        expr: increase(verdict_windows_unavailable_total[2m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Decisions lack their windows. Check Valkey.
+          runbook: docs/runbook.md#verdictwindowsunavailable
       - alert: VerdictCertificateEnds
         expr: verdict_certificate_end_seconds - time() < 7 * 86400
         for: 5m

@@ -320,7 +320,7 @@ impl Settings {
     }
 
     /// Returns the numeric settings with their minimum and maximum values.
-    fn ranges(&self) -> [(&'static str, u64, u64, u64); 40] {
+    fn ranges(&self) -> [(&'static str, u64, u64, u64); 41] {
         let (http, rules) = (&self.http, &self.rules);
         let (inference, journal) = (&self.inference, &self.journal);
         [
@@ -363,6 +363,7 @@ impl Settings {
             ),
             ("journal.retention_days", u64::from(journal.retention_days), 1, 3_660),
             ("journal.sync_interval_ms", journal.sync_interval_ms, 1, 10_000),
+            ("journal.window_bytes_max", journal.window_bytes_max, 1 << 20, 1 << 40),
             ("journal.window_keys_max", journal.window_keys_max as u64, 1_000, 100_000_000),
             ("cluster.stale_after_ms", self.cluster.stale_after_ms, 100, 3_600_000),
             ("cluster.round_trip_ms", self.cluster.round_trip_ms, 0, 2_000),

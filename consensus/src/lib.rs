@@ -89,6 +89,7 @@ pub use state_folder::{check_state_folder, write_whole};
 pub use status::{ClockDoubt, ClusterStatus, LogStatus, PeerStatus};
 pub use transport::{NoPeers, Peer, PeerChannel, PeerError, PeerFuture, PeerTransport};
 pub use unit_key::UnitKey;
+pub use validate::holds::HOLDS_MAX;
 pub use validate::holds::HOLDS_SINCE;
 pub use validate::{DefinitionValidator, NoValidation, Validator};
 pub use verdict_config::OrderedMap;

@@ -27,6 +27,7 @@ pub mod retries;
 pub mod schedule;
 pub mod screening;
 pub mod services;
+pub mod valkey;
 pub mod windows;
 
 pub use verdict_harness::{cluster, http, links};

@@ -22,6 +22,22 @@ pub struct Machine {
     /// Whether the setting `cluster.id` keeps this node from founding a cluster.
     #[serde(default)]
     pub has_cluster_id: bool,
+    /// The limits that growth reaches, as far as this node measures them.
+    #[serde(default)]
+    pub limits: Vec<GrowthLimit>,
+}
+
+/// A limit that growth reaches.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct GrowthLimit {
+    /// Its name.
+    pub name: String,
+    /// The used amount.
+    pub used: u64,
+    /// The whole amount.
+    pub max: u64,
+    /// What an operator should do; `null` below 80 %.
+    pub remedy: Option<String>,
 }
 
 /// The memory of a process.

@@ -46,6 +46,7 @@ fn windows() -> [WindowRead; 3] {
         text: text.to_owned(),
         exact: false,
         named: None,
+        storage: Default::default(),
     };
     [
         read(WindowFunction::Count, r#"window_count("24h", card)"#),

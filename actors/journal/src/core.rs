@@ -55,6 +55,7 @@ pub struct JournalCore {
     /// Signal after each frame with events.
     pub events_written: tokio::sync::Notify,
     pub windows: Windows,
+    pub valkey: super::valkey_outbox::ValkeyOutbox,
     pub series_names: SeriesNames,
     /// Segments, oldest first. The last one is active.
     pub segments: RwLock<Vec<Arc<Segment>>>,
@@ -171,6 +172,7 @@ impl JournalCore {
             key,
             windows,
         };
+        let for_valkey = super::valkey_outbox::entries_of_record(&self.keys, &head, &events);
         let position = self.write(
             KIND_RECORD,
             NewEvents { received_ms: record.at.0, events: unit_events },
@@ -181,6 +183,7 @@ impl JournalCore {
             },
             |index, offset| {
                 index.push_record(&head, offset);
+                self.valkey.push(offset, for_valkey);
                 let request = head.request.map(|(request, _)| (request, head.id));
                 let recorded = Recorded { flow: record.flow, events: &events, request };
                 self.windows.record(&self.keys, recorded, self.now());
@@ -193,6 +196,10 @@ impl JournalCore {
     /// Returns the window of each event, or none if the events must stay in a compacted record.
     fn window_ids(&self, record: &NewRecord<'_>, counted: &[SeriesEvent]) -> Vec<u64> {
         if !self.retention.current.load().policy.may_compact || self.keys.window_key().is_none() {
+            return Vec::new();
+        }
+        // No checkpoint has these, and Valkey may need them again.
+        if counted.iter().any(|event| event.in_valkey) {
             return Vec::new();
         }
         let flow = record.flow.strip_prefix(super::IMPORT_PREFIX).unwrap_or(record.flow);
@@ -332,6 +339,7 @@ impl JournalCore {
             Err(error) => return Err(error),
         };
         self.sync.record_segment();
+        self.valkey.segment.store(number, Ordering::Relaxed);
         self.segments.write().push(Arc::clone(&next));
         if !self.windows.is_resting() {
             self.windows.begin_checkpoint(&self.keys, (number, FILE_HEAD_BYTES as u64));

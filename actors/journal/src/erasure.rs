@@ -147,6 +147,12 @@ impl Journal {
         self.core().retention().unscrubbed.clone()
     }
 
+    /// Returns the number of erased units that the journal remembers.
+    #[must_use]
+    pub fn erased_units(&self) -> usize {
+        self.core().tombstones.count()
+    }
+
     /// Returns the time for a new order to erase a unit. It is later than that of every earlier
     /// order.
     #[must_use]

@@ -18,6 +18,7 @@ use verdict_config::{TimestampMs, Value};
 use verdict_rules::WindowRead;
 use verdict_rules::window::{WindowMeasure, WindowSpan};
 pub use verdict_windows::{Event as SeriesEvent, EventValue, canonical_bytes};
+use verdict_windows::{UnitTag, valkey};
 
 use super::keys::{Keys, unit_tag};
 use super::record::{NewWindowEvent, SeriesId};
@@ -58,6 +59,15 @@ fn name_series(
     let (flow, fields) = (read.counted_flow(flow), read.series_text());
     let parts = [flow.as_bytes(), measure.as_slice(), fields.as_bytes(), &canonical_bytes(key)];
     let name = hash(b"window series", &parts);
+    if read.storage.in_valkey {
+        let unit = read.unit_of(key);
+        let is_pair = unit.is_some() && read.key_fields().len() > 1;
+        let tag = match unit {
+            Some(unit) => unit_tag(&unit, hash),
+            None => UnitTag::of(hash(b"window group", &[parts[0], parts[3]])),
+        };
+        return SeriesId(valkey::series_name(tag, is_pair, name));
+    }
     SeriesId(read.unit_of(key).map_or(name, |unit| unit_tag(&unit, hash).put_on(name)))
 }
 
@@ -88,6 +98,8 @@ pub fn events_of(
             at: event.at,
             value: event.value.and_then(|value| event_value(keys, measure, value)),
             settled: event.settled.cloned().map(Box::new),
+            // Before the window key, no other node could compute the name. Filling sends such an event later.
+            in_valkey: event.read.storage.in_valkey && keys.window_key().is_some(),
         });
     }
     (events, refused)
@@ -98,6 +110,8 @@ const EVENT_BYTES: usize = 50;
 const WINDOW_FOLLOWS: [u8; 8] = [0; 8];
 const ONLY_WINDOWS: [u8; 16] = [255; 16];
 const LAST_TAG: u8 = 5;
+/// The bit in the measure of an event whose series is in Valkey.
+const IN_VALKEY: u8 = 0x80;
 
 /// Returns the id of a flow's window. Windows with one series for a key have one id.
 pub fn window_id(flow: &str, read: &WindowRead) -> u64 {
@@ -105,6 +119,7 @@ pub fn window_id(flow: &str, read: &WindowRead) -> u64 {
     hasher.write(read.counted_flow(flow).as_bytes());
     hasher.write(&[0, measure_number(WindowMeasure::of(read.function))]);
     hasher.write(read.series_text().as_bytes());
+    hasher.write(read.storage_text().as_bytes());
     hasher.finish()
 }
 
@@ -147,7 +162,7 @@ pub fn encode(keys: &Keys, record: u128, events: &[SeriesEvent], windows: &[u64]
             bytes.extend_from_slice(&window.to_le_bytes());
         }
         bytes.extend_from_slice(&event.series.to_le_bytes());
-        bytes.push(measure_number(event.measure));
+        bytes.push(measure_number(event.measure) | if event.in_valkey { IN_VALKEY } else { 0 });
         bytes.extend_from_slice(&u64::from(event.span).to_le_bytes());
         bytes.extend_from_slice(&event.at.0.to_le_bytes());
         let (tag, mut value) = match &event.value {
@@ -200,7 +215,7 @@ fn decode_next(keys: &Keys, record: u128, rest: &mut &[u8]) -> Option<SeriesEven
     }
     let bytes = rest.split_off(..EVENT_BYTES)?;
     let series = u128::from_le_bytes(bytes[..16].try_into().ok()?);
-    let measure = match bytes[16] {
+    let measure = match bytes[16] & !IN_VALKEY {
         0 => WindowMeasure::Events,
         1 => WindowMeasure::Amounts,
         2 => WindowMeasure::Values,
@@ -231,6 +246,7 @@ fn decode_next(keys: &Keys, record: u128, rest: &mut &[u8]) -> Option<SeriesEven
         at: TimestampMs(i64::from_le_bytes(bytes[25..33].try_into().ok()?)),
         value,
         settled: None,
+        in_valkey: bytes[16] & IN_VALKEY != 0,
     })
 }
 

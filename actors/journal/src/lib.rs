@@ -85,6 +85,8 @@ mod sync;
 mod synced_length;
 mod tail;
 mod tombstones;
+mod valkey_access;
+mod valkey_outbox;
 mod window_access;
 mod window_checkpoints;
 mod window_events;
@@ -144,6 +146,8 @@ pub use sender::Sender;
 pub use series_names::KeyWindows;
 pub use space::{default_bytes_max, disk_space, stored_bytes, trim_if_full};
 pub use tail::{EventBatch, EventFrame};
+pub use tombstones::TOMBSTONES_MAX;
+pub use valkey_outbox::{ValkeyOutbox, ValkeyStart};
 
 use self::core::{Counts, JournalCore, Writer};
 
@@ -243,7 +247,14 @@ impl Journal {
             release: release::Release::open(folder, &mut recovered.report.damage)?,
             events_written: tokio::sync::Notify::new(),
             windows: recovered.windows,
-            series_names: series_names::SeriesNames::new(options.window_series_max),
+            valkey: ValkeyOutbox::open(
+                folder,
+                Place::new(writer.segment.number, writer.offset as u32),
+                clock(),
+            ),
+            series_names: series_names::SeriesNames::new(
+                options.window_series_max.min(series_names::NAMES_MAX),
+            ),
             segments: RwLock::new(recovered.segments),
             writer: Mutex::new(writer),
             sync: sync::GroupCommit::new(folder, &options)?,

@@ -76,6 +76,8 @@ pub struct JournalOptions {
     pub request_hours: u32,
     /// Maximum window series, one per window and key. The longest inactive are dropped first.
     pub window_series_max: usize,
+    /// Maximum memory of these series.
+    pub window_bytes_max: u64,
     /// Number of own request ids, and of those of other nodes, that are kept for retries across nodes.
     pub window_requests_max: usize,
     /// Maximum milliseconds that an event may be ahead of the clock. Windows ignore later events.
@@ -96,6 +98,7 @@ impl Default for JournalOptions {
             unsynced_bytes_max: 64 << 20,
             request_hours: 24,
             window_series_max: 100_000,
+            window_bytes_max: u64::MAX,
             window_requests_max: 500_000,
             window_ahead_ms_max: 300_000,
             search_rows_max: 500_000,

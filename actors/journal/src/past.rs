@@ -48,7 +48,7 @@ impl Counted {
 /// Changes of this node's series that old records ask for.
 #[derive(Debug, Default)]
 pub struct PastEvents {
-    events: Vec<SeriesEvent>,
+    pub(super) events: Vec<SeriesEvent>,
     /// Series under the node's own name, each with its new name unless it is dropped.
     old_series: Vec<(SeriesId, Option<SeriesId>)>,
 }
@@ -103,15 +103,16 @@ impl Journal {
         let read = |(kind, payload): (u8, Vec<u8>)| {
             let (head, _) =
                 read_head::<RecordHead>(Parts::split(kind, &payload).ok()?.plain).ok()?;
-            if place.segment() < core.windows.counted_from {
-                return Some(Counted::default());
-            }
+            let is_counted = place.segment() >= core.windows.counted_from;
             if let Some(mut windows) = events::stripped_windows(&head.windows) {
                 let position = (place.segment(), place.offset().into());
-                windows.retain(|_| core.keys.window_key().is_some_and(|key| position >= key.since));
+                windows.retain(|_| {
+                    is_counted && core.keys.window_key().is_some_and(|key| position >= key.since)
+                });
                 return Some(Counted { series: Vec::new(), windows });
             }
-            let events = events::decode(&core.keys, head.id, &head.windows)?;
+            let mut events = events::decode(&core.keys, head.id, &head.windows)?;
+            events.retain(|event| is_counted || event.in_valkey);
             Some(events.iter().map(|event| SeriesId(event.series)).collect::<Vec<_>>().into())
         };
         Ok(self.frame_at(place)?.and_then(read))

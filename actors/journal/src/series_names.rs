@@ -22,6 +22,8 @@ use super::keys::Keys;
 use super::record::SeriesId;
 
 const SHARDS: usize = 16;
+/// The most names in memory. One takes as much as a small series, and only saves a hash.
+pub const NAMES_MAX: usize = 65_536;
 
 /// Map whose keys are random or keyed hashes. It uses them as they are and does not hash them again.
 pub type HashedMap<V> = HashMap<u128, V, BuildHasherDefault<LowHalf>>;
@@ -124,6 +126,7 @@ mod tests {
             text: text.to_owned(),
             exact: false,
             named: None,
+            storage: Default::default(),
         })
     }
 

@@ -17,7 +17,7 @@ pub const FILE_NAME: &str = "tombstones";
 const MARKER_NAME: &str = "tombstones-kept";
 const ENTRY_BYTES: usize = 44;
 /// Maximum tombstones of a node.
-const TOMBSTONES_MAX: usize = 16_000_000;
+pub const TOMBSTONES_MAX: usize = 16_000_000;
 
 /// The last erasure of a unit. Times are milliseconds since the epoch.
 #[derive(Debug, Clone, Copy)]
@@ -109,6 +109,10 @@ impl Tombstones {
         self.units.read().get(&unit).is_some_and(|known| known.ordered_ms >= ordered_ms)
     }
 
+    pub fn count(&self) -> usize {
+        self.units.read().len()
+    }
+
     /// Stores a tombstone durably, unless the unit has one of this order. Blocking.
     pub fn add(&self, unit: UnitId, mut tombstone: Tombstone) -> Result<(), JournalError> {
         let _writing = self.writing.lock();
@@ -117,7 +121,10 @@ impl Tombstones {
             Some(known) if known.ordered_ms == tombstone.ordered_ms => return Ok(()),
             Some(known) => tombstone.until_ms = tombstone.until_ms.max(known.until_ms),
             None if self.units.read().len() >= TOMBSTONES_MAX => {
-                return Err(JournalError::Overloaded);
+                let detail = format!(
+                    "the limit erasures is reached, with {TOMBSTONES_MAX} units: keep records for fewer days"
+                );
+                return Err(JournalError::Io { file: FILE_NAME.to_owned(), detail });
             }
             None => {}
         }

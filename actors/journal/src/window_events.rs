@@ -53,7 +53,7 @@ impl Journal {
             flow: flow.to_owned(),
             windows: events::encode(&core.keys, once, &events, &[]),
         };
-        core.write_window_events(&head, None, || core.count_events_of(flow, &events)).map(Some)
+        core.write_window_events(&head, &[], || core.count_events_of(flow, &events)).map(Some)
     }
 
     /// Returns the series that the frame with the id `once` counted; `None` without one. Blocking.
@@ -77,7 +77,7 @@ impl Journal {
             return Ok(());
         }
         let head = WindowEventsHead { takes_out: true, received_ms: core.now().0, ..head };
-        core.write_window_events(&head, None, || core.windows.store.take_out(once, &events))
+        core.write_window_events(&head, &[], || core.windows.store.take_out(once, &events))
             .map(drop)
     }
 
@@ -121,7 +121,7 @@ impl Journal {
             windows: events::encode(&core.keys, stored.id.0, &events, &[]),
         };
         let take_out = || core.windows.store.take_out(head.id, &events);
-        core.write_window_events(&head, Some(correction), take_out).map(drop)
+        core.write_window_events(&head, &correction.0.to_le_bytes(), take_out).map(drop)
     }
 
     /// Returns whether the events of a decision were taken out as a double. Blocking.
@@ -139,7 +139,9 @@ impl JournalCore {
         let names = self.windows.store.series_of_unit(unit);
         let id = unit.put_on(ordered.0.cast_unsigned().into());
         let _turn = self.windows.frame_turn.lock();
-        if names.is_empty() || self.has_window_events(id, false)? {
+        if (names.is_empty() && self.valkey.start().is_none())
+            || self.has_window_events(id, false)?
+        {
             return Ok(());
         }
         let head = WindowEventsHead {
@@ -149,8 +151,7 @@ impl JournalCore {
             flow: ERASURE_FLOW.to_owned(),
             windows: Vec::new(),
         };
-        self.write_window_events(&head, None, || self.windows.store.erase(&names, ordered))
-            .map(drop)
+        self.write_window_events(&head, &[], || self.windows.store.erase(&names, ordered)).map(drop)
     }
 
     /// Returns the frame with the id `once`, and those of its events that the windows have counted.
@@ -168,7 +169,10 @@ impl JournalCore {
             let (head, _) = read_head::<WindowEventsHead>(&payload).map_err(|_| corrupted())?;
             let events = events::decode(&self.keys, once, &head.windows).ok_or_else(corrupted)?;
             let is_counted = segment.number >= self.windows.counted_from;
-            return Ok(Some((head, events.into_iter().filter(|_| is_counted).collect())));
+            return Ok(Some((
+                head,
+                events.into_iter().filter(|it| is_counted || it.in_valkey).collect(),
+            )));
         }
         Ok(None)
     }
@@ -183,22 +187,25 @@ impl JournalCore {
         Ok(false)
     }
 
-    /// Writes a frame, and runs `count` before another frame is written. The id of a double's first
-    /// decision follows the head, where older programs ignore it.
-    fn write_window_events(
+    /// Writes a frame, and runs `count` before another frame is written. `rest` follows the head,
+    /// where older programs ignore it: the id of a double's first decision, or the cursor of a fill.
+    pub(super) fn write_window_events(
         &self,
         head: &WindowEventsHead,
-        first: Option<DecisionId>,
+        rest: &[u8],
         count: impl FnOnce(),
     ) -> Result<Appended, JournalError> {
+        let for_valkey =
+            super::valkey_outbox::entries_of_events(&self.keys, head).unwrap_or_default();
         let none = NewEvents { received_ms: head.received_ms, events: &[] };
         let position = self.write(
             KIND_WINDOW_EVENTS,
             none,
             head,
-            |buffer| buffer.extend(first.into_iter().flat_map(|first| first.0.to_le_bytes())),
+            |buffer| buffer.extend_from_slice(rest),
             |index, offset| {
                 index.push_window_events(head, offset);
+                self.valkey.push(offset, for_valkey);
                 count();
             },
         )?;
@@ -225,7 +232,8 @@ impl JournalCore {
         let events = events::decode(&self.keys, id.0, &windows).unwrap_or_default();
         let (received_ms, flow) = (self.now().0, flow.into_owned());
         let head = WindowEventsHead { id: id.0, takes_out: true, received_ms, flow, windows };
-        self.write_window_events(&head, self.announced_first(id), || {
+        let first = self.announced_first(id).map(|first| first.0.to_le_bytes());
+        self.write_window_events(&head, first.as_slice().as_flattened(), || {
             store.take_out(id.0, &events)
         })?;
         Ok(!events.is_empty())

@@ -115,6 +115,12 @@ fn group_by_shard(events: &[Event]) -> BTreeMap<u16, (Vec<usize>, Vec<&Event>)> 
 }
 
 impl RowStore {
+    /// Returns its limits.
+    #[must_use]
+    pub const fn settings(&self) -> &ExperimentsSettings {
+        &self.settings
+    }
+
     /// Sets the experiments, without waiting for rows or the disk. `kept` includes drafts.
     /// [`Self::maintain`] deletes the rows of `deleted_runs`, and those of other runs after a grace.
     pub fn set_designs(&self, kept: &[Arc<Design>], deleted_runs: &[u64]) {

@@ -24,7 +24,7 @@ impl Decision<'_> {
     /// Replaces the exchanged values of a session's exact windows by those of their homes, and
     /// reserves the decision's events there. `origin` has the series that the session has read.
     pub(super) async fn read_exact(&mut self, session: &mut Session, origin: &mut RecordOrigin) {
-        if !session.window_queries().iter().any(|query| query.read.exact) {
+        if !session.window_queries().iter().any(|it| it.read.exact && !it.read.storage.in_valkey) {
             return;
         }
         if self.has_first_windows {

@@ -172,7 +172,7 @@ impl<'a> RolloutRequest<'a> {
         let mut pending = self.begin_sample(RolloutArm::Canary);
         challenger.timing.deadline = self.half_time();
         let begun = begin(&mut challenger, self.id, request.clone(), self.exposure.clone());
-        let session = reserve(&mut challenger, &mut self.origin, begun).await;
+        let session = reserve(&mut challenger, self.id, &mut self.origin, begun).await;
         let first = challenger.attempt(session).await;
         pending.result = Some(first.result.clone());
         if !first.result.error {
@@ -226,8 +226,11 @@ impl<'a> RolloutRequest<'a> {
         }
         // The record of this request changes the windows, so the other flow reads them before it.
         let mut session = begin(&mut other, self.id, request.clone(), None).ok().map(|it| it.0);
+        if let Some(session) = &mut session {
+            other.read_valkey(self.id, session, None).await;
+        }
         let begun = begin(&mut self.own, self.id, request, self.exposure.clone());
-        let own = reserve(&mut self.own, &mut self.origin, begun).await;
+        let own = reserve(&mut self.own, self.id, &mut self.origin, begun).await;
         if let (Some(session), Ok(own)) = (&mut session, &own) {
             session.share_windows(own);
         }
@@ -278,7 +281,7 @@ impl<'a> RolloutRequest<'a> {
 
     async fn attempt_own(&mut self, request: DecideRequest) -> Attempt {
         let begun = begin(&mut self.own, self.id, request, self.exposure.clone());
-        let session = reserve(&mut self.own, &mut self.origin, begun).await;
+        let session = reserve(&mut self.own, self.id, &mut self.origin, begun).await;
         self.own.attempt(session).await
     }
 
@@ -320,11 +323,13 @@ fn begin(
 /// Keeps the series of a session whose decision may be recorded, and reserves its exact windows.
 async fn reserve(
     decision: &mut Decision<'_>,
+    id: DecisionId,
     origin: &mut RecordOrigin,
     begun: Begun,
 ) -> Result<Session, RuntimeError> {
     let (mut session, series) = begun?;
     origin.series = series;
     decision.read_exact(&mut session, origin).await;
+    decision.read_valkey(id, &mut session, Some(origin)).await;
     Ok(session)
 }

@@ -327,6 +327,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
             report.faults.extend(state.flipped_risks(&serving));
             report.faults.extend(outside::shrinking_lists(&change_set.changes, &objects, &serving));
             report.findings.extend(outside::unusable_sources(core, &state));
+            report.faults.extend(outside::unusable_valkey(core, &state, &serving));
             let models = NodeModels(&core.inference);
             report.flow_tests = run_flow_tests(&state, Some(&serving), &models);
             let ids: Vec<_> = change_set.changes.iter().filter_map(|it| it.object().ok()).collect();

@@ -54,7 +54,13 @@ pub struct RuntimeStatus {
     pub tree: TreeNode,
 }
 
-impl Health<'_> {
+impl<'a> Health<'a> {
+    /// Returns the limits that growth reaches.
+    #[must_use]
+    pub fn growth(self) -> &'a crate::limits::Limits {
+        &self.core.limits
+    }
+
     /// Returns whether the node is ready for requests. It is not while it drains, while the log or
     /// journal accepts no writes, while a catalogue cannot be served, or while it is out of service.
     #[must_use]
@@ -216,9 +222,15 @@ impl Health<'_> {
     pub fn status(self) -> RuntimeStatus {
         let journal = self.core.recording.journal.status();
         let of_windows = self.core.filling.warnings(&self.handle.serving());
+        let of_growth = super::growth::troubles(self.core).into_iter().map(|(_, text)| text);
         RuntimeStatus {
             readiness: self.readiness(),
-            warnings: journal.short_retention().into_iter().chain(of_windows).collect(),
+            warnings: journal
+                .short_retention()
+                .into_iter()
+                .chain(of_growth)
+                .chain(of_windows)
+                .collect(),
             requests_running: self.core.gate.running(),
             publisher: (*self.core.serving.status()).clone(),
             log: self.core.log.status(),

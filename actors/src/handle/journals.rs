@@ -74,6 +74,7 @@ async fn follow_policy(core: Weak<RuntimeCore>) {
         let follow = move || {
             apply_policy(&core);
             core.journals.share_bound();
+            super::growth::measure(&core);
         };
         let _ = spawner.spawn_blocking("retention", follow).await;
         // A burst of changes costs one pass.
@@ -161,8 +162,13 @@ impl Journals<'_> {
             "retention_short",
             cut.or_else(|| self.core.journals.short_share(&status)),
         );
+        let of_growth = super::growth::troubles(self.core);
         let troubles = self.core.journals.troubles.lock();
-        troubles.iter().map(|(alert, text)| ((*alert).to_owned(), text.clone())).collect()
+        troubles
+            .iter()
+            .map(|(alert, text)| ((*alert).to_owned(), text.clone()))
+            .chain(of_growth)
+            .collect()
     }
 }
 

@@ -49,7 +49,21 @@ const COUNTERS: &[(&str, &str)] = &[
     ("verdict_test_decisions_total", "Decisions marked as tests, by flow."),
     ("verdict_window_doubles_total", "Requests decided twice that this node took out of windows."),
     ("verdict_windows_bytes_sent_total", "Bytes of batches and heartbeats sent to other members."),
-    ("verdict_windows_evicted_total", "Series dropped because of journal.window_keys_max."),
+    ("verdict_windows_evicted_total", "Series dropped because a budget of windows was full."),
+    (
+        "verdict_windows_unavailable_total",
+        "Decisions without their windows, because Valkey was away.",
+    ),
+    (
+        "verdict_valkey_lanes_down",
+        "Of the 64 groups of keys in Valkey, those that this node cannot use.",
+    ),
+    (
+        "verdict_valkey_resent_total",
+        "Entries that this node read from a journal, because Valkey lacked them.",
+    ),
+    ("verdict_limit_used", "The use of a limit that growth reaches."),
+    ("verdict_limit_max", "The end of such a limit."),
     ("verdict_windows_partial_total", "Decisions that said windows_partial."),
     ("verdict_windows_exact_total", "Decisions with exact windows, by the result of their homes."),
 ];

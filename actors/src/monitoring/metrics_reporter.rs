@@ -60,6 +60,7 @@ impl MetricsReporter {
         gauge!("verdict_journal_segments").set(journal.segments as f64);
         gauge!("verdict_window_series").set(journal.window_series as f64);
         metrics::counter!("verdict_windows_evicted_total").absolute(journal.window_series_evicted);
+        metrics::counter!("verdict_windows_unavailable_total").increment(0);
         gauge!("verdict_journal_failed").set(f64::from(u8::from(journal.failed.is_some())));
         gauge!("verdict_journal_lost").set(f64::from(u8::from(self.journal.loss().is_some())));
         let log = self.log.status();

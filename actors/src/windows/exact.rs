@@ -89,7 +89,7 @@ impl ExactWindows {
     pub(crate) fn new(
         node: u64,
         is_alone: bool,
-        settings: WindowsSettings,
+        settings: &WindowsSettings,
         spawner: Spawner,
     ) -> Self {
         let (run, lease_ms) = (rand::random(), settings.partial_after_ms / 2);

@@ -19,6 +19,7 @@ mod plan;
 mod report;
 mod scan;
 mod step;
+mod valkey;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -182,6 +183,9 @@ impl Filling {
     /// Replaces the plan. The ledger has the end of a window before records can lack it, and the
     /// start of a window only after they all have it.
     fn replace_plan(&self, known: &mut Known, next: Plan) {
+        if next.counters.values().any(|it| it.read.storage.in_valkey) {
+            self.journal.start_valkey(self.journal.places().end);
+        }
         let Some(book) = &mut known.book else {
             *self.plan.write() = next;
             return;
@@ -445,7 +449,8 @@ impl Filling {
     fn rename_series(&self, session: &Session) {
         for query in session.window_queries() {
             let (reader, read) = (session.flow().name(), &query.read);
-            if WindowMeasure::of(read.function) != WindowMeasure::Values {
+            if WindowMeasure::of(read.function) != WindowMeasure::Values && !read.storage.in_valkey
+            {
                 let old = self.journal.legacy_series(reader, read, &query.key);
                 let mut past = PastEvents::default();
                 past.rename(old, self.journal.series(reader, read, &query.key));

@@ -83,7 +83,7 @@ pub(crate) struct Horizon {
     oldest: Option<Duration>,
     has_members: bool,
     /// Whether events of a removed member may be missing.
-    has_gap: bool,
+    pub has_gap: bool,
 }
 
 /// The other members as sources of window counts.

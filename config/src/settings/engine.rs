@@ -122,6 +122,8 @@ pub struct JournalSettings {
     /// Maximum number of keys in velocity windows, for the keys of all members together. The key
     /// that has been idle longest is dropped first.
     pub window_keys_max: usize,
+    /// Maximum memory of these keys in bytes.
+    pub window_bytes_max: u64,
     /// Retention of a `request_id` in hours.
     pub request_id_hours: u32,
     /// Whether this node copies its records to another member.
@@ -138,7 +140,8 @@ impl Default for JournalSettings {
             retention_bytes: 0,
             retention_days: 90,
             sync_interval_ms: 100,
-            window_keys_max: 1_000_000,
+            window_keys_max: 4_000_000,
+            window_bytes_max: 2 << 30,
             request_id_hours: 24,
             copy: true,
             wait_for_copy: false,

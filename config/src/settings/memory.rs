@@ -12,6 +12,8 @@ pub(super) const MEMORY_BYTES_MIN: u64 = 128 << 20;
 const WHOLE_CACHE_BYTES: u64 = 1 << 30;
 /// Fewer concurrent requests would shed the ordinary load of a few clients.
 const REQUESTS_MIN: usize = 64;
+/// The memory of a busy series of a window.
+const SERIES_BYTES: u64 = 2 << 10;
 
 impl Settings {
     /// Lowers each budget that has its default value, in proportion to the memory.
@@ -26,6 +28,14 @@ impl Settings {
             if *bytes == default {
                 *bytes = scale(default);
             }
+        }
+        let journal = &mut self.journal;
+        if journal.window_bytes_max == defaults.journal.window_bytes_max {
+            // A default must not evict series for which an operator has asked.
+            let has_own_bound = journal.window_keys_max != defaults.journal.window_keys_max;
+            let asked = if has_own_bound { journal.window_keys_max as u64 } else { 0 };
+            journal.window_bytes_max =
+                scale(journal.window_bytes_max).max(asked.saturating_mul(SERIES_BYTES));
         }
         let cached = &mut self.inference.cache_entries_max;
         if *cached == defaults.inference.cache_entries_max && memory_bytes < WHOLE_CACHE_BYTES {

@@ -2,8 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::SecretText;
+
 /// The exchange of velocity windows between nodes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct WindowsSettings {
     /// Lag behind a member that serves a flow, from which the flow's responses say
@@ -24,6 +26,15 @@ pub struct WindowsSettings {
     pub retry_timeout_ms: u64,
     /// Most `request_id`s of other members that this node remembers. The oldest is dropped first.
     pub request_ids_max: usize,
+    /// Addresses of Valkey or Redis, for flows with `window_store: valkey`: `redis://HOST:PORT`, or
+    /// `rediss://` for TLS.
+    pub valkey: Vec<SecretText>,
+    /// The password of these servers.
+    pub valkey_password: Option<SecretText>,
+    /// The certificate authorities of these servers, in place of the system's.
+    pub valkey_ca_file: Option<String>,
+    /// Deadline of a decision's round trip to Valkey. After it the windows are unknown.
+    pub valkey_timeout_ms: u64,
 }
 
 impl Default for WindowsSettings {
@@ -37,6 +48,10 @@ impl Default for WindowsSettings {
             bytes_per_second_max: 8 << 20,
             retry_timeout_ms: 1_000,
             request_ids_max: 2_000_000,
+            valkey: Vec::new(),
+            valkey_password: None,
+            valkey_ca_file: None,
+            valkey_timeout_ms: 100,
         }
     }
 }
@@ -47,6 +62,7 @@ impl WindowsSettings {
         for (path, value, least, most) in [
             ("windows.partial_after_ms", self.partial_after_ms, 100, 3_600_000),
             ("windows.exact_timeout_ms", self.exact_timeout_ms, 1, 10_000),
+            ("windows.valkey_timeout_ms", self.valkey_timeout_ms, 1, 10_000),
             ("windows.fill_wait_ms", self.fill_wait_ms, 0, 600_000),
             ("windows.batch_interval_ms", self.batch_interval_ms, 5, 60_000),
             ("windows.remote_batch_interval_ms", self.remote_batch_interval_ms, 5, 60_000),
@@ -57,6 +73,15 @@ impl WindowsSettings {
             if !(least..=most).contains(&value) {
                 fault(path, format!("{value} is not between {least} and {most}"));
             }
+        }
+        let has_scheme = |url: &SecretText| {
+            ["redis://", "rediss://", "file:"].iter().any(|it| url.expose().starts_with(it))
+        };
+        if !self.valkey.iter().all(has_scheme) {
+            fault(
+                "windows.valkey",
+                "write redis://HOST:PORT, or rediss://HOST:PORT for TLS".into(),
+            );
         }
         let interval = self.batch_interval_ms.max(self.remote_batch_interval_ms);
         if self.partial_after_ms < interval.saturating_mul(2) {

@@ -7,7 +7,9 @@ use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use crate::catalogue::{Catalogue, challenger_flows};
 use crate::command::APPLICATIONS_SINCE;
 
-const NEW_KEYS: [&str; 10] = [
+const NEW_KEYS: [&str; 12] = [
+    "/window_store",
+    "/on_failure/windows",
     "/classify/codes/models",
     "/unknown_fields",
     "/sources",

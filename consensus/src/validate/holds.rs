@@ -9,7 +9,7 @@ use crate::experiments::Replaced;
 /// The first cluster version with holds.
 pub const HOLDS_SINCE: u16 = ObjectKind::Hold.since();
 /// The most holds. Every node reads all of them once a second.
-const HOLDS_MAX: usize = 10_000;
+pub const HOLDS_MAX: usize = 10_000;
 
 /// Returns the faults of the holds that a change set puts.
 pub(super) fn check(next: &Catalogue, replaced: Replaced<'_>) -> Faults {

@@ -36,6 +36,8 @@ pub const DECIDED_AGAIN: &str = "decided_again";
 /// The entry in `degraded` with which a node marks that an exact window had no confirmed value of its
 /// home.
 pub const WINDOWS_INEXACT: &str = "windows_inexact";
+/// The mark of a decision whose window may have lost events in its store.
+pub const WINDOWS_EVICTED: &str = "windows_evicted";
 /// Start of the entry of `degraded` for a field whose number is far from all that a model has learnt.
 pub const OUT_OF_RANGE_PREFIX: &str = "out_of_range:";
 

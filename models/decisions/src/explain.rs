@@ -308,6 +308,9 @@ impl Explainer<'_> {
         if self.session.early_result().is_none() {
             outcomes.push(plain("failure:rules".to_owned(), Outcome::Review));
         }
+        if self.session.reviews_failed_windows() {
+            outcomes.push(plain("failure:windows".to_owned(), Outcome::Review));
+        }
         if self.session.reviews_failed_models() {
             for stage in self.session.failed_stages() {
                 let source = format!("failure:{}", flow.stage_name(stage));

@@ -19,7 +19,7 @@ use verdict_rules::Scratch;
 
 use crate::decision::{
     CHALLENGER_PREFIX, CLOCK_IN_DOUBT, DECIDED_AGAIN, DISK_STALLED, Decision, Detail,
-    OUT_OF_RANGE_PREFIX, WINDOWS_INEXACT,
+    OUT_OF_RANGE_PREFIX, WINDOWS_EVICTED, WINDOWS_INEXACT,
 };
 use crate::flow::CompiledFlow;
 use crate::record::{DecisionRecord, StoredCall};
@@ -292,8 +292,11 @@ pub(crate) fn restore_session(
         lag_ms: open.window_lag_ms,
         read: open.windows_read,
         partial: open.windows_partial
-            && (open.evaluation < EvaluationVersion::V4.number() || says_partial(&open.answer)),
+            && (open.evaluation < EvaluationVersion::V4.number()
+                || has_mark(&open.answer, "windows_partial")),
         is_record_partial: open.windows_partial,
+        has_failed: !open.windows_read
+            || (open.windows_partial && has_mark(&open.answer, WINDOWS_EVICTED)),
         ..Windows::default()
     });
     let calls = apply_recorded_outputs(&mut session, record, scratch, |call, position| {
@@ -404,7 +407,7 @@ fn member_path(path: &str, key: &str) -> String {
     if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") }
 }
 
-fn says_partial(answer: &[u8]) -> bool {
+fn has_mark(answer: &[u8], wanted: &str) -> bool {
     let answer: Json = serde_json::from_slice(answer).unwrap_or_default();
-    answer["degraded"].as_array().into_iter().flatten().any(|mark| mark == "windows_partial")
+    answer["degraded"].as_array().into_iter().flatten().any(|mark| mark == wanted)
 }

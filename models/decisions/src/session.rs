@@ -181,6 +181,8 @@ pub(crate) struct Windows {
     pub partial: bool,
     /// Whether that holds for any recorded window, also one that the decision does not read.
     pub is_record_partial: bool,
+    /// Whether their store was away or may have evicted one, so that `on_failure.windows` applies.
+    pub has_failed: bool,
     /// Computed at their first use, when the windows are final.
     pub features: OnceLock<Vec<Option<Value>>>,
 }

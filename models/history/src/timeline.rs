@@ -295,7 +295,15 @@ impl Timeline {
                 _ => EventValue::of(measure, value),
             });
             if stored.iter().all(|known| known.series != series) {
-                stored.push(Event { series, span, measure, at: *at, value, settled: None });
+                stored.push(Event {
+                    series,
+                    span,
+                    measure,
+                    at: *at,
+                    value,
+                    settled: None,
+                    in_valkey: false,
+                });
             }
         }
         stored

@@ -102,7 +102,7 @@ pub use limits::RuleLimits;
 pub use mask::RuleMask;
 pub use rule::{
     EvaluationInput, Evidence, HitEffect, NamedWindow, Phase, RuleInfo, UnknownCause,
-    WINDOW_PREFIX, WindowRead,
+    WINDOW_PREFIX, WindowRead, WindowStorage,
 };
 pub use rule_tests::{TestReport, TestResult, canonical_window};
 pub use scratch::Scratch;

@@ -234,6 +234,17 @@ pub struct WindowRead {
     pub exact: bool,
     /// The additional data of a window that the flow names; `None` for a call.
     pub named: Option<Arc<NamedWindow>>,
+    /// Where its series are. The flow sets it.
+    pub storage: WindowStorage,
+}
+
+/// The place of a window's series.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct WindowStorage {
+    /// Whether they are in Valkey. The same window has other series there than in the embedded store.
+    pub in_valkey: bool,
+    /// The position of the unit in the key.
+    pub unit_position: Option<usize>,
 }
 
 /// The events that a named window counts.
@@ -247,8 +258,7 @@ pub struct NamedWindow {
     pub value_type: Option<FieldType>,
     /// The fields of the key in the flow that reads the window.
     pub key_fields: Vec<Slot>,
-    /// In a long window, the position in the key of the unit with whose erasure a series goes.
-    pub unit_position: Option<usize>,
+
     /// Whether events have their key in a field of another name than the one that reads use.
     pub has_source_key: bool,
     /// Whether the condition reads the label. The events are then labels and not decisions.
@@ -269,10 +279,28 @@ impl WindowRead {
         crate::window::key_of(self.key_fields().iter().copied().map(value_of))
     }
 
+    /// Returns whether a series goes with the erasure of the unit in its key.
+    #[must_use]
+    pub fn is_erasable(&self) -> bool {
+        let is_long = self.window_ms - self.delay_ms() > crate::window::SHORT_MS_MAX;
+        self.storage.unit_position.is_some() && (is_long || self.storage.in_valkey)
+    }
+
+    /// Returns what the ids of the window have beside [`Self::series_text`]; nothing if it is embedded.
+    #[must_use]
+    pub const fn storage_text(&self) -> &'static str {
+        match (self.storage.in_valkey, self.storage.unit_position) {
+            (false, _) => "",
+            (true, None) => " in valkey",
+            (true, Some(0)) => " in valkey by key 0",
+            (true, Some(_)) => " in valkey by key 1",
+        }
+    }
+
     /// Returns the unit with whose erasure the series of a key goes.
     #[must_use]
     pub fn unit_of(&self, key: &Value) -> Option<Box<str>> {
-        let position = self.named.as_ref()?.unit_position?;
+        let position = self.storage.unit_position.filter(|_| self.is_erasable())?;
         match key {
             Value::Set(parts) => parts.get(position).cloned(),
             single => crate::window::key_part(single.clone()),

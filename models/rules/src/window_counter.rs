@@ -35,6 +35,8 @@ pub struct CounterContext<'a> {
     pub counted: &'a Schema,
     /// The fields with the unit in the reading flow and in the counted one.
     pub units: [Option<&'a str>; 2],
+    /// Whether the reading flow has its windows in Valkey.
+    pub in_valkey: bool,
     /// The label object of the counted flow.
     pub label: Option<&'a LabelDefinition>,
     /// Lists by name.
@@ -96,10 +98,11 @@ impl WindowCounter {
         let label = context.label.filter(|_| counts_labels);
         let value_type = value.and_then(|slot| Some(context.counted.field(slot)?.1.field_type));
         let function = function_of(definition.of);
-        let unit_position = unit_position(definition, context).filter(|_| length_ms > SHORT_MS_MAX);
+        let unit_position = unit_position(definition, context);
+        let erased_by = unit_position.filter(|_| length_ms > SHORT_MS_MAX);
         let mut series_text =
             series_text(definition, (length_ms, delay_ms), condition.as_ref(), label);
-        series_text.extend(unit_position.map(|position| format!(" erased by key {position}")));
+        series_text.extend(erased_by.map(|position| format!(" erased by key {position}")));
         let key_field = match key_fields[..] {
             [field] => field,
             [first, second] => (first + 1) << 16 | second,
@@ -109,7 +112,6 @@ impl WindowCounter {
             flow: context.other_flow.map(str::to_owned),
             series_text,
             key_fields,
-            unit_position,
             value_type,
             has_source_key: definition.counted_key() != definition.key.fields(),
             counts_labels,
@@ -124,6 +126,7 @@ impl WindowCounter {
             text: format!("{WINDOW_PREFIX}{name}"),
             exact: definition.exact,
             named: Some(Arc::new(named)),
+            storage: crate::rule::WindowStorage { in_valkey: context.in_valkey, unit_position },
         };
         let mut slots: Vec<Slot> = key.iter().copied().chain(value).collect();
         slots.extend(condition.iter().flat_map(|condition| &condition.fields));

@@ -28,13 +28,15 @@ const fn case(name: &'static str, measure: WindowMeasure, buckets: i64, is_share
     Case { name, measure: Some(measure), buckets, is_shared }
 }
 
-const CASES: [Case; 7] = [
+const CASES: [Case; 9] = [
     case("count, 1 bucket, one node", WindowMeasure::Events, 1, false),
     case("count, 1 bucket, shared", WindowMeasure::Events, 1, true),
     case("count, 3 buckets, shared", WindowMeasure::Events, 3, true),
     case("sum, 1 bucket, shared", WindowMeasure::Amounts, 1, true),
     case("sum, 3 buckets, shared", WindowMeasure::Amounts, 3, true),
     case("distinct, 1 bucket, shared", WindowMeasure::Values, 1, true),
+    case("last, 1 bucket, shared", WindowMeasure::Last, 1, true),
+    case("stddev, 1 bucket, shared", WindowMeasure::Squares, 1, true),
     Case { name: "request ids", measure: None, buckets: 1, is_shared: true },
 ];
 
@@ -46,7 +48,8 @@ fn resident_bytes() -> u64 {
 
 fn measure(case: &Case) {
     let before = resident_bytes();
-    let options = StoreOptions { series_max: 2_000_000, requests_max: 2_000_000, request_ms: 1 };
+    let options =
+        StoreOptions { series_max: 2_000_000, requests_max: 2_000_000, ..StoreOptions::default() };
     let (store, span) = (WindowStore::new(options, 1), WindowSpan::new(60_000).unwrap());
     store.set_shared(case.is_shared);
     for (bucket, key) in (0..case.buckets).flat_map(|at| (1..=KEYS).map(move |key| (at, key))) {
@@ -58,6 +61,7 @@ fn measure(case: &Case) {
             at: TimestampMs(NOW.0 + bucket * span.bucket_ms()),
             value: EventValue::of(measure, &Value::Int(1_999)),
             settled: None,
+            in_valkey: false,
         });
         let request = event.is_none().then_some(Request { hash, decision: hash });
         store

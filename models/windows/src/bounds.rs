@@ -8,6 +8,8 @@ pub const COVERAGE_BYTES_MAX: usize = 256 << 10;
 pub struct StoreOptions {
     /// Maximum series of all origins together, at least 64. A series with several parts counts once.
     pub series_max: usize,
+    /// Maximum memory of these series.
+    pub bytes_max: usize,
     /// Number of own requests, and of the others' requests, that the store remembers at least. It
     /// holds up to 1,024 more of each.
     pub requests_max: usize,
@@ -17,6 +19,11 @@ pub struct StoreOptions {
 
 impl Default for StoreOptions {
     fn default() -> Self {
-        Self { series_max: 1_000_000, requests_max: 500_000, request_ms: 24 * 3_600_000 }
+        Self {
+            series_max: 1_000_000,
+            bytes_max: usize::MAX,
+            requests_max: 500_000,
+            request_ms: 24 * 3_600_000,
+        }
     }
 }

@@ -52,6 +52,8 @@ pub struct Event {
     pub value: Option<EventValue>,
     /// The tickets of exact windows that end with this event.
     pub settled: Option<Box<Settled>>,
+    /// Whether its series is in Valkey, so that the embedded store does not count it.
+    pub in_valkey: bool,
 }
 
 /// The value of an event in a form that can be stored and sent.

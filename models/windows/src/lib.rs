@@ -13,7 +13,8 @@
 //! let [one, two] = [1, 2].map(|epoch| WindowStore::new(StoreOptions::default(), epoch));
 //! let (series, span, now) = (7, WindowSpan::new(60_000).unwrap(), TimestampMs(1_000));
 //! let measure = WindowMeasure::Events;
-//! let events = &[Event { series, span, measure, at: now, value: None, settled: None }];
+//! let (value, settled, in_valkey) = (None, None, false);
+//! let events = &[Event { series, span, measure, at: now, value, settled, in_valkey }];
 //! one.record(&Change { scope: Scope::of_flow("payment"), events, request: None }, now);
 //!
 //! let batch = one.batch(&two.cursor(1), &|_| true, 64 << 10);
@@ -28,7 +29,9 @@
 
 mod batch;
 mod bounds;
+mod changed;
 mod event;
+mod evicted;
 pub mod exact;
 pub mod lag;
 pub mod link;
@@ -39,6 +42,7 @@ mod series;
 mod settled;
 mod shard;
 mod store;
+pub mod valkey;
 
 pub use batch::{Applied, Batch, BatchError, Cursor};
 pub use bounds::{COVERAGE_BYTES_MAX, StoreOptions};
@@ -48,4 +52,4 @@ pub use event::{
 pub use requests::FirstDecision;
 pub use settled::{Settled, Ticket};
 pub use store::{OwnSeries, Relay, RelayCursor, SettledOf, Snapshot, SnapshotError, WindowStore};
-pub use store::{RestoredParts, UnitTag};
+pub use store::{RestoredParts, UnitTag, Usage};

@@ -165,6 +165,13 @@ impl Requests {
         is_remembered(decision, now, request_ms).then_some(decision)
     }
 
+    /// Counts in whole chunks.
+    pub fn others_since(&self, since: TimestampMs) -> usize {
+        let is_old = |(request, _): &(Request, NodeId)| !is_remembered(request.decision, since, 0);
+        let old = self.others.chunks.partition_point(|chunk| chunk.last().is_some_and(is_old));
+        self.others.len().saturating_sub(old * CHUNK_ENTRIES)
+    }
+
     pub fn forget_other(&mut self, hash: u128) {
         if self.others.get(hash).is_some() {
             self.others.positions.remove(&(hash as u64));

@@ -3,6 +3,8 @@
 //! Most series have a few buckets from a few origins. So all parts share one vector of 32-byte
 //! slots, and a count needs no further allocation.
 
+pub mod packed;
+
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -117,10 +119,10 @@ pub struct Kind {
 }
 
 /// The settled tickets of a series by part. Only exact windows have any.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct SettledParts(Vec<(Part, Settled)>);
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Series {
     pub scope: Scope,
     pub span: WindowSpan,
@@ -258,6 +260,13 @@ impl Series {
     /// Returns whether no window from `now` on can contain an event.
     pub fn is_expired(&self, now: TimestampMs) -> bool {
         self.span.bucket_of(TimestampMs(self.last_ms)) < self.span.first_bucket(now)
+    }
+
+    /// Returns whether events are missing for another reason than that newer ones pushed them out.
+    pub fn has_hole(&self) -> bool {
+        let first_kept =
+            self.span.bucket_of(TimestampMs(self.last_ms)).saturating_sub(self.span.kept() - 1);
+        self.span.bucket_of(TimestampMs(self.missing_until_ms)) >= first_kept
     }
 
     pub fn slots(&self) -> &[Slot] {

@@ -3,14 +3,18 @@
 //! A snapshot must hold the state of one instant while changes arrive. So the first change of a series
 //! after that instant copies the series, and the thread of the snapshot copies all others.
 
-use std::collections::HashMap;
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, HashMap};
 use std::hash::{BuildHasherDefault, Hasher};
 
 use serde::Serialize;
 use verdict_config::TimestampMs;
 use verdict_rules::window::WindowMeasure;
 
-use crate::marks::{Mark, Marks};
+use crate::evicted::Evicted;
+use crate::marks::{Mark, Marks, NEVER};
+use crate::series::packed::Held;
 use crate::series::{Kind, Series, Stamp, View};
 use crate::{Query, Scope};
 
@@ -93,9 +97,12 @@ impl Copier {
 
 #[derive(Debug, Default)]
 pub struct Shard {
-    series: HashedMap<u128, Series>,
-    /// Evictions of this shard. A series that is absent, or newer than they, may have had events.
-    pub evicted: Marks,
+    series: HashedMap<u128, Held>,
+    /// The kinds of the packed series.
+    kinds: Vec<Kind>,
+    /// The estimated memory of the series.
+    pub bytes: usize,
+    pub evicted: Evicted,
     /// Evictions at other origins of parts that never arrived here. Any series may lack such a part.
     pub lost: Marks,
     copier: Copier,
@@ -106,78 +113,115 @@ impl Shard {
         self.series.len()
     }
 
-    pub fn get(&self, name: u128) -> Option<&Series> {
-        self.series.get(&name)
+    pub fn contains(&self, name: u128) -> bool {
+        self.series.contains_key(&name)
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (u128, &Series)> {
-        self.series.iter().map(|(name, series)| (*name, series))
+    pub fn get(&self, name: u128) -> Option<Cow<'_, Series>> {
+        self.series.get(&name)?.get(&self.kinds)
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = u128> {
+        self.series.keys().copied()
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (u128, Cow<'_, Series>)> {
+        self.series.iter().filter_map(|(name, held)| Some((*name, held.get(&self.kinds)?)))
     }
 
     /// Returns all buckets of a query's series, which may be absent.
-    pub fn view(&self, query: Query) -> View<'_> {
-        let (measure, slots, missing_until_ms) = match self.series.get(&query.series) {
+    pub fn view<'s>(&self, query: Query, series: Option<&'s Series>) -> View<'s> {
+        let (measure, slots, missing_until_ms) = match series {
             Some(series) => (series.measure, series.slots(), series.missing_until_ms),
-            None => (WindowMeasure::of(query.function), &[][..], self.evicted.until_ms(query.span)),
+            None => (
+                WindowMeasure::of(query.function),
+                &[][..],
+                self.evicted.until_ms(query.series, query.span),
+            ),
         };
         let missing_until_ms = missing_until_ms.max(self.lost.until_ms(query.span));
         View { measure, slots, missing_until_ms }
     }
 
-    pub fn get_mut(&mut self, name: u128) -> Option<&mut Series> {
-        let series = self.series.get_mut(&name)?;
-        self.copier.copy(name, series);
-        Some(series)
+    /// Returns the time until which evictions may have taken events of a series, here or at an origin.
+    pub fn evicted_until_ms(&self, Query { series, span, .. }: Query) -> i64 {
+        let missing_ms = match self.get(series) {
+            Some(series) if series.has_hole() => series.missing_until_ms,
+            Some(_) => NEVER,
+            None => self.evicted.until_ms(series, span),
+        };
+        let here = if missing_ms > self.evicted.ended.until_ms(span) { missing_ms } else { NEVER };
+        let lost = self.lost.iter().filter(|mark| mark.window_ms == span.window_ms());
+        lost.map(|mark| mark.until_ms).fold(here, i64::max)
     }
 
-    /// Returns a series for a change, and creates it if it is absent.
-    pub fn get_or_create(&mut self, name: u128, kind: Kind) -> &mut Series {
-        let create = || Series::new(kind, self.evicted.until_ms(kind.span), self.copier.parity);
-        let series = self.series.entry(name).or_insert_with(create);
-        self.copier.copy(name, series);
-        series
+    /// Changes a series. With a kind, it creates one that is absent.
+    #[inline]
+    pub fn change(&mut self, name: u128, kind: Option<Kind>, change: impl FnOnce(&mut Series)) {
+        if let Some(held) = self.series.get_mut(&name) {
+            self.bytes -= held.bytes();
+            held.change(&mut self.kinds, |series| {
+                self.copier.copy(name, series);
+                change(series);
+            });
+            self.bytes += held.bytes();
+        } else if let Some(kind) = kind {
+            let mut series =
+                Series::new(kind, self.evicted.until_ms(name, kind.span), self.copier.parity);
+            change(&mut series);
+            self.restore(name, series);
+        }
     }
 
-    /// Inserts a series of a snapshot.
+    /// Inserts a series that no snapshot in progress needs.
     pub fn restore(&mut self, name: u128, mut series: Series) {
         series.parity = self.copier.parity;
-        self.series.insert(name, series);
+        let held = Held::new(series, &mut self.kinds);
+        self.bytes += held.bytes();
+        self.series.insert(name, held);
     }
 
     pub fn remove(&mut self, name: u128) -> Option<Series> {
-        let mut series = self.series.remove(&name)?;
+        let held = self.series.remove(&name)?;
+        self.bytes -= held.bytes();
+        let mut series = match held {
+            Held::Whole(series) => *series,
+            packed => packed.get(&self.kinds)?.into_owned(),
+        };
         self.copier.copy(name, &mut series);
         Some(series)
     }
 
-    /// Drops series whose window has ended. If more than `keep` remain, evicts the longest inactive.
-    pub fn make_room(&mut self, keep: usize, now: TimestampMs, mut report: impl FnMut(Dropped)) {
-        let mut ages: Vec<(bool, i64, u128)> = self
+    /// Drops series whose window has ended, and then evicts the longest inactive ones while it `is_full`.
+    pub fn make_room(
+        &mut self,
+        is_full: impl Fn(&Self) -> bool,
+        now: TimestampMs,
+        mut report: impl FnMut(Dropped),
+    ) {
+        let ages = self
             .iter()
-            .map(|(name, series)| (!series.is_expired(now), series.last_ms, name))
-            .collect();
-        let expired = ages.iter().filter(|(is_live, ..)| !is_live).count();
-        let surplus = ages.len().saturating_sub(keep).max(expired);
-        if surplus < ages.len() {
-            ages.select_nth_unstable(surplus);
-        }
-        for &(is_evicted, until_ms, name) in &ages[..surplus] {
+            .map(|(name, series)| Reverse((!series.is_expired(now), series.last_ms, name)));
+        let mut ages: BinaryHeap<_> = ages.collect();
+        let mut evicted = Vec::new();
+        while let Some(Reverse((is_evicted, until_ms, name))) = ages.pop()
+            && (!is_evicted || is_full(self))
+        {
             let Some(Series { span, sequence, scope, .. }) = self.remove(name) else { continue };
             let mark = Mark { window_ms: span.window_ms(), until_ms, sequence };
             if is_evicted {
-                self.evicted.raise(Mark { sequence: 0, ..mark });
+                evicted.push((name, Mark { sequence: 0, ..mark }));
             }
             report(Dropped { mark, is_evicted, scope });
         }
+        self.evicted.add(&evicted, self.series.len());
     }
 
     /// Removes the slots of a part that another transfer than the current one brought.
     pub fn remove_stale(&mut self, current: Stamp) {
-        for (name, series) in &mut self.series {
-            if series.has_stale(current) {
-                self.copier.copy(*name, series);
-                series.remove_part(current.part());
-            }
+        let stale = self.iter().filter(|(_, series)| series.has_stale(current));
+        for name in stale.map(|(name, _)| name).collect::<Vec<_>>() {
+            self.change(name, None, |series| series.remove_part(current.part()));
         }
     }
 
@@ -189,7 +233,7 @@ impl Shard {
 
     pub fn begin_snapshot(&mut self) {
         let mut bytes = Vec::new();
-        encode_into(&mut bytes, &(&self.evicted, &self.lost));
+        encode_into(&mut bytes, &(self.evicted.marks(), &self.lost));
         self.copier = Copier { bytes: Some(bytes), parity: !self.copier.parity };
     }
 
@@ -199,6 +243,8 @@ impl Shard {
     }
 
     fn copy_rest(&mut self) {
-        self.series.iter_mut().for_each(|(name, series)| self.copier.copy(*name, series));
+        for (name, held) in &mut self.series {
+            held.change(&mut self.kinds, |series| self.copier.copy(*name, series));
+        }
     }
 }

@@ -11,6 +11,7 @@ mod own;
 mod relay;
 mod restore;
 mod retries;
+mod room;
 mod snapshot;
 
 use std::collections::BTreeMap;
@@ -21,18 +22,20 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use verdict_config::{TimestampMs, Value};
-use verdict_rules::window::{Bucket, WindowReading};
+use verdict_rules::window::{Bucket, WindowReading, WindowSeries};
 
 pub use erasure::UnitTag;
 pub use relay::{Relay, RelayCursor};
 pub use restore::RestoredParts;
+pub use room::Usage;
 pub use snapshot::{OwnSeries, Snapshot, SnapshotError};
 
-use crate::marks::{Mark, Marks};
+use crate::changed::Changed;
+use crate::marks::Marks;
 use crate::recent::RecentEvents;
 use crate::requests::Requests;
-use crate::series::{Kind, OWN, Part, Series, View};
-use crate::shard::{Dropped, SHARDS, Shard, kept_after_eviction, shard_of};
+use crate::series::{OWN, Part, Series, View};
+use crate::shard::{SHARDS, Shard, shard_of};
 use crate::{Cursor, NodeId, Origin, Query, Scope, Settled, StoreOptions};
 
 /// A lookup of the settled tickets in an origin's part of one series.
@@ -73,7 +76,9 @@ struct State {
     progress: Progress,
     requests: Requests,
     /// The series by the sequence number of their own part; `None` while the store is not shared.
-    changed: Option<BTreeMap<u64, u128>>,
+    changed: Option<Changed>,
+    /// The newest event in Valkey by scope. It ends the series that a flow has left here.
+    newest_in_valkey: BTreeMap<Scope, i64>,
     recent: RecentEvents,
     /// The state at the instant of the snapshot in progress.
     saved: Option<(Progress, Requests)>,
@@ -92,8 +97,8 @@ impl State {
         if let Some(changed) = &mut self.changed
             && series.scope != Scope::LOCAL
         {
-            changed.remove(&series.sequence);
-            changed.insert(sequence, name);
+            changed.remove(series.sequence);
+            changed.push(sequence, name);
         }
         series.sequence = sequence;
     }
@@ -139,58 +144,23 @@ impl WindowStore {
         self.shards[shard_of(series)].lock()
     }
 
-    /// Returns a series for a change. Creates it if it is absent, and first makes room for it.
-    fn series_in<'s>(
-        &self,
-        state: &mut State,
-        shard: &'s mut Shard,
-        (name, kind): (u128, Kind),
-        now: TimestampMs,
-    ) -> &'s mut Series {
-        if shard.len() >= self.shard_max && shard.get(name).is_none() {
-            self.make_room(state, shard, shard_of(name), now);
-        }
-        shard.get_or_create(name, kind)
-    }
-
-    #[cold]
-    fn make_room(&self, state: &mut State, shard: &mut Shard, number: usize, now: TimestampMs) {
-        let mut local = Marks::default();
-        shard.make_room(kept_after_eviction(self.shard_max), now, |dropped| {
-            let Dropped { mark, is_evicted, scope } = dropped;
-            if let Some(changed) = &mut state.changed {
-                changed.remove(&mark.sequence);
-            }
-            self.evicted.fetch_add(u64::from(is_evicted), Ordering::Relaxed);
-            if is_evicted && mark.sequence > 0 {
-                state.progress.evicted.raise(mark);
-            }
-            if is_evicted && scope == Scope::LOCAL {
-                local.raise(Mark { sequence: 0, ..mark });
-            }
-        });
-        // A local series will get another name, in any shard. Only the holder of the store's lock
-        // takes two shards.
-        for other in (0..SHARDS).filter(|other| *other != number && local.len() > 0) {
-            let mut other = self.shards[other].lock();
-            local.iter().for_each(|mark| other.evicted.raise(mark));
-        }
-    }
-
-    /// Drops the series whose window has ended, for a caller whose events come in the order of time.
-    pub fn drop_ended(&self, now: TimestampMs) {
-        let state = &mut *self.state.lock();
-        for shard in &self.shards {
-            shard.lock().make_room(usize::MAX, now, |Dropped { mark, .. }| {
-                state.changed.iter_mut().for_each(|it| _ = it.remove(&mark.sequence));
-            });
-        }
-    }
-
     /// Returns the value of a window over the events of all origins.
     #[must_use]
     pub fn read(&self, query: Query) -> WindowReading {
-        self.shard(query.series).view(query).read(query, &[])
+        let shard = self.shard(query.series);
+        shard.view(query, shard.get(query.series).as_deref()).read(query, &[])
+    }
+
+    /// Returns the buckets of a series over all origins.
+    #[must_use]
+    pub fn merged(&self, name: u128) -> Option<WindowSeries> {
+        let shard = self.shard(name);
+        let series = shard.get(name)?;
+        let mut merged = WindowSeries::new(series.span, series.measure);
+        for slot in series.slots() {
+            merged.add_bucket(slot.place, slot.cell.to_bucket(series.measure));
+        }
+        Some(merged)
     }
 
     /// Brings some series into the processor's cache. Reads wait for the memory one by one, and these
@@ -199,7 +169,8 @@ impl WindowStore {
         let shards: SmallVec<[&Shard; SHARDS]> =
             self.shards.iter_mut().map(|it| &*it.get_mut()).collect();
         let found = names.iter().filter_map(|name| shards[shard_of(*name)].get(*name));
-        let all: SmallVec<[_; 16]> = found.map(Series::slots).collect();
+        let found: SmallVec<[_; 16]> = found.collect();
+        let all: SmallVec<[_; 16]> = found.iter().map(|series| series.slots()).collect();
         let mut sum = 0;
         for slots in &all {
             sum ^= slots.iter().step_by(2).fold(0, |sum, slot| sum ^ slot.stamp.version());
@@ -220,11 +191,12 @@ impl WindowStore {
         let state = self.state.lock();
         let shard = self.shard(query.series);
         let series = shard.get(query.series);
+        let series = series.as_deref();
         let settled = |origin| match origin {
             Origin::Own => series?.settled(OWN),
             Origin::Member(node) => series?.settled(state.progress.peers.get(&node)?.part),
         };
-        let view = shard.view(query);
+        let view = shard.view(query, series);
         let bucket_of = |(at, value): (TimestampMs, Option<Value>)| {
             let mut bucket = Bucket::empty(view.measure);
             (query.span.holds(query.as_of, at) && bucket.add(at, value.as_ref())).then_some(bucket)
@@ -239,7 +211,7 @@ impl WindowStore {
         let state = self.state.lock();
         let shard = self.shard(query.series);
         let Some(series) = shard.get(query.series) else { return Vec::new() };
-        let whole = shard.view(query);
+        let whole = shard.view(query, Some(&series));
         let others = state.progress.peers.iter();
         let others = others.map(|(node, peer)| (Origin::Member(*node), peer.part));
         std::iter::once((Origin::Own, OWN))
@@ -296,7 +268,9 @@ impl WindowStore {
             let own = shard.iter().filter(|(_, one)| one.sequence > 0 && one.scope != Scope::LOCAL);
             changed.extend(own.map(|(name, series)| (series.sequence, name)));
         }
-        state.changed = Some(changed.into_iter().collect());
+        changed.sort_unstable();
+        let ordered = state.changed.insert(Changed::default());
+        changed.into_iter().for_each(|(sequence, name)| ordered.push(sequence, name));
     }
 
     /// Removes everything and begins a new epoch, because the names of all series have changed.
@@ -304,7 +278,7 @@ impl WindowStore {
         let mut state = self.state.lock();
         *state = State {
             progress: Progress { epoch: epoch.max(1), ..Progress::default() },
-            changed: state.changed.is_some().then(BTreeMap::new),
+            changed: state.changed.is_some().then(Changed::default),
             saved: state.saved.take(),
             ..State::default()
         };

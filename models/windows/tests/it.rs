@@ -10,7 +10,11 @@ mod convergence;
 mod doubles;
 #[path = "it/ending.rs"]
 mod ending;
+#[path = "it/room.rs"]
+mod room;
 #[path = "it/snapshots.rs"]
 mod snapshots;
 #[path = "it/support.rs"]
 mod support;
+#[path = "it/valkey.rs"]
+mod valkey;

@@ -44,6 +44,7 @@ pub fn read(node: NodeFacts<'_>) -> Machine {
         journal_growth_bytes: growth,
     });
     Machine {
+        limits: Vec::new(),
         now: verdict_supervision::clock::shown(),
         // A node raises its soft limit by itself.
         open_files_max: rlimit::Resource::NOFILE

@@ -67,6 +67,15 @@ backup:
     # A Secret with access-key and secret-key.
     existingSecret: ""
 
+# Valkey or Redis, for flows with `window_store: valkey` (docs/regions/valkey.md).
+valkey:
+  # redis://HOST:PORT, or rediss://HOST:PORT for TLS
+  addresses: []
+  # A Secret with `password`.
+  existingSecret: ""
+  # A Secret with the `ca.crt` of the servers.
+  caSecret: ""
+
 # A Job that begins a new cluster on one pod's volume, while no node runs (docs/deploy/disaster.md).
 # Give these values to `helm template` only: a release that has them runs no node, also after a rollback to it.
 recovery:

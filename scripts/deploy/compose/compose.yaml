@@ -19,6 +19,9 @@ x-node: &node
   pull_policy: never
   mem_limit: 1g
   stop_grace_period: 70s
+  environment:
+    # Addresses with commas between them, such as VALKEY=redis://valkey.internal:6379
+    VERDICT_WINDOWS_VALKEY: "[${VALKEY:-}]"
   configs:
     - { source: node, target: /etc/verdict/node.toml }
   healthcheck:

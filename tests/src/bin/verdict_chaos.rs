@@ -17,7 +17,7 @@ use serde_json::json;
 use tokio::time::Instant;
 use verdict_tests::chaos::episode::{self, Episode, EpisodeResult};
 use verdict_tests::chaos::schedule::{Fault, episode_seed};
-use verdict_tests::chaos::{history, oracle, regions};
+use verdict_tests::chaos::{history, oracle, regions, valkey};
 
 #[derive(Parser)]
 #[command(
@@ -47,6 +47,9 @@ struct Arguments {
     /// Also runs an experiment, learning jobs with their rollouts, and backtests.
     #[arg(long, conflicts_with = "topology")]
     automation: bool,
+    /// Keeps windows in a Valkey cluster, and kills its servers. Needs `valkey-server` and `valkey-cli`.
+    #[arg(long, conflicts_with_all = ["topology", "automation", "faults", "list"])]
+    valkey: bool,
     /// Uses only these faults.
     #[arg(long, value_delimiter = ',', value_parser = fault)]
     faults: Vec<Fault>,
@@ -145,7 +148,12 @@ async fn run(arguments: &Arguments) -> Result<ExitCode> {
             arguments,
             &format!("episode {number}: --seed {own}, {:.0} s", episode.length.as_secs_f64()),
         );
-        let outcome = episode.run(|text| print_line(arguments, &format!("  {text}"))).await?;
+        let report = |text| print_line(arguments, &format!("  {text}"));
+        let outcome = if arguments.valkey {
+            valkey::run(&episode, report).await?
+        } else {
+            episode.run(report).await?
+        };
         print_result(arguments, &outcome, own)?;
         let found: Vec<u8> = outcome.checks.counts.keys().copied().collect();
         if !found.is_empty() {
@@ -190,6 +198,7 @@ fn print_result(arguments: &Arguments, outcome: &EpisodeResult, seed: u64) -> Re
         println!("  violations by invariant: {}", json!(outcome.checks.counts));
         let topology = arguments.topology.as_ref().map(|name| format!(" --topology {name}"));
         let topology = topology.or(arguments.automation.then(|| " --automation".to_owned()));
+        let topology = topology.or(arguments.valkey.then(|| " --valkey".to_owned()));
         println!(
             "  again: verdict-chaos --verdict FILE --seed {seed}{}",
             topology.unwrap_or_default()

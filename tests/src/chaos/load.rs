@@ -268,11 +268,17 @@ impl Load {
         self.clients.spawn(shared.client("reviewer", seed ^ (13 << 32)).review(stopped.clone()));
         self.clients.spawn(shared.client("retrier", seed ^ (17 << 32)).retry(stopped.clone()));
         self.clients.spawn(shared.client("screener", seed ^ (18 << 32)).screen(stopped.clone()));
-        self.clients.spawn(shared.client("payer", seed ^ (14 << 32)).charge(stopped));
+        self.clients.spawn(shared.client("payer", seed ^ (14 << 32)).charge(300, stopped));
         self.followers.spawn(shared.client("backups", seed ^ (15 << 32)).back_up());
         for (number, name) in (0_u64..).zip(STREAMS) {
             self.followers.spawn(shared.client(name, seed ^ (16 << 32) ^ number).read_stream(name));
         }
+    }
+
+    /// Adds only the client that pays, at ten times its pace.
+    pub fn add_payers(&mut self, shared: &ClientContext, seed: u64) {
+        let stopped = Stop(self.stop.subscribe());
+        self.clients.spawn(shared.client("payer", seed ^ (14 << 32)).charge(30, stopped));
     }
 
     /// Stops the clients except the watchers, and waits for them.

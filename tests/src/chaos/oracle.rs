@@ -42,7 +42,7 @@ mod retries;
 mod screening;
 mod states;
 mod watches;
-mod windows;
+pub(super) mod windows;
 mod writes;
 
 use std::collections::BTreeMap;

@@ -80,7 +80,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The flow is unknown or limited to other regions, or none of its windows can have this key.
-    pub fn key_windows(
+    pub async fn key_windows(
         &self,
         runtime: &Handle,
         request: &WindowsRequest,
@@ -99,7 +99,8 @@ impl Cluster {
             // The lag is taken before the values, so it claims no batch that they lack.
             let lag_of = |member: u64| (member, self.windows_lag_ms(runtime, member));
             let lags: Vec<_> = placement.serving(counted).into_iter().map(lag_of).collect();
-            let Some(parts) = runtime.windows().window_parts((&state, served), read, &key, as_of)
+            let Some(parts) =
+                runtime.windows().window_parts((&state, served), read, &key, as_of).await
             else {
                 continue;
             };
@@ -121,7 +122,12 @@ impl Cluster {
                 value: to_json(value.as_ref()),
                 partial: is_partial,
                 home,
-                nodes: nodes.into_iter().map(describe).collect(),
+                // Valkey does not keep the events of each node apart.
+                nodes: nodes
+                    .into_iter()
+                    .filter(|_| !read.storage.in_valkey)
+                    .map(describe)
+                    .collect(),
             });
         }
         if windows.is_empty() {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use metrics::gauge;
 use tokio::sync::watch;
+use verdict_actors::limits::{Limit, Limits};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_consensus::Log;
@@ -46,7 +47,7 @@ impl Duty for SaveLedger {
             };
             let saved: Vec<Result<EventCursor, ClusterError>> =
                 homes.iter().map(follow_and_save).collect();
-            record_usage(&homes);
+            record_usage(&homes, runtime.health().growth());
             saved.into_iter().collect::<Result<Vec<_>, _>>()
         });
         let released = saving.await?.into_iter().min().unwrap_or_default();
@@ -80,8 +81,17 @@ fn save(home: &Home, end: Option<EventCursor>) -> Result<EventCursor, ClusterErr
     })
 }
 
-fn record_usage(homes: &[Experiments]) {
+fn record_usage(homes: &[Experiments], limits: &Limits) {
     let usages: Vec<Usage> = homes.iter().map(|one| one.home().store.usage()).collect();
+    if let Some(settings) = homes.first().map(|one| one.home().store.settings()) {
+        let most = |part: fn(&Usage) -> u64| usages.iter().map(part).max().unwrap_or(0);
+        limits.record(Limit::EXPERIMENT_ROWS, most(|usage| usage.rows), settings.rows_max);
+        limits.record(
+            Limit::EXPERIMENT_BYTES,
+            most(|usage| usage.memory_bytes),
+            settings.rows_bytes_max,
+        );
+    }
     let total = |part: fn(&Usage) -> u64| usages.iter().map(part).sum::<u64>() as f64;
     gauge!("verdict_rows").set(total(|usage| usage.rows));
     gauge!("verdict_rows_unexposed").set(total(|usage| usage.unexposed_rows));

@@ -32,7 +32,7 @@ pub struct ErasureNote {
     pub(crate) id: Option<UnitId>,
     /// The tag of its long series.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) series: Option<verdict_windows::UnitTag>,
+    pub series: Option<verdict_windows::UnitTag>,
     pub(crate) ordered_ms: i64,
     /// The last time of receipt that is erased.
     pub(crate) until_ms: i64,

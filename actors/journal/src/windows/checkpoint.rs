@@ -19,6 +19,8 @@ use crate::keys::Keys;
 use crate::{JournalError, JournalOptions};
 
 pub const FILE_NAME: &str = "windows.checkpoint";
+/// The names of evicted series: `[checksum of their checkpoint][names][crc32]`. Older programs ignore it.
+pub const EVICTED_FILE: &str = "windows.evicted";
 const MAGIC: [u8; 8] = *b"VERDICTW";
 const VERSION: u32 = 2;
 
@@ -70,6 +72,7 @@ impl Windows {
     ) -> Result<Loaded, JournalError> {
         let options = StoreOptions {
             series_max: options.window_series_max,
+            bytes_max: usize::try_from(options.window_bytes_max).unwrap_or(usize::MAX),
             requests_max: options.window_requests_max,
             request_ms: u64::from(options.request_hours) * 3_600_000,
         };
@@ -162,7 +165,18 @@ fn read(
         Ok((found, _)) if found > VERSION => {
             Err(JournalError::Newer { folder: path.display().to_string(), found, known: VERSION })
         }
-        Ok((version, payload)) => Ok(decode(version, payload, options, epoch).map(Some)),
+        Ok((version, payload)) => {
+            let stored = decode(version, payload, options, epoch);
+            let evicted = std::fs::read(path.with_file_name(EVICTED_FILE)).unwrap_or_default();
+            if let Ok((store, _, Some(_))) = &stored
+                && let Some((of_checkpoint, names)) =
+                    crate::head::strip_checksum(&evicted).and_then(<[u8]>::split_first_chunk::<4>)
+                && bytes.ends_with(of_checkpoint)
+            {
+                store.restore_evicted_names(names);
+            }
+            Ok(stored.map(Some))
+        }
         Err(detail) => Ok(Err(detail.to_owned())),
     }
 }

@@ -154,7 +154,7 @@ where
 }
 
 pub(super) fn check_room(book: &Book) -> Result<(), ClusterError> {
-    let detail = "There is no room for more cases: resolve some, and check that webhooks arrive.";
+    let detail = "There is no room for more cases (limit case_bytes): resolve some, and check that webhooks arrive.";
     let full = || ClusterError::new(Code::LimitExceeded, detail, false);
     (book.bytes < OPEN_BYTES_MAX).then_some(()).ok_or_else(full)
 }

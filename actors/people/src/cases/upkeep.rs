@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use verdict_actors::Handle;
+use verdict_actors::limits::Limit;
 use verdict_actors::reviews::Reviewable;
 use verdict_alerts::{Alert, AlertSeverity};
 use verdict_cluster::ClusterError;
@@ -67,6 +68,11 @@ impl LeaderDuty for TidyCases {
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let cluster = &leader.cluster;
         let bytes = cluster.log().checkpoints().cases().1;
+        self.runtime.health().growth().record(
+            Limit::CASE_BYTES,
+            bytes as u64,
+            OPEN_BYTES_MAX as u64,
+        );
         if bytes == 0 {
             return Ok(Next::Change);
         }

@@ -12,6 +12,7 @@ use verdict_actors::journals::INHERITED_FOLDER;
 use verdict_actors::outbox::{Outbox, OutboxEntry, OutboxLimits};
 use verdict_api::{BackupCheck, StoredBackup};
 use verdict_blobs::BlobStore;
+use verdict_config::TimestampMs;
 use verdict_config::definition::allows_region;
 use verdict_config::settings::Settings;
 use verdict_consensus::{BackupInfo, check_backup};
@@ -23,7 +24,7 @@ use verdict_journal::{
 use verdict_rows::RowStore;
 use verdict_store::StoreError;
 use verdict_supervision::clock::now;
-use verdict_windows::RestoredParts;
+use verdict_windows::{RestoredParts, UnitTag};
 
 use super::choice::{open_backup, other_verified};
 use super::lanes::in_lanes;
@@ -207,6 +208,8 @@ struct Carried {
     window_key: Option<[u8; 32]>,
     windows: RestoredParts,
     erasures: Vec<Event>,
+    /// The same erasures for Valkey, which may get the old journals' events again.
+    erased_series: Vec<(UnitTag, TimestampMs)>,
 }
 
 impl Unpacking<'_> {
@@ -357,6 +360,7 @@ impl Unpacking<'_> {
             let StoredNote { unit, ordered, note } = self.places.get_json(&object.name)?;
             let erasure = |unit| Event { unit, at_ms: ordered.0, kind: EventKind::Erasure };
             carried.erasures.extend(unit.map(erasure));
+            carried.erased_series.extend(note.series.map(|tag| (tag, ordered)));
             notes.push(note);
         }
         erase_in_folder(folder, &notes)?;
@@ -398,6 +402,9 @@ impl Unpacking<'_> {
         let folder = self.folder.join("journal");
         let (journal, _) = self.open(&folder, self.settings.node.id, JournalRole::Own)?;
         journal.install_window_key(key)?;
+        for (unit, ordered) in carried.erased_series {
+            journal.erase_in_valkey(unit, ordered)?;
+        }
         carried.windows.merge_into(journal.windows(), now());
         journal.checkpoint_windows()?;
         Ok(format!("{} series", journal.windows().series_count()))

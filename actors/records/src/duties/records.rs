@@ -35,15 +35,28 @@ impl LeaderDuty for WatchRecords {
         let watched = cluster.watch_losses(&listings).await;
         for (member, listing) in listings {
             let subject = format!("node/{member}");
-            let of_member = known.iter().filter(|alert| alert.subject == subject).cloned();
+            let below = format!("{subject}/");
+            let of_member = known
+                .iter()
+                .filter(|it| it.subject == subject || it.subject.starts_with(&below))
+                .cloned();
             let Some(listing) = listing else {
                 firing.extend(of_member);
                 continue;
             };
             for (name, text) in listing.troubles {
+                let (name, subject) = match name.split_once('/') {
+                    Some((name, part)) => (name, format!("{below}{part}")),
+                    None => (name.as_str(), subject.clone()),
+                };
                 // The first text stays, because each new one would be an entry of the log.
-                let new = || Alert::new(&name, &subject, AlertSeverity::Warning, text);
-                firing.push(of_member.clone().find(|it| it.name == name).unwrap_or_else(new));
+                let new = || Alert::new(name, &subject, AlertSeverity::Warning, text);
+                firing.push(
+                    of_member
+                        .clone()
+                        .find(|it| it.name == name && it.subject == subject)
+                        .unwrap_or_else(new),
+                );
             }
         }
         if !(firing.is_empty() && known.is_empty()) {

@@ -111,10 +111,10 @@ impl<'a> Reader<'a> {
         };
         let mut entries = Vec::new();
         for (hit, record) in page.records {
-            let entry = match self.may_send(&hit).await {
-                Ok(false) => continue,
-                Ok(true) => record.and_then(|record| self.describe(&own, &hit, record)),
-                Err(error) => Err(error),
+            let entry = match (self.may_send(&hit).await, record) {
+                (Ok(false), _) => continue,
+                (Ok(true), Ok(record)) => self.describe(&own, &hit, record).await,
+                (Err(error), _) | (_, Err(error)) => Err(error),
             };
             let entry = entry.unwrap_or_else(|error| {
                 let (code, detail) = (error.code().to_string(), error.to_string());
@@ -226,7 +226,7 @@ impl<'a> Reader<'a> {
         stored.into_iter().filter_map(read).collect()
     }
 
-    fn describe(
+    async fn describe(
         &mut self,
         own: &Handle,
         hit: &Hit,
@@ -234,7 +234,9 @@ impl<'a> Reader<'a> {
     ) -> Result<Entry, RuntimeError> {
         let mut entry = Entry { outcomes: self.reported(outcomes), ..Entry::default() };
         match record {
-            UnitRecord::Decision(record) => self.add_decision(&mut entry, own, hit, *record)?,
+            UnitRecord::Decision(record) => {
+                self.add_decision(&mut entry, own, hit, *record).await?
+            }
             UnitRecord::Exposure(record) => entry.exposures.push(UnitExposure {
                 id: record.id,
                 at: record.at,
@@ -249,7 +251,7 @@ impl<'a> Reader<'a> {
         Ok(entry)
     }
 
-    fn add_decision(
+    async fn add_decision(
         &mut self,
         entry: &mut Entry,
         own: &Handle,
@@ -273,7 +275,7 @@ impl<'a> Reader<'a> {
             forced: exposure.forced,
             field: Some(exposure.unit.to_string()),
         }));
-        entry.windows = self.windows_of(own, &hit.flow, &input);
+        entry.windows = self.windows_of(own, &hit.flow, &input).await;
         let policy = self.policy.flows.get(&hit.flow).cloned().unwrap_or_default();
         for shown in policy.indexed.iter().filter_map(|field| self.field_value(&input, field)) {
             let value = &input.all[&shown.field];
@@ -320,32 +322,43 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the present windows for the keys of an input that no newer input had.
-    fn windows_of(&mut self, own: &Handle, flow: &str, input: &Input) -> Vec<UnitWindow> {
+    async fn windows_of(&mut self, own: &Handle, flow: &str, input: &Input) -> Vec<UnitWindow> {
         let (state, now) = (own.serving(), verdict_supervision::clock::now());
         let Some(served) = state.flows.get(flow) else { return Vec::new() };
-        let windows = served.flow.windows().iter().filter_map(|read| {
-            // A pair is shown by its field that is not the unit.
-            let is_unit = |name: &&str| served.flow.definition().unit.as_deref() == Some(*name);
-            let name = served.flow.key_names(read).into_iter().min_by_key(is_unit)?;
-            let key = self.field_value(input, name)?;
-            let identity = (flow.to_owned(), read.text.clone(), key.hash.clone());
-            // One more than fit shows that the list is cut.
-            if self.windows.len() > WINDOWS_MAX || !self.windows.insert(identity) {
-                return None;
-            }
-            let typed = served.flow.recorded_key(read, &input.all)?;
-            let parts = own.windows().window_parts((&state, served), read, &typed, now)?;
+        let wanted: Vec<_> = served
+            .flow
+            .windows()
+            .iter()
+            .filter_map(|read| {
+                // A pair is shown by its field that is not the unit.
+                let is_unit = |name: &&str| served.flow.definition().unit.as_deref() == Some(*name);
+                let name = served.flow.key_names(read).into_iter().min_by_key(is_unit)?;
+                let key = self.field_value(input, name)?;
+                let identity = (flow.to_owned(), read.text.clone(), key.hash.clone());
+                // One more than fit shows that the list is cut.
+                if self.windows.len() > WINDOWS_MAX || !self.windows.insert(identity) {
+                    return None;
+                }
+                Some((read, key, served.flow.recorded_key(read, &input.all)?))
+            })
+            .collect();
+        let mut windows = Vec::new();
+        for (read, key, typed) in wanted {
+            let Some(parts) = own.windows().window_parts((&state, served), read, &typed, now).await
+            else {
+                continue;
+            };
             let is_sensitive = read.value_field.is_some_and(|slot| served.flow.is_sensitive(slot));
             let value =
                 ShownValue::of(parts.value.as_ref(), is_sensitive && !self.grant.sees_sensitive);
-            Some(UnitWindow {
+            windows.push(UnitWindow {
                 flow: flow.to_owned(),
                 window: read.text.clone(),
                 key,
                 value: serde_json::to_value(value).unwrap_or_default(),
                 partial: parts.is_partial,
-            })
-        });
-        windows.collect()
+            });
+        }
+        windows
     }
 }

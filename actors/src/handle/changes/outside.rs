@@ -1,8 +1,8 @@
 //! The checks of a change for lists of names, sources and the duties of compliance.
 
 use verdict_compiler::{CatalogueObjects, ObjectFault, ObjectFinding, ServingState};
-use verdict_config::ObjectKind;
 use verdict_config::definition::{ListDefinition, RolloutDefinition};
+use verdict_config::{Code, Fault, ObjectKind};
 use verdict_consensus::Change;
 use verdict_supervision::clock;
 
@@ -82,4 +82,26 @@ pub(super) fn dropped_duties(state: &ServingState, before: &ServingState) -> Vec
         }
     }
     findings
+}
+
+/// Returns a fault for each flow that moves to a Valkey which this node cannot use.
+pub(super) fn unusable_valkey(
+    core: &RuntimeCore,
+    state: &ServingState,
+    before: &ServingState,
+) -> Vec<ObjectFault> {
+    let unset =
+        || Some("the setting windows.valkey names no server: set it on every node".to_owned());
+    let Some(cause) = core.valkey.as_ref().map_or_else(unset, |it| it.failure()) else {
+        return Vec::new();
+    };
+    let uses = |state: &ServingState, name: &str| {
+        state.flows.get(name).is_some_and(|it| it.flow.definition().uses_valkey())
+    };
+    let moved = state
+        .objects_of(ObjectKind::Flow)
+        .filter(|it| uses(state, it.id.name.as_str()) && !uses(before, it.id.name.as_str()));
+    let fault =
+        Fault::new(Code::InvalidValue, "window_store", format!("Valkey cannot be used: {cause}"));
+    moved.map(|it| ObjectFault { object: it.id.clone(), fault: fault.clone() }).collect()
 }

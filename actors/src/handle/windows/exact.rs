@@ -5,11 +5,13 @@ use std::sync::Arc;
 use verdict_config::{TimestampMs, Value};
 use verdict_journal::slot_of_key;
 use verdict_rules::WindowRead;
+use verdict_windows::valkey::Source;
 use verdict_windows::{Origin, Query};
 
 use crate::handle::parts::Windows;
 use crate::serving::{ServedFlow, ServingState};
 use crate::windows::exact::{ExactValues, ExactWindows, Reservation};
+use crate::windows::valkey::Lookup;
 
 /// One window of a key, as this node has it.
 #[derive(Debug, Clone, PartialEq)]
@@ -49,8 +51,7 @@ impl<'a> Windows<'a> {
     }
 
     /// Returns a window of a flow for a key, by node. It counts nothing.
-    #[must_use]
-    pub fn window_parts(
+    pub async fn window_parts(
         self,
         (state, served): (&ServingState, &ServedFlow),
         read: &WindowRead,
@@ -68,7 +69,7 @@ impl<'a> Windows<'a> {
             Origin::Member(node) => node,
         };
         let empty = verdict_rules::window::read_merged([], read.function, read.result, as_of);
-        Some(WindowParts {
+        let mut parts = WindowParts {
             value: total.value.ok(),
             is_partial: lacks_past
                 || !total.complete
@@ -79,6 +80,29 @@ impl<'a> Windows<'a> {
                 .map(|(origin, it)| (node_of(origin), it.value.ok()))
                 .collect(),
             empty: empty.value.ok(),
-        })
+        };
+        let lookup = Lookup {
+            state,
+            flow: &served.flow,
+            windows: vec![(read, key, query.series)],
+            as_of,
+            is_present: true,
+            lacks_past,
+            reader: Source::new(0, None, as_of.0),
+            reserved: Vec::new(),
+            deadline: None,
+        };
+        if read.storage.in_valkey {
+            parts = WindowParts { value: None, is_partial: true, home: None, ..parts };
+        }
+        if let Some(valkey) = core.valkey.as_ref().filter(|_| read.storage.in_valkey || lacks_past)
+            && let Some(mut found) = valkey.look_up(&lookup).await
+            && let Some(reading) = found.readings.pop().flatten()
+        {
+            parts.value = reading.value.ok();
+            parts.is_partial =
+                lacks_past || found.is_partial || horizon.is_some_and(|it| it.has_gap);
+        }
+        Some(parts)
     }
 }

@@ -142,6 +142,7 @@ impl Book {
             let is_in_gap = |at: &i64| entry.stopped.is_some_and(|(_, since)| *at >= since);
             entry.removal_ms = entry.removal_ms.max(removal.map(|at| at.0).filter(is_in_gap));
             entry.flow = Some(counter.flow().to_owned());
+            entry.in_valkey = counter.read.storage.in_valkey;
             entry.start(end);
             self.measures.insert(*id, WindowMeasure::of(counter.read.function));
         }
@@ -234,7 +235,8 @@ fn last_record_ms(journal: &Journal, flow: &str) -> Option<i64> {
 fn first_ledger(key: u64, plan: &Plan, ages: Option<&WindowAges>) -> Ledger {
     let entries = plan.counters.iter().map(|(id, counter)| {
         // The tokens of distinct values change with the key, so only records can restore them.
-        let can_rename = WindowMeasure::of(counter.read.function) != WindowMeasure::Values;
+        let can_rename = WindowMeasure::of(counter.read.function) != WindowMeasure::Values
+            && !counter.read.storage.in_valkey;
         let ages = ages.filter(|_| can_rename);
         let entry = Entry {
             window_ms: counter.read.window_ms,

@@ -40,6 +40,8 @@ pub(super) enum Cause {
     Restored,
     /// An imported event was corrected while the window did not count.
     Corrected,
+    /// Valkey has lost events, and the journals cannot send them again.
+    Valkey,
 }
 
 /// Events that a window lacks for good.
@@ -98,6 +100,12 @@ pub(super) struct Entry {
     /// Time of the last correction whose earlier event the window may still have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub corrected_ms: Option<i64>,
+    /// Whether the window is in Valkey.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_valkey: bool,
+    /// Time until which Valkey has lost events for good.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub valkey_lost_ms: Option<i64>,
 }
 
 impl Entry {
@@ -130,6 +138,7 @@ impl Entry {
         let others = [
             (self.removal_ms, Cause::RemovedMember),
             (self.lost_ms, Cause::Restored),
+            (self.valkey_lost_ms, Cause::Valkey),
             (self.corrected_ms, Cause::Corrected),
             (left_ms.filter(|_| self.is_carried), Cause::NotCarried),
         ];

@@ -47,7 +47,8 @@ pub(super) fn window_id(reader: &CompiledFlow, read: &WindowRead) -> WindowId {
         None | Some(FieldType::Symbol | FieldType::String) => "",
         Some(other) => other.as_str(),
     });
-    let (flow, series) = (read.counted_flow(reader.name()), read.series_text());
+    let (flow, series) =
+        (read.counted_flow(reader.name()), read.series_text() + read.storage_text());
     content_hash([flow, measure, key, value, &*series].join("\n").as_bytes()) as u64
 }
 

@@ -18,6 +18,7 @@ fn describe_cause(cause: &Cause) -> String {
     match cause {
         Cause::Age => "they were older than the window when it was filled".to_owned(),
         Cause::Retention => "the journal does not reach back so far".to_owned(),
+        Cause::Valkey => "Valkey has lost them, and the journal cannot send them again".to_owned(),
         Cause::Unreadable => "records cannot be read".to_owned(),
         Cause::Erased => "it needs sensitive fields of erased units".to_owned(),
         Cause::Field(name) => format!("the field {name} did not exist, or had another type"),

@@ -62,6 +62,8 @@ pub(super) struct Job {
 /// The result of a step.
 pub(super) struct Scanned {
     pub past: PastEvents,
+    /// The events for Valkey, by window.
+    pub for_valkey: BTreeMap<u64, PastEvents>,
     /// The place from which the next step reads.
     pub next: Place,
     /// In the order of the job's windows.
@@ -94,7 +96,13 @@ impl<'a> Scan<'a> {
             deadline: Instant::now() + STEP_TIME,
             pace: Pace::new(Instant::now(), journal.records_written()),
             flows: BTreeMap::new(),
-            found: Scanned { past: PastEvents::default(), next: job.range.end, losses, records: 0 },
+            found: Scanned {
+                past: PastEvents::default(),
+                for_valkey: BTreeMap::new(),
+                next: job.range.end,
+                losses,
+                records: 0,
+            },
         }
     }
 
@@ -324,7 +332,7 @@ impl<'a> Scan<'a> {
         events_of: impl Fn(&CompiledFlow) -> Vec<WindowEvent>,
     ) {
         let (journal, mut last) = (self.journal, None::<(&Arc<CompiledFlow>, Vec<WindowEvent>)>);
-        for Counter { reader, read, .. } in &self.job.counters {
+        for Counter { id, reader, read } in &self.job.counters {
             last.take_if(|(known, _)| !Arc::ptr_eq(known, reader));
             let (_, events) = last.get_or_insert_with(|| (reader, events_of(reader)));
             let Some(event) = events.iter().find(|event| event.read == *read) else { continue };
@@ -335,6 +343,10 @@ impl<'a> Scan<'a> {
             let has_old_names = self.job.carries && !counted.series.is_empty();
             let old = has_old_names.then(|| journal.legacy_series(reader.name(), read, &event.key));
             match old.filter(|old| counted.series.contains(old)) {
+                old if read.storage.in_valkey => {
+                    self.found.past.drop_series(old);
+                    self.found.for_valkey.entry(*id).or_default().add(journal, series, event);
+                }
                 Some(old) if WindowMeasure::of(read.function) != WindowMeasure::Values => {
                     self.found.past.rename(old, series);
                 }
@@ -351,11 +363,8 @@ impl<'a> Scan<'a> {
         for (counter, known) in self.job.counters.iter().zip(&mut self.found.losses) {
             let fields = counter.reader.window_fields(&counter.read);
             // A series that goes with its unit's erasure lacks nothing afterwards.
-            let is_erasable = counter
-                .read
-                .named
-                .as_ref()
-                .is_some_and(|it| it.unit_position.is_some() && !it.has_source_key);
+            let is_erasable = counter.read.is_erasable()
+                && counter.read.named.as_ref().is_none_or(|it| !it.has_source_key);
             let mut causes = fields.into_iter().filter_map(&mut judge);
             if let Some(cause) = causes.find(|cause| !is_erasable || *cause != Cause::Erased) {
                 Loss { until_ms: at.0, cause }.raise(known);

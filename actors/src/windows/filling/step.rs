@@ -37,7 +37,10 @@ impl Filling {
     pub(crate) fn step(&self, sources: Sources<'_>) -> Result<bool, RuntimeError> {
         let mut turn = self.turn.lock();
         let Some(job) = self.next_job(&mut turn) else { return Ok(false) };
-        let Scanned { past, next, losses, records } = Scan::new(sources, &job).run()?;
+        if job.counters.iter().any(|it| it.read.storage.in_valkey) {
+            return self.step_in_valkey(sources, &job);
+        }
+        let Scanned { past, next, losses, records, .. } = Scan::new(sources, &job).run()?;
         let known = &mut *self.known.lock();
         let Some(book) = &mut known.book else { return Ok(false) };
         for (counter, loss) in job.counters.iter().zip(losses) {
@@ -66,6 +69,7 @@ impl Filling {
             *last = first.id;
             let is_alike = |other: &&Counter| {
                 other.flow() == first.flow()
+                    && other.read.storage.in_valkey == first.read.storage.in_valkey
                     && other.read.window_ms == first.read.window_ms
                     && other.read.counts_labels() == first.read.counts_labels()
                     && book.next_gap(other.id).as_ref() == Some(&range)

@@ -82,6 +82,9 @@ pub struct FlowDefinition {
     /// Velocity windows by name. Rules read them as `windows.NAME`.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub windows: IndexMap<String, WindowDefinition>,
+    /// Where the counts of its windows are; `embedded` if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window_store: Option<WindowStoreChoice>,
     /// Named expressions over fields, windows and each other. Rules read them as `features.NAME`.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub features: IndexMap<String, FeatureDefinition>,
@@ -236,6 +239,29 @@ pub struct FailurePolicies {
     /// Policy for a panic of a rule worker or an overloaded pool.
     #[serde(default)]
     pub rules: RulesFailurePolicy,
+    /// Policy for windows that are unavailable or may have been evicted; `continue` if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub windows: Option<WindowsFailurePolicy>,
+}
+
+/// Policy for failed windows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum WindowsFailurePolicy {
+    /// Decide with the counts that are left, and mark the decision as degraded.
+    Continue,
+    /// The outcome is at least review.
+    Review,
+}
+
+/// The store of a flow's windows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum WindowStoreChoice {
+    /// The memory of every node.
+    Embedded,
+    /// The servers of the setting `windows.valkey`.
+    Valkey,
 }
 
 /// Policy for a failed model.
@@ -438,6 +464,12 @@ impl Kind for FlowDefinition {
 }
 
 impl FlowDefinition {
+    /// Returns whether its windows are in Valkey.
+    #[must_use]
+    pub fn uses_valkey(&self) -> bool {
+        self.window_store == Some(WindowStoreChoice::Valkey)
+    }
+
     /// Returns the fields of requests, then those that the node supplies.
     #[must_use]
     pub fn all_fields(&self) -> IndexMap<String, Field> {

@@ -280,7 +280,7 @@ impl<'a> Compiler<'a> {
             let known = self.windows.iter().position(|known| known.text == window.text);
             let position = known.unwrap_or(self.windows.len());
             if known.is_none() {
-                self.windows.push(Arc::new(window.clone()));
+                self.windows.push(self.stored_call(window));
             }
             set.windows.push(position);
         }

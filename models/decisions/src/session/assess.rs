@@ -207,7 +207,7 @@ impl Session {
                 outcome = outcome.max(definition.abstain.outcome);
             }
         }
-        if self.rules.as_ref().is_none_or(Result::is_err) {
+        if self.rules.as_ref().is_none_or(Result::is_err) || self.reviews_failed_windows() {
             outcome = outcome.max(Outcome::Review);
         }
         let failed = |stage: Stage| Some(stage) != replaced && self.stage_failed(stage);

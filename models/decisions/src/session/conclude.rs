@@ -293,6 +293,9 @@ impl Session {
         if self.windows.partial {
             degraded.push("windows_partial".into());
         }
+        if self.windows.read && self.windows.has_failed {
+            degraded.push(crate::decision::WINDOWS_EVICTED.into());
+        }
         match &self.rules {
             Some(Ok(_)) => {}
             Some(Err(failure)) => degraded.push(failure.degraded().into()),

@@ -40,6 +40,7 @@ impl Session {
         let has_failed = assessment.outcome >= Outcome::Review
             && self.reviews_failed_models()
             && self.failed_stages().next().is_some();
+        let has_failed = has_failed || self.reviews_failed_windows();
         RuleResults {
             least: abstention.max(has_failed.then_some(Outcome::Review)),
             phases: [self.rules.and_then(Result::ok).unwrap_or_default(), assessment.late],

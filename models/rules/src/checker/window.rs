@@ -94,6 +94,7 @@ impl Checker<'_, '_> {
             text: format!("{}(\"{length}\"{rest})", function.as_str()),
             exact,
             named: None,
+            storage: Default::default(),
         })
     }
 

@@ -28,14 +28,20 @@ pub struct Amounts {
 }
 
 impl Amounts {
+    pub(super) const fn one(amount: i128) -> Self {
+        Self { count: 1, beyond: 0, sum: amount, min: amount, max: amount }
+    }
+
+    pub(super) fn only(&self) -> Option<i128> {
+        (*self == Self::one(self.sum)).then_some(self.sum)
+    }
+
     /// Adds one amount. Returns `false` if the value is not a number.
     pub fn add(&mut self, value: &Value) -> bool {
         let one = match scaled(value) {
             None => return false,
             Some(None) => Self { count: 1, beyond: 1, ..Self::default() },
-            Some(Some(amount)) => {
-                Self { count: 1, beyond: 0, sum: amount, min: amount, max: amount }
-            }
+            Some(Some(amount)) => Self::one(amount),
         };
         self.merge(&one);
         true

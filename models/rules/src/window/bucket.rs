@@ -33,6 +33,38 @@ impl Bucket {
         }
     }
 
+    /// Returns the scaled amount if the bucket has nothing else. It takes far less room.
+    #[must_use]
+    pub fn only_amount(&self) -> Option<i128> {
+        match self {
+            Self::Amounts(amounts) => amounts.only(),
+            Self::Squares(squares) => squares.amounts.only(),
+            _ => None,
+        }
+    }
+
+    /// Creates a bucket from its [`Self::only_amount`].
+    #[must_use]
+    pub fn of_amount(measure: WindowMeasure, amount: i128) -> Self {
+        match measure {
+            WindowMeasure::Squares => Self::Squares(Box::new(Squares::one(amount))),
+            _ => Self::Amounts(Amounts::one(amount)),
+        }
+    }
+
+    /// Returns its memory in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let beside = match self {
+            Self::Events(_) | Self::Amounts(_) => 0,
+            Self::Values(_, Distinct::Exact(hashes)) => hashes.capacity() * size_of::<u64>(),
+            Self::Values(_, Distinct::Sketch(registers)) => registers.len(),
+            Self::Last(last) => last.value_bytes(),
+            Self::Squares(_) => size_of::<Squares>(),
+        };
+        size_of::<Self>() + beside
+    }
+
     /// Returns the measure of the bucket.
     #[must_use]
     pub const fn measure(&self) -> WindowMeasure {

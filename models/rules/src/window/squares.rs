@@ -33,6 +33,10 @@ fn minus(a: (u128, u128), b: (u128, u128)) -> (u128, u128) {
 }
 
 impl Squares {
+    pub(super) fn one(amount: i128) -> Self {
+        Self { amounts: Amounts::one(amount), squares: product(amount, amount) }
+    }
+
     pub(super) fn add(&mut self, value: &Value) -> bool {
         self.squares = plus(self.squares, square(value));
         self.amounts.add(value)

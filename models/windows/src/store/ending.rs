@@ -1,7 +1,5 @@
 //! The end of series on a running node, so that their values leave its memory and its checkpoints.
 
-use std::collections::BTreeMap;
-
 use verdict_config::TimestampMs;
 use verdict_config::time::DAY_MS;
 
@@ -16,7 +14,7 @@ impl WindowStore {
     /// Requests may be late, so a flow's time is that of its newest event, unless the flow is gone.
     /// A request that is later still reads an incomplete window.
     pub fn forget_ended(&self, now: TimestampMs, is_served: impl Fn(Scope) -> bool) -> usize {
-        let mut newest = BTreeMap::new();
+        let mut newest = self.state.lock().newest_in_valkey.clone();
         for shard in &self.shards {
             for (_, series) in shard.lock().iter() {
                 let at_ms = newest.entry(series.scope).or_insert(series.last_ms);
@@ -40,9 +38,13 @@ impl WindowStore {
             for name in ended {
                 let Some(series) = shard.remove(name) else { continue };
                 let window_ms = series.span.window_ms();
-                shard.evicted.raise(Mark { window_ms, until_ms: series.last_ms, sequence: 0 });
+                shard.evicted.ended.raise(Mark {
+                    window_ms,
+                    until_ms: series.last_ms,
+                    sequence: 0,
+                });
                 if let Some(changed) = &mut state.changed {
-                    changed.remove(&series.sequence);
+                    changed.remove(series.sequence);
                 }
             }
         }

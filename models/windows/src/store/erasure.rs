@@ -7,14 +7,13 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 
 use super::WindowStore;
-use crate::series::Series;
 
 /// The bits of a name that a tag leaves as they are. They include those that select the shard.
 const OWN_BITS: u32 = 70;
 
 /// The beginning of the names of one unit's long series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UnitTag(u64);
+pub struct UnitTag(pub(crate) u64);
 
 impl UnitTag {
     /// Takes the tag from a keyed hash of the unit, or from a name.
@@ -34,11 +33,12 @@ impl WindowStore {
     /// Returns the long series of a unit. It reads all names, one shard at a time.
     #[must_use]
     pub fn series_of_unit(&self, unit: UnitTag) -> Vec<u128> {
-        let is_own =
-            |(name, series): &(u128, &Series)| UnitTag::of(*name) == unit && series.span.is_long();
         let mut names = Vec::new();
         for shard in &self.shards {
-            names.extend(shard.lock().iter().filter(is_own).map(|(name, _)| name));
+            let shard = shard.lock();
+            let tagged = shard.names().filter(|name| UnitTag::of(*name) == unit);
+            names
+                .extend(tagged.filter(|name| shard.get(*name).is_some_and(|it| it.span.is_long())));
         }
         names
     }
@@ -50,14 +50,14 @@ impl WindowStore {
         let unit = names.first().map(|name| UnitTag::of(*name));
         state.recent.forget(|name| Some(UnitTag::of(name)) == unit);
         for &name in names {
-            let mut shard = self.shard(name);
-            let Some(series) = shard.get_mut(name) else { continue };
-            if series.last_ms > ordered.0 {
-                series.missing_until_ms = series.missing_until_ms.max(series.last_ms);
-            }
-            // The empty buckets replace those that a batch has brought to a node after its own erasure.
-            state.advance(name, series);
-            series.erase();
+            self.shard(name).change(name, None, |series| {
+                if series.last_ms > ordered.0 {
+                    series.missing_until_ms = series.missing_until_ms.max(series.last_ms);
+                }
+                // The empty buckets replace those that a batch has brought to a node after its own erasure.
+                state.advance(name, series);
+                series.erase();
+            });
         }
     }
 }

@@ -91,14 +91,13 @@ impl Progress {
 impl State {
     /// Returns the own changes after a sequence number, ascending.
     fn items_after(&self, sequence: u64) -> impl Iterator<Item = (u64, Item)> {
-        let later = sequence.saturating_add(1)..;
-        let series = self.changed.iter().flat_map(move |changed| changed.range(later.clone()));
+        let series = self.changed.iter().flat_map(move |changed| changed.after(sequence));
         let mut series = series.peekable();
         let mut requests = self.requests.own_after(sequence).peekable();
         std::iter::from_fn(move || {
             let next_request = requests.peek().map_or(u64::MAX, |(_, one)| one.sequence);
-            match series.next_if(|(sequence, _)| **sequence < next_request) {
-                Some((sequence, name)) => Some((*sequence, Item::Series(*name))),
+            match series.next_if(|(sequence, _)| *sequence < next_request) {
+                Some((sequence, name)) => Some((sequence, Item::Series(name))),
                 None => {
                     let (request, one) = requests.next()?;
                     Some((one.sequence, Item::Request(request, one.scope)))
@@ -156,7 +155,7 @@ impl WindowStore {
                 if let Some(series) = self.shard(name).get(name)
                     && page.admits(series.scope)
                 {
-                    page.push_series(name, series, OWN);
+                    page.push_series(name, &series, OWN);
                 }
             }
             Item::Request(request, scope) => {
@@ -232,8 +231,12 @@ impl WindowStore {
         kind: Kind,
         now: TimestampMs,
     ) {
-        let mut shard = self.shard(delta.name);
-        let series = self.series_in(state, &mut shard, (delta.name, kind), now);
+        self.change_series(state, delta.name, kind, now, |_, series| {
+            Self::put_delta(series, peer, delta, kind)
+        });
+    }
+
+    fn put_delta(series: &mut Series, peer: &mut Peer, delta: &Delta, kind: Kind) {
         if (series.span, series.measure) != (kind.span, kind.measure) {
             series.missing_until_ms = series.missing_until_ms.max(delta.last_ms);
             return;

@@ -26,11 +26,16 @@ impl WindowStore {
             state.requests.add_own(request, announcement, !events.is_empty(), &self.options);
         }
         for event in events {
+            if event.in_valkey {
+                let newest_ms = state.newest_in_valkey.entry(scope).or_insert(NEVER);
+                *newest_ms = event.at.0.max(*newest_ms);
+                continue;
+            }
             let kind = Kind { scope, span: event.span, measure: event.measure };
-            let mut shard = self.shard(event.series);
-            let series = self.series_in(state, &mut shard, (event.series, kind), now);
-            state.advance(event.series, series);
-            add_event(state, series, event, request.is_some());
+            self.change_series(state, event.series, kind, now, |state, series| {
+                state.advance(event.series, series);
+                add_event(state, series, event, request.is_some());
+            });
         }
     }
 
@@ -43,22 +48,25 @@ impl WindowStore {
     pub fn take_out(&self, decision: u128, events: &[Event]) {
         let state = &mut *self.state.lock();
         state.requests.doubles.remove(&decision);
-        for event in events {
+        for event in events.iter().filter(|event| !event.in_valkey) {
             let mut shard = self.shard(event.series);
             let known = shard.get(event.series).map(|series| series.missing_until_ms);
-            if known.unwrap_or_else(|| shard.evicted.until_ms(event.span)) >= event.at.0 {
+            if known.unwrap_or_else(|| shard.evicted.until_ms(event.series, event.span))
+                >= event.at.0
+            {
                 // The event may be evicted here and still count on other nodes.
                 let (window_ms, sequence) = (event.span.window_ms(), state.next_sequence());
                 state.progress.evicted.raise(Mark { window_ms, until_ms: event.at.0, sequence });
             }
-            let Some(series) = shard.get_mut(event.series) else { continue };
-            let place = series.span.bucket_of(event.at);
-            let Some(cell) = series.cell(OWN, place) else { continue };
-            let value = event.value.as_ref().and_then(EventValue::value);
-            let (key, removed) = ((event.series, place), (event.at, value.as_ref()));
-            let cell = state.recent.without(key, series.measure, cell, removed);
-            state.advance(event.series, series);
-            series.put(Slot { place, stamp: Stamp::new(OWN, series.sequence), cell });
+            shard.change(event.series, None, |series| {
+                let place = series.span.bucket_of(event.at);
+                let Some(cell) = series.cell(OWN, place) else { return };
+                let value = event.value.as_ref().and_then(EventValue::value);
+                let (key, removed) = ((event.series, place), (event.at, value.as_ref()));
+                let cell = state.recent.without(key, series.measure, cell, removed);
+                state.advance(event.series, series);
+                series.put(Slot { place, stamp: Stamp::new(OWN, series.sequence), cell });
+            });
         }
     }
 
@@ -88,24 +96,24 @@ impl WindowStore {
     pub fn merge_own(&self, name: u128, scope: Scope, events: &WindowSeries, now: TimestampMs) {
         let (span, measure) = (events.span(), events.measure());
         let state = &mut *self.state.lock();
-        let mut shard = self.shard(name);
-        let series = self.series_in(state, &mut shard, (name, Kind { scope, span, measure }), now);
-        state.advance(name, series);
-        let start_ms = |place: i64| place.saturating_mul(span.bucket_ms());
-        let newest_ms = events.buckets().last().map_or(NEVER, |(place, _)| start_ms(place));
-        if (series.span, series.measure) != (span, measure) {
-            series.missing_until_ms = series.missing_until_ms.max(newest_ms);
-            return;
-        }
-        let dropped_ms = events.dropped_through().map_or(NEVER, start_ms);
-        series.missing_until_ms = series.missing_until_ms.max(dropped_ms);
-        series.last_ms = series.last_ms.max(newest_ms);
-        for (place, bucket) in events.buckets() {
-            let mut merged = series.cell(OWN, place).unwrap_or(&Cell::EMPTY).to_bucket(measure);
-            merged.merge(bucket);
-            let stamp = Stamp::new(OWN, series.sequence);
-            series.put(Slot { place, stamp, cell: Cell::of(merged) });
-        }
+        self.change_series(state, name, Kind { scope, span, measure }, now, |state, series| {
+            state.advance(name, series);
+            let start_ms = |place: i64| place.saturating_mul(span.bucket_ms());
+            let newest_ms = events.buckets().last().map_or(NEVER, |(place, _)| start_ms(place));
+            if (series.span, series.measure) != (span, measure) {
+                series.missing_until_ms = series.missing_until_ms.max(newest_ms);
+                return;
+            }
+            let dropped_ms = events.dropped_through().map_or(NEVER, start_ms);
+            series.missing_until_ms = series.missing_until_ms.max(dropped_ms);
+            series.last_ms = series.last_ms.max(newest_ms);
+            for (place, bucket) in events.buckets() {
+                let mut merged = series.cell(OWN, place).unwrap_or(&Cell::EMPTY).to_bucket(measure);
+                merged.merge(bucket);
+                let stamp = Stamp::new(OWN, series.sequence);
+                series.put(Slot { place, stamp, cell: Cell::of(merged) });
+            }
+        });
     }
 
     /// Returns window, measure and the time of the newest event of each series of [`Scope::LOCAL`].

@@ -11,7 +11,7 @@ use verdict_config::TimestampMs;
 use super::WindowStore;
 use super::exchange::Page;
 use crate::batch::{ITEMS_MAX, WITHHELD_MAX};
-use crate::series::Series;
+
 use crate::shard::SHARDS;
 use crate::{Batch, BatchError, Cursor, NodeId, Scope};
 
@@ -66,8 +66,13 @@ impl WindowStore {
         let to = Cursor { epoch: 1, withheld: peer.cursor.withheld.clone(), ..Cursor::default() };
         let mut page = Page { batch: Batch { to, ..Batch::empty() }, allows, bytes: 0 };
         // Any series that this node has evicted may have had a part of the origin.
-        shard.evicted.iter().chain(shard.lost.iter()).for_each(|mark| page.batch.lost.raise(mark));
-        let mut parts: Vec<(u128, &Series)> = shard
+        shard
+            .evicted
+            .marks()
+            .iter()
+            .chain(shard.lost.iter())
+            .for_each(|mark| page.batch.lost.raise(mark));
+        let mut parts: Vec<_> = shard
             .iter()
             .filter(|(name, series)| *name >= from.name && !series.part(peer.part).is_empty())
             .collect();
@@ -77,7 +82,7 @@ impl WindowStore {
                 return Some(Relay { next: Some(RelayCursor { name, ..from }), batch: page.batch });
             }
             if page.admits(series.scope) {
-                page.push_series(name, series, peer.part);
+                page.push_series(name, &series, peer.part);
             }
         }
         let next = Some(RelayCursor { shard: from.shard + 1, name: 0 })

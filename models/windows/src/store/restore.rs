@@ -34,7 +34,7 @@ impl RestoredParts {
         for shard in &store.shards {
             let shard = shard.lock();
             let shared = shard.iter().filter(|(_, series)| series.scope != Scope::LOCAL);
-            shared.for_each(|(name, series)| add_series(name, series));
+            shared.for_each(|(name, series)| add_series(name, &series));
         }
     }
 

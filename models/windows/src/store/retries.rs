@@ -46,7 +46,8 @@ impl WindowStore {
             Origin::Member(node) => state.progress.peers.get(&node).map(|peer| peer.part),
         };
         let shard = self.shard(query.series);
-        let view = shard.view(query);
+        let series = shard.get(query.series);
+        let view = shard.view(query, series.as_deref());
         let place = query.span.bucket_of(at);
         let places = place.saturating_sub(1)..=place;
         let has_event = |slot: &Slot| {

@@ -109,6 +109,23 @@ impl WindowStore {
         Some(Snapshot { saved, shards })
     }
 
+    /// Returns the names of evicted series. Without them, a restored store must take every new key for
+    /// an evicted one.
+    #[must_use]
+    pub fn evicted_names(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.shards.iter().for_each(|shard| encode_into(&mut bytes, &shard.lock().evicted));
+        bytes
+    }
+
+    /// Gives a restored store the names that were taken after its snapshot.
+    pub fn restore_evicted_names(&self, mut bytes: &[u8]) {
+        for shard in &self.shards {
+            let Ok(evicted) = decode(&mut bytes) else { return };
+            shard.lock().evicted = evicted;
+        }
+    }
+
     /// Creates a store from the bytes of a snapshot. It is not shared. `epoch` is new, as for
     /// [`Self::new`].
     ///
@@ -126,7 +143,7 @@ impl WindowStore {
             let part = bytes.split_off(..length);
             let part = &mut part.ok_or_else(|| SnapshotError("cut off".to_owned()))?;
             let shard = &mut *shard.lock();
-            (shard.evicted, shard.lost) = decode(part)?;
+            (shard.evicted.unnamed, shard.lost) = decode(part)?;
             while !part.is_empty() {
                 let (name, series) = decode(part)?;
                 shard.restore(name, series);
@@ -150,7 +167,10 @@ impl WindowStore {
     #[must_use]
     pub fn from_own_series(options: StoreOptions, epoch: u64, all: Vec<OwnSeries>) -> Self {
         // The bound may have been higher. A later series then makes room, with the right time.
-        let mut store = Self::new(StoreOptions { series_max: usize::MAX, ..options }, epoch);
+        let mut store = Self::new(
+            StoreOptions { series_max: usize::MAX, bytes_max: usize::MAX, ..options },
+            epoch,
+        );
         let mut marks = Vec::new();
         for (name, last_ms, series) in all {
             if name <= MARK_NAME_MAX && series.buckets().len() == 0 {
@@ -158,9 +178,9 @@ impl WindowStore {
                 continue;
             }
             store.merge_own(name, Scope::LOCAL, &series, TimestampMs(last_ms));
-            if let Some(series) = store.shard(name).get_mut(name) {
-                series.last_ms = series.last_ms.max(last_ms);
-            }
+            store
+                .shard(name)
+                .change(name, None, |series| series.last_ms = series.last_ms.max(last_ms));
         }
         (store.options, store.shard_max) = (options, (options.series_max / SHARDS).max(1));
         if marks.is_empty() {
@@ -171,7 +191,7 @@ impl WindowStore {
             let mut state = store.state.lock();
             let sequence = state.next_sequence();
             state.progress.evicted.raise(Mark { sequence, ..mark });
-            store.shards.iter().for_each(|shard| shard.lock().evicted.raise(mark));
+            store.shards.iter().for_each(|shard| shard.lock().evicted.unnamed.raise(mark));
         }
         store
     }

@@ -38,7 +38,15 @@ pub fn name(key: u64, measure: WindowMeasure) -> u128 {
 
 pub fn event(key: u64, measure: WindowMeasure, at: TimestampMs, value: i64) -> Event {
     let value = EventValue::of(measure, &Value::Int(value));
-    Event { series: name(key, measure), span: MINUTE, measure, at, value, settled: None }
+    Event {
+        series: name(key, measure),
+        span: MINUTE,
+        measure,
+        at,
+        value,
+        settled: None,
+        in_valkey: false,
+    }
 }
 
 /// Returns the events of one decision, one of each measure.

@@ -1,6 +1,6 @@
 //! The checks of a node's limits, disk and certificates.
 
-use verdict_api::{CertificateValidity, Disk, Machine, Memory};
+use verdict_api::{CertificateValidity, Disk, GrowthLimit, Machine, Memory};
 use verdict_config::TimestampMs;
 use verdict_config::time::HOUR_MS;
 
@@ -30,8 +30,18 @@ pub fn check_machine(machine: &Machine, report: &mut Report) {
         let level = if resident_bytes > limit_bytes / 10 * 9 { Level::Warning } else { Level::Ok };
         let found =
             format!("it uses {} of {} MiB of memory", resident_bytes >> 20, limit_bytes >> 20);
-        let remedy = "Add memory, or lower inference.models_bytes_max and journal.window_keys_max.";
+        let remedy =
+            "Add memory, or lower inference.models_bytes_max and journal.window_bytes_max.";
         report.add("limits", level, &found, remedy);
+    }
+    for GrowthLimit { name, used, max, remedy } in &machine.limits {
+        let level = if remedy.is_some() { Level::Warning } else { Level::Ok };
+        report.add(
+            "growth",
+            level,
+            &format!("{name}: {used} of {max}"),
+            remedy.as_deref().unwrap_or_default(),
+        );
     }
     match machine.disk {
         Some(disk) => check_disk(disk, report),

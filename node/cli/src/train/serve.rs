@@ -409,6 +409,7 @@ fn empty_flow() -> FlowDefinition {
         review: None,
         fields: indexmap::IndexMap::new(),
         unknown_fields: None,
+        window_store: None,
         sources: Default::default(),
         windows: indexmap::IndexMap::new(),
         features: indexmap::IndexMap::new(),

@@ -16,5 +16,5 @@ pub(super) async fn post(
 ) -> Handled<api::KeyWindows> {
     request.check_query()?;
     let wanted: WindowsRequest = body::json(request, BODY_BYTES_MAX, &services.http).await?;
-    json(&super::admin::cluster(&services)?.key_windows(&services.runtime, &wanted)?)
+    json(&super::admin::cluster(&services)?.key_windows(&services.runtime, &wanted).await?)
 }

@@ -48,6 +48,12 @@ store: {{ . | quote }}
 {{- with (.Values.backup.keys).existingSecret }}
 key-store: {{ . | quote }}
 {{- end }}
+{{- with (.Values.valkey).existingSecret }}
+valkey: {{ . | quote }}
+{{- end }}
+{{- with (.Values.valkey).caSecret }}
+valkey-ca: {{ . | quote }}
+{{- end }}
 {{- end -}}
 
 {{/* The fields of the container that they share. The argument is a list: the chart's context, and the variable POD. */}}

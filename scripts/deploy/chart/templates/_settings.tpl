@@ -28,6 +28,16 @@ admin:
   first_key_file: /var/lib/verdict/operator.key
 log:
   format: json
+{{- if (.Values.valkey).addresses }}
+windows:
+  valkey: {{ toJson .Values.valkey.addresses }}
+  {{- if .Values.valkey.existingSecret }}
+  valkey_password: file:/run/verdict/valkey/password
+  {{- end }}
+  {{- if .Values.valkey.caSecret }}
+  valkey_ca_file: /run/verdict/valkey-ca/ca.crt
+  {{- end }}
+{{- end }}
 {{- with .Values.backup }}
 {{- if or .url .existingClaim }}
 archive:

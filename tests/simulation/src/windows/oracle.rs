@@ -93,6 +93,7 @@ impl Oracle {
             at: decision.at,
             value: values[window].clone(),
             settled: None,
+            in_valkey: false,
         })
     }
 

@@ -13,10 +13,10 @@ use crate::chaos::windows::{self, Charge, POSITIONS, Sum};
 const LANES: usize = 3;
 
 impl Client {
-    pub(super) async fn charge(mut self, stop: Stop) {
+    pub(super) async fn charge(mut self, pause_ms: u64, stop: Stop) {
         let mut lanes = [(0, POSITIONS); LANES];
         while !stop.is_set() {
-            self.pause(300).await;
+            self.pause(pause_ms).await;
             let lane = (self.rng.random::<u32>().trailing_zeros() as usize).min(LANES - 1);
             if lanes[lane].1 == POSITIONS {
                 self.number += 1;

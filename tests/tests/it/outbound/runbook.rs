@@ -28,7 +28,10 @@ fn add_alerts(path: &Path, names: &mut BTreeSet<String>) {
         add_alerts(&entry.unwrap().path(), names);
     }
     let text = std::fs::read_to_string(path).unwrap_or_default();
-    if text.contains("Alert::new(") || text.contains(".set_trouble(") {
+    if text.contains("Alert::new(")
+        || text.contains(".set_trouble(")
+        || text.contains("fn troubles(")
+    {
         let text: String = text.split_whitespace().collect();
         names.extend(NAMING.iter().flat_map(|pattern| find_all(pattern, &text)));
     }

@@ -22,7 +22,14 @@ pub(super) fn record_removal(runtime: &Handle, node_id: u64, is_current: bool) {
     let is_complete = journal.checkpoint_windows().is_ok() && is_current;
     let holding = if is_complete { Holding::Complete } else { Holding::Partial };
     let newest_event = |flow: &str| journal.windows().newest_event(node_id, Scope::of_flow(flow));
-    let flows = state.flows.keys().filter(|flow| newest_event(flow).is_some());
+    // No batch shows what a silent member had not sent to Valkey.
+    let readers =
+        || state.flows.values().filter(|it| !is_current && it.flow.definition().uses_valkey());
+    let is_in_valkey = |flow: &str| {
+        readers().any(|it| it.flow.counted_flows().iter().any(|counted| **counted == *flow))
+    };
+    let flows =
+        state.flows.keys().filter(|flow| newest_event(flow).is_some() || is_in_valkey(flow));
     let flows: BTreeMap<String, Holding> = flows.map(|flow| (flow.clone(), holding)).collect();
     if !is_complete && !flows.is_empty() {
         tracing::warn!(

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use verdict_actors::Handle;
+use verdict_actors::limits::Limit;
 use verdict_actors::screening::{Baseline, KeyedHit, Scan, Sighting};
 use verdict_api::{FoundHit, ScreenedList, Screening, UnitNotes};
 use verdict_cluster::ClusterError;
@@ -343,6 +344,11 @@ impl Pass<'_> {
             for id in page.unreadable {
                 self.add_problem(format!("The record {} cannot be read.", DecisionId(id)));
             }
+            self.runtime.health().growth().raise(
+                Limit::MONITORED_UNITS,
+                census.newest.len() as u64,
+                UNITS_MAX as u64,
+            );
             let Some(next) = page.next else { return Ok(()) };
             scan.from = next;
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use verdict_config::definition::{FlowDefinition, LabelValue, WindowDefinition, allows_region};
 use verdict_config::{ChangeRejection, Code, Fault, Faults, Schema};
-use verdict_rules::{CounterContext, WindowCounter};
+use verdict_rules::{CounterContext, WindowCounter, WindowRead, WindowStorage};
 
 use super::Compiler;
 use crate::dependencies::FlowDependencies;
@@ -42,6 +42,14 @@ impl Compiler<'_> {
         self.counters.len() == definition.windows.len()
     }
 
+    /// Returns the window of a rule's call, in this flow's store.
+    pub(super) fn stored_call(&self, window: &WindowRead) -> Arc<WindowRead> {
+        let unit = self.definition.unit.as_deref().and_then(|name| self.schema.slot(name));
+        let unit_position = (unit == Some(window.key_field)).then_some(0);
+        let storage = WindowStorage { in_valkey: self.definition.uses_valkey(), unit_position };
+        Arc::new(WindowRead { storage, ..window.clone() })
+    }
+
     fn compile_window(
         &self,
         name: &str,
@@ -63,6 +71,7 @@ impl Compiler<'_> {
         let context = CounterContext {
             schema: &self.schema,
             other_flow,
+            in_valkey: self.definition.uses_valkey(),
             units: [self.definition.unit.as_deref(), counted.unit.as_deref()],
             counted: &Schema::new(&counted.all_fields()).evaluated_by(limits.evaluation),
             label: counted.label.as_ref().and_then(|label| labels.get(label)).map(Arc::as_ref),

@@ -68,7 +68,14 @@ async fn read_machine(services: &Arc<Services>, cluster: &Cluster) -> HandlerRes
             authorities: &identity.authorities,
             has_cluster_id,
         });
-        api::Machine { memory, ..machine }
+        let limits =
+            services.runtime.health().growth().list().into_iter().map(|it| api::GrowthLimit {
+                name: it.limit.name.to_owned(),
+                used: it.used,
+                max: it.max,
+                remedy: it.is_near().then(|| it.limit.remedy.to_owned()),
+            });
+        api::Machine { memory, limits: limits.collect(), ..machine }
     });
     reading.await.map_err(|_| Problem::of(Code::Internal))
 }

@@ -1,0 +1,111 @@
+//! The entries that frames have for Valkey. The journal is their log, and Valkey is a view of it.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use verdict_config::TimestampMs;
+use verdict_windows::valkey::{Entry, Key, Outbox, Placed, Source};
+use verdict_windows::{Event, UnitTag};
+
+use super::head::{RecordHead, WindowEventsHead};
+use super::keys::Keys;
+use super::windows::{ERASURE_FLOW, shared_request_hash};
+use super::{JournalError, Place, events, files};
+
+const START_FILE: &str = "windows.valkey";
+
+/// The point before which a journal has nothing for Valkey.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ValkeyStart {
+    /// The place.
+    pub place: Place,
+    /// The time.
+    pub at_ms: i64,
+}
+
+/// The entries of the frames that this process has written.
+#[derive(Debug)]
+pub struct ValkeyOutbox {
+    /// Those that wait.
+    pub waiting: Outbox,
+    /// The end of the journal when it was opened.
+    pub opened_end: Place,
+    /// The time of the opening, which names this process in cursors.
+    pub opened_at: TimestampMs,
+    /// The number of the active segment. It changes under the writer lock.
+    pub(super) segment: AtomicU64,
+    start: OnceLock<ValkeyStart>,
+}
+
+impl ValkeyOutbox {
+    pub(super) fn open(folder: &Path, end: Place, opened_at: TimestampMs) -> Self {
+        let start = OnceLock::new();
+        if folder.join(START_FILE).exists() {
+            // An unreadable file gives the beginning of the journal.
+            let both = files::read_number::<u128>(folder, START_FILE).unwrap_or(0);
+            start.get_or_init(|| ValkeyStart {
+                place: Place((both >> 64) as u64).min(end),
+                at_ms: both as i64,
+            });
+        }
+        Self {
+            waiting: Outbox::new(end.0),
+            opened_end: end,
+            opened_at,
+            segment: end.segment().into(),
+            start,
+        }
+    }
+
+    /// Returns the start; `None` if the node has never had a Valkey, and in an inherited journal.
+    #[must_use]
+    pub fn start(&self) -> Option<ValkeyStart> {
+        self.start.get().copied()
+    }
+
+    pub(super) fn store_start(
+        &self,
+        folder: &Path,
+        start: ValkeyStart,
+    ) -> Result<(), JournalError> {
+        if self.start.set(start).is_err() {
+            return Ok(());
+        }
+        let both = u128::from(start.place.0) << 64 | u128::from(start.at_ms.cast_unsigned());
+        files::replace_file(folder, START_FILE, both.to_string().as_bytes())
+    }
+
+    /// Adds the entries of a frame. The caller holds the writer lock.
+    pub(super) fn push(&self, offset: u32, entries: Vec<(Key, Entry)>) {
+        for (key, entry) in entries {
+            let place = Place::new(self.segment.load(Ordering::Relaxed), offset).0;
+            self.waiting.push(Placed { place, key, entry: Arc::new(entry) });
+        }
+    }
+}
+
+pub fn entries_of_record(
+    keys: &Keys,
+    head: &RecordHead<'_>,
+    events: &[Event],
+) -> Vec<(Key, Entry)> {
+    if !events.iter().any(|event| event.in_valkey) {
+        return Vec::new();
+    }
+    // The correction of an imported event has the same id, and is no retry.
+    let request = head.request.filter(|_| !head.flow.starts_with(super::IMPORT_PREFIX));
+    let request = request.map(|(request, _)| shared_request_hash(keys, request));
+    Entry::of_frame(Source::new(head.id, request, head.at_ms), events)
+}
+
+/// Returns `None` if the events cannot be decoded.
+pub fn entries_of_events(keys: &Keys, head: &WindowEventsHead) -> Option<Vec<(Key, Entry)>> {
+    if head.flow == ERASURE_FLOW {
+        let erasure = Entry::erasure(TimestampMs(head.id as i64));
+        return Some(vec![(Key::of_unit(UnitTag::of(head.id)), erasure)]);
+    }
+    let source =
+        Source { takes_out: head.takes_out, ..Source::new(head.id, None, head.received_ms) };
+    Some(Entry::of_frame(source, &events::decode(keys, head.id, &head.windows)?))
+}

@@ -1,0 +1,141 @@
+//! The step of a decision that reads its windows from Valkey.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use verdict_config::Value;
+use verdict_decisions::{Session, WindowEvent};
+use verdict_journal::{DecisionId, NewWindowEvent, RequestGuard};
+use verdict_rules::Scratch;
+use verdict_supervision::clock;
+use verdict_windows::valkey::{Entry, Key, Source};
+
+use super::Decision;
+use crate::recording::{ReadSeries, RecordOrigin};
+use crate::windows::readings::Reading;
+use crate::windows::valkey::{Lookup, Reserved};
+
+impl Decision<'_> {
+    /// Reads the windows of a flow in Valkey, and what Valkey has of an embedded one that lacks its past.
+    /// With an `origin`, it reserves the decision's events.
+    pub(super) async fn read_valkey(
+        &mut self,
+        id: DecisionId,
+        session: &mut Session,
+        origin: Option<&mut RecordOrigin>,
+    ) {
+        let may_add = self.lacks_past && self.core.valkey.is_some() && !self.has_first_windows;
+        if (may_add || self.served.flow.definition().uses_valkey())
+            && !session.window_queries().is_empty()
+        {
+            let started = Instant::now();
+            // The box keeps the future of other flows small.
+            Box::pin(self.ask_valkey(id, session, origin)).await;
+            self.durations.windows = Some(started.elapsed());
+            self.durations.starts_us.windows = self.timing.microseconds_until(started) as u32;
+        }
+    }
+
+    async fn ask_valkey(
+        &mut self,
+        id: DecisionId,
+        session: &mut Session,
+        origin: Option<&mut RecordOrigin>,
+    ) {
+        let (core, flow, as_of) = (self.core, &self.served.flow, session.as_of());
+        let in_valkey = flow.definition().uses_valkey();
+        let before = core.filling.before_read(self.state, self.served, session);
+        let lacks_past = core.filling.lacks_past(self.state, self.served, as_of, |_| true);
+        let series = core.recording.series_of_session(session);
+        let reader = Source::new(id.0, self.shared_request, clock::now().0);
+        let origin = origin.filter(|_| in_valkey);
+        let reserved = origin.map(|origin| self.reserve_events(session, &series, reader, origin));
+        let queries = session.window_queries().iter().zip(&series);
+        let now = Instant::now();
+        let lookup = Lookup {
+            state: self.state,
+            flow,
+            as_of,
+            lacks_past,
+            reader,
+            windows: queries.map(|(it, (_, series))| (&*it.read, &it.key, series.name())).collect(),
+            is_present: as_of == self.timing.received_at,
+            reserved: reserved.unwrap_or_default(),
+            // Rules and journal keep half of the time that is left.
+            deadline: Some(now + self.timing.deadline.saturating_duration_since(now) / 2),
+        };
+        let found = match &core.valkey {
+            Some(valkey) => valkey.look_up(&lookup).await,
+            None => None,
+        };
+        if !in_valkey {
+            for (index, reading) in found.into_iter().flat_map(|it| it.readings).enumerate() {
+                let Some(reading) = reading else { continue };
+                self.is_inexact |= series[index].0.exact;
+                session.replace_window(index, reading.value.ok(), 0);
+            }
+            return;
+        }
+        let Some(found) = found else {
+            metrics::counter!("verdict_windows_unavailable_total").increment(1);
+            return session.mark_windows_failed();
+        };
+        let mut values: Vec<_> = found.readings.into_iter().map(|it| it?.value.ok()).collect();
+        let may_count_itself = self.use_first_readings(&series, &mut values);
+        let has_gap =
+            core.window_peers.horizon(self.state, flow, as_of).is_some_and(|it| it.has_gap);
+        session.set_windows(values, found.lag_ms);
+        if found.is_partial || may_count_itself || has_gap || core.filling.is_partial(before) {
+            session.mark_windows_partial();
+        } else if lacks_past {
+            session.mark_record_partial();
+        }
+        if found.has_lost {
+            session.mark_windows_failed();
+        }
+    }
+
+    /// Returns the entries of the events that do not depend on the outcome, and notes them in `origin`.
+    fn reserve_events(
+        &self,
+        session: &Session,
+        series: &ReadSeries,
+        reader: Source,
+        origin: &mut RecordOrigin,
+    ) -> Vec<(Key, Entry)> {
+        origin.series.clone_from(series);
+        let is_repeat = origin.request.as_ref().is_some_and(RequestGuard::is_repeat);
+        let Some(valkey) = self.core.valkey.as_ref().filter(|_| !is_repeat) else {
+            return Vec::new();
+        };
+        let (recording, flow) = (&self.core.recording, &self.served.flow);
+        let mut events = session.window_events(None, &mut Scratch::new());
+        events.retain(|event| !flow.counts_outcomes(&event.read));
+        let name = |event: &WindowEvent| recording.series_of(flow.name(), event, series);
+        let events: Vec<_> =
+            events.iter().map(|event| NewWindowEvent::of(name(event), event)).collect();
+        let entries = recording.journal.valkey_entries(reader, &events);
+        let new =
+            || Reserved { valkey: Arc::clone(valkey), id: reader.id, keys: Default::default() };
+        origin.reserved.get_or_insert_with(new).keys.extend(entries.iter().map(|(key, _)| *key));
+        entries
+    }
+
+    /// Gives a retry the values of its first attempt, and notes the values for later retries. Returns
+    /// whether a value may include that attempt.
+    fn use_first_readings(&mut self, series: &ReadSeries, values: &mut [Option<Value>]) -> bool {
+        let Some(request) = self.shared_request else { return false };
+        let first = self.core.first_attempt(request, None);
+        let mut lacks_reading = false;
+        self.readings.clear();
+        for ((read, series), value) in series.iter().zip(values) {
+            match first.as_ref().map(|first| first.reading(series.name(), read.function)) {
+                Some(Some(reading)) => *value = reading.as_ref().map(Value::from),
+                Some(None) => lacks_reading = true,
+                None => {}
+            }
+            self.readings.push(Reading::new(series.name(), read.function, value.as_ref()));
+        }
+        lacks_reading
+    }
+}

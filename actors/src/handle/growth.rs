@@ -1,0 +1,108 @@
+//! The measurement of the runtime's own limits, and the warnings about limits and stores of windows.
+
+use std::time::{Duration, Instant};
+
+use verdict_config::definition::allows_region;
+use verdict_config::{ObjectKind, TimestampMs};
+use verdict_supervision::clock;
+
+use crate::core::RuntimeCore;
+use crate::limits::{Limit, LimitUse};
+
+/// The time after an eviction for which its alert fires.
+const EVICTION_ALERT_TIME: Duration = Duration::from_hours(1);
+/// The age up to which a retry should find its first decision at any node.
+const RETRY_MS: i64 = 600_000;
+const MEASURING_INTERVAL: Duration = Duration::from_secs(5);
+
+const LIMIT_ALERT: &str = "limit_near";
+const EVICTION_ALERT: &str = "windows_evicted";
+const VALKEY_ALERT: &str = "valkey_failing";
+
+/// Measures the limits, if that is due. Blocking.
+pub(super) fn measure(core: &RuntimeCore) {
+    if core
+        .limits
+        .list()
+        .iter()
+        .any(|it| it.limit == Limit::HOLDS && it.measured.elapsed() < MEASURING_INTERVAL)
+    {
+        return;
+    }
+    let record =
+        |limit, used: usize, max: usize| core.limits.record(limit, used as u64, max as u64);
+    let now = clock::now();
+    let store = core.journals.own.windows();
+    let usage = store.usage(now);
+    record(Limit::WINDOW_SERIES, usage.series, usage.options.series_max);
+    record(Limit::WINDOW_BYTES, usage.bytes, usage.options.bytes_max);
+    record(
+        Limit::REQUEST_IDS,
+        store.requests_since(TimestampMs(now.0 - RETRY_MS)),
+        usage.options.requests_max,
+    );
+    if let Some((used, max)) = core.valkey.as_ref().and_then(|valkey| valkey.memory()) {
+        core.limits.record(Limit::VALKEY_BYTES, used, max);
+    }
+    record(Limit::ERASURES, core.journals.own.erased_units(), verdict_journal::TOMBSTONES_MAX);
+    let catalogue = core.log.catalogue();
+    record(Limit::HOLDS, catalogue.of_kind(ObjectKind::Hold).count(), verdict_consensus::HOLDS_MAX);
+}
+
+fn evictions(core: &RuntimeCore) -> Option<String> {
+    let evicted = core.journals.own.windows().evicted();
+    let (known, risen) = &mut *core.limits.evictions.lock();
+    let was_recent = risen.is_some_and(|at| at.elapsed() < EVICTION_ALERT_TIME);
+    let has_risen = std::mem::replace(known, evicted) < evicted;
+    let text = "windows were evicted before their end, so limits count too little: raise journal.window_keys_max \
+            and journal.window_bytes_max, or move a flow to Valkey";
+    if has_risen {
+        *risen = Some(Instant::now());
+    }
+    if has_risen && !was_recent {
+        tracing::warn!(evicted, "{text}");
+    }
+    (has_risen || was_recent).then(|| text.to_owned())
+}
+
+fn valkey_trouble(core: &RuntimeCore) -> Option<String> {
+    let state = core.serving.state();
+    let served = state.flows.values().filter(|it| core.check_serves(&state, it).is_ok());
+    let mut flows = served.map(|it| it.flow.definition()).filter(|flow| flow.uses_valkey());
+    let Some(valkey) = &core.valkey else {
+        return Some(format!(
+            "flow {} has its windows in Valkey, but this node lacks the setting windows.valkey",
+            flows.next()?.flow
+        ));
+    };
+    let peers = &core.window_peers;
+    let roster = peers.roster();
+    // A member that is down has its own alert.
+    let is_absent = |node| {
+        valkey.lacks(node)
+            && peers.lag_of(node).is_some_and(|lag| lag < peers.last_counts_wait() / 2)
+    };
+    let absent = flows.find_map(|flow| {
+        roster.iter().find(|it| allows_region(&flow.regions, &it.region) && is_absent(it.node_id))
+    });
+    let describe = |node| {
+        format!(
+            "this node's Valkey lacks the events of node {node}: check that both use the same one"
+        )
+    };
+    valkey.trouble().or_else(|| absent.map(|peer| describe(peer.node_id)))
+}
+
+/// Returns each warning with the name of its alert. A limit follows that name after a slash.
+pub(super) fn troubles(core: &RuntimeCore) -> Vec<(String, String)> {
+    let describe = |LimitUse { limit: Limit { name, remedy }, used, max, .. }| {
+        (
+            format!("{LIMIT_ALERT}/{name}"),
+            format!("the limit {name} is at {used} of {max}. {remedy}"),
+        )
+    };
+    let near = core.limits.list().into_iter().filter(LimitUse::is_near).map(describe);
+    let others = [(EVICTION_ALERT, evictions(core)), (VALKEY_ALERT, valkey_trouble(core))];
+    near.chain(others.into_iter().filter_map(|(alert, text)| Some((alert.to_owned(), text?))))
+        .collect()
+}

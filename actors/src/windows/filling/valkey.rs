@@ -1,0 +1,115 @@
+//! Filling for windows in Valkey. No checkpoint holds their events, so each step is a frame with its
+//! cursor. A fill follows these frames before it reads any record, and so repeats nothing after a crash.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use verdict_config::TimestampMs;
+use verdict_journal::{PastEvents, Place};
+
+use super::ledger::{Cursor, WindowId};
+use super::scan::{Job, Scan, Sources};
+use super::{Filling, coverage, report};
+use crate::error::RuntimeError;
+
+/// The pause of a fill whose last frame has not reached Valkey.
+const SENDING_PAUSE: Duration = Duration::from_millis(10);
+
+impl Filling {
+    fn cursor_of(&self, window: WindowId) -> Cursor {
+        let known = self.known.lock();
+        known.book.as_ref().and_then(|book| book.progress.get(&window).cloned()).unwrap_or_default()
+    }
+
+    /// Fills a part of one gap. Blocking.
+    pub(super) fn step_in_valkey(
+        &self,
+        sources: Sources<'_>,
+        job: &Job,
+    ) -> Result<bool, RuntimeError> {
+        if self.follow_frames(job)? {
+            return Ok(true);
+        }
+        let mut scanned = Scan::new(sources, job).run()?;
+        for (counter, loss) in job.counters.iter().zip(scanned.losses) {
+            let mut cursor = self.cursor_of(counter.id);
+            let from = std::mem::replace(&mut cursor.filled, scanned.next);
+            loss.into_iter().for_each(|loss| loss.raise(&mut cursor.loss));
+            let events = scanned.for_valkey.remove(&counter.id).unwrap_or_default();
+            self.journal.append_fill(
+                &job.flow,
+                counter.id,
+                from,
+                &events,
+                &coverage::encode(&cursor),
+            )?;
+            if let Some(book) = &mut self.known.lock().book {
+                *book.records.entry(counter.id).or_default() += scanned.records;
+            }
+        }
+        self.journal.add_past(&job.flow, scanned.past, None);
+        self.follow_frames(job)
+    }
+
+    /// Moves the cursors over their next frames. Returns whether any window had one.
+    fn follow_frames(&self, job: &Job) -> Result<bool, RuntimeError> {
+        let mut has_frame = false;
+        for counter in &job.counters {
+            let Some((place, cursor)) =
+                self.journal.find_fill(counter.id, self.cursor_of(counter.id).filled)?
+            else {
+                continue;
+            };
+            has_frame = true;
+            let cursor: Cursor = coverage::decode(&cursor);
+            let is_last = cursor.filled >= job.range.end;
+            // The members take the window for filled as soon as this node announces that.
+            if is_last && !self.journal.valkey().waiting.is_sent(place.after().0) {
+                std::thread::sleep(SENDING_PAUSE);
+                break;
+            }
+            let Some(book) = &mut self.known.lock().book else { break };
+            book.progress.insert(counter.id, cursor);
+            self.journal.add_past(
+                &job.flow,
+                PastEvents::default(),
+                Some(coverage::encode(&book.progress)),
+            );
+            if is_last {
+                self.announce(book);
+                report::log_end(book, counter);
+            }
+        }
+        Ok(has_frame)
+    }
+
+    /// Returns whether a start has skipped records in a range.
+    pub(crate) fn has_corrupted(&self, range: Range<Place>) -> bool {
+        let known = self.known.lock();
+        known
+            .book
+            .iter()
+            .flat_map(|book| &book.ledger.corrupted)
+            .any(|it| it.start < range.end && range.start < it.end)
+    }
+
+    /// Records the time until which Valkey has lost the events of each flow for good. Blocking.
+    pub(crate) fn record_valkey_loss(&self, until: impl Fn(&str) -> Option<TimestampMs>) {
+        let Some(book) = &mut self.known.lock().book else { return };
+        for entry in book.ledger.windows.values_mut().filter(|entry| entry.in_valkey) {
+            let until_ms = entry.flow.as_deref().and_then(&until).map(|at| at.0);
+            if until_ms > entry.valkey_lost_ms {
+                entry.valkey_lost_ms = until_ms;
+                // An earlier statement that the past is complete was about the lost events.
+                let now_ms = verdict_supervision::clock::now().0;
+                entry
+                    .statement
+                    .iter_mut()
+                    .for_each(|it| *it = super::Statement { at_ms: now_ms, from_ms: now_ms });
+            }
+        }
+        if !book.is_stored() {
+            self.announce(book);
+        }
+    }
+}

@@ -1,0 +1,249 @@
+//! The round trip of a request: it reads its keys, and reserves its entries.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use futures::future::try_join_all;
+use smallvec::SmallVec;
+use verdict_compiler::ServingState;
+use verdict_config::definition::allows_region;
+use verdict_config::{TimestampMs, Value};
+use verdict_decisions::CompiledFlow;
+use verdict_rules::WindowRead;
+use verdict_rules::window::WindowReading;
+use verdict_supervision::clock;
+use verdict_windows::Query;
+use verdict_windows::lag::LAG_UNKNOWN_MS;
+use verdict_windows::valkey::{Content, Entry, Folded, Key, Parts, Source, grace_ms};
+
+use super::client::{Client, READ};
+use super::view::{CURSOR_BYTES, Cursor, View};
+use super::{Cached, Valkey};
+
+/// The time for which a reservation counts if its node neither records nor cancels it.
+const RESERVATION_MS: i64 = 10_000;
+/// The size from which the buckets of a key stay in memory.
+const CACHED_BYTES_MIN: usize = 1_024;
+const CANCELLED_MAX: usize = 1_024;
+
+/// The reservations of a decision. Those that are left at its end are cancelled.
+pub(crate) struct Reserved {
+    pub valkey: Arc<Valkey>,
+    pub id: u64,
+    pub keys: SmallVec<[Key; 4]>,
+}
+
+impl Drop for Reserved {
+    fn drop(&mut self) {
+        self.keys.iter().for_each(|key| self.valkey.cancel(*key, self.id));
+    }
+}
+
+/// The windows that one request reads.
+pub(crate) struct Lookup<'a> {
+    pub state: &'a ServingState,
+    pub flow: &'a CompiledFlow,
+    /// Each with its key, and its series in the flow's store.
+    pub windows: Vec<(&'a WindowRead, &'a Value, u128)>,
+    pub as_of: TimestampMs,
+    /// Whether the node chose that time.
+    pub is_present: bool,
+    /// Whether the flow's store lacks events of the past, which the other store may have.
+    pub lacks_past: bool,
+    pub reader: Source,
+    pub reserved: Vec<(Key, Entry)>,
+    pub deadline: Option<Instant>,
+}
+
+/// The result of a lookup.
+#[derive(Default)]
+pub(crate) struct Found {
+    /// In the order of the windows. An embedded window has one only if Valkey adds to it.
+    pub readings: Vec<Option<WindowReading>>,
+    pub lag_ms: u64,
+    pub is_partial: bool,
+    /// Whether Valkey has lost entries that the journals have not sent again yet.
+    pub has_lost: bool,
+}
+
+struct KeyRead {
+    content: Content,
+    view: Arc<View>,
+    has_lost: bool,
+}
+
+impl Valkey {
+    fn cancel(&self, key: Key, id: u64) {
+        let mut cancelled = self.lanes[key.lane()].cancelled.lock();
+        if cancelled.len() < CANCELLED_MAX {
+            cancelled.push((key, id));
+        }
+    }
+
+    /// Returns the name that a series has in the other store.
+    fn twin(&self, flow: &CompiledFlow, read: &WindowRead, key: &Value) -> u128 {
+        let mut twin = read.clone();
+        twin.storage.in_valkey = !read.storage.in_valkey;
+        self.journal.series(flow.name(), &twin, key).name()
+    }
+
+    /// Reads windows; `None` if Valkey is away.
+    pub async fn look_up(&self, lookup: &Lookup<'_>) -> Option<Found> {
+        let Lookup { flow, as_of, .. } = *lookup;
+        let client = self.client.load_full()?;
+        let in_valkey = flow.definition().uses_valkey();
+        let name_of = |(read, key, series): &(&WindowRead, &Value, u128)| {
+            if in_valkey { *series } else { self.twin(flow, read, key) }
+        };
+        let names: Vec<u128> = lookup.windows.iter().map(name_of).collect();
+        let mut keys: Vec<Key> = Vec::new();
+        for key in names
+            .iter()
+            .map(|name| Key::of(*name))
+            .chain(lookup.reserved.iter().map(|(key, _)| *key))
+        {
+            if !keys.contains(&key) {
+                keys.push(key);
+            }
+        }
+        let mut reads = Vec::with_capacity(keys.len());
+        for key in &keys {
+            reads.push(async { self.read_key(&client, *key, lookup).await.ok_or(()) });
+        }
+        let deadline = Instant::now() + Duration::from_millis(self.settings().valkey_timeout_ms);
+        let deadline = lookup.deadline.map_or(deadline, |own| own.min(deadline));
+        let reads =
+            tokio::time::timeout_at(deadline.into(), try_join_all(reads)).await.ok()?.ok()?;
+        let mut found = Found::default();
+        for ((read, key, series), name) in lookup.windows.iter().zip(names) {
+            let of_key = &reads[keys.iter().position(|key| *key == Key::of(name))?];
+            let query = Query::of(name, read, as_of)?;
+            let embedded = lookup
+                .lacks_past
+                .then(|| if in_valkey { self.twin(flow, read, key) } else { *series });
+            let embedded = embedded.and_then(|name| self.journal.windows().merged(name));
+            let counts = in_valkey || of_key.content.exceeds(query, embedded.as_ref());
+            let reading =
+                counts.then(|| of_key.content.read(query, embedded.as_ref(), lookup.is_present));
+            found.is_partial |= reading.as_ref().is_some_and(|it| !it.complete);
+            found.readings.push(reading);
+            found.has_lost |= of_key.has_lost;
+            let regions = lookup.state.regions_of_flow(read.counted_flow(flow.name()));
+            self.judge(
+                &of_key.view,
+                query,
+                regions.unwrap_or_default(),
+                lookup.reader.received_ms,
+                &mut found,
+            );
+        }
+        found.is_partial |= found.has_lost || found.lag_ms >= self.settings().partial_after_ms;
+        Some(found)
+    }
+
+    /// Adds what a lane may lack of a window.
+    fn judge(
+        &self,
+        view: &View,
+        Query { span, as_of, .. }: Query,
+        regions: &[String],
+        now_ms: i64,
+        found: &mut Found,
+    ) {
+        // A key expires by the clock, so a request that is later than the grace may miss events.
+        let kept_from_ms = now_ms - grace_ms(span);
+        let first_end = span.leaves_at(TimestampMs(view.started_ms.unwrap_or(now_ms)));
+        found.is_partial |= as_of.max(first_end).0 < kept_from_ms;
+        let peers = &self.filling.peers;
+        if peers.is_alone() {
+            return;
+        }
+        let since = peers.now().saturating_sub(view.asked);
+        for peer in peers.roster().iter().filter(|peer| allows_region(regions, &peer.region)) {
+            let lag_ms = view
+                .age_of(peer.node_id)
+                .map_or(LAG_UNKNOWN_MS, |age| (age + since).as_millis() as u64 + 1);
+            found.lag_ms = found.lag_ms.max(lag_ms);
+            found.has_lost |= view.has_lost(peer.node_id);
+        }
+        for gone in peers.departures().iter().filter(|it| as_of < span.leaves_at(it.removed_at)) {
+            let last_ms = gone.removed_at.0 - peers.last_counts_wait().as_millis() as i64;
+            found.is_partial |= !view.has_until(gone.node_id, last_ms);
+        }
+    }
+
+    async fn read_key(&self, client: &Client, key: Key, lookup: &Lookup<'_>) -> Option<KeyRead> {
+        let lane = &self.lanes[key.lane()];
+        if !lane.is_up.load(Ordering::Acquire) {
+            return None;
+        }
+        // Both are taken before the read, so that they claim nothing that it lacks.
+        let view = lane.view.load_full();
+        let (floor, mut waiting) = self.journal.valkey().waiting.of_key(key);
+        let cached = self.cache.get(&key);
+        let journal = self.journal.id();
+        let reader = &lookup.reader;
+        // No batch would end the reservations of a lane that is behind.
+        let may_reserve = self.backlog(&self.journal, key.lane()).is_none();
+        let reserved = lookup.reserved.iter().find(|(known, _)| *known == key && may_reserve);
+        let response: Vec<u8> = client
+            .run(&READ, key.lane(), |command| {
+                command.arg(&journal.0.to_le_bytes()[..]).arg(key.text());
+                command.arg(cached.as_ref().map_or(&[][..], |it| &it.version));
+                if let Some((_, entry)) = reserved {
+                    command
+                        .arg(&reader.id.to_le_bytes()[..])
+                        .arg(entry.encode())
+                        .arg(RESERVATION_MS);
+                }
+            })
+            .await
+            .ok()?;
+        let (cursor, rest) = response.split_at_checked(CURSOR_BYTES)?;
+        let (length, rest) = rest.split_first_chunk()?;
+        let (stored, reservations) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+        let cursor = Cursor::decode(cursor)?;
+        let sent = cursor.next_place(&self.journal);
+        let parts = Parts::split(stored)?;
+        let mut folded = self.folded(key, &parts, cached)?;
+        let mut entries = Entry::decode_all(parts.tail)?;
+        waiting.retain(|it| it.place >= sent);
+        for entry in Entry::decode_all(reservations)? {
+            let Source { id, received_ms, .. } = entry.source;
+            if received_ms < clock::now().0 - RESERVATION_MS {
+                self.cancel(key, id);
+            } else if id != reader.id && waiting.iter().all(|it| it.entry.source.id != id) {
+                entries.push(entry);
+            }
+        }
+        for entry in waiting.into_iter().map(|it| Arc::unwrap_or_clone(it.entry)) {
+            if entry.expiry_ms().is_some() {
+                entries.push(entry);
+            } else {
+                folded = Arc::default();
+                entries.retain(|it| it.source.received_ms > entry.source.received_ms);
+            }
+        }
+        let lacks_inherited =
+            self.journals().iter().skip(1).any(|it| self.backlog(it, key.lane()).is_some());
+        let has_lost = sent < floor
+            || lacks_inherited
+            || cursor.complete_ms < view.cursor(journal).complete_ms;
+        Some(KeyRead { content: Content::new(folded, entries, reader), view, has_lost })
+    }
+
+    fn folded(&self, key: Key, parts: &Parts<'_>, cached: Option<Cached>) -> Option<Arc<Folded>> {
+        if let Some(cached) = cached.filter(|it| it.version == parts.version) {
+            return Some(cached.folded);
+        }
+        let folded = Arc::new(Folded::decode(parts.folded)?);
+        if parts.folded.len() >= CACHED_BYTES_MIN {
+            // Decoded buckets take up to three times their bytes.
+            let bytes = u32::try_from(parts.folded.len() * 3).ok()?;
+            self.cache
+                .insert(key, Cached { version: parts.version, folded: Arc::clone(&folded), bytes });
+        }
+        Some(folded)
+    }
+}

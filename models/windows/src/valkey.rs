@@ -1,0 +1,182 @@
+//! Windows in Valkey, without IO: the names of keys, and the bytes in them.
+//!
+//! A key has all series of one value, such as a card: folded buckets, and a tail of entries. Valkey
+//! only appends. The reader adds the tail to the buckets with the embedded store's code, so the values
+//! have the same bits.
+
+mod content;
+mod outbox;
+
+use serde::{Deserialize, Serialize};
+use verdict_config::TimestampMs;
+use verdict_config::time::DAY_MS;
+use verdict_rules::window::{WindowMeasure, WindowSpan};
+
+use crate::shard::encode_into;
+use crate::{Event, EventValue, UnitTag};
+pub use content::{Content, Folded, Parts};
+pub use outbox::{Outbox, Placed};
+
+/// The number of groups of keys. Each is in one slot of a cluster, with its own cursors.
+pub const LANES: usize = 64;
+/// The bit of a series whose key has a unit and another field.
+const PAIR: u128 = 1 << 64;
+
+/// Returns the name of a series. `tag` is that of its unit, or else of its whole key.
+#[must_use]
+pub const fn series_name(tag: UnitTag, is_pair: bool, hash: u128) -> u128 {
+    tag.put_on((hash % PAIR) | if is_pair { PAIR } else { 0 })
+}
+
+/// Returns how long a series outlives its window, for late requests.
+#[must_use]
+pub fn grace_ms(span: WindowSpan) -> i64 {
+    span.window_ms().cast_signed().min(DAY_MS)
+}
+
+/// A key in Valkey. A unit may have any number of pairs, so each series of a pair has its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Key(u128);
+
+impl Key {
+    /// Returns the key of a series.
+    #[must_use]
+    pub const fn of(series: u128) -> Self {
+        if series & PAIR == 0 { Self::of_unit(UnitTag::of(series)) } else { Self(series) }
+    }
+
+    /// Returns the key of a unit alone.
+    #[must_use]
+    pub const fn of_unit(tag: UnitTag) -> Self {
+        Self(tag.put_on(0))
+    }
+
+    /// Returns its lane, which all keys of a unit share.
+    #[must_use]
+    pub const fn lane(self) -> usize {
+        UnitTag::of(self.0).0 as usize % LANES
+    }
+
+    /// Returns 15 digits of the tag, and 16 more for a pair.
+    #[must_use]
+    pub fn text(self) -> String {
+        let tag = UnitTag::of(self.0).0;
+        match self.0 & PAIR {
+            0 => format!("{tag:015x}"),
+            _ => format!("{tag:015x}{:016x}", self.0 as u64),
+        }
+    }
+}
+
+/// The frame of a journal that an entry comes from.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Source {
+    /// A hash of the frame's id.
+    pub id: u64,
+    /// A hash of its request id, which all nodes share.
+    pub request: Option<u64>,
+    /// The time at which a node received it.
+    pub received_ms: i64,
+    /// Whether its events leave their buckets.
+    pub takes_out: bool,
+}
+
+impl Source {
+    /// Describes a frame that adds events.
+    #[must_use]
+    pub fn new(id: u128, request: Option<u128>, received_ms: i64) -> Self {
+        let request = request.map(|hash| hash as u64);
+        Self { id: (id >> 64) as u64 ^ id as u64, request, received_ms, takes_out: false }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct StoredEvent {
+    /// The low half of the series' name.
+    series: u64,
+    span: WindowSpan,
+    measure: WindowMeasure,
+    /// The event's time minus that of its receipt, which is mostly 0 and then takes one byte.
+    ahead_ms: i64,
+    value: Option<EventValue>,
+}
+
+impl StoredEvent {
+    const fn at(&self, source: &Source) -> TimestampMs {
+        TimestampMs(source.received_ms.saturating_add(self.ahead_ms))
+    }
+
+    /// Returns the wall time until which it stays. An event of the past stays as long as a new one.
+    fn expiry_ms(&self, source: &Source) -> i64 {
+        let at = self.at(source).max(TimestampMs(source.received_ms));
+        self.span.leaves_at(at).0.saturating_add(grace_ms(self.span))
+    }
+}
+
+/// The events of one frame for one key. An entry without events is an erasure.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// The frame.
+    pub source: Source,
+    events: Vec<StoredEvent>,
+}
+
+impl Entry {
+    /// Groups the events of a frame that belong in Valkey by key.
+    #[must_use]
+    pub fn of_frame(source: Source, events: &[Event]) -> Vec<(Key, Self)> {
+        let mut entries: Vec<(Key, Self)> = Vec::new();
+        for event in events.iter().filter(|event| event.in_valkey) {
+            let stored = StoredEvent {
+                series: event.series as u64,
+                span: event.span,
+                measure: event.measure,
+                ahead_ms: event.at.0.saturating_sub(source.received_ms),
+                value: event.value.clone(),
+            };
+            let key = Key::of(event.series);
+            match entries.iter_mut().find(|(known, _)| *known == key) {
+                Some((_, entry)) => entry.events.push(stored),
+                None => entries.push((key, Self { source, events: vec![stored] })),
+            }
+        }
+        entries
+    }
+
+    /// Creates the erasure of everything until a time. In a key, it says that such events are missing.
+    #[must_use]
+    pub fn erasure(until: TimestampMs) -> Self {
+        Self { source: Source::new(0, None, until.0), events: Vec::new() }
+    }
+
+    /// Returns the wall time until which its key must stay; `None` for an erasure.
+    #[must_use]
+    pub fn expiry_ms(&self) -> Option<i64> {
+        self.events.iter().map(|event| event.expiry_ms(&self.source)).max()
+    }
+
+    /// Returns its bytes in a tail.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(128);
+        encode_into(&mut bytes, self);
+        bytes
+    }
+
+    /// Reads a tail; `None` for invalid bytes.
+    #[must_use]
+    pub fn decode_all(mut bytes: &[u8]) -> Option<Vec<Self>> {
+        let mut entries = Vec::new();
+        while !bytes.is_empty() {
+            entries.push(decode(&mut bytes)?);
+        }
+        Some(entries)
+    }
+}
+
+fn decode<T: serde::de::DeserializeOwned>(bytes: &mut &[u8]) -> Option<T> {
+    let config = bincode::config::standard().with_limit::<{ 256 << 20 }>();
+    let (value, consumed) = bincode::serde::decode_from_slice(bytes, config).ok()?;
+    *bytes = &bytes[consumed..];
+    Some(value)
+}

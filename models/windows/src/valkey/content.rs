@@ -1,0 +1,218 @@
+//! The content of one key: `[newest receipt 6][version 6][length of the buckets 4][buckets][tail]`.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use verdict_config::TimestampMs;
+use verdict_rules::window::{WindowMeasure, WindowReading, WindowSeries, WindowSpan};
+
+use super::{Entry, Source, StoredEvent, decode};
+use crate::marks::NEVER;
+use crate::series::{Cell, Kind, OWN, Series, Slot, Stamp, View};
+use crate::shard::{HashedMap, encode_into};
+use crate::{EventValue, Query, Scope};
+
+/// The time within which entries with one request id are attempts of one request. The journal takes a
+/// later double out by itself.
+const ATTEMPTS_MS: u64 = 60_000;
+/// The age and the number of entries that a fold leaves in the tail, where a retry finds them.
+const YOUNG_MS: i64 = 1_000;
+const YOUNG_MAX: usize = 8;
+
+/// The bytes of a key.
+#[derive(Debug, Default)]
+pub struct Parts<'a> {
+    /// A random name of the buckets.
+    pub version: [u8; 6],
+    /// The buckets; empty before the first fold, or if the reader has this version.
+    pub folded: &'a [u8],
+    /// The entries since.
+    pub tail: &'a [u8],
+}
+
+impl<'a> Parts<'a> {
+    /// Splits the bytes after the newest receipt. An absent key has none.
+    #[must_use]
+    pub fn split(bytes: &'a [u8]) -> Option<Self> {
+        if bytes.is_empty() {
+            return Some(Self::default());
+        }
+        let (version, rest) = bytes.split_first_chunk()?;
+        let (length, rest) = rest.split_first_chunk()?;
+        let (folded, tail) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+        Some(Self { version: *version, folded, tail })
+    }
+
+    /// Returns the same bytes with the tail folded, and without the series that have expired.
+    #[must_use]
+    pub fn fold(&self, version: [u8; 6], now: TimestampMs) -> Option<Vec<u8>> {
+        let mut folded = Folded::decode(self.folded)?;
+        let mut entries = without_taken_out(Entry::decode_all(self.tail)?);
+        let is_young =
+            |it: &&Entry| it.source.request.is_some() && it.source.received_ms > now.0 - YOUNG_MS;
+        let young = entries.iter().rev().take(YOUNG_MAX).take_while(is_young).count();
+        let young = entries.split_off(entries.len() - young);
+        entries.iter().for_each(|entry| folded.add(entry));
+        folded.series.retain(|it| it.expiry_ms > now.0);
+        let mut buckets = Vec::new();
+        encode_into(&mut buckets, &folded);
+        let length = u32::try_from(buckets.len()).ok()?.to_le_bytes();
+        let mut bytes = [&version[..], &length, &buckets].concat();
+        young.iter().for_each(|entry| encode_into(&mut bytes, entry));
+        Some(bytes)
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct FoldedSeries {
+    name: u64,
+    expiry_ms: i64,
+    series: Series,
+}
+
+/// The buckets of a key.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Folded {
+    missing_until_ms: Option<i64>,
+    series: Vec<FoldedSeries>,
+}
+
+impl Folded {
+    /// Reads the buckets; `None` for invalid bytes.
+    #[must_use]
+    pub fn decode(mut bytes: &[u8]) -> Option<Self> {
+        if bytes.is_empty() { Some(Self::default()) } else { decode(&mut bytes) }
+    }
+
+    fn add(&mut self, Entry { source, events }: &Entry) {
+        if events.is_empty() {
+            self.missing_until_ms = self.missing_until_ms.max(Some(source.received_ms));
+        }
+        for event in events {
+            let index =
+                self.series.iter().position(|it| it.name == event.series).unwrap_or_else(|| {
+                    let series = empty_series(event.span, event.measure);
+                    self.series.push(FoldedSeries { name: event.series, expiry_ms: NEVER, series });
+                    self.series.len() - 1
+                });
+            let folded = &mut self.series[index];
+            folded.expiry_ms = folded.expiry_ms.max(event.expiry_ms(source));
+            apply(&mut folded.series, source, event);
+        }
+    }
+}
+
+const fn empty_series(span: WindowSpan, measure: WindowMeasure) -> Series {
+    Series::new(Kind { scope: Scope::LOCAL, span, measure }, NEVER, false)
+}
+
+fn apply(series: &mut Series, source: &Source, event: &StoredEvent) {
+    let value = event.value.as_ref().and_then(EventValue::value);
+    if !source.takes_out {
+        return series.add(event.at(source), value.as_ref());
+    }
+    let place = series.span.bucket_of(event.at(source));
+    let Some(cell) = series.cell(OWN, place) else { return };
+    let mut bucket = cell.to_bucket(series.measure);
+    bucket.remove(value.as_ref());
+    series.put(Slot { place, stamp: Stamp::new(OWN, 0), cell: Cell::of(bucket) });
+}
+
+/// Cancels events against their removals, which is exact also for a maximum or a set.
+fn without_taken_out(entries: Vec<Entry>) -> Vec<Entry> {
+    let mut kept: Vec<Entry> = Vec::with_capacity(entries.len());
+    for entry in entries {
+        let is_its_addition = |it: &Entry| {
+            let series = it.events.iter().map(|event| event.series);
+            it.source.id == entry.source.id
+                && !it.source.takes_out
+                && series.eq(entry.events.iter().map(|event| event.series))
+        };
+        match entry.source.takes_out.then(|| kept.iter().position(is_its_addition)).flatten() {
+            Some(index) => drop(kept.remove(index)),
+            None => kept.push(entry),
+        }
+    }
+    kept
+}
+
+/// What one request counts in a key.
+#[derive(Debug, Default)]
+pub struct Content {
+    folded: Arc<Folded>,
+    entries: Vec<Entry>,
+}
+
+impl Content {
+    /// Keeps one attempt of each request, and none of the reader's own.
+    #[must_use]
+    pub fn new(folded: Arc<Folded>, entries: Vec<Entry>, reader: &Source) -> Self {
+        let mut entries = without_taken_out(entries);
+        let mut seen: HashedMap<u64, i64> = HashedMap::default();
+        seen.extend(reader.request.map(|request| (request, reader.received_ms)));
+        entries.retain(|Entry { source, .. }| {
+            let earlier_ms = source.request.and_then(|it| seen.insert(it, source.received_ms));
+            earlier_ms.is_none_or(|at_ms| at_ms.abs_diff(source.received_ms) > ATTEMPTS_MS)
+        });
+        Self { folded, entries }
+    }
+
+    fn series(&self, query: Query) -> Series {
+        let name = query.series as u64;
+        let folded = self.folded.series.iter().find(|it| it.name == name);
+        let empty = || empty_series(query.span, WindowMeasure::of(query.function));
+        let mut series = folded.map_or_else(empty, |it| it.series.clone());
+        let mut missing_until_ms = self.folded.missing_until_ms.unwrap_or(NEVER);
+        for Entry { source, events } in &self.entries {
+            if events.is_empty() {
+                missing_until_ms = missing_until_ms.max(source.received_ms);
+            }
+            events
+                .iter()
+                .filter(|event| event.series == name)
+                .for_each(|event| apply(&mut series, source, event));
+        }
+        series.missing_until_ms = series.missing_until_ms.max(missing_until_ms);
+        series
+    }
+
+    /// Returns whether any bucket has more events than that of the embedded store.
+    #[must_use]
+    pub fn exceeds(&self, query: Query, embedded: Option<&WindowSeries>) -> bool {
+        let count_at = |place| Some(embedded?.buckets().find(|(at, _)| *at == place)?.1.count());
+        self.series(query)
+            .slots()
+            .iter()
+            .any(|slot| slot.cell.count() > count_at(slot.place).unwrap_or(0))
+    }
+
+    /// Returns the value of a window.
+    ///
+    /// After a switch, both stores have a part of the same events, so the fuller of two buckets counts.
+    /// A request of the present also counts those that arrived after it and overtook it.
+    #[must_use]
+    pub fn read(
+        &self,
+        mut query: Query,
+        embedded: Option<&WindowSeries>,
+        is_present: bool,
+    ) -> WindowReading {
+        let mut series = self.series(query);
+        for (place, bucket) in embedded.into_iter().flat_map(WindowSeries::buckets) {
+            if bucket.count() > series.cell(OWN, place).map_or(0, Cell::count) {
+                series.put(Slot {
+                    place,
+                    stamp: Stamp::new(OWN, 0),
+                    cell: Cell::of(bucket.clone()),
+                });
+            }
+        }
+        let newest = TimestampMs(series.last_ms);
+        let is_overtaken = query.span.bucket_of(newest) > query.span.bucket_of(query.as_of);
+        if is_present && is_overtaken && newest.0 <= query.as_of.0.saturating_add(YOUNG_MS) {
+            query.as_of = newest;
+        }
+        let Series { measure, missing_until_ms, .. } = series;
+        View { measure, slots: series.slots(), missing_until_ms }.read(query, &[])
+    }
+}
