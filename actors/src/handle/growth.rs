@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use verdict_config::definition::allows_region;
 use verdict_config::{ObjectKind, TimestampMs};
+use verdict_consensus::ListSize;
 use verdict_supervision::clock;
 
 use crate::core::RuntimeCore;
@@ -46,6 +47,11 @@ pub(super) fn measure(core: &RuntimeCore) {
     }
     record(Limit::ERASURES, core.journals.own.erased_units(), verdict_journal::TOMBSTONES_MAX);
     let catalogue = core.log.catalogue();
+    let longest = catalogue.list_sizes().map(|(_, size)| size.entries).max();
+    core.limits.record(Limit::LIST_ENTRIES, longest.unwrap_or(0), ListSize::MAX.entries);
+    let objects = catalogue.of_kind(ObjectKind::List).chain(catalogue.of_kind(ObjectKind::Table));
+    let largest = objects.map(|object| object.body.len() as u64).max();
+    core.limits.record(Limit::OBJECT_BYTES, largest.unwrap_or(0), ListSize::MAX.bytes);
     record(Limit::HOLDS, catalogue.of_kind(ObjectKind::Hold).count(), verdict_consensus::HOLDS_MAX);
 }
 
