@@ -6,7 +6,7 @@ use super::*;
 
 fn list(values: &[&str]) -> ListDefinition {
     let entries = values.iter().map(|value| entry(value, None)).collect();
-    ListDefinition { entries: entries.into(), ..ListDefinition::default() }
+    ListDefinition { entries, ..ListDefinition::default() }
 }
 
 fn entry(value: &str, expires: Option<i64>) -> ListEntry {
