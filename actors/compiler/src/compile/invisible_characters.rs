@@ -147,8 +147,8 @@ mod tests {
     fn joiners_that_belong_to_a_script_are_not_reported() {
         let plain =
             serde_json::json!(["می\u{200c}خواهم", "क्\u{200d}ष", "\u{2764}\u{fe0f}", "é ß 賭"]);
-        assert_eq!(found(ObjectKind::List, &plain), None);
-        let wrong = serde_json::json!(["ca\u{200d}sino"]);
+        assert_eq!(found(ObjectKind::Table, &plain), None);
+        let wrong = serde_json::json!({"entries": [{"value": "ca\u{200d}sino"}]});
         assert!(found(ObjectKind::List, &wrong).is_some());
     }
 }
