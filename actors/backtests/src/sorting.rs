@@ -24,7 +24,7 @@ const RUN_BYTES: usize = if cfg!(test) { 32 << 10 } else { 32 << 20 };
 /// Bytes of a block's values. The merge has at most one block of each run in memory.
 const BLOCK_BYTES: usize = if cfg!(test) { 512 } else { 64 << 10 };
 /// Bytes of the disk that stay free for the journal.
-const FREE_BYTES_MIN: u64 = if cfg!(test) { 0 } else { 1 << 30 };
+const FREE_BYTES_MIN: u64 = if cfg!(test) { 1 } else { 1 << 30 };
 
 /// Sorted values in the file.
 struct Block<K> {

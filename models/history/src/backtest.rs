@@ -178,13 +178,6 @@ impl Backtest {
         compared
     }
 
-    /// Counts a request of any flow in the windows of both sides, with its own outcome.
-    pub fn count_only(&mut self, flow: &str, past: &PastDecision) {
-        for side in std::iter::once(&mut self.draft).chain(&mut self.base) {
-            side.timeline.count_only(flow, past);
-        }
-    }
-
     fn measure(&mut self, case: &Case<'_>, compared: &Compared, sessions: &[&Session]) {
         let mut periods = self.models.iter().filter_map(|model| model.training_period);
         self.trained_on +=

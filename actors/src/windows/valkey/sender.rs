@@ -26,6 +26,9 @@ const HEARTBEATS: u64 = 6;
 /// The time after which a server that has no lane is forgotten.
 const SERVER_RETENTION: Duration = Duration::from_secs(60);
 
+/// The server's time, the cursors of the lane, and the keys with a long tail.
+type Sent = (i64, Vec<u8>, Vec<(String, Vec<u8>)>);
+
 /// Entries of one journal for one lane.
 struct Batch<'a> {
     journal: &'a Journal,
@@ -245,14 +248,14 @@ impl Valkey {
             }
         };
         let asked = self.filling.peers.now();
-        let (server_ms, cursors, long): (i64, Vec<u8>, Vec<(String, Vec<u8>)>) =
-            match client.run(&SEND, number, add_arguments).await {
-                Ok(response) => response,
-                Err(error) => {
-                    self.fail(number..number + 1, error.to_string());
-                    return false;
-                }
-            };
+        let (server_ms, cursors, long): Sent = match client.run(&SEND, number, add_arguments).await
+        {
+            Ok(response) => response,
+            Err(error) => {
+                self.fail(number..number + 1, error.to_string());
+                return false;
+            }
+        };
         let view = view.next(&cursors, server_ms, asked);
         let cursor = view.cursor(journal.id());
         if expected.run == run && cursor.run > run {

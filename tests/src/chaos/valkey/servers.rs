@@ -49,7 +49,9 @@ impl Servers {
     }
 
     pub fn addresses(&self) -> Vec<String> {
-        (0..SERVERS).map(|server| format!("127.0.0.1:{}", self.ports.first() + 1 + server)).collect()
+        (0..SERVERS)
+            .map(|server| format!("127.0.0.1:{}", self.ports.first() + 1 + server))
+            .collect()
     }
 
     /// Starts a server that is not running, without data.
