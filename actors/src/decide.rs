@@ -238,6 +238,11 @@ impl<'a> Decision<'a> {
         self.respond(id, decided, features, origin).await
     }
 
+    /// Returns whether the request's time is so far ahead that windows count no such request.
+    fn is_ahead(&self, session: &Session) -> bool {
+        !self.core.recording.journal.counts_event(session.as_of(), self.timing.received_at)
+    }
+
     fn is_shadow(&self) -> bool {
         self.arm.as_ref().is_some_and(|arm| arm.shadow)
     }
@@ -352,7 +357,11 @@ impl<'a> Decision<'a> {
         self.lacks_past = lacks_past;
         let (lag_ms, lacks_member) = horizon.map_or((0, false), |horizon| peers.judge(horizon));
         session.set_windows(values, lag_ms);
-        if self.core.filling.is_partial(before) || lacks_member || !complete {
+        if self.core.filling.is_partial(before)
+            || lacks_member
+            || self.is_ahead(session)
+            || !complete
+        {
             session.mark_windows_partial();
         } else if lacks_past {
             session.mark_record_partial();

@@ -15,6 +15,7 @@ mod disk;
 mod key;
 mod mass_deletes;
 mod messages;
+mod patches;
 mod texts;
 mod write_back;
 
@@ -201,7 +202,7 @@ impl FolderSync {
         };
         let was_refused = self.rejected.take().is_some();
         let compared = of_both();
-        let written = self.write_changes(&text).await?;
+        let written = self.write_changes(&text, &of_files).await?;
         aside(|| drop(text));
         self.settled = Some(compared).filter(|_| written.is_empty() && !self.is_read_only);
         Ok(match applied {
@@ -321,7 +322,9 @@ impl FolderSync {
             if held.is_some() {
                 tracing::warn!(flag = %id.name, "a flag stays killed, although its file differs");
             }
-            let wanted = held.as_ref().unwrap_or(&object.body);
+            let merged = agreed
+                .and_then(|it| patches::keep_patches(id, &object.body, &it.catalogue, catalogue));
+            let wanted = held.as_ref().or(merged.as_ref()).unwrap_or(&object.body);
             let same = catalogue_dir::is_applied(id, wanted, |id| catalogue.get(id)?.json().ok());
             // A folder that is older than the end of a snooze must remain usable.
             let is_over = found.is_none() && catalogue_dir::is_expired_snooze(id, &object.body);

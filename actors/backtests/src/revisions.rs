@@ -231,12 +231,21 @@ impl RecallSearch {
 
     fn changes(&self) -> Result<Vec<Undo>, RuntimeError> {
         let read = |entry: &Arc<HistoryEntry>| {
-            let [before, after] = [&entry.before, &entry.after].map(|version| {
-                let Some(version) = version else { return Ok(None) };
-                let json = version.body.as_ref().and_then(|body| serde_json::from_slice(body).ok());
-                let detail = || format!("the history no longer has that value of {}", entry.object);
-                json.map(Some).ok_or_else(|| refusal(Code::RevisionNotRetained, detail()))
-            });
+            let revision = entry.head.revision;
+            let [before, after] = [(&entry.before, revision - 1), (&entry.after, revision)].map(
+                |(version, revision)| {
+                    let Some(version) = version else { return Ok(None) };
+                    let json =
+                        version.body.as_ref().and_then(|body| serde_json::from_slice(body).ok());
+                    // The entry of a patch has no values of a long list.
+                    let json = json.or_else(|| {
+                        self.catalogue.object_at(&entry.object, revision).ok()??.json().ok()
+                    });
+                    let detail =
+                        || format!("the history no longer has that value of {}", entry.object);
+                    json.map(Some).ok_or_else(|| refusal(Code::RevisionNotRetained, detail()))
+                },
+            );
             Ok((entry.object.clone(), before?, after?))
         };
         changes_of(&self.catalogue, self.cause.revision).map(read).collect()

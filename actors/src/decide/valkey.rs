@@ -85,7 +85,8 @@ impl Decision<'_> {
         let has_gap =
             core.window_peers.horizon(self.state, flow, as_of).is_some_and(|it| it.has_gap);
         session.set_windows(values, found.lag_ms);
-        if found.is_partial || may_count_itself || has_gap || core.filling.is_partial(before) {
+        let is_partial = found.is_partial || may_count_itself || self.is_ahead(session);
+        if is_partial || has_gap || core.filling.is_partial(before) {
             session.mark_windows_partial();
         } else if lacks_past {
             session.mark_record_partial();

@@ -322,6 +322,11 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
     if let Some(state) = compilation.state.filter(|_| tested && report.faults.is_empty()) {
         report.findings.extend(outside::dropped_duties(&state, &serving));
         report.findings.extend(young_windows(core, &state, &serving));
+        report.findings.extend(outside::undone_patches(
+            &change_set.changes,
+            &objects,
+            &core.log.catalogue(),
+        ));
         // A rollback restores a state that passed its tests, and an emergency may require it.
         if change_set.restores.is_none() {
             report.faults.extend(state.flipped_risks(&serving));

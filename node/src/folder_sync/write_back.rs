@@ -19,6 +19,7 @@ impl FolderSync {
     pub(super) async fn write_changes(
         &mut self,
         text: &CatalogueText,
+        fingerprint: &str,
     ) -> Result<Vec<String>, FolderError> {
         let catalogue = self.runtime.log().catalogue();
         let objects = catalogue
@@ -37,6 +38,10 @@ impl FolderSync {
         };
         self.plan_texts(text, &catalogue, &mut plan);
         let mut written = Vec::new();
+        // A file that was saved meanwhile must not be overwritten. Its event starts the next turn.
+        if !plan.writes.is_empty() && self.read().await?.fingerprint() != fingerprint {
+            return Ok(written);
+        }
         let is_read_only = match self.write_plan(&plan, &mut written).await {
             Err(FolderError::Io { source, .. })
                 if matches!(

@@ -73,3 +73,20 @@ async fn changes_through_the_api_are_written_to_files_and_survive_a_restart() {
     assert!(matches!(synced, Synced::Applied { .. }), "{synced:?}");
     assert_eq!(world.get("/v1/objects/list/words").await.status, 404);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_saved_list_keeps_a_patch_that_its_file_lacks() {
+    let world = World::start(|_| {}).await;
+    let catalogue = world.folder.path().join("catalogue");
+    let mut folder = sync(&world);
+    write(&catalogue, "lists/cards.csv", "value\nold\n");
+    folder.synchronise().await.unwrap();
+    let body = json!({ "add": [{ "value": "patched" }], "remove": ["old"] });
+    let change = json!({ "kind": "list", "name": "cards", "op": "patch", "body": body });
+    let set = json!({ "request_id": "r1", "why": "a test", "changes": [change] });
+    assert_eq!(world.post("/v1/changes", set).await.status, 200);
+    write(&catalogue, "lists/cards.csv", "value\nold\nsaved\n");
+    folder.synchronise().await.unwrap();
+    let file = std::fs::read_to_string(catalogue.join("lists/cards.csv")).unwrap();
+    assert!(file.contains("saved") && file.contains("patched") && !file.contains("old"), "{file}");
+}

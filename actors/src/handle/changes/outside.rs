@@ -1,9 +1,9 @@
 //! The checks of a change for lists of names, sources and the duties of compliance.
 
 use verdict_compiler::{CatalogueObjects, ObjectFault, ObjectFinding, ServingState};
-use verdict_config::definition::{ListDefinition, RolloutDefinition};
+use verdict_config::definition::{ListDefinition, ListPatch, RolloutDefinition};
 use verdict_config::{Code, Fault, ObjectKind};
-use verdict_consensus::Change;
+use verdict_consensus::{Catalogue, Change, Op};
 use verdict_supervision::clock;
 
 use crate::core::RuntimeCore;
@@ -104,4 +104,39 @@ pub(super) fn unusable_valkey(
     let fault =
         Fault::new(Code::InvalidValue, "window_store", format!("Valkey cannot be used: {cause}"));
     moved.map(|it| ObjectFault { object: it.id.clone(), fault: fault.clone() }).collect()
+}
+
+/// Returns a finding for each whole list that lacks entries which patches have added since its last
+/// `put`. Its file may be older than they are.
+pub(super) fn undone_patches(
+    changes: &[Change],
+    next: &CatalogueObjects,
+    catalogue: &Catalogue,
+) -> Vec<ObjectFinding> {
+    let finding_of = |change: &Change| {
+        let id = change.object().ok()?;
+        let entries = catalogue.history_entries().filter(|entry| entry.object == id);
+        let patches = entries.map_while(|entry| ListPatch::read(&entry.patch.as_ref()?.body).ok());
+        let added: Vec<_> = patches.flat_map(|patch| patch.add).collect();
+        let values = added.iter().map(|entry| entry.value.as_str()).collect();
+        let present = catalogue
+            .get(&id)
+            .filter(|_| !added.is_empty())?
+            .list()
+            .ok()?
+            .entries
+            .with_values(&values);
+        let values = present.iter().map(|(_, entry)| entry.value.as_str()).collect();
+        let kept = next.objects.get(&id)?.list().ok()?.entries.with_values(&values);
+        let lost = present.len().saturating_sub(kept.len());
+        let message = format!(
+            "this removes {lost} of the entries that were added one by one: if your file is older than they are, export the list again"
+        );
+        (lost > 0).then(|| ObjectFinding::new(id, "undone_patches", "entries".into(), message))
+    };
+    changes
+        .iter()
+        .filter(|it| it.kind == ObjectKind::List && it.op == Op::Put)
+        .filter_map(finding_of)
+        .collect()
 }

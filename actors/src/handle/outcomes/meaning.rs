@@ -71,6 +71,11 @@ impl<'a> Readers<'a> {
                 "the {kind} {name} reads {metric:?} as a number: send a number, true or false, \
                  without quotes"
             ),
+            (Json::String(text), None, None)
+                if text == "0" || text.eq_ignore_ascii_case("false") =>
+            {
+                format!("any text means that {metric:?} has happened: send false, without quotes")
+            }
             (Json::Number(_) | Json::Bool(_), None, Some((kind, name))) => {
                 format!("the {kind} {name} compares {metric:?} with texts: send a text")
             }

@@ -240,8 +240,14 @@ pub(super) const FINDINGS_MAX: usize = 200;
 const INDIRECT_FINDINGS: [&str; 3] = ["windows_partial", "model_misfit", "ineffective"];
 
 /// Kinds of findings that also the response to an applied change has.
-const APPLIED_FINDINGS: [&str; 5] =
-    ["model_unverified", "model_untested", "model_failed_tests", "regions", "withdrawn_challenger"];
+const APPLIED_FINDINGS: [&str; 6] = [
+    "undone_patches",
+    "model_unverified",
+    "model_untested",
+    "model_failed_tests",
+    "regions",
+    "withdrawn_challenger",
+];
 
 fn dry_run_response(run: &DryRun, check: &CheckReport) -> api::DryRun {
     let is_relevant = |finding: &&ObjectFinding| {

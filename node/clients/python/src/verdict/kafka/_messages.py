@@ -19,6 +19,8 @@ NOT_JSON = "VD0401"
 # The path of such a fault is a text of the message.
 UNKNOWN_KEY = "VD0103"
 EPOCH = datetime.datetime.fromtimestamp(0, datetime.UTC)
+# 1973 to 2286. Seconds are below, and microseconds above.
+TIMESTAMPS = range(10**11, 10**13)
 
 
 @dataclass(eq=False)
@@ -38,15 +40,26 @@ def name_place(place: Mapping[str, object]) -> str:
     return name if len(name) <= ID_CHARACTERS_MAX else hashlib.sha256(name.encode()).hexdigest()
 
 
+def _read_object(fields: list[tuple[str, Any]]) -> dict[str, Any]:
+    if len(unique := dict(fields)) < len(fields):
+        raise errors.InvalidRequest("the message has a field twice", NOT_JSON)
+    return unique
+
+
 def read_item(message: Message, id_field: str, time_field: str) -> Item:
     """Gives the same body at each reading, so that a node knows a repeat."""
     place = find_place(message)
     try:
         # `int` refuses NaN and Infinity.
-        body = json.loads((message.value() or b"").decode(errors="replace"), parse_float=Decimal, parse_constant=int)
+        text = (message.value() or b"").decode(errors="replace")
+        body = json.loads(text, parse_float=Decimal, parse_constant=int, object_pairs_hook=_read_object)
+        if type(body.get("request_id")) is int:
+            body["request_id"] = str(body["request_id"])
         own_id = body.get(id_field)
         milliseconds = message.timestamp()[1]
         if body.get(time_field) is None and milliseconds > 0:
+            if milliseconds not in TIMESTAMPS:
+                raise errors.InvalidRequest("the timestamp of the message is not in milliseconds", NOT_JSON)
             body[time_field] = EPOCH + datetime.timedelta(milliseconds=milliseconds)
         body = {name: Encoded(dumps(value)) for name, value in body.items() if value is not None}
     except (ValueError, AttributeError, ArithmeticError, RecursionError):
