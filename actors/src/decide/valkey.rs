@@ -69,6 +69,12 @@ impl Decision<'_> {
             None => None,
         };
         if !in_valkey {
+            let is_lost =
+                found.as_ref().is_none_or(|it| it.has_lost) && core.filling.is_partial(before);
+            if is_lost && core.filling.was_in_valkey(flow) {
+                session.mark_windows_partial();
+                session.mark_windows_failed();
+            }
             for (index, reading) in found.into_iter().flat_map(|it| it.readings).enumerate() {
                 let Some(reading) = reading else { continue };
                 self.is_inexact |= series[index].0.exact;
@@ -91,7 +97,7 @@ impl Decision<'_> {
         } else if lacks_past {
             session.mark_record_partial();
         }
-        if found.has_lost {
+        if found.has_lost || (found.was_evicted && core.filling.is_partial(before)) {
             session.mark_windows_failed();
         }
     }

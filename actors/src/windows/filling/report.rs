@@ -37,7 +37,14 @@ fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
     let loss = book.loss(counter.id)?;
     let until = TimestampMs(partial_until_ms(counter.read.span(), loss.until_ms));
     (until > clock::now()).then(|| {
-        if loss.cause == Cause::Corrected {
+        if counter.read.storage.in_valkey && matches!(loss.cause, Cause::Restored | Cause::RemovedMember) {
+return format!(
+"may lack events until {}, because {}. Answers say windows_partial until {until}. A Valkey \
+                 that counted them still has them, and an import would count them twice: then import \
+                 only a header, with --complete-from",
+TimestampMs(loss.until_ms), describe_cause(&loss.cause));
+}
+if loss.cause == Cause::Corrected {
             return format!(
                 "is in doubt, because {}. Answers say windows_partial until {until}: wait, or give it \
                  another `over` or `where`, so that it is counted anew",

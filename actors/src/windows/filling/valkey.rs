@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use verdict_config::TimestampMs;
+use verdict_decisions::CompiledFlow;
 use verdict_journal::{PastEvents, Place};
 
 use super::ledger::{Cursor, WindowId};
@@ -81,6 +82,16 @@ impl Filling {
             }
         }
         Ok(has_frame)
+    }
+
+    /// Returns whether Valkey may still have counts of a flow that has left it.
+    pub(crate) fn was_in_valkey(&self, flow: &CompiledFlow) -> bool {
+        let known = self.known.lock();
+        let entries = known.book.iter().flat_map(|book| book.ledger.windows.values());
+        let mut left = entries
+            .filter(|it| it.in_valkey && it.stopped.is_some())
+            .filter_map(|it| it.flow.as_deref());
+        left.any(|name| flow.counted_flows().iter().any(|counted| **counted == *name))
     }
 
     /// Returns whether a start has skipped records in a range.

@@ -65,6 +65,8 @@ pub(crate) struct Found {
     pub is_partial: bool,
     /// Whether Valkey has lost entries that the journals have not sent again yet.
     pub has_lost: bool,
+    /// Whether the embedded store, which stands in for the past, may have evicted a series.
+    pub was_evicted: bool,
 }
 
 struct KeyRead {
@@ -122,6 +124,9 @@ impl Valkey {
             let embedded = lookup
                 .lacks_past
                 .then(|| if in_valkey { self.twin(flow, read, key) } else { *series });
+            found.was_evicted |= embedded.is_some_and(|series| {
+                self.journal.windows().may_be_evicted(Query { series, ..query })
+            });
             let embedded = embedded.and_then(|name| self.journal.windows().merged(name));
             let counts = in_valkey || of_key.content.exceeds(query, embedded.as_ref());
             let reading =
