@@ -885,13 +885,18 @@ export interface components {
             kind: components["schemas"]["ObjectKind"];
             /** @description Name of the object. */
             name: string;
-            /** @description The revision of the object that the draft replaces; 0 for a new object. */
+            /**
+             * @description The revision of the object that the draft replaces; 0 for a new object, and for a patch that
+             *     fits any revision.
+             */
             expected_revision: number;
             /**
              * @description The new value; `null` deletes the object.
              * @default null
              */
             body: unknown;
+            /** @description Whether `body` is a patch of a list: entries to `add`, and values to `remove`. */
+            patch?: boolean;
         };
         Duration: string;
         /** @description Evidence for a reason. Of a sensitive field it contains only the name. */
@@ -1318,7 +1323,10 @@ export interface components {
              *     exist. If absent, it is not checked.
              */
             expected_revision?: number | null;
-            /** @description The object's value; only with `put`. Its text is kept as it is. */
+            /**
+             * @description With `put`, the object's value, whose text is kept as it is. With `patch`, the entries to `add`
+             *     and the values to `remove`.
+             */
             body?: {
                 [key: string]: unknown;
             } | null;
@@ -1368,7 +1376,7 @@ export interface components {
          * @description The operation of a change.
          * @enum {string}
          */
-        Operation: "put" | "delete";
+        Operation: "put" | "delete" | "patch";
         /**
          * @description Recommended action of a decision. Outcomes are ordered. The outcome of a decision is the
          *     maximum of those that its rules, score and abstention request, so the order of rules has no

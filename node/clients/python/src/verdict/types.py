@@ -268,7 +268,7 @@ class ObjectReference(TypedDict):
     name: str
 
 
-Operation: TypeAlias = Literal["put", "delete"]
+Operation: TypeAlias = Literal["put", "delete", "patch"]
 
 
 Outcome: TypeAlias = Literal["approve", "challenge", "review", "decline", "block"]
@@ -631,6 +631,7 @@ class DraftedChange(TypedDict):
     name: str
     expected_revision: int
     body: Any
+    patch: NotRequired[bool]
 
 
 class Exposure(TypedDict):
