@@ -238,9 +238,10 @@ impl<'a> Decision<'a> {
         self.respond(id, decided, features, origin).await
     }
 
-    /// Returns whether the request's time is so far ahead that windows count no such request.
+    /// Returns whether the request's time is so far ahead that windows do not count its events.
     fn is_ahead(&self, session: &Session) -> bool {
         !self.core.recording.journal.counts_event(session.as_of(), self.timing.received_at)
+            && !session.window_events(None, &mut Scratch::new()).is_empty()
     }
 
     fn is_shadow(&self) -> bool {

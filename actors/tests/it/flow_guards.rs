@@ -159,6 +159,9 @@ async fn windows_of(handle: &verdict_actors::Handle, ahead_ms: i64) -> (Json, Js
         let now: verdict_config::TimestampMs =
             serde_json::from_value(now["as_of"].clone()).unwrap();
         request.as_of = Some(verdict_config::TimestampMs(now.0 + ahead_ms));
+        let uncounted = json_of(&decide(handle, "cards", request.clone()).await.unwrap());
+        assert_eq!(uncounted["degraded"], json!(["windows_partial"]), "it is too far ahead");
+        request.test = true;
     }
     let answer = json_of(&decide(handle, "cards", request).await.unwrap());
     (answer["degraded"].clone(), answer["windows"].clone())

@@ -49,6 +49,9 @@ fn the_example_names_every_setting_with_its_default() {
     let mut expected = schema_leaves();
     assert!(expected.remove("keys") && expected.remove("sources"), "these are comments");
     assert!(expected.remove("archive.access_key") && expected.remove("archive.secret_key"));
+    assert!(
+        expected.remove("windows.valkey_password") && expected.remove("windows.valkey_ca_file")
+    );
     assert!(expected.remove("telemetry.proxy") && expected.remove("http.metrics_key"));
     assert!(expected.remove("cluster.secret") && expected.remove("admin.first_key"));
     assert!(
