@@ -78,7 +78,7 @@ pub(crate) struct RecordOrigin {
     /// Tickets of the request's exact windows.
     pub tickets: Option<crate::windows::exact::Tickets>,
     /// Its reservations in Valkey.
-    pub reserved: Option<crate::windows::valkey::Reserved>,
+    pub reserved: Option<crate::windows::reserved::Reserved>,
 }
 
 /// Result of waiting for a request id.

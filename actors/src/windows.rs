@@ -6,4 +6,5 @@ pub(crate) mod filling;
 pub(crate) mod labels;
 pub mod peers;
 pub mod readings;
+pub(crate) mod reserved;
 pub(crate) mod valkey;

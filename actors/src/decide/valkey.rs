@@ -13,7 +13,8 @@ use verdict_windows::valkey::{Entry, Key, Source};
 use super::Decision;
 use crate::recording::{ReadSeries, RecordOrigin};
 use crate::windows::readings::Reading;
-use crate::windows::valkey::{Lookup, Reserved};
+use crate::windows::reserved::Reserved;
+use crate::windows::valkey::Lookup;
 
 impl Decision<'_> {
     /// Reads the windows of a flow in Valkey, and what Valkey has of an embedded one that lacks its past.
@@ -122,8 +123,11 @@ impl Decision<'_> {
         let events: Vec<_> =
             events.iter().map(|event| NewWindowEvent::of(name(event), event)).collect();
         let entries = recording.journal.valkey_entries(reader, &events);
-        let new =
-            || Reserved { valkey: Arc::clone(valkey), id: reader.id, keys: Default::default() };
+        let new = || Reserved {
+            valkey: Arc::clone(valkey) as _,
+            id: reader.id,
+            keys: Default::default(),
+        };
         origin.reserved.get_or_insert_with(new).keys.extend(entries.iter().map(|(key, _)| *key));
         entries
     }

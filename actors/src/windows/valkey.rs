@@ -28,7 +28,7 @@ use verdict_windows::valkey::{Folded, Key, LANES};
 
 use crate::windows::filling::Filling;
 use client::{Client, ServerState, Servers};
-pub(crate) use reading::{Lookup, Reserved};
+pub(crate) use reading::Lookup;
 use view::View;
 
 /// The memory for the buckets of busy keys, which a read then leaves on the server.

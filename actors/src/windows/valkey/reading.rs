@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
-use smallvec::SmallVec;
 use verdict_compiler::ServingState;
 use verdict_config::definition::allows_region;
 use verdict_config::{TimestampMs, Value};
@@ -20,25 +19,13 @@ use verdict_windows::valkey::{Content, Entry, Folded, Key, Parts, Source, grace_
 use super::client::{Client, READ};
 use super::view::{CURSOR_BYTES, Cursor, View};
 use super::{Cached, Valkey};
+use crate::windows::reserved::Reservations;
 
 /// The time for which a reservation counts if its node neither records nor cancels it.
 const RESERVATION_MS: i64 = 10_000;
 /// The size from which the buckets of a key stay in memory.
 const CACHED_BYTES_MIN: usize = 1_024;
 const CANCELLED_MAX: usize = 1_024;
-
-/// The reservations of a decision. Those that are left at its end are cancelled.
-pub(crate) struct Reserved {
-    pub valkey: Arc<Valkey>,
-    pub id: u64,
-    pub keys: SmallVec<[Key; 4]>,
-}
-
-impl Drop for Reserved {
-    fn drop(&mut self) {
-        self.keys.iter().for_each(|key| self.valkey.cancel(*key, self.id));
-    }
-}
 
 /// The windows that one request reads.
 pub(crate) struct Lookup<'a> {
@@ -75,14 +62,16 @@ struct KeyRead {
     has_lost: bool,
 }
 
-impl Valkey {
+impl Reservations for Valkey {
     fn cancel(&self, key: Key, id: u64) {
         let mut cancelled = self.lanes[key.lane()].cancelled.lock();
         if cancelled.len() < CANCELLED_MAX {
             cancelled.push((key, id));
         }
     }
+}
 
+impl Valkey {
     /// Returns the name that a series has in the other store.
     fn twin(&self, flow: &CompiledFlow, read: &WindowRead, key: &Value) -> u128 {
         let mut twin = read.clone();
