@@ -182,7 +182,7 @@ impl ServedFlow {
     ) -> Self {
         let (tests, windows, lease) = (OnceLock::new(), OnceLock::new(), OnceLock::new());
         let coverage = ArcSwapOption::empty();
-        let reader = SlotReader::new(&flow);
+        let reader = flow.slot_reader();
         let flow = Arc::new(flow);
         Self { flow, reader, key, rule_set_keys, sources, tests, windows, coverage, lease }
     }

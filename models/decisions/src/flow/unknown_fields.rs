@@ -6,6 +6,13 @@ use super::CompiledFlow;
 use crate::request::{DecideRequest, list_name};
 
 impl CompiledFlow {
+    /// Returns the reader of bodies without unknown fields, if the flow can have one.
+    #[must_use]
+    pub fn slot_reader(&self) -> Option<crate::request::SlotReader> {
+        let has_targeting = !self.flags.is_empty() || !self.experiments.is_empty();
+        crate::request::SlotReader::new(&self.schema, has_targeting)
+    }
+
     /// Returns whether the flow ignores every field that it does not have.
     #[must_use]
     pub fn ignores_unknown_fields(&self) -> bool {

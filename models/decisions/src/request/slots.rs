@@ -13,7 +13,6 @@ use super::body::Body;
 use super::cursor::Cursor;
 use super::{DecideRequest, scan};
 use crate::canonical;
-use crate::flow::CompiledFlow;
 
 /// An input that one flow has read and checked. Only that flow may decide it.
 #[derive(Debug, Clone, PartialEq)]
@@ -62,10 +61,9 @@ fn prefix_of(name: &str) -> u64 {
 
 impl SlotReader {
     /// Returns `None` if the flow stores another input than the client sends.
-    #[must_use]
-    pub fn new(flow: &CompiledFlow) -> Option<Self> {
+    pub(crate) fn new(schema: &verdict_config::Schema, has_targeting: bool) -> Option<Self> {
         let mut slots = Vec::new();
-        for (number, (name, field)) in flow.schema.fields().enumerate() {
+        for (number, (name, field)) in schema.fields().enumerate() {
             if is_supplied(name) || field.normalise.is_some() {
                 return None;
             }
@@ -76,8 +74,7 @@ impl SlotReader {
             slots.push(Slot { prefix, name: name.to_owned(), key, number, field: field.clone() });
         }
         slots.sort_unstable_by(|left, right| left.name.cmp(&right.name));
-        let has_targeting = !flow.flags.is_empty() || !flow.experiments.is_empty();
-        Some(Self { slots, decimals: flow.schema.decimals(), has_targeting })
+        Some(Self { slots, decimals: schema.decimals(), has_targeting })
     }
 
     /// Reads a body, unless it needs [`super::parse_body`].

@@ -2,7 +2,7 @@
 
 use proptest::test_runner::{Config, TestRunner};
 use serde_json::json;
-use verdict_decisions::request::{DecideRequest, SlotReader, parse_body};
+use verdict_decisions::request::{DecideRequest, parse_body};
 
 use super::support::World;
 
@@ -20,7 +20,7 @@ fn world() -> World {
 }
 
 fn read(world: &World, body: &[u8]) -> Option<DecideRequest> {
-    SlotReader::new(&world.compile())?.read(body)
+    world.compile().slot_reader()?.read(body)
 }
 
 /// Compares the hash and the whole decision of both parsers. Returns whether the flow read the body.
