@@ -7,6 +7,7 @@ INDEX is `index.ts` or `index.d.ts` of the client for TypeScript. The client for
 
 import ast
 import importlib
+import importlib.util
 import inspect
 import pkgutil
 import subprocess
@@ -74,7 +75,8 @@ def list_python() -> Iterator[str]:
     for name in verdict.__all__:
         yield from list_value(f"verdict.{name}", getattr(verdict, name))
     for found in pkgutil.iter_modules(verdict.__path__):
-        if found.name.startswith("_"):
+        # pyspark is too large for this check, and no release has had that module.
+        if found.name.startswith("_") or (found.name == "spark" and importlib.util.find_spec("pyspark") is None):
             continue
         module = importlib.import_module(f"verdict.{found.name}")
         for name in list_defined(module):
