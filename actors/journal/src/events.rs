@@ -58,16 +58,18 @@ fn name_series(
     };
     let (flow, fields) = (read.counted_flow(flow), read.series_text());
     let parts = [flow.as_bytes(), measure.as_slice(), fields.as_bytes(), &canonical_bytes(key)];
-    let name = hash(b"window series", &parts);
     if read.storage.in_valkey {
         let unit = read.unit_of(key);
         let is_pair = unit.is_some() && read.key_fields().len() > 1;
         let tag = match unit {
-            Some(unit) => unit_tag(&unit, hash),
+            Some(unit) => unit_tag(&unit, &hash),
             None => UnitTag::of(hash(b"window group", &[parts[0], parts[3]])),
         };
+        // A fill skips the names that a record has counted, so no name may be in both stores.
+        let name = hash(b"valkey series", &parts);
         return SeriesId(valkey::series_name(tag, is_pair, name));
     }
+    let name = hash(b"window series", &parts);
     SeriesId(read.unit_of(key).map_or(name, |unit| unit_tag(&unit, hash).put_on(name)))
 }
 

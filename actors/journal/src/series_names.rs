@@ -161,6 +161,22 @@ mod tests {
     }
 
     #[test]
+    fn a_long_window_of_a_unit_has_another_name_in_each_store() {
+        let folder = tempfile::tempdir().unwrap();
+        let (secrets, _) = Keys::open(folder.path(), 0).unwrap();
+        let mut embedded = Arc::unwrap_or_clone(window(0, r#"window_count("365d", card)"#));
+        embedded.window_ms = 365 * 86_400_000;
+        embedded.storage.unit_position = Some(0);
+        let mut outside = embedded.clone();
+        outside.storage.in_valkey = true;
+        for number in 0..2_000 {
+            let key = Value::Text(format!("c{number}").into());
+            let name = |read| series_of(&secrets, "payment", read, &key);
+            assert_ne!(name(&embedded), name(&outside));
+        }
+    }
+
+    #[test]
     fn a_changed_flow_has_the_names_of_its_own_windows() {
         let folder = tempfile::tempdir().unwrap();
         let (secrets, _) = Keys::open(folder.path(), 0).unwrap();
