@@ -40,6 +40,9 @@ impl Limit {
     pub const MONITORED_UNITS: Self =
         Self::new("monitored_units", "Set review.idle, or split the flow.");
     pub const ERASURES: Self = Self::new("erasures", "Keep records for fewer days.");
+    pub const COUNTED_LABELS: Self =
+        Self::new("counted_labels", "Count shorter periods, or query the archive.");
+    pub const TRAINING_BYTES: Self = Self::new("training_bytes", "Lower data.rows_max of the job.");
     pub const HOLDS: Self = Self::new("holds", "Release the holds that have ended.");
 
     const fn new(name: &'static str, remedy: &'static str) -> Self {
@@ -56,7 +59,7 @@ pub struct LimitUse {
     pub used: u64,
     /// The whole amount.
     pub max: u64,
-    pub(crate) measured: Instant,
+    measured: Instant,
 }
 
 impl LimitUse {
@@ -67,8 +70,8 @@ impl LimitUse {
     }
 
     fn is_fresh(&self) -> bool {
-        // Only a pass of monitoring measures this one.
-        let is_rare = self.limit == Limit::MONITORED_UNITS;
+        // Only a pass of monitoring or a job measures these.
+        let is_rare = [Limit::MONITORED_UNITS, Limit::TRAINING_BYTES].contains(&self.limit);
         self.measured.elapsed() < if is_rare { Duration::from_hours(24) } else { FRESH }
     }
 }
@@ -77,6 +80,8 @@ impl LimitUse {
 #[derive(Debug, Default)]
 pub struct Limits {
     uses: Mutex<BTreeMap<Limit, LimitUse>>,
+    /// The time at which the runtime last measured its own limits.
+    pub(crate) measured: Mutex<Option<Instant>>,
     /// The number of evicted series, and the time at which it last rose.
     pub(crate) evictions: Mutex<(u64, Option<Instant>)>,
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use verdict_actors::job_access::JobAccess;
 use verdict_actors::learning::hash_computed;
+use verdict_actors::limits::{Limit, Limits};
 use verdict_config::Code;
 use verdict_config::definition::{SetManifest, SetQuery, SetSource};
 use verdict_config::model::{ColumnKind, ModelColumn, ModelValue};
@@ -63,7 +64,9 @@ impl TrainingSets<'_> {
             *hash = hash_computed(served.flow.definition());
         }
         let columns = Columns::find(self.access, &asked)?;
-        let mut gathering = Gathering { query: &asked, journals, selection: Selection::new(query) };
+        let limits = self.handle.health().growth();
+        let mut gathering =
+            Gathering { query: &asked, limits, journals, selection: Selection::new(query) };
         for &key in journal_keys {
             gathering.add_rows(key, false).await?;
             if query.data.imported == Some(true) {
@@ -88,6 +91,7 @@ impl TrainingSets<'_> {
 struct Gathering<'a, J> {
     query: &'a SetQuery,
     journals: &'a J,
+    limits: &'a Limits,
     selection: Selection,
 }
 
@@ -115,6 +119,11 @@ impl<J: Journals> Gathering<'_, J> {
             page.left_out
                 .into_iter()
                 .for_each(|(reason, count)| self.selection.count(reason, count));
+            self.limits.raise(
+                Limit::TRAINING_BYTES,
+                self.selection.bytes as u64,
+                SET_BYTES_MAX as u64,
+            );
             check_size(&self.selection)?;
             match page.next {
                 None => return Ok(()),
@@ -162,7 +171,9 @@ fn check_size(selection: &Selection) -> Result<(), SetError> {
         return Ok(());
     }
     let (rows, mib) = (selection.rows.len(), SET_BYTES_MAX >> 20);
-    let detail = format!("{rows} rows take more than {mib} MiB of memory: lower data.rows_max");
+    let detail = format!(
+        "{rows} rows take more than {mib} MiB of memory (training_bytes): lower data.rows_max"
+    );
     Err(SetError::new(Code::JobLimit, detail))
 }
 

@@ -31,7 +31,7 @@ pub fn plan_query(
 /// The training sets of a node.
 #[derive(Clone, Copy)]
 pub struct TrainingSets<'a> {
-    handle: &'a Handle,
+    pub(crate) handle: &'a Handle,
     pub(crate) access: JobAccess<'a>,
 }
 

@@ -22,14 +22,10 @@ const VALKEY_ALERT: &str = "valkey_failing";
 
 /// Measures the limits, if that is due. Blocking.
 pub(super) fn measure(core: &RuntimeCore) {
-    if core
-        .limits
-        .list()
-        .iter()
-        .any(|it| it.limit == Limit::HOLDS && it.measured.elapsed() < MEASURING_INTERVAL)
-    {
+    if core.limits.measured.lock().is_some_and(|at| at.elapsed() < MEASURING_INTERVAL) {
         return;
     }
+    *core.limits.measured.lock() = Some(Instant::now());
     let record =
         |limit, used: usize, max: usize| core.limits.record(limit, used as u64, max as u64);
     let now = clock::now();

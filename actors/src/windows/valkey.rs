@@ -16,7 +16,7 @@ mod view;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -41,6 +41,8 @@ struct Lane {
     view: ArcSwap<View>,
     /// Whether its server is checked, and took the last batch. Otherwise decisions do not wait for it.
     is_up: AtomicBool,
+    /// The time since which the server has it; 0 while that is unknown.
+    born_ms: AtomicI64,
     /// Reservations that no record has.
     cancelled: Mutex<Vec<(Key, u64)>>,
     /// Held while a batch is on its way, so that views keep their order.
@@ -97,6 +99,11 @@ impl Valkey {
 
     fn lanes_down(&self) -> usize {
         self.lanes.iter().filter(|lane| !lane.is_up.load(Ordering::Acquire)).count()
+    }
+
+    /// Returns the time before which this Valkey has received nothing.
+    pub fn born_ms(&self) -> i64 {
+        self.lanes.iter().map(|lane| lane.born_ms.load(Ordering::Relaxed)).min().unwrap_or(0)
     }
 
     /// Returns why some keys cannot be read.

@@ -74,6 +74,9 @@ impl Cluster {
         let request = &ImportRequest::Known { flow: import.flow.clone(), marks: import.marks() };
         let ask = |node_id| async move {
             self.request(node_id, request).await.map_err(|error| {
+                if error.code == Code::RequestInvalid {
+                    return error;
+                }
                 let detail = format!(
                     "node {node_id} may have some of these events, and cannot be asked: {}. Import \
                      again when it is back or removed",

@@ -24,7 +24,7 @@ fn describe_cause(cause: &Cause) -> String {
         Cause::Field(name) => format!("the field {name} did not exist, or had another type"),
         Cause::RemovedMember => "a removed member had a part of the records".to_owned(),
         Cause::Corrected => "an imported event was corrected while the window was removed, so it may have both versions".into(),
- Cause::Restored => "the state folder is from a backup or an old copy, or a start has met frames that cannot be read".to_owned(),
+        Cause::Restored => "the state folder is from a backup or an old copy, or a start has met frames that cannot be read".to_owned(),
         Cause::NotCarried => {
             "the records of some counts from before the window key have expired or are erased"
                 .to_owned()
@@ -37,14 +37,7 @@ fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
     let loss = book.loss(counter.id)?;
     let until = TimestampMs(partial_until_ms(counter.read.span(), loss.until_ms));
     (until > clock::now()).then(|| {
-        if counter.read.storage.in_valkey && matches!(loss.cause, Cause::Restored | Cause::RemovedMember) {
-return format!(
-"may lack events until {}, because {}. Answers say windows_partial until {until}. A Valkey \
-                 that counted them still has them, and an import would count them twice: then import \
-                 only a header, with --complete-from",
-TimestampMs(loss.until_ms), describe_cause(&loss.cause));
-}
-if loss.cause == Cause::Corrected {
+        if loss.cause == Cause::Corrected {
             return format!(
                 "is in doubt, because {}. Answers say windows_partial until {until}: wait, or give it \
                  another `over` or `where`, so that it is counted anew",

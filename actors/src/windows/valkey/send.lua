@@ -2,7 +2,7 @@
 -- Appends entries of one journal and moves its cursor in one step, if the cursor is the expected one.
 -- ARGV: journal, expected cursor, next cursor, age of the batch if it is the last one, and then five for
 -- each entry: key, id, time of receipt, lifetime, bytes. The lifetime 0 only ends the reservation, and
--- -1 erases a unit. Returns the time, all cursors, and the keys whose tail is long.
+-- -1 erases a unit. Returns the time, the lane's age, all cursors, and the keys whose tail is long.
 local prefix, cursors = KEYS[1], KEYS[2]
 local erasures = cursors .. 'e'
 local time = redis.call('TIME')
@@ -92,4 +92,5 @@ end
 for _, found in ipairs(long) do
   found[2] = redis.call('GETRANGE', prefix .. found[1], '6', '-1')
 end
-return { now, table.concat(redis.call('HGETALL', cursors)), long }
+local born = redis.call('SET', cursors .. 'b', now, 'NX', 'GET') or now
+return { now, now - born, table.concat(redis.call('HGETALL', cursors)), long }

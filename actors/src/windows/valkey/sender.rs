@@ -26,8 +26,8 @@ const HEARTBEATS: u64 = 6;
 /// The time after which a server that has no lane is forgotten.
 const SERVER_RETENTION: Duration = Duration::from_secs(60);
 
-/// The server's time, the cursors of the lane, and the keys with a long tail.
-type Sent = (i64, Vec<u8>, Vec<(String, Vec<u8>)>);
+/// The server's time, the age and the cursors of the lane, and the keys with a long tail.
+type Sent = (i64, i64, Vec<u8>, Vec<(String, Vec<u8>)>);
 
 /// Entries of one journal for one lane.
 struct Batch<'a> {
@@ -248,14 +248,15 @@ impl Valkey {
             }
         };
         let asked = self.filling.peers.now();
-        let (server_ms, cursors, long): Sent = match client.run(&SEND, number, add_arguments).await
-        {
-            Ok(response) => response,
-            Err(error) => {
-                self.fail(number..number + 1, error.to_string());
-                return false;
-            }
-        };
+        let (server_ms, age_ms, cursors, long): Sent =
+            match client.run(&SEND, number, add_arguments).await {
+                Ok(response) => response,
+                Err(error) => {
+                    self.fail(number..number + 1, error.to_string());
+                    return false;
+                }
+            };
+        lane.born_ms.store(clock::now().0 - age_ms, Ordering::Relaxed);
         let view = view.next(&cursors, server_ms, asked);
         let cursor = view.cursor(journal.id());
         if expected.run == run && cursor.run > run {

@@ -13,6 +13,7 @@ use verdict_journal::{LabelTarget, Match, SearchQuery, TimedOutcome};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::labels::{is_mature, label_of};
+use crate::limits::Limit;
 
 /// The most decisions and units with outcomes that a search keeps in memory.
 const TARGETS_MAX: usize = 1_000_000;
@@ -68,10 +69,14 @@ impl Labels {
             while !range.is_empty() && !labels.by_flow.is_empty() {
                 let targets = labels.of_decisions.len() + labels.of_units.len();
                 if targets > TARGETS_MAX || began.elapsed() > GATHER_TIME_MAX {
-                    return Err(limit_exceeded(
-                        "the period has too many outcomes for one request: shorten it with since and until"
-                            .to_owned(),
-                    ));
+                    core.limits.raise(
+                        Limit::COUNTED_LABELS,
+                        targets as u64,
+                        targets.min(TARGETS_MAX) as u64,
+                    );
+                    let detail = "the period has too many outcomes for one request (the limit \
+                                  counted_labels): shorten it with since and until";
+                    return Err(limit_exceeded(detail.to_owned()));
                 }
                 let mut add = |target, outcome| {
                     if is_searched || matches!(target, LabelTarget::Unit(_)) {
@@ -81,6 +86,12 @@ impl Labels {
                 range.start = journal.visit_outcomes(&range, &(since..until), &mut add)?;
             }
         }
+        // The time may end before the memory does.
+        let targets = (labels.of_decisions.len() + labels.of_units.len()) as u64;
+        let in_time = targets as f64 * GATHER_TIME_MAX.div_duration_f64(began.elapsed());
+        let is_slow = began.elapsed() > GATHER_TIME_MAX / 2 && targets > 0;
+        let most = if is_slow { TARGETS_MAX.min(in_time as usize) } else { TARGETS_MAX };
+        core.limits.raise(Limit::COUNTED_LABELS, targets, most as u64);
         Ok(labels)
     }
 
