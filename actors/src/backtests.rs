@@ -37,8 +37,9 @@ impl Grant {
     /// # Errors
     /// `Forbidden`.
     pub fn require_sensitive(&self, cause: &str) -> Result<(), RuntimeError> {
-        let detail =
-            || format!("{cause}, so it needs the role operator, which the key {} lacks", self.key);
+        let detail = || {
+            format!("{cause}, so it needs the scope `sensitive`, which the key {} lacks", self.key)
+        };
         self.sees_sensitive.then_some(()).ok_or_else(|| refusal(Code::Forbidden, detail()))
     }
 }

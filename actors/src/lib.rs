@@ -11,6 +11,7 @@
 //! part for each other subject, such as [`Windows`]. Actors handle changes, restarts and compute;
 //! pure functions of the lower crates decide. The crate exposes no actor, channel or session.
 
+pub mod aliases;
 pub mod backtests;
 mod core;
 mod decide;

@@ -95,7 +95,7 @@ enum Command {
     /// Write the windows, features and label that each row of a history had at its time.
     #[command(after_help = verdict_cli::features::FEATURES_HELP)]
     Features(verdict_cli::features::FeaturesArgs),
-    /// Decide a history under a draft catalogue, and compare it with a base.
+    /// Decide a history under a candidate catalogue, and compare it with a base.
     #[command(after_help = verdict_cli::backtest::BACKTEST_HELP)]
     Backtest(Box<verdict_cli::backtest::BacktestArgs>),
     /// Decide a file of records, offline with a catalogue or on a node.

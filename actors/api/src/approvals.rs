@@ -90,6 +90,10 @@ pub struct PublishDraft {
     /// The reason to publish without an approval. It raises an alert.
     #[serde(default)]
     pub emergency: Option<String>,
+    /// Starts a rollout with the draft's name and changes, in place of serving them at once. It has
+    /// `flow`, and may have `other_flows`, `steps`, `guardrails` and `watch_for`, as a rollout does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<serde_json::Map<String, serde_json::Value>>,
 }
 
 /// A finished backtest of a draft.

@@ -68,7 +68,7 @@ pub const START_BACKTEST: Typed<(), BacktestRequest, BacktestJob> =
     Route::post("/v1/backtests", "start_backtest", "Starts a backtest.")
         .describe(
             "It decides the records of all nodes again, and changes nothing. A draft that reads a \
-         sensitive value needs the role operator.",
+         sensitive value needs the scope `sensitive`.",
         )
         .area(Area::Deciding)
         .role(Role::Viewer)

@@ -45,6 +45,9 @@ pub struct Case {
     /// The reviewers who escalated it before that one; absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub escalated_before: Vec<String>,
+    /// The reviewer for whom it waits until it is due; absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assignee: Option<String>,
     /// The newest lease, which may have ended.
     pub lease: Option<Lease>,
     /// The reviews. The last one of a resolved case is its resolution. The first one is hidden
@@ -120,13 +123,16 @@ pub struct Listing {
 }
 
 /// Cases in the order of their queue, or the newest resolved ones.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CaseList {
     /// The cases.
     pub cases: Vec<Case>,
     /// Cursor of the next page; `null` on the last page.
     #[serde(default)]
     pub next: Option<String>,
+    /// With `summaries=true`, the newest decision of each case, if this node can read it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub summaries: Vec<crate::FoundDecision>,
 }
 
 /// A case with all that a reviewer needs.
@@ -247,6 +253,37 @@ pub struct CaseListParameters {
     pub limit: Option<u64>,
     /// `next` of the previous page.
     pub cursor: Option<String>,
+    /// A filter of the open cases.
+    pub only: Option<CaseFilter>,
+    /// Ids of decisions, with commas between them. The list then has their cases in any queue and state.
+    #[schemars(length(max = 2700))]
+    pub decisions: Option<String>,
+    /// Whether to add the newest decision of each case. A page then has at most 50.
+    pub summaries: Option<bool>,
+}
+
+/// A part of the open cases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum CaseFilter {
+    /// The caller holds them, or is their assignee.
+    Mine,
+    /// They have neither a holder nor an assignee.
+    Free,
+    /// They are overdue, the oldest first.
+    Overdue,
+    /// They are escalated, or wait for a further review.
+    Escalated,
+}
+
+/// The choice of a reviewer for a case.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AssignRequest {
+    /// The reviewer's name; `null` ends the assignment.
+    #[serde(default)]
+    #[schemars(length(min = 1, max = 64))]
+    pub to: Option<String>,
 }
 
 /// The cases of a list.
@@ -448,6 +485,10 @@ pub const ESCALATE_CASE: Typed<CaseParameters, LeaveRequest, Case> = verb(
     "Passes a case to another queue or reviewer.",
 )
 .optional_body();
+
+/// The assignment of a case.
+pub const ASSIGN_CASE: Typed<CaseParameters, AssignRequest, Case> =
+    verb("/v1/cases/{key}:assign", "assign_case", "Assigns a case to a reviewer.").body();
 
 /// The review of a case.
 pub const RESOLVE_CASE: Typed<CaseParameters, ResolveRequest, Case> =

@@ -2,6 +2,8 @@
 //!
 //! The decision itself is [`verdict_decisions::Decision`], which the node writes directly.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
@@ -88,6 +90,12 @@ pub struct ExplainedDecision {
     /// It has all outcomes of the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub double_of: Option<String>,
+    /// The alias of a sensitive unit. Searches and the routes of units take it in place of the unit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit_alias: Option<String>,
+    /// The aliases of the sensitive fields that are indexed. Searches take them in place of the values.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub aliases: BTreeMap<String, String>,
 }
 
 /// Parts of a row that contributed to a model's result.
@@ -128,7 +136,7 @@ pub struct FoundDecision {
     pub flow: String,
     /// The outcome.
     pub outcome: Outcome,
-    /// Reason codes.
+    /// Reason codes, the deciding one first.
     pub reasons: Vec<String>,
     /// Whether it was a test request.
     pub test: bool,
@@ -150,9 +158,18 @@ pub struct FoundDecision {
     /// Whether the unit was erased.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erased: Option<bool>,
-    /// The input. Sensitive fields are redacted below the role `operator`, and absent if `erased`.
+    /// The input. Sensitive fields are redacted without the scope `sensitive`, and absent if `erased`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub input: Option<Map<String, Json>>,
+    /// The alias of a sensitive unit. Searches and the routes of units take it in place of the unit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit_alias: Option<String>,
+    /// The aliases of the sensitive fields that are indexed. Searches take them in place of the values.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub aliases: BTreeMap<String, String>,
+    /// The description of the rule behind the first reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why: Option<String>,
     /// The reason why the record cannot be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unreadable: Option<String>,
@@ -179,7 +196,7 @@ pub struct ExportedDecision {
     pub decision: Map<String, Json>,
     /// SHA-256 of the flow with everything that it was compiled against.
     pub flow_hash: String,
-    /// The input. Sensitive fields are redacted below the role `operator`, and absent if `erased`.
+    /// The input. Sensitive fields are redacted without the scope `sensitive`, and absent if `erased`.
     pub input: Map<String, Json>,
     /// The flow's named windows; `null` is unknown. Sensitive ones are treated like such fields. A window
     /// with the name of a field is `windows.NAME`. Absent if the flow has none, or its version is gone.

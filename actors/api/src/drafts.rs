@@ -202,3 +202,41 @@ pub const TRY_FLAG: Typed<(), FlagTrialRequest, EvaluatedFlag> = Route::post(
 .body()
 .returns("The result, or the error of the evaluation.")
 .refuses(&[422]);
+
+/// A value that a person wants to add to a list.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EntryRequest {
+    /// The list.
+    pub list: String,
+    /// The flow.
+    pub flow: String,
+    /// Its field.
+    pub field: String,
+    /// The value, or its alias.
+    pub value: String,
+}
+
+/// The entry by which a list matches a value.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct FoundEntry {
+    /// The `value` for a patch. It is a hash if the field is sensitive, because no erasure reaches a list.
+    pub value: String,
+    /// The `expected_revision` that the patch needs, if any.
+    pub expected_revision: Option<u64>,
+    /// The list's entries with exactly this value or its hash.
+    pub present: Vec<verdict_config::definition::ListEntry>,
+}
+
+/// The entry for a value.
+pub const FIND_ENTRY: Typed<(), EntryRequest, FoundEntry> = Route::post(
+    "/v1/trials/entry",
+    "find_entry",
+    "Returns the entry by which a list would match a value.",
+)
+.area(Area::Changing)
+.role(Role::Editor)
+.body()
+.counted_as("/v1/trials")
+.returns("The entry.")
+.refuses(&[404]);

@@ -114,6 +114,12 @@ pub struct DecisionFilter {
     pub score_min: Option<i32>,
     /// Only risk scores of at most this.
     pub score_max: Option<i32>,
+    /// Only amounts of at least this, such as `99.50`. A decision without an amount has 0.
+    #[schemars(regex(pattern = r"^-?[0-9]{1,14}(\.[0-9]+)?$"))]
+    pub amount_min: Option<String>,
+    /// Only amounts of at most this.
+    #[schemars(regex(pattern = r"^-?[0-9]{1,14}(\.[0-9]+)?$"))]
+    pub amount_max: Option<String>,
     /// Only this label.
     pub label: Option<FoundLabel>,
     /// Only this revision of the catalogue.

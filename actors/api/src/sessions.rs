@@ -37,6 +37,12 @@ pub struct Session {
     pub reviews: bool,
     /// Whether the caller may write drafts.
     pub drafts: bool,
+    /// Whether the caller sees sensitive fields.
+    #[serde(default)]
+    pub sensitive: bool,
+    /// For an operator, the groups in this node's settings.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<verdict_config::settings::GroupRights>,
     /// The value of `X-CSRF-Token` for each request with the cookie but `GET`; `null` without a cookie.
     pub csrf_token: Option<String>,
     /// The percentage of its history that `verdict dev --live` has generated; `null` on other nodes.

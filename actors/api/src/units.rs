@@ -75,7 +75,7 @@ pub struct UnitDecision {
     pub reasons: Vec<String>,
     /// Whether it was a test request.
     pub test: bool,
-    /// The input. Sensitive fields are redacted below the role `operator`.
+    /// The input. Sensitive fields are redacted without the scope `sensitive`.
     pub input: Map<String, Json>,
 }
 
@@ -105,10 +105,13 @@ pub struct UnitExposure {
 pub struct FieldValue {
     /// The field.
     pub field: String,
-    /// The value. A sensitive one is redacted below the role `operator`.
+    /// The value. A sensitive one is redacted without the scope `sensitive`.
     pub value: Json,
     /// A keyed hash of the value, which is equal for equal values.
     pub hash: String,
+    /// The alias of a sensitive value that is indexed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alias: Option<String>,
     /// The newest decision of the page that has the value.
     pub decision_id: String,
 }
@@ -143,10 +146,13 @@ pub struct SharedValue {
 /// Another unit with the same value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LinkedUnit {
-    /// The unit. A sensitive one is redacted below the role `operator`.
+    /// The unit. A sensitive one is redacted without the scope `sensitive`.
     pub unit: String,
     /// Its keyed hash.
     pub unit_hash: String,
+    /// The alias of a sensitive unit. Searches and the routes of units take it in place of the unit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit_alias: Option<String>,
     /// Its newest decision with the value.
     pub decision_id: String,
     /// Time of that decision.

@@ -7,7 +7,7 @@ use verdict_actors::RuntimeError;
 use verdict_actors::backtests::{Grant, Period};
 use verdict_actors::job_access::JobAccess;
 use verdict_compiler::{CatalogueObjects, ServingState};
-use verdict_config::{Code, Fault, ObjectKind, ObjectType};
+use verdict_config::{Code, Fault, ObjectKind};
 use verdict_consensus::{Change, ChangeRejected, Op};
 use verdict_decisions::CompiledFlow;
 use verdict_history::PastDecision;
@@ -16,6 +16,7 @@ use verdict_history::backtest::{Backtest, BacktestOptions, Case, Compared};
 use crate::board::{Needs, Rows};
 use crate::gathering::Records;
 use crate::pages::Origin;
+use crate::revealing::Conditions;
 use crate::version::Version;
 use crate::windows::ComputedWindows;
 use crate::work::Work;
@@ -82,29 +83,25 @@ impl Comparison {
     pub fn new(
         access: JobAccess<'_>,
         flow: &str,
-        [draft, base]: [Vec<Change>; 2],
+        changes: [Vec<Change>; 2],
         options: BacktestOptions,
     ) -> Result<Self, RuntimeError> {
-        let changes = || draft.iter().chain(&base);
-        let is_relabelled = changes().any(|change| change.kind == ObjectKind::Label);
-        // These objects can single out a unit.
-        let targets_units = changes().any(|change| {
-            matches!(change.kind, ObjectKind::Flag | ObjectKind::Segment | ObjectKind::Experiment)
-                || change.object_type() == ObjectType::Snooze
-        });
+        let is_relabelled = changes.iter().flatten().any(|change| change.kind == ObjectKind::Label);
         let current = CatalogueObjects::from(&*access.log().catalogue());
-        let draft = compile(access, &current, flow, "changes", &draft)?;
-        let base = compile(access, &current, flow, "base", &base).map_err(|error| match error {
-            RuntimeError::Check(report) => {
-                let faults = report.to_faults().into_iter().map(|fault| fault.under("base"));
-                ChangeRejected::Invalid(faults.collect()).into()
-            }
-            other => other,
-        })?;
+        let draft = compile(access, &current, flow, "changes", &changes[0])?;
+        let base =
+            compile(access, &current, flow, "base", &changes[1]).map_err(|error| match error {
+                RuntimeError::Check(report) => {
+                    let faults = report.to_faults().into_iter().map(|fault| fault.under("base"));
+                    ChangeRejected::Invalid(faults.collect()).into()
+                }
+                other => other,
+            })?;
         let mut shown = BTreeSet::new();
-        for version in [&draft, &base] {
-            shown.extend(version.read_fields().into_iter().chain(fields(&version.flow, false)));
-            shown.extend(version.flow.definition().unit.clone().filter(|_| targets_units));
+        let served = Conditions::of(&access.serving(), flow);
+        for (version, changes) in [&draft, &base].into_iter().zip(&changes) {
+            shown.extend(version.revealed_fields(&served, changes));
+            shown.extend(fields(&version.flow, false));
         }
         let backtest = Backtest::new(draft.timeline(), Some(base.timeline()), options);
         let backtest = backtest.map_err(|fault| invalid(fault.under("options")))?;
@@ -126,7 +123,9 @@ impl Comparison {
             hidden.extend(sensitive.filter(|name| self.shown.contains(name)));
         }
         if let Some(name) = hidden.first() {
-            grant.require_sensitive(&format!("the backtest reads the sensitive field {name}"))?;
+            grant.require_sensitive(&format!(
+                "the change could reveal the sensitive field {name}"
+            ))?;
         }
         Ok(Needs { flows, is_sensitive: !hidden.is_empty() })
     }

@@ -15,6 +15,7 @@ mod gathering;
 mod jobs;
 mod pages;
 mod peers;
+mod revealing;
 mod revisions;
 mod sorting;
 mod version;

@@ -10,9 +10,11 @@ use verdict_compiler::{CatalogueObjects, CompileOptions, compile};
 use verdict_config::ObjectKind;
 use verdict_config::definition::LabelDefinition;
 use verdict_config::flags::FlagSet;
-use verdict_consensus::Object;
+use verdict_consensus::{Change, Object};
 use verdict_decisions::CompiledFlow;
 use verdict_history::{Knowledge, Timeline};
+
+use crate::revealing::Conditions;
 
 pub(super) struct Version {
     pub flow: Arc<CompiledFlow>,
@@ -22,6 +24,7 @@ pub(super) struct Version {
     /// The objects that target its decisions, and that its hash does not cover.
     pub targeting: Vec<Arc<Object>>,
     flags: Arc<FlagSet>,
+    conditions: Conditions,
 }
 
 /// Returns how far the windows of a flow reach back.
@@ -70,6 +73,7 @@ impl Version {
             label: label_of(&state, name).cloned(),
             definitions: flow.windows().iter().map(|read| flow.window_definition(read)).collect(),
             flags: Arc::clone(&state.flags),
+            conditions: Conditions::of(&state, name),
             targeting,
             flow,
         })
@@ -81,8 +85,18 @@ impl Version {
         self.flow.content_hash() == other.flow.content_hash() && hashes(self) == hashes(other)
     }
 
-    /// Returns the fields whose values can change an outcome.
-    pub fn read_fields(&self) -> BTreeSet<String> {
+    /// Returns the fields whose values a person can learn through the changes that made this version.
+    pub fn revealed_fields(&self, served: &Conditions, changes: &[Change]) -> BTreeSet<String> {
+        let mut revealed = self.conditions.revealed(served, &self.flow, changes);
+        let retargets = changes.iter().any(|it| {
+            matches!(
+                it.kind,
+                ObjectKind::Flag
+                    | ObjectKind::Segment
+                    | ObjectKind::Experiment
+                    | ObjectKind::Setting
+            )
+        });
         let names = self.flow.schema().fields().map(|(name, _)| name);
         let unit = self.flow.definition().unit.as_deref();
         let is_targeted = |name: &&str| {
@@ -91,7 +105,8 @@ impl Version {
             };
             self.targeting.iter().any(targets)
         };
-        names.filter(is_targeted).chain(self.flow.read_fields()).map(str::to_owned).collect()
+        revealed.extend(names.filter(|name| retargets && is_targeted(name)).map(str::to_owned));
+        revealed
     }
 
     /// Returns empty windows.

@@ -75,7 +75,7 @@ pub(crate) struct KnownKey {
     /// Whether the key has the scope `drafts`, and the scope `cases`.
     drafts: bool,
     reviews: bool,
-    /// Whether the key reads a case, and so sees sensitive fields whatever its role.
+    /// Whether the key has the scope `sensitive`, or reads a case.
     sees_sensitive: bool,
     is_session: bool,
     /// The key's own rate.
@@ -242,7 +242,7 @@ impl Caller {
     #[must_use]
     pub fn grant(&self) -> verdict_actors::backtests::Grant {
         let (key, flows) = (self.name.clone(), self.known.flows.clone());
-        let sees_sensitive = self.role >= Role::Operator || self.known.sees_sensitive;
+        let sees_sensitive = self.sees_sensitive();
         verdict_actors::backtests::Grant { key, flows, sees_sensitive }
     }
 

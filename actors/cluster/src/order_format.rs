@@ -100,4 +100,9 @@ pub enum DecisionRead {
         /// Whether the response includes the unit.
         sees_sensitive: bool,
     },
+    /// Reads the decision as a row of a list.
+    Summary {
+        /// Whether the response includes sensitive fields.
+        sees_sensitive: bool,
+    },
 }

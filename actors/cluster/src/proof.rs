@@ -133,9 +133,10 @@ impl ForwardedRequestAuthoriser {
                 signed.map_or(Ok(()), |_| Err(invalid("the signed request erases nothing")))
             }
             Order::ReadDecision { id, read, reader, .. } => {
-                let is_of_case = matches!(read, DecisionRead::Explain { .. })
+                let is_of_case = !matches!(read, DecisionRead::Exposure { .. })
                     && caller.require_reviews().is_ok();
-                let needs = if is_of_case { Role::Reviewer } else { role_for_reading(*read) };
+                let has_scope = is_of_case || caller.sees_sensitive();
+                let needs = if has_scope { Role::Viewer } else { role_for_reading(*read) };
                 require_role(&caller, needs, "reading a decision")?;
                 if *reader != sender.from {
                     return Err(invalid("the order is for another node than the one that asks"));
@@ -240,8 +241,10 @@ impl ForwardedRequestAuthoriser {
 pub(crate) const fn role_for_reading(read: DecisionRead) -> Role {
     match read {
         DecisionRead::Explain { sees_sensitive: true }
+        | DecisionRead::Summary { sees_sensitive: true }
         | DecisionRead::Exposure { sees_sensitive: true } => Role::Operator,
         DecisionRead::Explain { sees_sensitive: false }
+        | DecisionRead::Summary { sees_sensitive: false }
         | DecisionRead::Exposure { sees_sensitive: false }
         | DecisionRead::Replay { .. } => Role::Viewer,
     }

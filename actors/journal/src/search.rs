@@ -62,6 +62,7 @@ impl<'a> Filter<'a> {
             || query.rule.is_some()
             || query.model.is_some()
             || query.revision.is_some()
+            || query.amounts.is_some()
             || query.score_min.or(query.score_max).is_some();
         Ok(Self { core, query, retention, terms, units, needs_facts })
     }
@@ -163,11 +164,12 @@ impl<'a> Filter<'a> {
         }
     }
 
-    /// Returns whether the query names a term or a score, which the rows of a group do not share.
+    /// Returns whether the query names a term, a score or an amount, which the rows of a group do not share.
     pub fn selects_single_rows(&self) -> bool {
         let query = self.query;
         !self.terms.is_empty()
             || query.request_id.is_some()
+            || query.amounts.is_some()
             || query.score_min.or(query.score_max).is_some()
     }
 
@@ -262,6 +264,7 @@ impl<'a> Filter<'a> {
                 && (query.include_test || !row.test)
                 && query.score_min.is_none_or(|min| row.score.is_some_and(|score| score >= min))
                 && query.score_max.is_none_or(|max| row.score.is_some_and(|score| score <= max))
+                && query.amounts.is_none_or(|[min, max]| (min..=max).contains(&row.amount))
                 && needed.iter().all(|set| columns.names_of(row).iter().any(|it| is_set(set, *it)))
         };
         match only {

@@ -115,6 +115,8 @@ pub(crate) enum Index {
     Loss,
     /// Cases that decisions can join, by `FLOW/UNIT`.
     Joinable,
+    /// Assigned cases by `QUEUE/FLOW/ASSIGNEE` in lower case, and due time.
+    Assigned,
     /// Cases by the id of their lease.
     Lease,
     /// Cases by their unit, and the time of their first decision.
@@ -129,6 +131,8 @@ pub(crate) enum Index {
     Pattern,
     /// All cases by number, in one group.
     Opened,
+    /// Cases by the high half of each decision's id, in one group.
+    Holding,
 }
 
 pub(crate) type Key = (Index, Arc<str>, i64, u64);
@@ -156,10 +160,15 @@ pub(crate) fn decision_key(id: DecisionId) -> Key {
     (Index::Decision, Arc::default(), (id.0 >> 64) as i64, id.0 as u64)
 }
 
+fn assigned_group(lane: &str, name: &str) -> String {
+    format!("{lane}/{}", name.to_ascii_lowercase())
+}
+
 fn keys_of(case: &Case) -> Vec<Key> {
     let key = |index, group: &str, rank: i64| (index, Arc::from(group), rank, case.id);
     let decisions: Vec<DecisionId> = case.decisions.iter().flat_map(|id| id.parse()).collect();
     let mut keys: Vec<Key> = decisions.iter().copied().map(decision_key).collect();
+    keys.extend(decisions.iter().map(|id| key(Index::Holding, "", decision_key(*id).2)));
     keys.push(key(Index::Opened, "", case.id.cast_signed()));
     for (decision, request) in &case.request_hashes {
         let rank = decision.parse::<DecisionId>().map(|id| decision_key(id).2);
@@ -172,6 +181,11 @@ fn keys_of(case: &Case) -> Vec<Key> {
         let is_joinable = case.state == CaseState::Open;
         keys.extend(is_joinable.then(|| key(Index::Joinable, &format!("{flow}/{unit}"), 0)));
     }
+    keys.extend(
+        case.assignee
+            .iter()
+            .map(|name| key(Index::Assigned, &assigned_group(&lane, name), case.due_at.0)),
+    );
     keys.extend(case.lease.iter().map(|lease| key(Index::Lease, &lease.id, 0)));
     match case.sequence.map(u64::cast_signed) {
         Some(sequence) => keys.extend([
@@ -218,6 +232,13 @@ impl Book {
 
     pub fn case(&self, id: u64) -> Option<Case> {
         parse(self.stored.get(&name_of(id)))
+    }
+
+    /// Returns the case that has a decision.
+    pub fn case_of(&self, id: DecisionId) -> Option<Case> {
+        let rank = decision_key(id).2;
+        let near = self.ascending((Index::Holding, ""), rank).take_while(|it| it.0 == rank);
+        near.filter_map(|it| self.case(it.1)).find(|case| case.decisions.contains(&id.to_string()))
     }
 
     fn write(&mut self, name: String, value: &impl Serialize) {

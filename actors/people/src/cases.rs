@@ -9,6 +9,7 @@
 
 mod context;
 pub(crate) mod delivery;
+mod entries;
 pub(crate) mod events;
 pub(crate) mod intake;
 mod listing;

@@ -49,6 +49,7 @@ const HANDLERS: &[(&Route, Handler)] = &[
     (&api::TAKE_CASE.route, |it| Box::pin(it.take_case())),
     (&api::RELEASE_CASE.route, |it| Box::pin(it.release_case())),
     (&api::ESCALATE_CASE.route, |it| Box::pin(it.escalate_case())),
+    (&api::ASSIGN_CASE.route, |it| Box::pin(it.assign_case())),
     (&api::RESOLVE_CASE.route, |it| Box::pin(it.resolve_case())),
     (&api::STREAM_RESOLUTIONS.route, |it| Box::pin(it.stream_resolutions())),
     (&api::LIST_SCREENINGS.route, |it| Box::pin(it.list_screenings())),

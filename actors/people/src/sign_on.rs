@@ -12,6 +12,7 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::keys::digest;
 use verdict_cluster::keys::sessions::{is_session, new_secret, session_name};
 use verdict_config::definition::{KeyDefinition, SESSION_PREFIX};
+use verdict_config::settings::{GroupRights, Role, SignOnSettings};
 use verdict_config::{Code, ObjectKind, TimestampMs};
 use verdict_consensus::guards::is_same_person;
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log};
@@ -62,6 +63,24 @@ fn make_room(
     Ok(ended)
 }
 
+/// Adds the catalogue's groups, which replace those of the same name. The role `decider` closes a group.
+fn with_stored_groups(
+    settings: &SignOnSettings,
+    catalogue: &Catalogue,
+    now: TimestampMs,
+) -> SignOnSettings {
+    let keys = catalogue.of_kind(ObjectKind::Key).filter(|it| !is_session(it));
+    let keys = keys.filter_map(|it| it.parse::<KeyDefinition>().ok());
+    let valid = keys.filter(|key| key.expires.is_none_or(|end| now < end));
+    let stored: Vec<GroupRights> = valid.filter_map(KeyDefinition::into_group).collect();
+    let mut settings = settings.clone();
+    settings
+        .groups
+        .retain(|own| stored.iter().all(|it| !it.group.eq_ignore_ascii_case(&own.group)));
+    settings.groups.extend(stored.into_iter().filter(|it| it.role > Role::Decider));
+    settings
+}
+
 /// Takes a place for requests to the provider. Anybody can cause them, so only a few run at once.
 fn take_permit(provider: &Provider) -> Result<OwnedSemaphorePermit, ClusterError> {
     let permit = Arc::clone(&provider.requests).try_acquire_owned();
@@ -73,6 +92,12 @@ impl People {
     #[must_use]
     pub fn offers_sign_on(&self) -> bool {
         self.provider.is_some()
+    }
+
+    /// Returns the groups that this node's settings name.
+    #[must_use]
+    pub fn groups_of_settings(&self) -> Vec<GroupRights> {
+        self.provider.iter().flat_map(|provider| provider.settings.groups.clone()).collect()
     }
 
     fn require_provider(&self) -> Result<Arc<Provider>, ClusterError> {
@@ -149,7 +174,9 @@ impl People {
         let Redeemed { claims, id_token } = compute(move || redeemer.redeem(&request)).await??;
         let secret = new_secret();
         let hash = hex::encode(digest(&secret));
-        let key = claims::session_of(&provider.settings, &claims, (hash, clock::now()))?;
+        let settings =
+            with_stored_groups(&provider.settings, &self.log().catalogue(), clock::now());
+        let key = claims::session_of(&settings, &claims, (hash, clock::now()))?;
         let (name, expires) =
             (key.person.clone().unwrap_or_default(), key.expires.unwrap_or_default());
         let object = session_name(&secret).unwrap_or_default();

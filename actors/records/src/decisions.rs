@@ -49,6 +49,9 @@ async fn read_record(
             let options = ExplainOptions { may_see_sensitive: sees_sensitive };
             serde_json::to_vec(&explained_decision(runtime.records().explain(id, options).await?))
         }
+        DecisionRead::Summary { sees_sensitive } => {
+            serde_json::to_vec(&runtime.records().summary(id.to_owned(), sees_sensitive).await?)
+        }
         DecisionRead::Replay { recompute } => {
             let ReplayReport { revision, replayed } =
                 runtime.records().replay(id, recompute).await?;
@@ -63,7 +66,8 @@ async fn read_record(
 
 /// Returns an explained decision as clients receive it.
 fn explained_decision(explained: Explained) -> ExplainedDecision {
-    let Explained { decision, explanation, models, observed, double_of } = explained;
+    let Explained { decision, explanation, models, observed, double_of, unit_alias, aliases } =
+        explained;
     let models = models.into_iter().map(|model| api::ModelContributions {
         model: model.model.to_string(),
         stage: model.stage.to_string(),
@@ -81,6 +85,8 @@ fn explained_decision(explained: Explained) -> ExplainedDecision {
         models: models.collect(),
         observed: observed.into_iter().filter_map(|one| serde_json::from_value(one).ok()).collect(),
         double_of,
+        unit_alias,
+        aliases,
     }
 }
 

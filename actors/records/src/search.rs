@@ -232,6 +232,7 @@ impl<'a> Searcher<'a> {
         question: Question,
     ) -> Result<SearchResponse, ClusterError> {
         if let Some(cluster) = self.cluster.filter(|own| own.node_id() != source.member) {
+            let question = question.within(search.query.amounts);
             let request = SearchRequest { sealed: self.sealed.clone()?, search, question };
             return cluster.request_at(source, &request).await;
         }
@@ -255,22 +256,47 @@ impl<'a> Searcher<'a> {
 #[derive(Clone, Copy, Serialize, Deserialize)]
 enum Question {
     Page(View),
-    Counts { interval_ms: i64, end: u64 },
+    Counts {
+        interval_ms: i64,
+        end: u64,
+    },
+    /// The same within amounts. An older member fails, and so counts as missing.
+    PageWithin(View, [i64; 2]),
+    CountsWithin {
+        interval_ms: i64,
+        end: u64,
+        amounts: [i64; 2],
+    },
 }
 
 impl Question {
+    const fn within(self, amounts: Option<[i64; 2]>) -> Self {
+        match (self, amounts) {
+            (Self::Page(view), Some(amounts)) => Self::PageWithin(view, amounts),
+            (Self::Counts { interval_ms, end }, Some(amounts)) => {
+                Self::CountsWithin { interval_ms, end, amounts }
+            }
+            _ => self,
+        }
+    }
+
     async fn answer(
         self,
         runtime: &Handle,
-        search: Search,
+        mut search: Search,
         grant: Grant,
         region: Option<String>,
     ) -> Result<SearchResponse, ClusterError> {
         let reader = Reader { flows: grant.flows, sees_sensitive: grant.sees_sensitive, region };
         let (records, mut response) = (runtime.records(), SearchResponse::default());
+        if let Self::PageWithin(_, amounts) | Self::CountsWithin { amounts, .. } = self {
+            search.query.amounts = Some(amounts);
+        }
         match self {
-            Self::Page(view) => response.page = records.page(search, reader, view).await?,
-            Self::Counts { interval_ms, end } => {
+            Self::Page(view) | Self::PageWithin(view, _) => {
+                response.page = records.page(search, reader, view).await?
+            }
+            Self::Counts { interval_ms, end } | Self::CountsWithin { interval_ms, end, .. } => {
                 response.counts = records.count(search, reader, interval_ms, end).await?;
             }
         }

@@ -42,6 +42,23 @@ const SYNONYMS: [(&str, &str); 22] = [
     ("country_code", "country"),
 ];
 
+/// An empty column that marks a list whose formulas have an apostrophe before them. Other files mean
+/// their apostrophes.
+const GUARD_COLUMN: &str = "#apostrophes";
+
+/// Returns whether a spreadsheet would run a cell, or would do so without its apostrophes.
+fn needs_guard(cell: &str) -> bool {
+    cell.trim_start_matches('\'').trim_start().starts_with(['=', '+', '-', '@'])
+}
+
+fn with_guard(cell: String) -> String {
+    if needs_guard(&cell) { format!("'{cell}") } else { cell }
+}
+
+fn without_guard(cell: &str) -> &str {
+    cell.strip_prefix('\'').filter(|rest| needs_guard(rest)).unwrap_or(cell)
+}
+
 fn options() -> CsvOptions {
     CsvOptions {
         trim: true,
@@ -128,6 +145,22 @@ pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListD
         let (line, position) = text.header.position(column);
         unread.push(Fault::new(Code::UnknownKey, "", message).at(file, line, position));
     }
+    let values = text
+        .header
+        .find_column("value")
+        .filter(|_| text.header.iter().all(|it| it != GUARD_COLUMN));
+    if let Some(column) = values
+        && let Some(row) = text
+            .rows
+            .iter()
+            .find(|row| row.iter().nth(column).is_some_and(|it| without_guard(it) != it))
+    {
+        let message = format!(
+            "the apostrophe is part of this value, unless the file has a column {GUARD_COLUMN}"
+        );
+        let (line, position) = row.position(column);
+        unread.push(Fault::new(Code::InvalidValue, "", message).at(file, line, position));
+    }
     remarks.extend(unread.finish());
     let mut faults = reject_line_breaks(file, &text, |name| name == "comment");
     let mut entries = Vec::with_capacity(text.rows.len());
@@ -157,7 +190,9 @@ fn read_entry(header: &CsvRecord, row: CsvRow<'_>) -> Result<ListEntry, (usize, 
         comment: None,
         qualifiers: indexmap::IndexMap::new(),
     };
+    let is_guarded = header.iter().any(|name| name == GUARD_COLUMN);
     for (column, (name, cell)) in header.iter().zip(row.iter()).enumerate() {
+        let [name, cell] = [name, cell].map(|it| if is_guarded { without_guard(it) } else { it });
         match name {
             _ if cell.is_empty() => {}
             "value" => cell.clone_into(&mut entry.value),
@@ -283,7 +318,7 @@ fn write_csv(header: &[&str], rows: impl Iterator<Item = Vec<String>> + Clone) -
     text(QuoteStyle::Always)
 }
 
-/// Writes a list as CSV, without columns that no entry uses.
+/// Writes a list as CSV, without columns that no entry uses. No cell is a formula.
 #[must_use]
 pub fn write_list(list: &ListDefinition) -> Vec<u8> {
     let mut qualifiers = indexmap::IndexSet::new();
@@ -296,6 +331,11 @@ pub fn write_list(list: &ListDefinition) -> Vec<u8> {
     header.extend(with_expires.then_some("expires"));
     header.extend(qualifiers.iter().map(String::as_str));
     header.extend(with_comment.then_some("comment"));
+    let has_formula = list.entries.iter().any(|entry| {
+        let qualifiers = entry.qualifiers.iter().flat_map(|(name, cell)| [name, cell]);
+        qualifiers.chain(&entry.comment).chain([&entry.value]).any(|cell| needs_guard(cell))
+    });
+    header.extend((has_formula && !qualifiers.contains(GUARD_COLUMN)).then_some(GUARD_COLUMN));
     let rows = list.entries.iter().map(|entry| {
         header
             .iter()
@@ -305,9 +345,11 @@ pub fn write_list(list: &ListDefinition) -> Vec<u8> {
                 "comment" => entry.comment.clone().unwrap_or_default(),
                 other => entry.qualifiers.get(other).cloned().unwrap_or_default(),
             })
+            .map(with_guard)
             .collect()
     });
-    write_csv(&header, rows)
+    let names: Vec<String> = header.iter().map(|name| with_guard((*name).to_owned())).collect();
+    write_csv(&names.iter().map(String::as_str).collect::<Vec<_>>(), rows)
 }
 
 /// Writes a table as CSV.
@@ -323,6 +365,16 @@ mod tests {
 
     fn read_list(file: &str, bytes: &[u8]) -> Result<ListDefinition, Faults> {
         super::read_list(file, bytes, &mut Faults::new())
+    }
+
+    #[test]
+    fn a_written_list_has_no_formula_and_reads_back_unchanged() {
+        let read = |bytes: &[u8]| read_list("lists/a.csv", bytes, &mut Faults::new()).unwrap();
+        let list = read(b"value,@x,comment\n+49,-1,=A1\n'=kept,,'t Hooft\n");
+        assert_eq!(list.entries.iter().nth(1).unwrap().value, "'=kept");
+        let written = String::from_utf8(write_list(&list)).unwrap();
+        assert_eq!(written, "value,'@x,comment,#apostrophes\n'+49,'-1,'=A1,\n''=kept,,'t Hooft,\n");
+        assert_eq!(read(written.as_bytes()), list);
     }
 
     #[test]

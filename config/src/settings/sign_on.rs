@@ -65,6 +65,12 @@ pub struct GroupRights {
     /// Whether a viewer may write drafts.
     #[serde(default)]
     pub drafts: bool,
+    /// Whether an editor or a releaser may review cases.
+    #[serde(default)]
+    pub cases: bool,
+    /// Whether its people see sensitive fields.
+    #[serde(default)]
+    pub sensitive: bool,
 }
 
 /// Returns whether a URL is safe for secrets: it has TLS, or stays on the machine.

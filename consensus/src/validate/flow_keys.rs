@@ -1,4 +1,4 @@
-//! The gate for the keys of flows and lists that programs before cluster version 12 cannot read.
+//! The gate for the keys of flows, lists and API keys that programs before cluster version 12 cannot read.
 
 use serde_json::Value as Json;
 use verdict_config::time::{DAY_MS, parse_duration_ms};
@@ -7,7 +7,10 @@ use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use crate::catalogue::{Catalogue, challenger_flows};
 use crate::command::APPLICATIONS_SINCE;
 
-const NEW_KEYS: [&str; 12] = [
+const NEW_KEYS: [&str; 15] = [
+    "/sensitive",
+    "/group",
+    "/record/currency",
     "/window_store",
     "/on_failure/windows",
     "/classify/codes/models",
@@ -54,7 +57,9 @@ pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
     let fault = |(position, id): (usize, &ObjectId)| {
         let object = next.get(id)?;
         let flows = match id.kind {
-            ObjectKind::Flow | ObjectKind::List => vec![(id.name.to_string(), object.json().ok()?)],
+            ObjectKind::Flow | ObjectKind::List | ObjectKind::Key => {
+                vec![(id.name.to_string(), object.json().ok()?)]
+            }
             ObjectKind::Rollout => challenger_flows(&object.body),
             _ => return None,
         };

@@ -15,6 +15,7 @@ pub mod dependencies;
 pub mod ensemble;
 pub mod explain;
 pub mod flow;
+mod listed_reasons;
 pub mod record;
 pub mod replay;
 pub mod request;

@@ -28,7 +28,7 @@ const HEADING: &str = "Measures";
 /// Arguments of `backtest`.
 #[derive(Debug, Args)]
 pub struct BacktestArgs {
-    /// Catalogue folder with the draft.
+    /// Catalogue folder with the candidate.
     #[arg(long, value_name = "DIR", required_unless_present_any = ["blame", "recall"])]
     catalogue: Option<PathBuf>,
     /// Name of the flow.
@@ -37,7 +37,7 @@ pub struct BacktestArgs {
     /// Catalogue folder to compare with; default for a file: its outcomes, else approve.
     #[arg(long, value_name = "DIR")]
     base: Option<PathBuf>,
-    /// File for one row a decision, with both outcomes and the draft's scores.
+    /// File for one row a decision, with both outcomes and the candidate's scores.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]

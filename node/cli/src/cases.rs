@@ -167,6 +167,7 @@ pub fn run(arguments: &CasesArgs, client: &mut HttpClient, output: &Output) -> C
                 state,
                 limit: Some(*limit),
                 cursor: cursor.clone(),
+                ..Default::default()
             });
             return call_route(client, call)?.show(output, |list| {
                 tables::cases(&list.cases, output);

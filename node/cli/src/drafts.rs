@@ -169,7 +169,12 @@ pub fn run(command: &DraftCommand, client: &mut dyn Client, output: &Output) -> 
         }
         DraftCommand::Publish { draft, at, emergency } => {
             let (content, emergency) = (draft.read(client)?.draft.content, emergency.clone());
-            draft.call(&api::PUBLISH_DRAFT).body(&PublishDraft { content, at: *at, emergency })
+            draft.call(&api::PUBLISH_DRAFT).body(&PublishDraft {
+                content,
+                at: *at,
+                emergency,
+                rollout: None,
+            })
         }
     };
     call_route(client, call)?.show(output, |found| output.print(standing(&found)))

@@ -25,7 +25,7 @@ use crate::output::Output;
 /// The text below the options of `export-decisions`.
 pub const HELP: &str = "Each line has one decision with its input, windows, features and \
 outcomes, newest first. A decimal is a number with all its digits, also if it was sent as a text. \
-Only a key with the role operator sees sensitive fields. The command ends with \
+Only a key with the scope sensitive sees sensitive fields. The command ends with \
 status 3 if a record cannot be read, or the records of a member are missing.
 
 Example: verdict export-decisions --cluster --since 2026-12-01 --flow payment --out payments.jsonl";
@@ -85,6 +85,11 @@ pub fn export(
         None => write_records(arguments, client, &mut crate::output::json_lines(), output)?,
         Some(path) => {
             let failed = |error: std::io::Error| Failure::new(unwritable(path, &error));
+            if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("csv")) {
+                output.note(
+                    "The file gets JSON lines, whatever its name. The console downloads CSV.",
+                );
+            }
             // The file gets its name only when it is complete.
             let folder = path.parent().unwrap_or(Path::new("."));
             let mut file = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;

@@ -251,10 +251,34 @@ pub async fn read_kept(cluster: &Cluster, records: &[Record]) -> Result<Kept> {
     Ok(Kept { listed, missing, exported, cases, sought, ..Kept::default() })
 }
 
+/// Checks invariant 32: the aliases that one node gives find their decisions at another.
+async fn follow_aliases(cluster: &Cluster) -> Result<()> {
+    let ids = cluster.ids();
+    let path = format!("/v1/decisions?scope=cluster&input=true&flow={FLOW}&limit={SOUGHT_MAX}");
+    let page = fetch(cluster, *ids.last().context("a node")?, ApiRequest::get(&path)).await?;
+    let rows = page["decisions"].as_array().context("a list")?.iter();
+    let lasting = rows.filter(|row| row["erased"] == false && !is_erasable(&row["input"]));
+    for (row, node) in lasting.zip(&ids) {
+        let (unit, holder) = row["unit_alias"]
+            .as_str()
+            .zip(row["aliases"]["holder"].as_str())
+            .context("invariant 32: an alias")?;
+        let filter = format!("&flow={FLOW}&unit={unit}&field.holder={holder}");
+        let found = read_all(cluster, *node, "decisions", &filter).await?;
+        let id = &row["decision_id"];
+        ensure!(
+            found.iter().any(|it| it["decision_id"] == *id),
+            "invariant 32: no alias finds {id} at node {node}"
+        );
+    }
+    Ok(())
+}
+
 /// Reads all that the oracle checks of the episode's own cluster.
 async fn read_ending(shared: &ClientContext, records: &[Record]) -> Result<Kept> {
     let (cluster, ids) = (&*shared.cluster, shared.cluster.ids());
     let kept = read_kept(cluster, records).await?;
+    follow_aliases(cluster).await?;
     let mut replays = BTreeMap::new();
     let last = Losses::of(records).last_decisions(records);
     for (id, node) in last.into_iter().zip(ids.iter().cycle()) {

@@ -6,6 +6,8 @@ mod cases;
 mod drafts;
 #[path = "people/faults.rs"]
 mod faults;
+#[path = "people/investigations.rs"]
+mod investigations;
 #[path = "people/onboarding.rs"]
 mod onboarding;
 #[path = "people/readers.rs"]

@@ -112,7 +112,7 @@ pub(super) fn read_key(object: &Object) -> Option<Arc<KnownKey>> {
         makes_backups,
         drafts: key.drafts.unwrap_or(false),
         reviews: key.cases.unwrap_or(false),
-        sees_sensitive: false,
+        sees_sensitive: key.sensitive.unwrap_or(false),
         is_session: is_session(object),
         requests_per_s,
         expires,

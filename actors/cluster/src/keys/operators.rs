@@ -15,10 +15,13 @@ impl Caller {
     pub fn with_stated_scopes(mut self, catalogue: &Catalogue) -> Self {
         let key =
             catalogue.find(ObjectKind::Key, &self.name).and_then(|object| object.parse().ok());
-        if let Some(KeyDefinition { public_key: Some(_), backups, drafts, cases, .. }) = key {
+        if let Some(KeyDefinition {
+            public_key: Some(_), backups, drafts, cases, sensitive, ..
+        }) = key
+        {
             let known = Arc::make_mut(&mut self.known);
-            [known.makes_backups, known.drafts, known.reviews] =
-                [backups, drafts, cases].map(|it| it == Some(true));
+            [known.makes_backups, known.drafts, known.reviews, known.sees_sensitive] =
+                [backups, drafts, cases, sensitive].map(|it| it == Some(true));
         }
         self
     }

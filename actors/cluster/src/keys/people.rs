@@ -1,4 +1,4 @@
-//! The rights that do not follow from the order of roles: those for cases and for drafts.
+//! The rights that do not follow from the order of roles: those for cases, drafts and sensitive fields.
 
 use std::sync::Arc;
 
@@ -26,6 +26,12 @@ impl Caller {
     pub fn require_drafts(&self) -> Result<(), Denied> {
         let may = self.role >= Role::Editor || (self.known.drafts && self.role >= Role::Viewer);
         self.require_right(may, "the role editor or the scope `drafts`")
+    }
+
+    /// Returns whether the caller sees sensitive fields.
+    #[must_use]
+    pub fn sees_sensitive(&self) -> bool {
+        self.role >= Role::Operator || (self.known.sees_sensitive && self.role >= Role::Viewer)
     }
 
     fn require_right(&self, may: bool, right: &str) -> Result<(), Denied> {

@@ -13,7 +13,7 @@ use verdict_journal::DecisionId;
 
 pub(crate) use self::rights::{Claim, Reviewer};
 use super::aside::Aside;
-use super::{Book, Index, decision_key};
+use super::{Book, Index, assigned_group, decision_key};
 
 /// The most decisions of a case. Further ones of the unit open another.
 const DECISIONS_MAX: usize = 100;
@@ -102,24 +102,25 @@ impl Book {
         })
     }
 
-    /// Leases the first case of some lanes that is free and new to the reviewer.
+    /// Leases the first case of some lanes that is free and new to the reviewer. Assigned ones come first.
     pub fn take_next(
         &mut self,
         (queue, lanes): (&QueueDefinition, &[String]),
         reviewer: Reviewer<'_>,
         lease_id: &str,
     ) -> Result<Option<Case>, ClusterError> {
-        let first_free = |lane: &String| {
-            let mut waiting = self.ascending((order_of(queue), lane), i64::MIN);
-            let free = waiting.find(|(_, _, claim)| {
-                claim.is_none_or(|it| {
-                    it.holder(reviewer.now).is_none() && it.check(reviewer).is_ok()
-                })
-            });
+        let first_free = |group: (Index, &str)| {
+            let mut waiting = self.ascending(group, i64::MIN);
+            let free =
+                waiting.find(|(_, _, claim)| claim.is_none_or(|it| it.is_free_for(reviewer)));
             free.map(|(rank, id, _)| (rank, id))
         };
+        let own = lanes
+            .iter()
+            .filter_map(|lane| first_free((Index::Assigned, &assigned_group(lane, reviewer.name))));
+        let others = lanes.iter().filter_map(|lane| first_free((order_of(queue), lane)));
         let repeated = self.descending((Index::Lease, lease_id), 1).next();
-        let found = repeated.or_else(|| lanes.iter().filter_map(first_free).min());
+        let found = repeated.or_else(|| own.min()).or_else(|| others.min());
         let case = found.and_then(|(_, id)| self.case(id));
         case.map(|case| self.take(queue, case, reviewer, lease_id)).transpose()
     }
@@ -155,6 +156,26 @@ impl Book {
         Ok(case)
     }
 
+    /// Lets a case wait for one reviewer, or for any. A holder who assigns it to another gives it up.
+    pub fn assign(
+        &mut self,
+        mut case: Case,
+        to: Option<String>,
+        by: Reviewer<'_>,
+    ) -> Result<Case, ClusterError> {
+        if let Some(name) = &to {
+            if name != by.name {
+                end_lease(&mut case, by.name, None);
+            }
+            let refuse =
+                |what| refusal(&case, &format!("cannot go to {name}, who would read: it {what}"));
+            Claim::of(&case).check(Reviewer { name, ..by }).map_err(refuse)?;
+        }
+        case.assignee = to;
+        self.put(&case);
+        Ok(case)
+    }
+
     /// Returns a case to its queue.
     pub fn release(&mut self, mut case: Case, name: &str, lease: Option<&String>) -> Case {
         end_lease(&mut case, name, lease);
@@ -175,6 +196,7 @@ impl Book {
             }
             let earlier = case.escalated_by.replace(name.to_owned());
             case.escalated_before.extend(earlier);
+            case.assignee = None;
             case.queue = queue.escalate_to.clone().unwrap_or(case.queue);
             self.put(&case);
         }
@@ -214,6 +236,7 @@ impl Book {
         }
         let ResolveRequest { reason, list, code, .. } = request;
         let label = queue.reasons[&reason];
+        case.assignee = None;
         case.state = match case.state {
             CaseState::Open if draw < queue.second_review_percent => CaseState::SecondReview,
             CaseState::SecondReview if case.reviews.iter().any(|it| it.label != label) => {

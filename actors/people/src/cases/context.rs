@@ -3,8 +3,13 @@
 //!
 //! A note is an outcome of the case's unit. So it is encrypted, copied, backed up and erased with it.
 
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
 use verdict_actors::{Handle, NOTE_CHARS_MAX, NewOutcomeInput};
-use verdict_api::{CASE_CONTEXT, Case, CaseContext, CaseNote, ExplainedDecision, GET_CASE};
+use verdict_api::{
+    CASE_CONTEXT, Case, CaseContext, CaseList, CaseNote, ExplainedDecision, FoundDecision, GET_CASE,
+};
 use verdict_cluster::ClusterError;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::keys::Caller;
@@ -21,6 +26,7 @@ use crate::People;
 use crate::leader_calls::{LeaderCall, parse};
 
 const HISTORY_MAX: usize = 20;
+const PARALLEL_READS: usize = 4;
 /// The most decisions of a case that are tried until one can be read.
 const TRIED_MAX: usize = 3;
 
@@ -107,6 +113,39 @@ impl People {
             parse(&self.ask_leader(runtime, Some(caller), call).await?)?;
         let queue = queue_of(&self.log().catalogue(), &case.queue);
         Ok(CaseContext { case, queue, decision, history, notes, similar, missing })
+    }
+
+    /// Adds the newest decision of each case that this node can read.
+    ///
+    /// # Errors
+    /// The audit fails.
+    pub async fn add_summaries(
+        &self,
+        runtime: &Handle,
+        caller: &Caller,
+        list: &mut CaseList,
+    ) -> Result<(), ClusterError> {
+        let sees_sensitive = caller.sees_sensitive() || caller.require_reviews().is_ok();
+        let queues: BTreeSet<&String> = list.cases.iter().map(|case| &case.queue).collect();
+        let subjects: Vec<String> = queues
+            .iter()
+            .filter(|_| sees_sensitive)
+            .map(|queue| format!("cases/{queue}"))
+            .collect();
+        for subject in subjects {
+            record_access(Some(self), runtime, caller, Access::SensitiveRead { subject }).await?;
+        }
+        let read = DecisionRead::Summary { sees_sensitive };
+        for cases in list.cases.chunks(PARALLEL_READS) {
+            let ids = cases.iter().filter_map(|case| case.decisions.last());
+            let reading: Vec<_> = ids
+                .map(|id| self.records.read_decision(runtime, caller.proof(), id, read))
+                .collect();
+            let bodies = join_all(reading).await.into_iter().flatten();
+            list.summaries
+                .extend(bodies.flat_map(|body| serde_json::from_slice::<FoundDecision>(&body)));
+        }
+        Ok(())
     }
 
     /// Adds a note to a case.

@@ -400,9 +400,7 @@ async fn extend_list(
         return Err(ClusterError::new(Code::ObjectNotFound, detail, false));
     };
     let hashed = || list.entries.select("hashed", |it| ListEntry::hash_key(&it.value).is_some());
-    let first = hashed().next();
-    let known = first.as_ref().and_then(|(_, entry)| ListEntry::hash_key(&entry.value));
-    let key = known.map_or_else(|| hex::encode(rand::random::<[u8; 16]>()), str::to_owned);
+    let (key, is_new_key) = super::entries::hash_key_of(&list.entries);
     let ids_of = |case: &Case| -> Vec<DecisionId> {
         case.decisions.iter().flat_map(|id| id.parse()).collect()
     };
@@ -449,7 +447,7 @@ async fn extend_list(
     {
         let whole = serde_json::to_vec(&list.patched(&delta).0).unwrap_or_default();
         change = Change::put(ObjectKind::List, name, whole).expecting(revision);
-    } else if known.is_none() || !patch.remove.is_empty() {
+    } else if is_new_key || !patch.remove.is_empty() {
         // Another change may bring a key, or renew an expired entry.
         change = change.expecting(revision);
     }

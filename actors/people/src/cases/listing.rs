@@ -2,9 +2,11 @@
 //!
 //! A cursor is the position of a page's last case. So it stays valid when that case leaves the list.
 
+use verdict_api::CaseFilter;
 use verdict_cluster::ClusterError;
 use verdict_config::Code;
 
+use crate::case_book::work::{Claim, Reviewer};
 use crate::case_book::{Book, Index};
 
 /// The cases of one queue and flow in an index.
@@ -12,6 +14,7 @@ pub(super) struct Lane<'a> {
     pub index: Index,
     pub queue: &'a str,
     pub group: String,
+    pub only: Option<(CaseFilter, Reviewer<'a>)>,
 }
 
 /// The place of a case in a list. The order of the fields is that of the list.
@@ -71,6 +74,10 @@ fn read_lane<'a>(
     let from = after.filter(|after| after.queue == queue).map(|after| (after.rank, after.id));
     let all = book.ascending(group, from.map_or(i64::MIN, |(rank, _)| rank));
     let later = all.skip_while(|(rank, id, _)| Some((*rank, *id)) <= from);
+    let none = Claim::default();
+    let later = later.filter(|(rank, _, claim)| {
+        lane.only.is_none_or(|(filter, by)| claim.unwrap_or(&none).passes(filter, *rank, by))
+    });
     later.take(count).map(|(rank, id, _)| Position { queue, rank, id, index }).collect()
 }
 
@@ -123,7 +130,8 @@ mod tests {
 
     fn lanes(book: &Book, index: Index) -> Vec<Lane<'_>> {
         let all = book.lanes(index).into_iter();
-        all.map(|(queue, _, group)| Lane { index, queue, group: group.to_owned() }).collect()
+        all.map(|(queue, _, group)| Lane { index, queue, group: group.to_owned(), only: None })
+            .collect()
     }
 
     #[test]

@@ -1,14 +1,14 @@
 //! The leader's handlers of the routes for cases.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use verdict_api::{self as api, Case, CaseList, CaseState, StreamPage};
 use verdict_cluster::ClusterError;
-use verdict_config::definition::QueueDefinition;
+use verdict_config::definition::{QueueDefinition, is_person_name};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::guards::check_listing;
-use verdict_consensus::{ContentHash, Log};
+use verdict_consensus::{APPLICATIONS_SINCE, ContentHash, Log};
 use verdict_journal::DecisionId;
 use verdict_supervision::clock;
 
@@ -148,6 +148,23 @@ impl Asked<'_> {
             .await
     }
 
+    pub(crate) async fn assign_case(&self) -> Answer {
+        let api::AssignRequest { to } = self.body()?;
+        // An older leader would drop the assignee.
+        if self.cluster.log().command_version() < APPLICATIONS_SINCE {
+            let detail =
+                format!("This needs version {APPLICATIONS_SINCE} of the cluster: upgrade it.");
+            return Err(ClusterError::new(Code::RouteNotFound, detail, false));
+        }
+        if to.as_ref().is_some_and(|name| !is_person_name(name)) {
+            let detail = "`to` is no name of 1 to 64 characters without a colon.";
+            return Err(ClusterError::new(Code::InvalidValue, detail, false));
+        }
+        let by = Reviewer { name: &self.caller.name, now: clock::now() };
+        let changing = self.cluster.change_book(|book| book.assign(self.case(book)?, to, by));
+        reply(&shown(changing.await?))
+    }
+
     pub(crate) async fn resolve_case(&self) -> Answer {
         let (request, catalogue): (api::ResolveRequest, _) =
             (self.body()?, self.cluster.log().catalogue());
@@ -245,20 +262,37 @@ impl Asked<'_> {
     }
 
     pub(crate) async fn list_cases(&self) -> Answer {
-        let api::CaseListParameters { queue, state, limit, cursor } = self.body()?;
+        let api::CaseListParameters { queue, state, limit, cursor, only, decisions, .. } =
+            self.body()?;
         let (book, limit) = (self.cluster.book().await?, limit.unwrap_or(50).min(1_000) as usize);
+        if let Some(ids) = decisions {
+            let cases =
+                ids.split(',').take(IDS_MAX).filter_map(|id| book.case_of(id.parse().ok()?));
+            let cases: BTreeMap<_, _> =
+                cases.filter(|it| self.may_read(&it.flow)).map(|it| (it.id, shown(it))).collect();
+            return reply(&CaseList {
+                cases: cases.into_values().rev().collect(),
+                ..CaseList::default()
+            });
+        }
+        let reviewer = Reviewer { name: &self.caller.name, now: clock::now() };
         let is_resolved = state == Some(api::ListedState::Resolved);
         let queues = self.queues(&book, queue)?;
         let mut lanes = Vec::new();
         for queue in &queues {
-            let index = if is_resolved { Index::Resolved } else { order_of(queue) };
+            let index = match only {
+                _ if is_resolved => Index::Resolved,
+                Some(api::CaseFilter::Overdue) => Index::Due,
+                _ => order_of(queue),
+            };
+            let only = only.map(|filter| (filter, reviewer));
             for group in self.lanes(&book, index, &queue.queue) {
-                lanes.push(listing::Lane { index, queue: &queue.queue, group });
+                lanes.push(listing::Lane { index, queue: &queue.queue, group, only });
             }
         }
         let (ids, next) = listing::read_page(&book, &lanes, cursor.as_deref(), limit)?;
         let cases = ids.into_iter().filter_map(|id| book.case(id));
-        reply(&CaseList { cases: cases.map(shown).collect(), next })
+        reply(&CaseList { cases: cases.map(shown).collect(), next, summaries: Vec::new() })
     }
 
     pub(crate) async fn stream_resolutions(&self) -> Answer {

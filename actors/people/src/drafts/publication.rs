@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use serde_json::{Map, Value as Json};
 use tokio::time::timeout;
 use verdict_actors::{Handle, Proposal};
 use verdict_api::DraftView;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
-use verdict_config::ObjectKind;
 use verdict_config::definition::{ChangeDraft, Publication};
+use verdict_config::{Code, ObjectKind};
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::guards::changes_of;
 use verdict_consensus::rollouts::is_frozen;
@@ -18,7 +19,7 @@ use verdict_consensus::{Author, Change, ChangeSet, Log};
 use verdict_supervision::clock;
 
 use super::schedule::Schedule;
-use super::view;
+use super::{refusal, view};
 use crate::People;
 use crate::handle::{Agent, Leader};
 
@@ -28,6 +29,24 @@ const AUTHOR: &str = "duty:drafts";
 pub(super) fn put(found: &DraftView) -> Change {
     let body = serde_json::to_vec(&found.draft).unwrap_or_default();
     Change::put(ObjectKind::ChangeDraft, &found.name, body).expecting(found.revision)
+}
+
+/// The keys of a rollout that change no object, and so need no approval of their own.
+const PACE_KEYS: [&str; 5] = ["flow", "other_flows", "steps", "guardrails", "watch_for"];
+
+/// Returns a draft that starts the rollout of another one's changes.
+pub(super) fn as_rollout(
+    found: &DraftView,
+    pace: &Map<String, Json>,
+) -> Result<ChangeDraft, ClusterError> {
+    if pace.keys().any(|key| !PACE_KEYS.contains(&key.as_str())) {
+        let detail = format!("`rollout` takes only {}.", PACE_KEYS.join(", "));
+        return Err(ClusterError::new(Code::RequestInvalid, detail, false));
+    }
+    if found.draft.changes.iter().any(|change| change.patch) {
+        return Err(refusal("A rollout takes no patch of a list: publish this draft at once."));
+    }
+    Ok(found.draft.as_rollout(&found.name, pace))
 }
 
 /// The author of one change set.

@@ -14,7 +14,7 @@ use verdict_consensus::permissions::Action;
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log};
 use verdict_supervision::clock;
 
-use super::publication::{Writer, put};
+use super::publication::{Writer, as_rollout, put};
 use super::rights::{self, Verb};
 use super::{OPEN_MAX, check_scope, get, is_open, newest_first, refusal, revision_of, view};
 use crate::leader_calls::{Answer, Asked, parse, reply};
@@ -288,16 +288,19 @@ impl Asked<'_> {
     }
 
     pub(crate) async fn publish_draft(&self) -> Answer {
-        let api::PublishDraft { content, at, emergency } = self.body()?;
+        let api::PublishDraft { content, at, emergency, rollout } = self.body()?;
         emergency.iter().try_for_each(|reason| check_text("emergency", reason))?;
         let (writer, now) = (self.writer(), clock::now());
-        if at.is_some_and(|at| at <= now || emergency.is_some()) {
-            return Err(invalid("`at` must be in the future, and an emergency has none."));
+        if at.is_some_and(|at| at <= now || emergency.is_some() || rollout.is_some()) {
+            return Err(invalid(
+                "`at` must be in the future, and an emergency or a rollout has none.",
+            ));
         }
         self.once(async |catalogue| {
             let mut found = self.open_draft(catalogue)?;
             check_current(&found, &content)?;
-            let set = writer.plan(&found.draft).await?;
+            let stepwise = rollout.as_ref().map(|pace| as_rollout(&found, pace)).transpose()?;
+            let set = writer.plan(stepwise.as_ref().unwrap_or(&found.draft)).await?;
             self.caller.require_permission(Action::Change(&set))?;
             self.caller.require_objects(&set, catalogue)?;
             let lacking = demand(catalogue, &set.changes).filter(|it| !it.is_met_by(&found.draft));
@@ -305,7 +308,7 @@ impl Asked<'_> {
             let is_emergency = emergency.is_some();
             self.check_right(Verb::Publish { lacking: lacking.as_ref(), is_emergency }, &found)?;
             let (by, role) = (self.caller.name.clone(), self.caller.role);
-            let order = Publication { by, role, at: at.unwrap_or(now), emergency };
+            let order = Publication { by, role, at: at.unwrap_or(now), emergency, rollout };
             if at.is_none() {
                 return writer.publish(found, set, order).await;
             }

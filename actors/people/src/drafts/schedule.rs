@@ -123,7 +123,8 @@ mod tests {
                 patch: false,
             };
             let (by, at) = ("ann".to_owned(), TimestampMs(at));
-            let order = Some(Publication { by, role: Role::Editor, at, emergency: None });
+            let order =
+                Some(Publication { by, role: Role::Editor, at, emergency: None, rollout: None });
             let draft =
                 ChangeDraft { changes: vec![change], schedule: order, ..Default::default() };
             schedule.0.insert(name.to_owned(), Entry { draft, ..Entry::default() });

@@ -157,6 +157,7 @@ impl<'a> Reader<'a> {
             units.push(LinkedUnit {
                 unit: if is_shown { other.to_string() } else { REDACTED.to_owned() },
                 unit_hash: hex::encode(UnitId::new(&self.unit_key, other).0),
+                unit_alias: self.runtime.records().aliases().of_unit(&record),
                 decision_id: hit.id.to_string(),
                 at: hit.at,
             });
@@ -277,11 +278,21 @@ impl<'a> Reader<'a> {
         }));
         entry.windows = self.windows_of(own, &hit.flow, &input).await;
         let policy = self.policy.flows.get(&hit.flow).cloned().unwrap_or_default();
-        for shown in policy.indexed.iter().filter_map(|field| self.field_value(&input, field)) {
+        // A common currency links nobody.
+        let state = own.serving();
+        let currency = state
+            .flows
+            .get(&hit.flow)
+            .and_then(|it| it.flow.definition().record.0.currency.as_ref());
+        let linking = policy.indexed.iter().filter(|field| Some(*field) != currency);
+        for shown in linking.filter_map(|field| self.field_value(&input, field)) {
             let value = &input.all[&shown.field];
             for item in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
                 let (text, mut shown) = (text_of(item), shown.clone());
                 shown.hash = self.value_hash(&text);
+                if !input.open.contains_key(&shown.field) {
+                    shown.alias = self.runtime.records().aliases().of(&shown.field, &text);
+                }
                 if shown.value.is_array() {
                     shown.value = item.clone();
                 }
@@ -294,7 +305,7 @@ impl<'a> Reader<'a> {
             at: hit.at,
             flow: hit.flow.clone(),
             outcome: hit.outcome,
-            reasons: hit.reasons.clone(),
+            reasons: record.open.listed_reasons().0,
             test: hit.test,
             input: shown.collect(),
         });
@@ -317,6 +328,7 @@ impl<'a> Reader<'a> {
             field: field.to_owned(),
             value: self.shown(input, field),
             hash: self.value_hash(&text),
+            alias: None,
             decision_id: input.decision_id.clone(),
         })
     }

@@ -17,6 +17,7 @@ use verdict_journal::{Hit, Match, StoredRecord};
 use super::recorded_flow::flow_of;
 use super::replay::{double_of, outcomes_of};
 use super::search::labels::Labels;
+use crate::aliases::Aliases;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 
@@ -56,9 +57,7 @@ impl<'a> Writer<'a> {
     }
 
     fn read(&self, hit: &Hit) -> Result<(StoredRecord, DecisionRecord), RuntimeError> {
-        let stored = self.core.recording.journal.record_at(hit.rank.place)?;
-        let stored = stored.filter(|stored| stored.id == hit.id);
-        let stored = stored.ok_or_else(|| RuntimeError::DecisionNotFound(hit.id.to_string()))?;
+        let stored = super::units::stored_of(&self.core.recording.journal, hit)?;
         let record = self.core.recording.decode(&stored)?;
         Ok((stored, record))
     }
@@ -100,16 +99,40 @@ impl<'a> Writer<'a> {
             names: &[],
         };
         labels.load(self.core, &found)?;
+        summary["label"] = labels.of(&found).map_or_else(|| json!("unknown"), |it| json!(it));
+        self.add_record(summary, &record)
+    }
+
+    pub fn summary_of(&self, id: &str) -> Result<Json, RuntimeError> {
+        let (StoredRecord { at, flow, test, .. }, record) = self.core.recording.read(id)?;
+        let outcome = record.open.outcome;
+        let mut summary =
+            json!({ "decision_id": id, "at": at, "flow": flow, "outcome": outcome, "test": test });
+        self.add_record(&mut summary, &record).map(|()| summary)
+    }
+
+    fn add_record(&self, summary: &mut Json, record: &DecisionRecord) -> Result<(), RuntimeError> {
         let mut input = Vec::new();
-        self.push_input(&mut input, &record)?;
+        self.push_input(&mut input, record)?;
         let scored: Scored = serde_json::from_slice(&record.open.answer).unwrap_or_default();
-        summary["unit"] = self.unit(&record).into();
+        summary["unit"] = self.unit(record).into();
         summary["request_id"] = record.open.request.as_ref().map(|it| &*it.request_id).into();
         summary["score"] = scored.risk.and_then(|risk| risk.score).into();
         summary["revision"] = record.open.revision.into();
-        summary["label"] = labels.of(&found).map_or_else(|| json!("unknown"), |it| json!(it));
         summary["erased"] = record.is_erased().into();
         summary["input"] = serde_json::from_slice(&input).map_err(RuntimeError::internal)?;
+        let (reasons, why) = record.open.listed_reasons();
+        summary["reasons"] = reasons.into();
+        if let Some(why) = why {
+            summary["why"] = why.into();
+        }
+        let (unit_alias, aliases) = aliases_of(self.core, record);
+        if let Some(alias) = unit_alias {
+            summary["unit_alias"] = alias.into();
+        }
+        if !aliases.is_empty() {
+            summary["aliases"] = json!(aliases);
+        }
         Ok(())
     }
 
@@ -189,6 +212,19 @@ impl<'a> Writer<'a> {
         out.push(b'}');
         Ok(())
     }
+}
+
+/// Returns the aliases of a record's unit, and of the fields that its flow indexes now.
+pub(super) fn aliases_of(
+    core: &RuntimeCore,
+    record: &DecisionRecord,
+) -> (Option<String>, BTreeMap<String, String>) {
+    let aliases = Aliases { unit_key: core.log.unit_key() };
+    let state = core.serving.state();
+    let flow = state.flows.get(&*record.open.flow).map(|served| served.flow.definition());
+    let is_indexed =
+        |name: &str| flow.and_then(|it| it.fields.get(name)).is_some_and(|it| it.indexed);
+    (aliases.of_unit(record), aliases.of_fields(record, is_indexed))
 }
 
 /// Returns the types that the JSON of a record does not show. A request may have `3.0` for 3.

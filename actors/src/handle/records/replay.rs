@@ -1,5 +1,6 @@
 //! Reads of past decisions: explanation, replay, search.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -44,6 +45,12 @@ pub struct Explained {
     /// The decision that counts in place of this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub double_of: Option<String>,
+    /// The alias of a sensitive unit. Searches and the routes of units take it in place of the unit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit_alias: Option<String>,
+    /// The aliases of the sensitive fields that are indexed. Searches take them in place of the values.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub aliases: BTreeMap<String, String>,
 }
 
 /// Parts of a row that contributed to a model's result.
@@ -113,7 +120,8 @@ impl Records<'_> {
         let (observed, double_of) = self.handle.blocking("outcomes of", read).await?;
         let decision = serde_json::from_slice(&snapshot.record.open.answer)
             .map_err(|error| RuntimeError::ReplayUnavailable(error.to_string()))?;
-        Ok(Explained { decision, explanation, models, observed, double_of })
+        let (unit_alias, aliases) = super::export::aliases_of(self.core, &snapshot.record);
+        Ok(Explained { decision, explanation, models, observed, double_of, unit_alias, aliases })
     }
 
     /// Computes a decision again at its revision. With `recompute`, its models run again too.

@@ -19,6 +19,7 @@ pub use stream::{Followed, StreamKind};
 
 use self::labels::Labels;
 use super::export::Writer;
+use crate::aliases::{Aliases, UNIT};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Records;
@@ -122,12 +123,38 @@ impl Lines {
 }
 
 impl Records<'_> {
+    /// Returns the maker and reader of aliases.
+    #[must_use]
+    pub fn aliases(self) -> Aliases {
+        Aliases { unit_key: self.core.log.unit_key() }
+    }
+
+    /// Returns a decision as the row of a list, without its label.
+    ///
+    /// # Errors
+    /// The record is absent or unreadable.
+    pub async fn summary(
+        self,
+        id: String,
+        sees_sensitive: bool,
+    ) -> Result<serde_json::Value, RuntimeError> {
+        let _admitted = self.handle.admit()?;
+        let read = move |core: &RuntimeCore| Writer::new(core, sees_sensitive).summary_of(&id);
+        self.handle.blocking("search", read).await
+    }
+
     /// Checks the fields of a search, and writes their values as the index has them. Returns whether
     /// one of them is sensitive.
     ///
     /// # Errors
     /// No searched flow indexes a field, or a value does not fit its field.
     pub fn prepare_search(self, query: &mut SearchQuery) -> Result<bool, RuntimeError> {
+        let resolve = |field: &str, text: &str| {
+            self.aliases()
+                .resolve(field, text)
+                .map_err(|cause| RuntimeError::Invalid(cause.to_owned()))
+        };
+        query.unit = query.unit.as_ref().map(|unit| resolve(UNIT, unit)).transpose()?;
         if query.values.is_empty() {
             return Ok(false);
         }
@@ -141,6 +168,7 @@ impl Records<'_> {
                     "no searched flow indexes the field {name:?}: give the field `indexed: true`"
                 )));
             }
+            *text = resolve(name, text)?;
             let served = flows.keys().filter_map(|flow| state.flows.get(flow));
             let fields = served.filter_map(|it| it.flow.definition().fields.get(name.as_str()));
             let fields: Vec<_> = fields.filter(|field| field.indexed).collect();

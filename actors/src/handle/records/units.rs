@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 
 use verdict_decisions::DecisionRecord;
 use verdict_experiments::export::ExposureRecord;
-use verdict_journal::{Hit, Journal, OutcomeTarget, Page, SearchQuery, StoredOutcome};
+use verdict_journal::{
+    Hit, Journal, OutcomeTarget, Page, SearchQuery, StoredOutcome, StoredRecord,
+};
 
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
@@ -71,8 +73,8 @@ impl Records<'_> {
             let (mut found, mut has_more) = (Vec::new(), all.next.is_some());
             let mut others = all.hits.into_iter().filter(|hit| !own.contains(&hit.id));
             for hit in others.by_ref().take(SHARING_READS_MAX) {
-                match core.recording.read(&hit.id.to_string()) {
-                    Ok((_, record)) => found.push((hit, record)),
+                match stored_of(journal, &hit).and_then(|stored| core.recording.decode(&stored)) {
+                    Ok(record) => found.push((hit, record)),
                     Err(_) => has_more = true,
                 }
             }
@@ -80,6 +82,12 @@ impl Records<'_> {
         };
         self.handle.blocking("unit", read).await
     }
+}
+
+/// Reads a record by its place. A search by its id may have to open many blocks.
+pub(super) fn stored_of(journal: &Journal, hit: &Hit) -> Result<StoredRecord, RuntimeError> {
+    let stored = journal.record_at(hit.rank.place)?.filter(|stored| stored.id == hit.id);
+    stored.ok_or_else(|| RuntimeError::DecisionNotFound(hit.id.to_string()))
 }
 
 /// Searches until a page is full, so that a unit's old records need no empty pages before them.
@@ -127,8 +135,7 @@ fn read_record(
     bytes: &mut usize,
 ) -> Result<WithOutcomes, RuntimeError> {
     let journal = &core.recording.journal;
-    let missing = || RuntimeError::DecisionNotFound(hit.id.to_string());
-    let stored = journal.get(hit.id)?.ok_or_else(missing)?;
+    let stored = stored_of(journal, hit)?;
     let record = if stored.is_exposure() {
         UnitRecord::Exposure(serde_json::from_slice(&stored.open).map_err(RuntimeError::internal)?)
     } else {

@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value as Json;
+use serde_json::{Map, Value as Json, json};
 
 use crate::kinds::{Kind, OwnershipPlace, Properties, Restoration};
 use crate::settings::Role;
@@ -34,6 +34,33 @@ pub struct ChangeDraft {
     pub failure: Option<String>,
     /// The publication. After it the draft no longer changes.
     pub published: Option<Publication>,
+}
+
+impl ChangeDraft {
+    /// Returns the draft that starts a rollout of this one's changes.
+    #[must_use]
+    pub fn as_rollout(&self, name: &str, pace: &Map<String, Json>) -> Self {
+        let mut draft = self.clone();
+        // The texts are stored now, and apply when the promotion gives their objects this meaning.
+        let values = draft.changes.extract_if(.., |change| change.kind != ObjectKind::Source);
+        let mut body = Json::Object(pace.clone());
+        body["changes"] =
+            values.map(|it| json!({ "kind": it.kind, "name": it.name, "body": it.body })).collect();
+        body["rollout"] = name.into();
+        body["description"] = self.why.as_str().into();
+        let name = name.to_owned();
+        draft.changes.insert(
+            0,
+            DraftedChange {
+                kind: ObjectKind::Rollout,
+                name,
+                expected_revision: 0,
+                body,
+                patch: false,
+            },
+        );
+        draft
+    }
 }
 
 /// A change of one object in a draft.
@@ -116,6 +143,9 @@ pub struct Publication {
     pub at: TimestampMs,
     /// The reason why it did not wait for an approval.
     pub emergency: Option<String>,
+    /// The flow and the pace of the rollout that it started, which has the draft's name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Map<String, Json>>,
 }
 
 impl Kind for ChangeDraft {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::kinds::{Kind, Properties, Restoration};
 use crate::name::is_plain_name;
-use crate::settings::Role;
+use crate::settings::{GroupRights, Role};
 use crate::{Code, Date, Fault, Faults, TimestampMs};
 
 /// Maximum number of flows in a key.
@@ -68,6 +68,12 @@ pub struct KeyDefinition {
     /// Whether an editor's or releaser's key may review cases. Reviewers and operators always may.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cases: Option<bool>,
+    /// Whether the key sees sensitive fields. The audit has each such read. Operators always do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sensitive: Option<bool>,
+    /// In place of a key: a group of the identity provider, whose people get these rights at a sign-on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     /// The person under whose name an API key acts. All keys of a person count as one for approvals.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub person: Option<String>,
@@ -90,6 +96,32 @@ pub struct KeyDefinition {
 }
 
 impl KeyDefinition {
+    fn group_fault(&self) -> Option<Fault> {
+        let has_key = self.hash.is_some() || self.public_key.is_some();
+        let has_limit = self.regions.is_some() || self.requests_per_s.is_some();
+        let has_scope = [self.labels, self.backups].contains(&Some(true));
+        let is_named = (1..=KEY_COMMENT_MAX).contains(&self.group.as_ref()?.len());
+        let message =
+            "a group has a name, and no hash, public_key, regions, rate, labels or backups";
+        (has_key || has_limit || has_scope || !is_named)
+            .then(|| Fault::new(Code::InvalidValue, "group", message))
+    }
+
+    /// Returns the rights of a group's people, or `None` for a key.
+    #[must_use]
+    pub fn into_group(self) -> Option<GroupRights> {
+        let [drafts, cases, sensitive] =
+            [self.drafts, self.cases, self.sensitive].map(|it| it == Some(true));
+        Some(GroupRights {
+            group: self.group?,
+            role: self.role,
+            flows: self.flows,
+            drafts,
+            cases,
+            sensitive,
+        })
+    }
+
     /// Checks the value beyond its types and returns its faults.
     #[must_use]
     pub fn faults(&self) -> Faults {
@@ -97,6 +129,7 @@ impl KeyDefinition {
         let is_digest =
             |text: &str| text.len() == 64 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
         match (&self.hash, &self.public_key) {
+            _ if self.group.is_some() => faults.extend(self.group_fault()),
             (Some(hash), None) if !is_digest(hash) => {
                 let message = "expected the key's SHA-256: 64 hexadecimal digits";
                 faults.push(Fault::new(Code::InvalidValue, "hash", message));

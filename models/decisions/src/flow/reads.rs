@@ -2,15 +2,51 @@
 
 use std::collections::BTreeSet;
 
+use verdict_rules::WindowFunction;
+
 use super::{ColumnSource, CompiledFlow};
 
 impl CompiledFlow {
-    /// Returns the names of the fields that rules, features, models and windows read, also those of
-    /// counted flows. A window's key alone is not read. Flags are no part of a flow.
-    #[must_use]
-    pub fn read_fields(&self) -> BTreeSet<&str> {
-        let rules = self.sets.iter().chain(&self.segments).flat_map(|set| set.compiled.rules());
-        let of_rules = rules.flat_map(|rule| rule.reads.iter().copied());
+    /// Returns whether a fact only counts the different values of a field. Its aliases show as much.
+    fn counts_aliases(&self, fact: &str) -> bool {
+        let window = self
+            .windows
+            .iter()
+            .find(|it| it.text == fact && it.function == WindowFunction::Distinct);
+        let field = window.and_then(|read| self.schema.field(read.value_field?));
+        field.is_some_and(|(name, field)| {
+            field.indexed || self.definition.unit.as_deref() == Some(name)
+        })
+    }
+
+    /// Returns the fields that some rules read, which are chosen by set and id. With `with_derived`, or if
+    /// they read a sensitive window or feature, it adds those of all features, models and windows.
+    /// The set of the segments has the empty name.
+    pub fn fields_revealed_by(
+        &self,
+        is_chosen: impl Fn(&str, &str) -> bool,
+        mut with_derived: bool,
+    ) -> BTreeSet<&str> {
+        let mut names = BTreeSet::new();
+        let sets = self.sets.iter().map(|set| (&**set.compiled.name(), set));
+        for (name, set) in sets.chain(self.segments.iter().map(|set| ("", set))) {
+            let rules = set.compiled.rules().iter().filter(|it| is_chosen(name, &it.id));
+            for &slot in rules.flat_map(|rule| rule.reads.iter()) {
+                if let Some((name, _)) = self.schema.field(slot) {
+                    names.insert(name);
+                } else if set.slot_sensitive.get(slot as usize) != Some(&false) {
+                    with_derived |= !self.counts_aliases(set.compiled.slot_name(slot));
+                }
+            }
+        }
+        if with_derived {
+            names.extend(self.fields_of_derived());
+        }
+        names
+    }
+
+    /// It has those of counted flows, too. A window's key alone is not read.
+    fn fields_of_derived(&self) -> BTreeSet<&str> {
         let of_features =
             self.features.features.iter().flat_map(|it| it.reads.fields.iter().copied());
         let columns = self.models.values().flat_map(|model| &model.columns);
@@ -19,7 +55,7 @@ impl CompiledFlow {
             ColumnSource::Window(_) | ColumnSource::Feature(_) => None,
         });
         let of_windows = self.windows.iter().filter_map(|read| read.value_field);
-        let slots = of_rules.chain(of_features).chain(of_models).chain(of_windows);
+        let slots = of_features.chain(of_models).chain(of_windows);
         let mut names: BTreeSet<&str> =
             slots.filter_map(|slot| Some(self.schema.field(slot)?.0)).collect();
         for (window, read) in self.definition.windows.values().zip(&self.windows) {

@@ -19,6 +19,7 @@ use crate::decision::{
 };
 use crate::flow::FlowModel;
 use crate::flow::columns::is_sensitive_window;
+use crate::listed_reasons;
 use crate::record::{
     DecisionRecord, OpenRecord, SensitiveRecord, StoredCall, StoredFlag, StoredScores, StoredValue,
 };
@@ -391,6 +392,13 @@ impl Session {
             decision.reasons.iter().map(|reason| Arc::clone(&reason.code)).collect();
         reasons.sort_unstable();
         reasons.dedup();
+        let first = decision
+            .reasons
+            .iter()
+            .min_by_key(|it| listed_reasons::rank(decision.outcome, it.outcome, it.points));
+        if let Some(position) = first.and_then(|first| reasons.binary_search(&first.code).ok()) {
+            reasons[..=position].rotate_right(1);
+        }
         let snoozed = (0u32..).zip(&inputs.snoozed);
         let open = OpenRecord {
             decision_id: Arc::clone(&inputs.id),

@@ -107,6 +107,9 @@ pub struct Rights {
     /// Give an editor's or releaser's key the scope `cases`: it may review cases.
     #[arg(long)]
     cases: bool,
+    /// Give the key the scope `sensitive`: it sees sensitive fields, and each read is audited.
+    #[arg(long)]
+    sensitive: bool,
     /// Expiry time of the key.
     #[arg(long, value_name = "TIME")]
     expires: Option<String>,
@@ -215,6 +218,10 @@ struct Key {
     #[serde(skip_serializing_if = "Option::is_none")]
     cases: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    sensitive: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     person: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     requests_per_s: Option<u32>,
@@ -237,10 +244,12 @@ const fn has_items(names: &Vec<String>) -> bool {
 
 impl Rights {
     fn key(&self) -> Key {
-        let Self { role, flows, regions, backups, drafts, cases, expires, comment } = self.clone();
+        let Self { role, flows, regions, backups, drafts, cases, sensitive, expires, comment } =
+            self.clone();
         let (flows, regions) = (Some(flows), Some(regions));
         let (flows, regions) = (flows.filter(has_items), regions.filter(has_items));
-        let [backups, drafts, cases] = [backups, drafts, cases].map(|it| it.then_some(true));
+        let [backups, drafts, cases, sensitive] =
+            [backups, drafts, cases, sensitive].map(|it| it.then_some(true));
         Key {
             role: Some(role),
             flows,
@@ -248,6 +257,7 @@ impl Rights {
             backups,
             drafts,
             cases,
+            sensitive,
             expires,
             comment,
             ..Key::default()
@@ -462,8 +472,9 @@ fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
     let rows = keys.iter().map(|object| {
         let key: Key = changes::value(object)?;
         let kind = if key.public_key.is_some() { "operator" } else { "http" };
+        let kind = if key.group.is_some() { "group" } else { kind };
         let labels = match key.labels {
-            _ if key.public_key.is_some() => "",
+            _ if kind != "http" => "",
             Some(true) => "yes",
             Some(false) => "no",
             None => "yes (not stated)",
@@ -480,7 +491,7 @@ fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
             if key.backups == Some(true) { "yes" } else { "no" }.to_owned(),
             key.requests_per_s.map(|rate| rate.to_string()).unwrap_or_default(),
             key.person.unwrap_or_default(),
-            [(key.drafts, "drafts"), (key.cases, "cases")]
+            [(key.drafts, "drafts"), (key.cases, "cases"), (key.sensitive, "sensitive")]
                 .map(|(has, scope)| if has == Some(true) { scope } else { "" })
                 .join(" "),
         ])

@@ -52,16 +52,16 @@ struct Flow {
 /// Commands for rule sets.
 #[derive(Debug, Subcommand)]
 pub enum RulesCommand {
-    /// List the rule sets and drafts.
+    /// List the rule sets and working copies.
     #[command(after_help = "Example: verdict admin rules list")]
     List,
-    /// Show a rule set or its draft.
+    /// Show a rule set or its working copy.
     #[command(after_help = "Example: verdict admin rules show merchant_risk --draft")]
     Show {
         /// Name of the rule set.
         #[arg(add = completion::object_names(ObjectKind::RuleSet))]
         name: String,
-        /// Show the draft.
+        /// Show the working copy.
         #[arg(long)]
         draft: bool,
     },
@@ -71,7 +71,7 @@ pub enum RulesCommand {
         /// YAML file of the rule set.
         file: PathBuf,
     },
-    /// Store a file as a draft.
+    /// Store a file as a working copy.
     #[command(after_help = "Example: verdict admin rules draft rules/merchant_risk.yaml")]
     Draft {
         /// YAML file of the rule set.
@@ -79,21 +79,21 @@ pub enum RulesCommand {
         #[command(flatten)]
         write: WriteArgs,
     },
-    /// Run the tests of a rule file, a draft or a published rule set, with the published lists,
+    /// Run the tests of a rule file, a working copy or a published rule set, with the published lists,
     /// tables and flows.
     #[command(after_help = "Example: verdict admin rules test merchant_risk --draft")]
     Test {
         /// Name of the rule set, or a YAML file.
         #[arg(add = completion::object_names(ObjectKind::RuleSet))]
         name: String,
-        /// Test the draft.
+        /// Test the working copy.
         #[arg(long)]
         draft: bool,
     },
-    /// Publish a draft or a file in one change set, with the same revision on every node.
+    /// Publish a working copy or a file in one change set, with the same revision on every node.
     #[command(after_help = "Example: verdict admin rules publish merchant_risk --why \"case 12\"")]
     Publish {
-        /// Name of the rule set with a draft, or a YAML file.
+        /// Name of the rule set with a working copy, or a YAML file.
         #[arg(add = completion::object_names(ObjectKind::RuleSet))]
         name: String,
         #[command(flatten)]

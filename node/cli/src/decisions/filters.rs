@@ -54,6 +54,12 @@ pub struct FilterArgs {
     /// Only risk scores of at most this.
     #[arg(long, value_name = "SCORE", allow_negative_numbers = true)]
     score_max: Option<i32>,
+    /// Only amounts of at least this.
+    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
+    amount_min: Option<String>,
+    /// Only amounts of at most this.
+    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
+    amount_max: Option<String>,
     /// Only this revision of the catalogue.
     #[arg(long, value_name = "NUMBER")]
     revision: Option<u64>,
@@ -107,6 +113,8 @@ impl FilterArgs {
             model: self.model.clone(),
             score_min: self.score_min,
             score_max: self.score_max,
+            amount_min: self.amount_min.clone(),
+            amount_max: self.amount_max.clone(),
             label: self.label,
             revision: self.revision,
             fields: self.field.iter().cloned().collect(),

@@ -12,6 +12,8 @@ use super::admin::{BODY_BYTES_MAX, audit_access, features};
 use super::leader::Target;
 use super::{Handled, Incoming, Reply, SharedServices, body, json};
 
+const SUMMARIES_MAX: u64 = 50;
+
 /// Returns the report of a queue.
 pub(super) async fn get_queue(
     State(services): SharedServices,
@@ -30,15 +32,38 @@ pub(super) async fn list(
     let target = Target::read(&request)?;
     let mut parameters = request.parameters()?;
     parameters.state.take_if(|state| *state == api::ListedState::Open);
+    let has_summaries = parameters.summaries == Some(true);
+    if has_summaries {
+        parameters.limit = parameters.limit.map(|limit| limit.min(SUMMARIES_MAX));
+    }
     let page = target.ask(&services, &parameters).await?;
     // An older leader ignores the cursor, and responds with the first page.
     let lacks_next =
         || serde_json::from_str::<Json>(&page).is_ok_and(|it| it.get("next").is_none());
-    if parameters.cursor.is_some() && lacks_next() {
-        let detail = "The leader runs an older program, which has no `cursor`: upgrade it.";
+    let is_filtered = parameters.only.is_some() || parameters.decisions.is_some();
+    if (parameters.cursor.is_some() || is_filtered) && lacks_next() {
+        let detail =
+            "The leader runs an older program, which has no `cursor` and no filter: upgrade it.";
         return Err(ClusterError::new(Code::RouteNotFound, detail, false).into());
     }
-    Ok(Reply::written(page.into()))
+    if !has_summaries {
+        return Ok(Reply::written(page.into()));
+    }
+    let mut list = serde_json::from_str(&page).map_err(|_| ClusterError::unexpected_response())?;
+    features(&services)?.people.add_summaries(&services.runtime, &target.caller, &mut list).await?;
+    json(&list)
+}
+
+/// Returns the entry by which a list matches a value.
+pub(super) async fn find_entry(
+    State(services): SharedServices,
+    request: Incoming<(), api::EntryRequest>,
+) -> Handled<api::FoundEntry> {
+    let caller = super::caller(&request)?;
+    request.check_query()?;
+    let asked: api::EntryRequest = body::json(request, BODY_BYTES_MAX, &services.http).await?;
+    caller.require_flow(&asked.flow)?;
+    json(&features(&services)?.people.find_entry(&services.runtime, asked).await?)
 }
 
 /// Returns a case with its decision, history, notes and similar cases.

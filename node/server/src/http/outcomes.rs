@@ -172,8 +172,8 @@ pub(super) async fn delete_unit(
     request: Incoming<api::UnitParameters>,
 ) -> Handled<api::ErasedUnit> {
     let caller = caller(&request)?;
-    let unit = request.parameters()?.key;
-    super::units::check_unit("key", &unit)?;
+    let key = request.parameters()?.key;
+    let unit = super::units::read_unit(&services, "key", &key)?;
     let erased = match records(&services) {
         Some(cluster) => cluster.erase_unit(&services.runtime, &caller, &unit).await?,
         None => {
@@ -186,5 +186,5 @@ pub(super) async fn delete_unit(
     let everywhere = erased.pending.is_empty();
     let status = if everywhere { StatusCode::OK } else { StatusCode::ACCEPTED };
     let (found, pending) = (erased.found, erased.pending);
-    json_with_status(status, &api::ErasedUnit { unit, erased: everywhere, found, pending })
+    json_with_status(status, &api::ErasedUnit { unit: key, erased: everywhere, found, pending })
 }

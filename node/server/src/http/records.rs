@@ -20,9 +20,6 @@ use super::problem::{HandlerResult, Problem};
 use super::query::ParameterReader;
 use super::{Handled, Incoming, Reply, Services, SharedServices, caller};
 
-/// The lowest role that sees sensitive fields.
-pub(super) const SENSITIVE_FIELDS_ROLE: Role = Role::Operator;
-
 /// Returns a stored decision with its explanation and reported outcomes.
 pub(super) async fn get(
     State(services): SharedServices,
@@ -30,7 +27,7 @@ pub(super) async fn get(
 ) -> Handled<api::ExplainedDecision> {
     let caller = caller(&request)?;
     let api::DecisionParameters { key, detail } = request.parameters()?;
-    let read = DecisionRead::Explain { sees_sensitive: caller.role >= SENSITIVE_FIELDS_ROLE };
+    let read = DecisionRead::Explain { sees_sensitive: caller.sees_sensitive() };
     read_decision(&services, &caller, &key, read, detail.unwrap_or_default())
         .await
         .map(Reply::written)

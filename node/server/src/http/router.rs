@@ -50,6 +50,8 @@ pub(super) fn table() -> RouteTable {
         .add(&api::TAKE_CASE, leader::post)
         .add(&api::RELEASE_CASE, leader::post)
         .add(&api::ESCALATE_CASE, leader::post)
+        .add(&api::ASSIGN_CASE, leader::post)
+        .add(&api::FIND_ENTRY, cases::find_entry)
         .add(&api::RESOLVE_CASE, leader::post)
         .add(&api::SCREEN, screening::screen)
         .add(&api::LIST_SCREENINGS, screening::list)

@@ -57,6 +57,7 @@ pub(super) fn authenticate(
 
 fn describe(services: &Services, caller: &Caller, csrf_token: Option<String>) -> api::Session {
     let generated = services.console.get().and_then(|console| console.generated_percent.as_ref());
+    let of_operator = services.features.as_ref().filter(|_| caller.role == api::Role::Operator);
     api::Session {
         name: caller.name.clone(),
         role: caller.role,
@@ -64,6 +65,8 @@ fn describe(services: &Services, caller: &Caller, csrf_token: Option<String>) ->
         is_limited: !caller.scope().is_everything(),
         reviews: caller.require_reviews().is_ok(),
         drafts: caller.require_drafts().is_ok(),
+        sensitive: caller.sees_sensitive(),
+        groups: of_operator.map(|it| it.people.groups_of_settings()).unwrap_or_default(),
         csrf_token,
         generated_percent: generated.map(|percent| percent.load(Ordering::Relaxed)),
         sign_out_url: None,

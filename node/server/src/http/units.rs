@@ -2,6 +2,7 @@
 
 use axum::extract::State;
 use verdict_actors::Proposal;
+use verdict_actors::aliases::UNIT;
 use verdict_api as api;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::holds;
@@ -17,12 +18,14 @@ use super::{Handled, Incoming, Services, SharedServices, body, caller, json, jso
 const RECORDS_DEFAULT: u64 = 100;
 const BODY_BYTES_MAX: usize = 16 << 10;
 
-/// Checks the length of a unit in a parameter.
-pub(super) fn check_unit(parameter: &str, unit: &str) -> HandlerResult<()> {
+/// Returns the unit that a parameter names by itself or by its alias.
+pub(super) fn read_unit(services: &Services, parameter: &str, text: &str) -> HandlerResult<String> {
+    let unit = services.runtime.records().aliases().resolve(UNIT, text);
+    let unit = unit.map_err(|cause| Problem::parameter(parameter, cause))?;
     if unit.is_empty() || unit.chars().count() > 256 {
         return Err(Problem::parameter(parameter, "1 to 256 characters"));
     }
-    Ok(())
+    Ok(unit)
 }
 
 /// Returns a page of all that is kept of a unit.
@@ -31,13 +34,18 @@ pub(super) async fn get(
     request: Incoming<api::UnitViewParameters>,
 ) -> Handled<api::UnitView> {
     let caller = caller(&request)?;
-    let (api::UnitViewParameters { key: unit, cursor, limit }, faults) =
+    let (api::UnitViewParameters { key, cursor, limit }, faults) =
         request.parameters_and_faults()?;
-    check_unit("key", &unit)?;
+    let unit = read_unit(&services, "key", &key)?;
     faults.finish()?;
     let page = (cursor, limit.unwrap_or(RECORDS_DEFAULT) as usize);
     let (cluster, runtime) = (records(&services), &services.runtime);
-    let view = units::view(cluster, runtime, &caller, &unit, page).await?;
+    let mut view = units::view(cluster, runtime, &caller, &unit, page).await?;
+    // An alias must not give its value away.
+    for named in view.outcomes.iter_mut().filter_map(|it| it.unit.as_mut()).chain([&mut view.unit])
+    {
+        named.clone_from(&key);
+    }
     if caller.grant().sees_sensitive && !view.decisions.is_empty() {
         let subject = format!("unit/{}", view.unit_hash);
         record_access(
@@ -59,7 +67,7 @@ pub(super) async fn list_holds(
     let caller = caller(&request)?;
     let runtime = &services.runtime;
     let unit = request.parameters()?.unit;
-    unit.iter().try_for_each(|unit| check_unit("unit", unit))?;
+    let unit = unit.map(|unit| read_unit(&services, "unit", &unit)).transpose()?;
     let unit_hash = unit.map(|unit| holds::unit_hash(runtime, &unit)).transpose()?;
     let holds = holds::list(runtime, &runtime.log().catalogue(), unit_hash.as_deref());
     json(&api::HoldList { holds, unit_hash, caller: caller.name })
@@ -72,8 +80,8 @@ pub(super) async fn post_hold(
 ) -> Handled<api::Applied> {
     let caller = caller(&request)?;
     request.check_query()?;
-    let hold: api::HoldRequest = body::json(request, BODY_BYTES_MAX, &services.http).await?;
-    check_unit("unit", &hold.unit)?;
+    let mut hold: api::HoldRequest = body::json(request, BODY_BYTES_MAX, &services.http).await?;
+    hold.unit = read_unit(&services, "unit", &hold.unit)?;
     api::check_hold_reason(&hold.unit, &hold.reason)
         .map_err(|message| Problem::parameter("reason", message))?;
     let set = holds::place(&services.runtime, hold, &caller.name)?;

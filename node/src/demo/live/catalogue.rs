@@ -18,6 +18,7 @@ const QUEUE: &str = "\
 queue: payments
 description: Payments that the flow sends to review, the highest expected loss first.
 due: 1d
+lists: [stolen_cards, blocked_devices]
 second_review_percent: 0 # 10 lets you measure how often reviewers agree
 ";
 
@@ -49,6 +50,7 @@ arms:
   - { name: control, weight: 50 }
   - { name: strict, weight: 50, levels: { medium: 300, high: 500, critical: 600 } }
 metrics: [chargeback_rate, fraud_loss]
+analysis: { baseline: 0.05, effect: 0.02 }
 guardrails:
   - { metric: approval_rate, margin: 0.03 } # lose at most 3 points of approvals
 ",
@@ -84,7 +86,8 @@ pub(super) fn prepare(catalogue: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     flow = flow.replacen("\nrules:", "\nlabel: fraud\nreview: { queue: payments }\nrules:", 1);
-    for field in ["card_id", "device_id", "merchant_id"] {
+    flow = flow.replacen("\nrecord: async", "\nrecord: { mode: async, currency: currency }", 1);
+    for field in ["card_id", "device_id", "merchant_id", "currency"] {
         let start = flow.find(&format!("\n  {field}:"));
         let end = start.and_then(|start| Some(start + flow[start..].find(" }")?));
         if let Some((_, end)) =

@@ -20,7 +20,6 @@ fn set(changes: &[Json]) -> Json {
 impl Team {
     fn guarded(regions: &[&str], objects: &[&str]) -> Self {
         let team = Self::new(regions, "", json!({}));
-        // A backtest of rules that read a sensitive field needs an operator.
         let mut flow = team.get("viewer", "/v1/objects/flow/pay")["body"].take();
         flow["fields"]["card"]["sensitive"] = json!(false);
         team.put(&[
@@ -412,4 +411,30 @@ fn two_drafts_that_patch_one_guarded_list_merge() {
     assert_eq!(each(&list["body"]["entries"], "value"), json!(["b", "a"]));
     let history = team.get("viewer", "/v1/history?kind=list&name=cards");
     assert_eq!(history["entries"][0]["patch"], add("a")[0]["body"]);
+}
+
+#[test]
+fn an_approved_draft_is_rolled_out_and_back_without_another_approval() {
+    let team = Team::guarded(&["eu"], &["rule_set"]);
+    let content = team.save("drafter", "lower", &[put("rule_set", "limits", &rules(50))]);
+    let order = |pace: Json| json!({ "content": content["content"], "rollout": pace });
+    let line = "POST /v1/drafts/lower/publish";
+    let plain = order(json!({ "flow": "pay" }));
+    assert_eq!(team.refused("releaser", line, &plain), MISSING);
+    team.ok("releaser", "POST /v1/drafts/lower/approve", &content);
+    assert_eq!(team.refused("editor", line, &plain), "VD0802");
+    let unapproved =
+        order(json!({ "flow": "pay", "levels": { "medium": 1, "high": 2, "critical": 3 } }));
+    team.refused("releaser", line, &unapproved);
+    let revision = team.ok("releaser", line, &plain)["revision"].as_u64().unwrap();
+    let phase = || team.get("viewer", "/v1/rollouts/lower")["phase"].clone();
+    eventually(phase, |it| it == "shadow");
+    assert_eq!(team.pay(0, "card", 70)["outcome"], "approve");
+    team.ok(
+        "releaser",
+        "POST /v1/rollouts/lower:abort",
+        &json!({ "request_id": "back", "why": "a test" }),
+    );
+    eventually(phase, |it| it == "rolled_back");
+    assert!(team.stages(revision).to_string().contains("rollback"));
 }

@@ -2,7 +2,7 @@
 //!
 //! The queue's next case, a case by its number and a review all ask here, so they cannot disagree.
 
-use verdict_api::{Case, CaseState};
+use verdict_api::{Case, CaseFilter, CaseState};
 use verdict_config::TimestampMs;
 use verdict_consensus::guards::is_same_person;
 
@@ -19,6 +19,8 @@ pub(crate) struct Claim {
     is_resolved: bool,
     /// The reviewer with the newest lease, and its end.
     holder: Option<(String, TimestampMs)>,
+    /// The assignee, and the time from which the case is due.
+    assignee: Option<(String, TimestampMs)>,
     reviewers: Vec<String>,
     escalators: Vec<String>,
 }
@@ -28,6 +30,7 @@ impl Claim {
         Self {
             is_resolved: case.state == CaseState::Resolved,
             holder: case.lease.as_ref().map(|lease| (lease.reviewer.clone(), lease.until)),
+            assignee: case.assignee.clone().map(|name| (name, case.due_at)),
             reviewers: case.reviews.iter().map(|review| review.lease.reviewer.clone()).collect(),
             escalators: case.escalated_before.iter().chain(&case.escalated_by).cloned().collect(),
         }
@@ -37,6 +40,33 @@ impl Claim {
     pub fn holder(&self, now: TimestampMs) -> Option<(&str, TimestampMs)> {
         let (name, until) = self.holder.as_ref()?;
         (now < *until).then_some((name.as_str(), *until))
+    }
+
+    /// Returns whether the queue may give the case to a reviewer. An absent assignee holds it up only until it is due.
+    pub fn is_free_for(&self, reviewer: Reviewer<'_>) -> bool {
+        let may_pass = |(name, due): &(String, TimestampMs)| {
+            is_same_person(name, reviewer.name) || *due <= reviewer.now
+        };
+        self.holder(reviewer.now).is_none()
+            && self.check(reviewer).is_ok()
+            && self.assignee.as_ref().is_none_or(may_pass)
+    }
+
+    /// Returns whether a case passes a filter. For `Overdue`, `rank` is its due time.
+    pub fn passes(
+        &self,
+        filter: CaseFilter,
+        rank: i64,
+        Reviewer { name, now }: Reviewer<'_>,
+    ) -> bool {
+        let holder = self.holder(now).map(|it| it.0);
+        let mut people = self.assignee.iter().map(|it| it.0.as_str()).chain(holder);
+        match filter {
+            CaseFilter::Mine => people.any(|person| is_same_person(person, name)),
+            CaseFilter::Free => people.next().is_none(),
+            CaseFilter::Overdue => rank <= now.0,
+            CaseFilter::Escalated => !self.escalators.is_empty() || !self.reviewers.is_empty(),
+        }
     }
 
     /// Checks that a reviewer may take the case, and judge it.

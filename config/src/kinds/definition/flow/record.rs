@@ -42,6 +42,9 @@ pub struct RecordOptions {
     /// The numeric field that counts sum as money; the field `amount` if absent. It must not be sensitive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<String>,
+    /// The currency of that money, such as `EUR`, or the field that has it; the field `currency` if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub currency: Option<String>,
 }
 
 /// The key `record` of a flow: the mode alone, or a map with it.
@@ -60,9 +63,13 @@ impl Serialize for RecordDefinition {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // The plain word keeps the hashes of older flows.
         match &self.0 {
-            RecordOptions { mode, keep_days: None, legal_days: None, amount: None } => {
-                Written::Mode(*mode)
-            }
+            RecordOptions {
+                mode,
+                keep_days: None,
+                legal_days: None,
+                amount: None,
+                currency: None,
+            } => Written::Mode(*mode),
             options => Written::Options(options.clone()),
         }
         .serialize(serializer)
@@ -114,7 +121,17 @@ impl FlowDefinition {
         let mut fault = |path: &str, message: String| {
             faults.push(Fault::new(Code::InvalidValue, path, message));
         };
-        let RecordOptions { keep_days, legal_days, amount, .. } = &self.record.0;
+        let RecordOptions { keep_days, legal_days, amount, currency, .. } = &self.record.0;
+        let is_code =
+            |text: &str| text.len() == 3 && text.bytes().all(|it| it.is_ascii_uppercase());
+        let is_open_field =
+            |name: &str| self.fields.get(name).is_some_and(|field| !field.sensitive);
+        if currency.as_ref().is_some_and(|it| !is_code(it) && !is_open_field(it)) {
+            fault(
+                "record.currency",
+                "write a code such as EUR, or a field that is not sensitive".to_owned(),
+            );
+        }
         if legal_days > keep_days || *legal_days == Some(0) {
             fault(
                 "record.legal_days",

@@ -150,8 +150,10 @@ impl<'a> Chain<'a> {
                     || ["experiment", "flag"].contains(&kind.as_str())
             })
         };
+        let pace = draft.published.as_ref().and_then(|it| it.rollout.as_ref());
+        let stepwise = pace.map(|pace| draft.as_rollout(&entry.name, pace));
         if let Some(DraftedChange { kind, name, .. }) =
-            draft.changes.iter().find(|it| !is_published(it))
+            stepwise.as_ref().unwrap_or(&draft).changes.iter().find(|it| !is_published(it))
         {
             return Err(format!(
                 "{kind}/{name} was published with another value than the draft has"

@@ -9,7 +9,7 @@ use verdict_experiment_runs::exports::export_page;
 use verdict_journal::SearchQuery;
 
 use crate::http::admin::audit_access;
-use crate::http::records::{SENSITIVE_FIELDS_ROLE, read_decision};
+use crate::http::records::read_decision;
 use crate::http::runtime_errors::problem_of;
 use crate::http::{Handled, Incoming, Reply, SharedServices, caller, json};
 
@@ -20,7 +20,7 @@ pub(in crate::http) async fn get(
 ) -> Handled<api::ExposureRecord> {
     let caller = caller(&request)?;
     let id = request.parameters()?.key;
-    let read = DecisionRead::Exposure { sees_sensitive: caller.role >= SENSITIVE_FIELDS_ROLE };
+    let read = DecisionRead::Exposure { sees_sensitive: caller.sees_sensitive() };
     read_decision(&services, &caller, &id, read, Detail::Brief).await.map(Reply::written)
 }
 
@@ -30,7 +30,7 @@ pub(in crate::http) async fn search(
     request: Incoming<api::ExposureFilter>,
 ) -> Handled<api::ExposurePage> {
     let caller = caller(&request)?;
-    let sees_units = caller.role >= SENSITIVE_FIELDS_ROLE;
+    let sees_units = caller.sees_sensitive();
     let api::ExposureFilter { flag, experiment, since, until, cursor, limit } =
         request.parameters()?;
     let search = SearchQuery {

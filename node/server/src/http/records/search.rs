@@ -112,6 +112,20 @@ fn counted(bucket: &Bucket) -> api::Counted {
     api::Counted { tally: shown(all), outcomes: by_name(outcomes), labels: by_name(labels), groups }
 }
 
+fn read_amounts(filter: &api::DecisionFilter, faults: &mut QueryFaults) -> Option<[i64; 2]> {
+    let mut read = |name, text: &Option<String>| {
+        let is_plain = text.as_ref()?.bytes().all(|it| it.is_ascii_digit() || b"-.".contains(&it));
+        let amount = text.as_ref()?.parse::<f64>().ok().filter(|_| is_plain);
+        if amount.is_none() {
+            faults.add(name, "expected a number like 99.50");
+        }
+        Some((amount? * AMOUNT_SCALE).round() as i64)
+    };
+    let min = read("amount_min", &filter.amount_min);
+    let max = read("amount_max", &filter.amount_max);
+    min.or(max).map(|_| [min.unwrap_or(i64::MIN), max.unwrap_or(i64::MAX)])
+}
+
 impl Asked {
     /// Reads the request for a page. Also returns whether it asks for the input.
     fn for_page(request: &Incoming<api::SearchParameters>) -> HandlerResult<(Self, bool)> {
@@ -142,6 +156,7 @@ impl Asked {
         if filter.score_min.zip(filter.score_max).is_some_and(|(min, max)| min > max) {
             faults.add("score_min", "it is above score_max");
         }
+        let amounts = read_amounts(&filter, faults);
         let names: Vec<String> = names_in(request.uri()).collect();
         let value_of = |name: &String| {
             Some((
@@ -165,6 +180,7 @@ impl Asked {
             revision: filter.revision,
             score_min: filter.score_min,
             score_max: filter.score_max,
+            amounts,
             ..SearchQuery::default()
         };
         let search = Search { query, label: filter.label.map(FoundLabel::value), by_rule: false };
