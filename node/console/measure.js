@@ -37,6 +37,7 @@ await withDemo(async ({ page, address, read, pid, readyMs, filledMs }) => {
       headers: { "X-CSRF-Token": csrf_token },
       failOnStatusCode: true,
     });
+  await page.goto(`${home}#/overview`);
   const figures = { "ready, ms": Math.round(readyMs), "history generated, ms": Math.round(filledMs) };
   figures["overview with its figures, ms"] = await timed(5, () =>
     page.reload().then(() => page.getByText("Approval rate").waitFor()),

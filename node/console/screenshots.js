@@ -1,4 +1,4 @@
-// Takes the README's screenshots from `verdict dev --live`. With a folder, it takes every page in four looks.
+// Takes the manual's screenshots from `verdict dev --live`. With a folder, it takes every page in four looks.
 //   CONSOLE_PROGRAM=target/debug/verdict node node/console/screenshots.js [FOLDER]
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -19,11 +19,27 @@ await withDemo(async ({ page, address, read }) => {
   if (!process.argv[2]) {
     const images = fileURLToPath(new URL("../../docs/images/", import.meta.url));
     await take("overview", join(images, "overview.png"));
+    await take("week", join(images, "week.png"));
+    await take(`units/${decisions[0].unit}`, join(images, "unit.png"));
+    await take("cases/payments", join(images, "queue.png"));
+    await page.keyboard.press("n");
+    await page.getByText("held by you").waitFor();
+    await take(page.url().split("#/")[1], join(images, "case.png"));
+    await take("rule/payment");
+    await page.getByRole("textbox", { name: "Condition" }).fill('window_distinct("24h", account_id, card_id) >= 2');
+    await page.getByLabel("Name", { exact: true }).fill("many_cards");
+    await page.getByText("It hits").waitFor();
+    await page.screenshot({ path: join(images, "rule.png") });
     await page.emulateMedia({ colorScheme: "dark" });
     await take(decision, join(images, "decision.png"));
   }
   const views = [
     "overview",
+    "week",
+    "people",
+    "drafts",
+    "rule/payment_fraud/stolen_card/payment",
+    `values/device_id/${decisions[0].input.device_id}`,
     "decisions",
     decision,
     `units/${decisions[0].unit}`,
@@ -42,7 +58,7 @@ await withDemo(async ({ page, address, read }) => {
   ];
   for (const colorScheme of process.argv[2] ? ["light", "dark"] : []) {
     await page.emulateMedia({ colorScheme });
-    for (const width of [1360, 380]) {
+    for (const width of [1440, 390]) {
       await page.setViewportSize({ width, height: 900 });
       for (const [number, view] of views.entries())
         await take(view, join(process.argv[2], `${number}-${colorScheme}-${width}.png`), true);

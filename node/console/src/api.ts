@@ -9,11 +9,13 @@ export type Fields = Record<string, unknown>;
 export type Query = Record<string, string | number | boolean | null | undefined>;
 
 export const ROOT = new URL("../", import.meta.url);
-const ROLES = ["decider", "viewer", "reviewer", "editor", "releaser", "operator"] as const;
+export const ROLES = ["decider", "viewer", "reviewer", "editor", "releaser", "operator"] as const;
 const TIMEOUT_MS = 45_000;
 
 /** The signed-in key: `undefined` until the node has responded, and `null` without a session. */
 export const session = signal<Api["Session"] | null | undefined>(undefined);
+/** Whether a session has ended without a sign-out. */
+export const hasExpired = signal(false);
 export const connection = signal<"live" | "stale" | "away">("live");
 /** The newest revision that this tab has seen. */
 export const revision = signal(0);
@@ -94,9 +96,16 @@ export async function send(method: string, address: string, body?: string | Blob
   // Behind a load balancer the next node may lag. A person must still see their own change.
   if (written) headers["X-Verdict-Min-Revision"] = String(written);
   const signal = body instanceof Blob ? undefined : AbortSignal.timeout(TIMEOUT_MS);
-  const response = await fetch(new URL(address, ROOT), { method, headers, body, signal, cache: "no-store" }).catch(
-    () => null,
-  );
+  // A review that waits is sent while its tab closes.
+  const keepalive = address.endsWith(":resolve");
+  const response = await fetch(new URL(address, ROOT), {
+    method,
+    headers,
+    body,
+    signal,
+    keepalive,
+    cache: "no-store",
+  }).catch(() => null);
   if (!response?.headers.has("X-Verdict-Revision") && (!response || response.status >= 500)) {
     connection.value = "away";
     throw new Failure(0, { detail: "The node does not respond." });
@@ -116,7 +125,10 @@ export async function call<T>(method: Method, path: string, parameters?: object,
     .text()
     .then(parse)
     .catch(() => null);
-  if (response.status === 401) session.value = null;
+  if (response.status === 401) {
+    hasExpired.value ||= !!session.peek();
+    session.value = null;
+  }
   if (value === null) throw new Failure(response.ok ? 0 : response.status, {});
   if (!response.ok) throw new Failure(response.status, value as Api["Problem"]);
   return value as T;

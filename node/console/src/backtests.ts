@@ -11,7 +11,8 @@ export interface Run {
   cancel: () => void;
 }
 
-export function useBacktest(id?: string, onStart?: (id: string) => void): Run {
+/** With `isPreview`, a job that nobody follows any more is cancelled. */
+export function useBacktest(id?: string, onStart?: (id: string) => void, isPreview = false): Run {
   const [state, setState] = useState<Omit<Run, "start" | "cancel">>({ isRunning: false });
   const turn = useRef(0);
   const follow = async (first: Promise<Job>): Promise<void> => {
@@ -25,6 +26,7 @@ export function useBacktest(id?: string, onStart?: (id: string) => void): Run {
         await pause(400);
         job = await get("/v1/backtests/{key}", { key: job.id });
       }
+      if (turn.current !== own && isPreview) await post("/v1/backtests/{key}", undefined, { key: `${job.id}:cancel` });
       if (turn.current === own)
         setState({ job, isRunning: false, failure: job.error ? failureOf(job.error) : undefined });
     } catch (error) {

@@ -1,8 +1,9 @@
 // A reviewer's way through a queue: taking the next case, and keeping its lease.
 import { signal } from "@preact/signals";
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { type Api, type Failure, failureOf, newId, post, session, unlessUnknown } from "./api";
+import { type Api, type Failure, failureOf, get, newId, post, session, unlessUnknown } from "./api";
 import { go, link } from "./router";
+import { flush, pending } from "./undo";
 
 export type Case = Api["Case"];
 const UNITS_MS: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -26,15 +27,17 @@ export const hasMoved = (failure: Failure): boolean => failure.problem.code === 
 let requestId = newId();
 
 /** Shows the case that the person holds, or else takes the next. Without one, it shows the queue. */
-export async function takeNext(queue: string, before = ""): Promise<void> {
+export async function takeNext(queue: string, before = "", isAfterReview = false): Promise<void> {
   try {
+    // The person still holds the case of a waiting review, and must not get that one.
+    if (!isAfterReview) await flush();
     const request = { queue, request_id: requestId };
-    const next = await post("/v1/cases:next", { ...request, resume: true }).catch(
+    const next = await post("/v1/cases:next", { ...request, resume: !pending.peek() }).catch(
       unlessUnknown("resume", () => post("/v1/cases:next", request)),
     );
     requestId = newId();
     if (next.case) goWithNotice(caseLink(next.case), before);
-    else goWithNotice(link(["cases", queue]), `${before} No case waits for you.`);
+    else goWithNotice(link(["cases", queue]), `${before} No case waits for you.`.trim());
   } catch (error) {
     if (!failureOf(error).isPassing) requestId = newId();
     goWithNotice(link(["cases", queue]), `${before} You did not get the next case. ${failureOf(error).message}`);
@@ -81,4 +84,15 @@ export function useLease({ case: found, queue }: Api["CaseContext"], onLost: (fa
       throw error;
     }
   };
+}
+
+const IDS_MAX = 100;
+
+/** Returns the cases that have any of some decisions. */
+export async function casesOf(ids: string[]): Promise<Case[]> {
+  const found = new Map<number, Case>();
+  for (let at = 0; at < ids.length; at += IDS_MAX)
+    for (const one of (await get("/v1/cases", { decisions: ids.slice(at, at + IDS_MAX).join() })).cases)
+      found.set(one.id, one);
+  return [...found.values()];
 }

@@ -16,10 +16,10 @@ export function useCounts(
 ): Loaded<Api["DecisionCounts"]> {
   const load = (): Promise<Api["DecisionCounts"]> =>
     get("/v1/decision-counts", {
-      ...filters,
       scope: "cluster",
       since: since(period),
       interval: PERIODS[period].interval,
+      ...filters,
     });
   return useLoad(load, [JSON.stringify(filters), period], { everyMs: refreshMs(period), isFixed: true });
 }

@@ -1,7 +1,6 @@
-// The draft: the objects that a person has edited. It stays in this browser until it is published.
+// A person's edits. They stay in this browser until they are published, or saved as a draft.
 import { effect, signal } from "@preact/signals";
 import { type Api, type Fields, file, type Kind, object, parse, post, session, unlessMissing } from "./api";
-import { pretty } from "./format";
 import { isEditedAsValue } from "./kinds";
 import { type Loaded, useLoad } from "./load";
 import type { List, Table } from "./objects";
@@ -28,7 +27,7 @@ export function readDraft(text: string): Edit[] {
   const edits = parse(text);
   const isEdit = (edit?: Partial<Edit>): boolean =>
     typeof edit?.kind === "string" && typeof edit.name === "string" && edit.after != null && edit.before != null;
-  if (!Array.isArray(edits) || !edits.every(isEdit)) throw new Error("This file is no draft of the console.");
+  if (!Array.isArray(edits) || !edits.every(isEdit)) throw new Error("This file has no edits of the console.");
   return edits as Edit[];
 }
 
@@ -107,6 +106,19 @@ export function useCheck(shown?: Original): Loaded<Api["DraftCheck"] | null> {
   });
 }
 
+/** Returns a line for each value, with its place. A text has quotes only if it could be taken for something else. */
+function toLines(value: unknown, place: string[]): string[] {
+  const parts = value && typeof value === "object" && !("rawJSON" in value) ? Object.entries(value) : [];
+  const isRow = Array.isArray(value) && value.every((it) => typeof it !== "object");
+  if (parts.length && !isRow) {
+    const nameOf = (key: string, part: Fields | null): string =>
+      Array.isArray(value) ? String(part?.id ?? part?.name ?? Number(key) + 1) : key;
+    return parts.flatMap(([key, part]) => toLines(part, [...place, nameOf(key, part as Fields)]));
+  }
+  const isPlain = typeof value === "string" && /^[\p{L}(!].*\S$/u.test(value) && !/^(true|false|null)$/.test(value);
+  return [`${place.join(" › ")}${place.length ? ": " : ""}${isPlain ? value : JSON.stringify(value)}`];
+}
+
 /** Returns an object as lines, for a difference. */
 export function asText(kind: string, content: unknown): string {
   if (content == null || typeof content === "string") return content ?? "";
@@ -114,6 +126,6 @@ export function asText(kind: string, content: unknown): string {
   const { entries, columns, rows, ...rest } = content as Partial<List & Table>;
   const lines = kind === "list" ? entries : kind === "table" && columns ? [columns, ...(rows ?? [])] : undefined;
   const others = lines ? rest : content;
-  const head = Object.keys(others).length ? [pretty(others)] : [];
-  return [...head, ...(lines ?? []).map((line) => JSON.stringify(line))].map((line) => `${line}\n`).join("");
+  const head = Object.keys(others).length ? toLines(others, []) : [];
+  return [...head, ...(lines ?? []).map((line) => toLines(line, []).join(", "))].map((line) => `${line}\n`).join("");
 }

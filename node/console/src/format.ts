@@ -44,7 +44,7 @@ export function moment(at: string | number, part: "day" | "minute" | "second" = 
   return new Date(at).toLocaleString("en", {
     month: "short",
     day: "numeric",
-    ...(part === "day" ? { timeZone: "UTC" } : clock),
+    ...(part === "day" ? { timeZone: "UTC", timeZoneName: "short" } : clock),
   });
 }
 
@@ -66,3 +66,10 @@ export type Period = keyof typeof PERIODS;
 
 export const periodOf = (name?: string): Period => (name && Object.hasOwn(PERIODS, name) ? (name as Period) : "30d");
 export const since = (period: Period): string => new Date(Date.now() - PERIODS[period].ms).toISOString();
+
+/** Returns the items with each key, the largest group first. */
+export function groupBy<T>(items: T[], keyOf: (item: T) => string): [string, T[]][] {
+  const groups = new Map<string, T[]>();
+  for (const item of items) groups.set(keyOf(item), [...(groups.get(keyOf(item)) ?? []), item]);
+  return [...groups].sort((left, right) => right[1].length - left[1].length);
+}

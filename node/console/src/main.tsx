@@ -2,12 +2,15 @@
 import "./style.css";
 import { render, type VNode } from "preact";
 import { useEffect, useErrorBoundary, useState } from "preact/hooks";
-import { connection, type Failure, failureOf, get, mayDraft, ROOT, session, watch } from "./api";
+import { connection, type Failure, failureOf, get, hasExpired, may, mayDraft, ROOT, session, watch } from "./api";
 import { draft, isKept } from "./draft";
+import { words } from "./format";
 import { kinds, loadKinds } from "./kinds";
 import { useLoad } from "./load";
+import { flows } from "./objects";
 import { ApiPage } from "./pages/api";
 import { CasePage } from "./pages/case";
+import { Reviews } from "./pages/case-verbs";
 import { ChangePage } from "./pages/change";
 import { ClusterPage } from "./pages/cluster";
 import { DecisionPage } from "./pages/decision";
@@ -20,19 +23,25 @@ import { HistoryPage } from "./pages/history";
 import { ModelPage, ModelsPage } from "./pages/models";
 import { ObjectPage } from "./pages/object";
 import { OverviewPage } from "./pages/overview";
+import { PeoplePage } from "./pages/people";
 import { QueuePage, QueuesPage } from "./pages/queues";
 import { RolloutPage, RolloutsPage } from "./pages/rollouts";
+import { RulePage } from "./pages/rule";
 import { RulesPage } from "./pages/rules";
 import { UnitPage, UnitsPage } from "./pages/unit";
+import { WeekPage } from "./pages/week";
 import { go, link, route } from "./router";
+import { awaitingMe } from "./saved-drafts";
 import { beginSignOn, finishSignOn, isBackFromProvider, signIn, signOut } from "./sign-in";
 import { Form } from "./ui/action";
 import { Card, Data, Empty, Failed, Heading, Input, Note } from "./ui/basics";
 import { Palette } from "./ui/palette";
+import { ZONE } from "./wording";
 
 type Page = [address: string, title: string, list: () => VNode, one?: (props: { name: string }) => VNode];
 const PAGES: Page[] = [
   ["overview", "Overview", OverviewPage],
+  ["week", "Week", WeekPage],
   ["decisions", "Decisions", DecisionsPage, DecisionPage],
   [
     "cases",
@@ -41,14 +50,18 @@ const PAGES: Page[] = [
     ({ name }) => (route.value.parts.length > 2 ? <CasePage id={name} /> : <QueuePage name={name} />),
   ],
   ["units", "Units", UnitsPage, UnitPage],
+  ["values", "Values", UnitsPage, ({ name }) => <UnitPage name={name} field={route.value.parts[1]} />],
+  ["rule", "Rule", RulesPage, RulePage],
   ["rules", "Rules", RulesPage, ObjectPage],
-  ["change", "Change", ChangePage],
+  ["lists", "Lists", () => <RulesPage tab="list" />],
+  ["change", "My edits", ChangePage],
   ["drafts", "Drafts", DraftsPage, DraftPage],
   ["models", "Models", ModelsPage, ModelPage],
   ["flags", "Flags", FlagsPage, FlagPage],
   ["experiments", "Experiments", ExperimentsPage, ExperimentPage],
   ["rollouts", "Rollouts", RolloutsPage, RolloutPage],
   ["history", "History", HistoryPage],
+  ["people", "People and keys", PeoplePage],
   ["cluster", "Cluster", ClusterPage],
   ["api", "API", ApiPage],
 ];
@@ -70,6 +83,9 @@ function SignIn({ failure }: { failure?: Failure }): VNode {
   return (
     <main class="door">
       <Heading title="Sign in to Verdict" />
+      {hasExpired.value && (
+        <Note tone="warn">Your session has ended. What you have typed is here again when you are back.</Note>
+      )}
       <Failed failure={failure} />
       {isOffered && (
         <Card title="With your account">
@@ -106,7 +122,7 @@ function Banners(): VNode {
     <>
       {connection.value === "away" && (
         <Note tone="bad">
-          The node does not respond, and this page tries again. Your draft is safe in this browser.{" "}
+          The node does not respond, and this page tries again. Your edits are safe in this browser.{" "}
           {others.map(({ node_id, attributes }) => (
             <>
               <a key={node_id} href={`${location.protocol}//${attributes.http_address}/ui${location.hash}`}>
@@ -123,15 +139,13 @@ function Banners(): VNode {
       )}
       {!isKept.value && (
         <Note tone="warn">
-          The draft is too large for this browser's storage. Publish or download it before you close the tab.
+          Your edits are too large for this browser's storage. Publish or download them before you close the tab.
         </Note>
       )}
-      {generated != null && (
-        <small>
-          Demo: the payments and chargebacks here are generated.
-          {isFilling && ` Two months of history are ${generated}% done.`}
-        </small>
-      )}
+      <small>
+        Times are in {words(ZONE)}.{generated != null && " Demo: the payments and chargebacks here are generated."}
+        {isFilling && ` Two months of history are ${generated}% done.`}
+      </small>
     </>
   );
 }
@@ -160,17 +174,32 @@ function View({ page }: { page?: Page }): VNode {
 function Frame(): VNode {
   useEffect(watch, []);
   // During an upgrade, a load balancer may first choose a node that lacks the route.
-  const known = useLoad(loadKinds, [], { everyMs: kinds.value.length ? undefined : 2_000, isFixed: true });
+  const known = useLoad(() => Promise.all([loadKinds(), flows()]), [], {
+    everyMs: kinds.value.length ? undefined : 2_000,
+  });
   const { parts } = route.value;
   const page = PAGES.find(([address]) => address === (parts[0] || "overview"));
   const view = parts.join("/");
   useEffect(() => scrollTo(0, 0), [view]);
   const [failure, setFailure] = useState<Failure>();
   const leave = (): void => void signOut().catch((error: unknown) => setFailure(failureOf(error)));
-  const pages = PAGES.filter(([address]) => address !== "change" || mayDraft());
+  const isListed: Record<string, boolean> = {
+    units: false,
+    values: false,
+    rule: false,
+    change: mayDraft(),
+    people: may("operator"),
+  };
+  const pages = PAGES.filter(([address]) => isListed[address] ?? true);
+  const counts: Record<string, number | undefined> = {
+    change: draft.value.length,
+    drafts: useLoad(awaitingMe, []).value?.length,
+  };
+  const [isOpen, setOpen] = useState(false);
+  useEffect(() => setOpen(false), [view]);
   return (
     <div class="frame">
-      <header class="side">
+      <header class={isOpen ? "side open" : "side"}>
         <button class="skip" onClick={() => document.querySelector("main")?.focus()}>
           Skip to the page
         </button>
@@ -179,11 +208,14 @@ function Frame(): VNode {
           Verdict
         </a>
         <Palette pages={pages.map(([address, title]) => [title, link([address])])} />
+        <button class="menu" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+          Menu {!!counts.drafts && <span class="badge info">{counts.drafts}</span>}
+        </button>
         <nav aria-label="Pages">
           {pages.map(([address, title]) => (
             <a key={address} href={link([address])} aria-current={address === page?.[0] ? "page" : undefined}>
               {title}
-              {address === "change" && draft.value.length > 0 && <span class="badge info">{draft.value.length}</span>}
+              {!!counts[address] && <span class="badge info">{counts[address]}</span>}
             </a>
           ))}
         </nav>
@@ -198,7 +230,8 @@ function Frame(): VNode {
       </header>
       <main tabIndex={-1}>
         <Banners />
-        <Data of={known}>{() => <View key={view} page={page} />}</Data>
+        <Data of={known.value ? { ...known, failure: undefined } : known}>{() => <View key={view} page={page} />}</Data>
+        <Reviews />
       </main>
     </div>
   );

@@ -1,4 +1,5 @@
 // The parts of catalogue objects that pages read. The API describes their values as free JSON.
+import { signal } from "@preact/signals";
 import { type Fields, objects, session, type Stored } from "./api";
 
 export interface Levels {
@@ -6,17 +7,28 @@ export interface Levels {
   high: number;
   critical: number;
 }
+export interface FlowWindow {
+  of: string;
+  over: string;
+  key: string | string[];
+  value?: string;
+  where?: string;
+  delay?: string;
+  flow?: string;
+  description?: string;
+}
 export interface Flow {
+  flow: string;
   description?: string;
   unit?: string;
   label?: string;
   review?: { queue: string };
-  fields: Record<string, { type: string; description?: string; indexed?: boolean }>;
-  windows?: Fields;
+  fields: Record<string, { type: string; description?: string; indexed?: boolean; sensitive?: boolean }>;
+  windows?: Record<string, FlowWindow>;
   features?: Fields;
   models?: Fields;
   rules?: string[];
-  record?: string | { amount?: string };
+  record?: string | { amount?: string; currency?: string };
   score?: { levels?: Levels; outcomes?: Record<string, string> };
 }
 export interface Rule {
@@ -49,10 +61,17 @@ export interface List {
   entries: Record<string, string>[];
 }
 
+const known = signal<Stored<Flow>[]>([]);
+/** Returns a flow as the frame has last read it. */
+export const flowOf = (name?: string): Flow | undefined => known.value.find((it) => it.name === name)?.body;
+export const indexedFields = (flow?: Flow): string[] =>
+  Object.keys(flow?.fields ?? {}).filter((name) => flow?.fields[name]?.indexed);
+
 /** Returns the flows that the key may read. Those with a label come first, because they have most to show. */
 export async function flows(): Promise<Stored<Flow>[]> {
   const own = session.peek()?.flows;
   const all = (await objects<Flow>("flow")).filter((flow) => !own || own.includes(flow.name));
+  known.value = all;
   return all.sort((left, right) => Number(!left.body.label) - Number(!right.body.label));
 }
 
@@ -70,3 +89,20 @@ export function blindSpots({ name, body }: Stored<Flow>): string[] {
   if (!body.label) notes.push(`No fraud is counted, because ${name} names no label.`);
   return notes;
 }
+
+/** A key, a person's session, or a group of the identity provider. */
+export interface Key {
+  role: string;
+  hash?: string;
+  person?: string;
+  group?: string;
+  flows?: string[] | null;
+  expires?: string;
+  drafts?: boolean;
+  cases?: boolean;
+  sensitive?: boolean;
+  labels?: boolean;
+}
+
+export const isSession = ({ kind, name }: { kind: string; name: string }): boolean =>
+  kind === "key" && /^session\.\w{24}$/.test(name);

@@ -52,3 +52,7 @@ export function objectLink(kind: string, name: string, query: Query = {}): strin
   if (page) return link([page, name]);
   return hasEditor(kind) ? link(["rules", kind, name], query) : link(["history"], { kind, name });
 }
+
+/** Returns the address of a rule, or of a new one. */
+export const ruleLink = (flow: string, set?: string, id?: string): string =>
+  link(set && id ? ["rule", set, id, flow] : ["rule", flow]);

@@ -1,7 +1,20 @@
 // Saved drafts: named change sets in the cluster, which other people can read and approve.
-import { type Api, type Fields, type Kind, noteWritten, post, unlessUnknown } from "./api";
-import { asText, type Content, type Edit, readOriginal, setDraft } from "./draft";
+import {
+  type Api,
+  type Fields,
+  get,
+  type Kind,
+  may,
+  noteWritten,
+  object,
+  post,
+  session,
+  unlessMissing,
+  unlessUnknown,
+} from "./api";
+import { asText, check, type Content, type Edit, readOriginal, setDraft } from "./draft";
 import { isEditedAsValue } from "./kinds";
+import { merge } from "./merge";
 import { go, link } from "./router";
 
 type Change = Api["ObjectChange"];
@@ -10,7 +23,7 @@ export type Saved = Api["DraftView"] & { draft: Required<Api["ChangeDraft"]> };
 
 export const NAME_PATTERN = "[a-z0-9][a-z0-9._\\-]{0,63}";
 
-export function newName(changes: Change[]): string {
+export function newName(changes: { name: string }[]): string {
   const start =
     changes[0]?.name
       .replace(/-\d{10}$/, "")
@@ -75,8 +88,8 @@ export function editable({
     });
 }
 
-/** Copies a draft into this browser, with the objects as they were when it was saved. */
-export async function editInBrowser(saved: Saved): Promise<void> {
+/** Returns a draft as edits of the objects as they were when it was saved. */
+function toEdits(saved: Saved): Promise<Edit[]> {
   const origin = { name: saved.name, why: saved.draft.why, content: saved.draft.content };
   const edits = (editable(saved) ?? []).map(async ({ kind, name, base, after }): Promise<Edit> => {
     const absent = { kind, name, revision: 0, before: typeof after === "string" ? "" : {} };
@@ -86,6 +99,53 @@ export async function editInBrowser(saved: Saved): Promise<void> {
         : await readOriginal(kind, name, saved.conflicts.length ? base : undefined);
     return { ...original, after, origin };
   });
-  setDraft(await Promise.all(edits));
+  return Promise.all(edits);
+}
+
+export async function editInBrowser(saved: Saved): Promise<void> {
+  setDraft(await toEdits(saved));
   go(link(["change"]));
+}
+
+function mergeOrFail<T>(name: string, before: T, mine: T, theirs: T): T {
+  const merged = merge(before, mine, theirs);
+  if (merged === undefined)
+    throw new Error(
+      `The draft and a newer change alter the same place of ${name}. Make your change again on the newer version.`,
+    );
+  return merged;
+}
+
+/** Returns the changes of an outdated draft, together with what others have changed since. */
+export async function mergeNewer(saved: Saved): Promise<Change[]> {
+  const ofValue = async ({ kind, name, body, patch, expected_revision }: Api["DraftedChange"]): Promise<Change> => {
+    if (patch) return { kind, name, op: "patch", body: body as Fields };
+    const before = expected_revision ? await object(kind, name, expected_revision) : null;
+    const theirs = await object(kind, name).catch(unlessMissing);
+    return toChange(
+      kind,
+      name,
+      theirs?.revision ?? 0,
+      mergeOrFail(name, before?.body ?? null, body ?? null, theirs?.body ?? null),
+    );
+  };
+  if (!editable(saved)) return Promise.all(saved.draft.changes.map(ofValue));
+  const ofEdit = async ({ kind, name, before, after }: Edit): Promise<Edit> => {
+    const theirs = await readOriginal(kind, name);
+    return { ...theirs, after: mergeOrFail(name, before, after, theirs.before) };
+  };
+  const { faults, changes } = await check(await Promise.all((await toEdits(saved)).map(ofEdit)));
+  if (faults[0]) throw new Error(`Both changes together have a fault: ${faults[0].message}`);
+  return changes;
+}
+
+/** Returns the drafts of others that the person can approve. */
+export async function awaitingMe(): Promise<Saved[]> {
+  if (!may("editor")) return [];
+  const me = session.peek()?.name.toLowerCase();
+  const waits = ({ state, needs, draft }: Saved): boolean =>
+    (state === "waiting" || (state === "ready" && !draft.approvals.length)) &&
+    may(needs ?? "editor") &&
+    !draft.authors.some((it) => it.toLowerCase() === me);
+  return ((await get("/v1/drafts")).drafts as Saved[]).filter(waits);
 }

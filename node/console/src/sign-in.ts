@@ -1,5 +1,7 @@
 // The ways to a session: a key, a one-time token, or a sign-on at the identity provider.
-import { noteWritten, post, remove, ROOT, session } from "./api";
+import { hasExpired, noteWritten, post, remove, ROOT, session } from "./api";
+import { forgetTyped } from "./typed";
+import { flush } from "./undo";
 
 /** The node serves the console at `ui` too, but the provider needs to know only this address. */
 const RETURN_ADDRESS = new URL("ui/", ROOT).href;
@@ -54,10 +56,13 @@ export async function finishSignOn(): Promise<void> {
 
 /** Ends the session, and then sends the browser to the provider if that can end its own. */
 export async function signOut(): Promise<void> {
+  await flush();
+  forgetTyped();
   localStorage.setItem(SIGNED_OUT, "true");
   const { sign_out_url } = await remove("/v1/session");
   const hint = localStorage.getItem(ID_TOKEN);
   localStorage.removeItem(ID_TOKEN);
+  hasExpired.value = false;
   session.value = null;
   if (sign_out_url) location.assign(hint ? `${sign_out_url}&id_token_hint=${encodeURIComponent(hint)}` : sign_out_url);
 }

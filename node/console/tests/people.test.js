@@ -198,13 +198,13 @@ test("a reviewer signs on, resolves five cases by keyboard, and the rule's preci
   assert.equal(page.url(), `${node}/ui/#/rules`);
   const precision = (text) =>
     page
-      .getByRole("row", { name: /^large/ })
+      .getByRole("row", { name: /^Large/ })
       .getByRole("cell")
       .nth(3)
       .getByText(text)
       .waitFor();
   await page
-    .getByRole("row", { name: /^large/ })
+    .getByRole("row", { name: /^Large/ })
     .getByRole("link", { name: "6" })
     .waitFor();
   await precision("–");
@@ -223,7 +223,10 @@ test("a reviewer signs on, resolves five cases by keyboard, and the rule's preci
 
   await press("w");
   await page.keyboard.type(`1 e r ${MARKUP}`);
-  await press("Enter");
+  await press("Escape");
+  await page.reload();
+  await shows("card-1");
+  await press("w", "Enter");
   await page.getByRole("listitem").getByText(`1 e r ${MARKUP}`).waitFor();
   await check(page);
 
@@ -232,11 +235,22 @@ test("a reviewer signs on, resolves five cases by keyboard, and the rule's preci
   await eventually(async () => (await api("/v1/cases/1")).decisions.length === 2, "the second decision");
   await press("1", "Enter");
   await page.getByText("has got another decision").waitFor();
-  await page.getByText("this case").nth(1).waitFor();
+  await page.getByText("this case", { exact: true }).nth(1).waitFor();
   await press("1", "Shift+Tab", "ArrowDown");
   await page.getByLabel("Time, such as").waitFor();
   await check(page);
   await press("Tab", "Enter");
+  await shows("card-2");
+  // The time for the undo stands still, so that a slow machine is in time.
+  await page.evaluate(() => {
+    const { setTimeout } = window;
+    window.setTimeout = (run, ms) => (ms === 5_000 ? void (window.setTimeout = setTimeout) : setTimeout(run, ms));
+  });
+  await press("2", "Enter");
+  await shows("card-3");
+  await press("u");
+  await status(page, "Case 2 is not resolved");
+  assert.deepEqual([(await api("/v1/cases/2")).reviews, (await api("/v1/cases/3")).lease], [[], null]);
   for (const [card, key] of [
     [2, "1"],
     [3, "2"],
@@ -247,8 +261,12 @@ test("a reviewer signs on, resolves five cases by keyboard, and the rule's preci
     await shows(`card-${card}`);
     await press(key, "Enter");
   }
-  await status(page, "Case 6 is resolved as legitimate. No case waits for you.");
-  await page.getByRole("row", { name: /^Case 4 open escalated/ }).waitFor();
+  await status(page, "No case waits for you.");
+  await eventually(async () => (await api("/v1/cases/6")).state === "resolved", "the last resolution");
+  await page.getByRole("row", { name: /^Case 4 card-4 600 .* open escalated/ }).waitFor();
+  await page.reload();
+  await confirm(page, "Assign", { Reviewer: "flo@example.com" });
+  await page.getByText("assigned to flo@example.com").waitFor();
   await check(page);
   await as("ann", "/cases/desk?tab=reviewers");
   await page.getByRole("row", { name: "ann@example.com 5" }).waitFor();
@@ -273,8 +291,18 @@ test("a lease grows while its reviewer works, and another reviewer sees who hold
   await other.keyboard.press("t");
   await other.getByRole("alert").getByText("belongs to flo@example.com").waitFor();
 
+  await page.getByLabel("New note").fill("half a thought");
   await verdict("admin", "keys", "sign-out", "flo@example.com");
-  await button(page, "Sign on").waitFor();
+  await page.getByLabel("API key").fill(cluster.api_key);
+  await button(page, "Sign in").click();
+  assert.equal(await page.getByLabel("New note").inputValue(), "");
+  await page.context().clearCookies({ name: /verdict/ });
+  await page.reload();
+  await button(page, "Sign on").click();
+  assert.equal(await page.getByLabel("New note").inputValue(), "half a thought");
+  await button(page, "Sign out").click();
+  await button(page, "Leave").waitFor();
+  assert.doesNotMatch(JSON.stringify(await page.context().storageState()), /half a thought/);
   await page.close();
   tabs.delete("flo");
 });
@@ -285,8 +313,6 @@ test("a guarded change needs a second person, and the history has the names", as
   await bo.getByText("VD0616").waitFor();
   await bo.getByLabel("Name of the draft").fill("stricter");
   await button(bo.getByRole("dialog"), "Save as a draft").click();
-  await heading(bo, "stricter");
-  await button(bo, "Run the backtest").click();
   await bo.getByText("1 of 8 decisions of pay change").waitFor();
   await confirm(bo, "Approve");
   await bo.getByText("bo@example.com is an author of the draft").waitFor();
@@ -311,7 +337,7 @@ test("a guarded change needs a second person, and the history has the names", as
   await cy.locator(".card", { hasText: "approve the draft stricter" }).getByText("cy@example.com").waitFor();
 });
 
-test("a viewer drafts, a rollback overrides in an emergency, and the outdated draft is saved again", async () => {
+test("a viewer drafts, a rollback overrides in an emergency, and the outdated draft does not overwrite it", async () => {
   const dee = await editLimit("dee", 60, 50);
   await confirm(dee, "Save as a draft", { "Name of the draft": "lower", Reason: "more fraud" });
   await status(dee, "waiting");
@@ -319,7 +345,7 @@ test("a viewer drafts, a rollback overrides in an emergency, and the outdated dr
   const cy = await as("cy", "/drafts/lower");
   await status(cy, "waiting");
   await confirm(dee, "Edit");
-  await heading(dee, "Change");
+  await heading(dee, "My edits");
   await editLimit("dee", 60, 40);
   await confirm(dee, "Save as a draft");
   await cy.getByText("dee@example.com has saved other content").waitFor();
@@ -337,11 +363,38 @@ test("a viewer drafts, a rollback overrides in an emergency, and the outdated dr
 
   await status(dee, "outdated");
   await check(dee);
-  await confirm(dee, "Save again");
-  await status(dee, "waiting");
+  await confirm(dee, "Merge");
+  await dee.getByText("alter the same place of limits").waitFor();
+  await dee.keyboard.press("Escape");
   await check(await as("cy", "/drafts"));
   await confirm(dee, "Discard");
   await dee.getByText("No draft is open").waitFor();
+});
+
+test("a changed rule and a new one of two people merge, and so do their entries of a list", async () => {
+  const dee = await as("dee", "/rule/limits/large/pay");
+  await dee.getByRole("textbox", { name: "Condition" }).fill("amount > 101");
+  await dee.getByLabel("Description").fill("Large: over 101, or so");
+  await button(dee, "Ask for approval").click();
+  await status(dee, "waiting");
+  const cy = await as("cy", "/rule/pay");
+  await cy.getByLabel("Name", { exact: true }).fill("huge");
+  await cy.getByRole("textbox", { name: "Condition" }).fill("amount > 9000");
+  await button(cy, "Ask for approval").click();
+  await confirm(cy, "Override", { "The emergency": "a test" });
+  await confirm(dee, "Merge");
+  await status(dee, "waiting");
+  await dee.getByText("+ rules › large › when: amount > 101").waitFor();
+  assert.deepEqual(await dee.locator(".diff del").allTextContents(), ["- rules › large › when: amount > 100"]);
+
+  await as("cy", "/rules/list/cards");
+  await cy.getByLabel("comment, row 1").fill("mine");
+  await verdict("admin", "list", "add", "cards", "theirs", "--why", "a test");
+  await cy.getByRole("link", { name: "See their change." }).click();
+  await button(cy, "Keep both changes").click();
+  await confirm(cy, "Publish now", { Reason: "both" });
+  await heading(cy, "History");
+  assert.match(JSON.stringify(await api("/v1/objects/list/cards?consistency=linearizable")), /mine.*theirs/);
 });
 
 test("the decisions of a recall and of a search become cases", async () => {
@@ -355,7 +408,8 @@ test("the decisions of a recall and of a search become cases", async () => {
   await status(bo, "Opened or extended 1 case.");
   await bo.getByRole("link", { name: "Case 8" }).click();
   await bo.getByText("by bo@example.com").waitFor();
-  assert.deepEqual(await bo.locator("main button").all(), []);
+  await heading(bo, "Case 8: 70 from small");
+  assert.deepEqual(await bo.locator("main button").allTextContents(), ["Block"]);
 });
 
 test("a case shows each party beside its entry, and a reviewer dismisses one hit", async () => {

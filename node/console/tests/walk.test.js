@@ -152,18 +152,17 @@ test("an analyst gets from a missed fraud to a rollout and back, while the node 
   await page.getByRole("dialog").getByText("0 → 700").waitFor();
   await button("Close").click();
 
-  await button("Write a rule").click();
-  await page.getByRole("dialog").getByLabel("Name").fill("many_cards");
-  await page.getByRole("dialog").getByLabel("Condition").fill('window_distinct("24h", account, crad) >= 2');
-  await button("Add to the draft").click();
+  await page.getByRole("link", { name: "Write a rule" }).click();
+  await page.getByLabel("Name", { exact: true }).fill("many_cards");
+  await page.getByRole("textbox", { name: "Condition" }).fill('window_distinct("24h", account, crad) >= 2');
   await page.getByText('did you mean "card"').waitFor();
   assert.equal(await page.locator(".cm-lintRange-error").textContent(), "crad");
-  await page.getByRole("button", { name: /^Line/ }).first().click();
+  await page.locator(".cm-lintRange-error").dblclick();
   await page.keyboard.type("car");
   await page.getByRole("option", { name: /^card/ }).click();
-  await page.getByText("no faults").waitFor();
+  await page.getByText("It hits 3 of").waitFor();
 
-  await page.getByRole("link", { name: "Review the change" }).click();
+  await button("Add to my edits").click();
   await button("Run the backtest").click();
   await page.getByRole("row", { name: "approve → review 3 3 0 150" }).waitFor();
 
@@ -182,7 +181,7 @@ test("an analyst gets from a missed fraud to a rollout and back, while the node 
   await page.getByLabel("Pace").selectOption("rehearsal");
   await page.getByLabel("Reason").fill("one account, many cards");
   await button("Start the rollout").click();
-  await page.getByRole("status").getByText("completed").waitFor();
+  await page.getByRole("status").getByText("champion").waitFor();
   isSending = false;
   const exported = () => {
     verdict("export", "team", "--url", cluster.nodes[2].http, "--api-key", cluster.api_key);
@@ -238,7 +237,7 @@ test("a table takes a paste, a list a file, a decision becomes a test, and a fla
   await open(`/decisions/${(await pay("tested", "tested")).decision_id}`);
   await button("Make it a test").click();
   await page.getByLabel("What the test shows").fill("A small payment passes.");
-  await button("Add to the draft").click();
+  await button("Add to my edits").click();
   await page.getByText("no faults, 1 test passed").waitFor();
   await open("/flags/banner");
   await page.getByLabel("Default").selectOption("on");
@@ -271,16 +270,15 @@ test("a model is uploaded, and a draft becomes an experiment that starts", async
   await button("Add the model").click();
   await page.getByRole("link", { name: "odd" }).waitFor();
   await open("/rules");
-  await button("Write a rule").click();
-  await page.getByRole("dialog").getByLabel("Name").fill("middle");
-  await page.getByRole("dialog").getByLabel("Condition").fill("amount > 500");
-  await button("Add to the draft").click();
-  await page.getByRole("link", { name: "Review the change" }).click();
+  await page.getByRole("link", { name: "Write a rule" }).click();
+  await page.getByLabel("Name", { exact: true }).fill("middle");
+  await page.getByRole("textbox", { name: "Condition" }).fill("amount > 500");
+  await button("Add to my edits").click();
   await button("Experiment").click();
   await page.getByRole("dialog").getByLabel("Name").fill("trial");
   await page.getByLabel("Reason").fill("is it worth it");
-  await button("Create the experiment").click();
-  await confirm("Start");
+  await button("Start the experiment").click();
+  await page.getByRole("heading", { name: "trial" }).waitFor();
   assert.equal((await api("/v1/objects/experiment/trial?consistency=linearizable")).body.state, "running");
 });
 
@@ -313,6 +311,8 @@ test("every page keeps markup as text, passes axe-core, and fits a phone", async
     `/decisions/${(await pay(MARKUP, MARKUP)).decision_id}`,
     `/units/${encodeURIComponent(MARKUP)}`,
     "/rules",
+    "/rule/pay_rules/large/pay",
+    `/values/card/${encodeURIComponent(MARKUP)}`,
     "/rules/rule_set/pay_rules",
     "/rules/table/bands",
     "/change",
@@ -330,8 +330,8 @@ test("every page keeps markup as text, passes axe-core, and fits a phone", async
   ];
   const found = [];
   for (const [colorScheme, width] of [
-    ["light", 1360],
-    ["dark", 380],
+    ["light", 1440],
+    ["dark", 390],
   ]) {
     await page.emulateMedia({ colorScheme });
     await page.setViewportSize({ width, height: 900 });
@@ -405,6 +405,8 @@ test("a viewer changes nothing, a change needs its token, and a session ends wit
     assert.deepEqual([await attempt(tab, call, true), await attempt(page, call, false)], [403, 403], call[0]);
   await change("the reader has left", { kind: "key", name: "reader", op: "delete" });
   await tab.getByLabel("API key").waitFor();
+  await page.setViewportSize({ width: 390, height: 900 });
+  await button("Menu").click();
   await button("Sign out").click();
   await page.getByLabel("API key").waitFor();
   assert.deepEqual(await page.context().cookies(), []);

@@ -16,7 +16,7 @@ import { EditorView, keymap, lineNumbers } from "@codemirror/view";
 import { tags } from "@lezer/highlight";
 import { locator, type Place } from "./yaml";
 
-export { append, readYaml, setScalar } from "./yaml";
+export { append, readYaml, setInMap, setScalar } from "./yaml";
 
 export interface Word {
   label: string;
@@ -30,6 +30,8 @@ export interface Options {
   label: string;
   text: string;
   isReadOnly: boolean;
+  /** Whether the text is one condition, and no YAML. */
+  isCondition?: boolean;
   words: () => Word[];
   onChange: (text: string) => void;
 }
@@ -41,7 +43,7 @@ export interface Editor {
 }
 
 const theme = EditorView.theme({
-  "&": { height: "68vh", fontSize: "13px", backgroundColor: "var(--card)" },
+  "&": { fontSize: "13px", backgroundColor: "var(--card)" },
   ".cm-scroller": { fontFamily: "var(--mono)", lineHeight: "1.6" },
   ".cm-content": { caretColor: "var(--text) !important" },
   ".cm-gutters, .cm-panels": {
@@ -86,7 +88,14 @@ function complete(context: CompletionContext, words: Word[]): CompletionResult |
   return { from: typed.from, options, validFor: /^[\w.]*$/ };
 }
 
-export function mount(host: HTMLElement, { label, text, isReadOnly, words, onChange }: Options): Editor {
+const columnLocator: typeof locator =
+  (text) =>
+  ({ message }) => {
+    const from = Math.min(text.length, Number(/^column (\d+):/.exec(message)?.[1] ?? 1) - 1);
+    return [from, from + (/^([\w.]+|.)/.exec(text.slice(from))?.[0].length ?? 0)];
+  };
+
+export function mount(host: HTMLElement, { label, text, isReadOnly, isCondition, words, onChange }: Options): Editor {
   // In a shadow root the editor needs no style element, which the content security policy forbids.
   const root = host.shadowRoot ?? host.attachShadow({ mode: "open" });
   const lineEnd = text.includes("\r\n") ? "\r\n" : "\n";
@@ -97,12 +106,9 @@ export function mount(host: HTMLElement, { label, text, isReadOnly, words, onCha
     parent: root,
     doc: text,
     extensions: [
-      lineNumbers(),
-      lintGutter(),
+      isCondition ? [] : [lineNumbers(), lintGutter(), search(), yaml(), syntaxHighlighting(colours)],
+      EditorView.theme(isCondition ? { ".cm-content": { minHeight: "72px" } } : { "&": { height: "68vh" } }),
       history(),
-      search(),
-      yaml(),
-      syntaxHighlighting(colours),
       theme,
       EditorView.lineWrapping,
       autocompletion({ override: [(context) => complete(context, words())], icons: false }),
@@ -119,7 +125,7 @@ export function mount(host: HTMLElement, { label, text, isReadOnly, words, onCha
       isSetting = false;
     },
     setRemarks(remarks) {
-      const locate = locator(view.state.doc.toString());
+      const locate = (isCondition ? columnLocator : locator)(view.state.doc.toString());
       const mark = (remark: Remark): Diagnostic => {
         const [from, to] = locate(remark);
         return { from, to, severity: remark.severity, message: remark.message };

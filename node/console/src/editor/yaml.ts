@@ -49,7 +49,7 @@ export function locator(text: string): (place: Place) => [from: number, to: numb
 function root(text: string): unknown {
   const document = parseDocument(text);
   if (document.errors.length)
-    throw new Error("The draft of this file is no valid YAML: correct it in the editor first.");
+    throw new Error("Your edit of this file is no valid YAML: correct it in the editor first.");
   return document.contents;
 }
 
@@ -95,4 +95,21 @@ export function setScalar(text: string, path: string, value: number): string {
   const node = find(root(text), path);
   if (!isScalar(node) || !node.range) throw new Error(`The file does not state ${path}: add it in the editor.`);
   return text.slice(0, node.range[0]) + String(value) + text.slice(node.range[1]);
+}
+
+/** Sets one key of the map at a path. */
+export function setInMap(text: string, path: string, key: string, value: unknown): string {
+  const map = find(root(text), path);
+  if (!isMap(map) || !map.range) throw new Error(`The file does not state ${path}: change it in the editor.`);
+  const style = { lineWidth: 0, collectionStyle: "flow", blockQuote: false, doubleQuotedAsJSON: true } as const;
+  const needsQuotes = typeof value === "string" && (map.flow || value.includes("\n"));
+  const written = needsQuotes ? JSON.stringify(value) : new Document(value).toString(style).trim();
+  const old = map.get(key, true) as Node | undefined;
+  if (old?.range) {
+    const [from, to] = old.range;
+    return text.slice(0, from) + written + text.slice(from + text.slice(from, to).trimEnd().length);
+  }
+  const at = (map.items.at(-1)?.key as Node).range?.[0] ?? 0;
+  const indent = " ".repeat(at - text.lastIndexOf("\n", at) - 1);
+  return `${text.slice(0, at)}${key}: ${written}${map.flow ? ", " : (text.includes("\r\n") ? "\r\n" : "\n") + indent}${text.slice(at)}`;
 }

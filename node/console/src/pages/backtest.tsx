@@ -5,13 +5,14 @@ import { type Api, type Failure, failureOf, mayDraft, post, type Stored } from "
 import { useBacktest } from "../backtests";
 import { editText } from "../draft";
 import { loadEditor } from "../editor/load";
-import { command, count, percent, periodOf, short, signed, since } from "../format";
+import { count, percent, periodOf, short, signed, since } from "../format";
+import { currencyOf, money } from "../money";
 import type { Flow } from "../objects";
 import { go, here, link, route } from "../router";
 import { noteSaved } from "../saved-drafts";
-import { Badge, Card, Failed, Input, Note, Notes, PeriodSelect, Rows, Select, Stats, Time } from "../ui/basics";
+import { Badge, Card, Command, Failed, Input, Note, PeriodSelect, Rows, Select, Stats, Time } from "../ui/basics";
 import { Lines } from "../ui/charts";
-import { LabelBadge } from "./decisions";
+import { LabelBadge } from "../ui/values";
 
 type Report = Api["BacktestReport"];
 interface ResultProps {
@@ -44,8 +45,8 @@ function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
     );
   };
   const series = [
-    { name: "precision", colour: "challenge", values: curve.map((it) => it.precision) },
-    { name: "share of fraud caught", colour: "decline", values: curve.map((it) => it.recall) },
+    { name: "precision", colour: "first", values: curve.map((it) => it.precision) },
+    { name: "share of fraud caught", colour: "second", values: curve.map((it) => it.recall) },
   ];
   return (
     <div class="stack">
@@ -62,8 +63,8 @@ function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
       </label>
       <p>
         That stops {count(point.flagged)} decisions. It catches {count(point.caught)} frauds with{" "}
-        {short(point.amount_caught)} in money, misses {count(point.missed)}, and raises {count(point.false_alarms)}{" "}
-        false alarms. Outcomes that rules set by themselves are not in this curve.
+        {money(point.amount_caught, currencyOf(flow.body))}, misses {count(point.missed)}, and raises{" "}
+        {count(point.false_alarms)} false alarms. Outcomes that rules set by themselves are not in this curve.
         {report.best_threshold && ` The cost is lowest at ${report.best_threshold.threshold}.`}
       </p>
       <Lines
@@ -77,7 +78,7 @@ function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
         <div class="row fields">
           <Select label="Level" value={level} onChange={setLevel} options={["medium", "high", "critical"]} />
           <button onClick={() => void use().catch((error: unknown) => setFailure(failureOf(error)))}>
-            Put this threshold into the draft
+            Put this threshold into my edits
           </button>
         </div>
       )}
@@ -86,7 +87,7 @@ function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
   );
 }
 
-function Result({ report, flow, mayEdit }: ResultProps): VNode {
+export function Result({ report, flow, mayEdit }: ResultProps): VNode {
   const { base, draft } = report;
   const compared = (name: string, of: (side: Api["BacktestSide"]) => number): [string, string, string] => [
     name,
@@ -105,11 +106,17 @@ function Result({ report, flow, mayEdit }: ResultProps): VNode {
           ["Decisions changed", count(report.changed), `of ${count(report.decisions)}`],
           compared("Frauds caught", (side) => side.caught),
           compared("False alarms", (side) => side.false_alarms),
-          compared("Money caught", (side) => side.amount_caught),
+          compared(`Money caught ${currencyOf(flow.body)}`, (side) => side.amount_caught),
           compared("Reviews a day", (side) => side.reviews.mean),
         ]}
       />
-      <Notes notes={report.notes} />
+      <ul class="bare">
+        {report.notes.map((note) => (
+          <li key={note}>
+            <small>{note}</small>
+          </li>
+        ))}
+      </ul>
       {!!report.proof?.differing && (
         <Note tone="warn">
           {count(report.proof.differing)} of {count(report.proof.replayed)} replayed decisions differ from their records
@@ -121,7 +128,7 @@ function Result({ report, flow, mayEdit }: ResultProps): VNode {
           <Rows
             name="Changed outcomes"
             rows={report.changes}
-            empty="The draft changes no outcome."
+            empty="No outcome changes."
             columns={[
               ["Outcome", move],
               ["Decisions", (it) => count(it.count), "number"],
@@ -186,6 +193,10 @@ export function Backtest({
     setTested(state);
     start({ ...order, since: since(period) });
   };
+  // The approver should find the evidence there.
+  const lacksEvidence =
+    !saved?.draft.backtest && saved?.draft.changes?.every((it) => ["rule_set", "source"].includes(it.kind));
+  useEffect(() => void (lacksEvidence && mayDraft() && run()), [saved?.draft.content]);
   const [unstored, setUnstored] = useState<Failure>();
   useEffect(() => {
     setUnstored(undefined);
@@ -221,11 +232,11 @@ export function Backtest({
       <Failed failure={failure ?? unstored} />
       {job?.report && tested !== state && (
         <Note tone="warn">
-          This result may be of another draft, flow or period. Run the backtest again before you rely on it.
+          This result may be of another change, flow or period. Run the backtest again before you rely on it.
         </Note>
       )}
       {job?.report && <Result report={job.report} flow={flow} mayEdit={!saved && mayDraft()} />}
-      <pre>{command("verdict", ...source, "--flow", flow.name, "--since", since(period).slice(0, 10))}</pre>
+      <Command words={[...source, "--flow", flow.name, "--since", since(period).slice(0, 10)]} />
     </Card>
   );
 }

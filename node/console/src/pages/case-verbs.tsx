@@ -1,15 +1,19 @@
 // What a reviewer does with a case. Each verb has a key, and Enter confirms those that are final.
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, newId, post } from "../api";
-import { type Case, goWithNotice, hasMoved, isMine, takeNext, useLease } from "../cases";
+import { useEffect, useState } from "preact/hooks";
+import { type Api, type Failure, failureOf, get, newId, objects, post } from "../api";
+import { type Case, caseLink, goWithNotice, hasMoved, isMine, takeNext, useLease } from "../cases";
 import { plural, words } from "../format";
-import { link } from "../router";
+import { useLoad } from "../load";
+import { flowOf, type RuleSet } from "../objects";
+import { link, route } from "../router";
+import { setTyped, typed } from "../typed";
 import { Form, Opens } from "../ui/action";
-import { Input, Select } from "../ui/basics";
+import { Input, Note, Select, toneOf } from "../ui/basics";
 import { Shortcut } from "../ui/shortcut";
+import { defer, lastResult, pending, refused, takeBack, UNDO_MS } from "../undo";
 import { CaseHits, hitsOf } from "./case-hits";
-import { NextCase } from "./queues";
+import { Assign, NextCase } from "./queues";
 
 type Context = Api["CaseContext"];
 type Findings = Pick<Api["ResolveRequest"], "list" | "code">;
@@ -39,10 +43,23 @@ function ResolveForm({
   const [fields, setFields] = useState("");
   const [code, setCode] = useState("");
   const listing = { name: list, for: time, fields: fields.match(/\w+/g) ?? undefined };
+  const sets = useLoad(() => objects<RuleSet>("rule_set"), [], { isFixed: true });
+  // An account in a list of cards would block nothing, so the form begins with the fields that rules look up.
+  useEffect(() => {
+    const conditions = (sets.value ?? [])
+      .filter((it) => it.body.flow === context.case.flow)
+      .flatMap((it) => it.body.rules.map((rule) => rule.when));
+    const calls = [...conditions.join("\n").matchAll(/listed\(\s*["']([\w.-]+)["']\s*,\s*(\w+)/g)];
+    const read = [...new Set(calls.filter((it) => it[1] === list).map((it) => it[2] ?? ""))]
+      .filter((it) => context.decision?.input[it] != null)
+      .join(", ");
+    setFields(read === flowOf(context.case.flow)?.unit ? "" : read);
+  }, [list, sets.value]);
   const lists = (context.case.unit_hash && context.queue.lists) || [];
   return (
     <Form
       verb="Resolve"
+      disabled={!!list && !sets.isCurrent}
       autofocus
       close={close}
       onSubmit={() => resolve({ list: list ? listing : undefined, code: code.trim() || undefined })}
@@ -50,15 +67,18 @@ function ResolveForm({
       <p>
         This reason gives {LABELS[context.queue.reasons?.[reason] ?? ""]} to{" "}
         {plural(context.case.decisions.length, "decision")} of case {context.case.id}.{" "}
-        {dismissed > 0 && `It dismisses ${plural(dismissed, "hit")}. `}You cannot undo a review.
+        {dismissed > 0 && `It dismisses ${plural(dismissed, "hit")}. `}You have {UNDO_MS / 1_000} seconds to undo it.{" "}
+        {typed(`case ${context.case.id}`).trim() && "Your typed note is added."}
       </p>
       {Boolean(context.decision?.decision.classification) && (
         <Input label="The right code, if the class is wrong" value={code} onChange={setCode} />
       )}
       {lists.length > 0 && (
         <div class="row fields">
-          <Select label="Add the unit to a list" value={list} onChange={setList} options={[["", "no"], ...lists]} />
-          {list && <Input label="Fields to list instead, such as iban" value={fields} onChange={setFields} />}
+          <Select label="Add to a list" value={list} onChange={setList} options={[["", "no"], ...lists]} />
+          {list && (
+            <Input label="Fields to list, such as iban; the unit if empty" value={fields} onChange={setFields} />
+          )}
           {list && <Input label="Time, such as 12h or 30d" value={time} onChange={setTime} required />}
         </div>
       )}
@@ -100,16 +120,31 @@ function Verbs({ context, reload, dismiss }: Props & { dismiss: Api["HitChoice"]
       (after) => takeNext(found.queue, `Case ${found.id} ${result(after)}.`),
       (error: unknown) => (hasMoved(failureOf(error)) ? fail(error) : Promise.reject(error)),
     );
-  const resolve = (reason: string, findings: Findings): Promise<void> =>
-    goOn(
-      finish("resolve", {
-        reason,
-        ...findings,
-        dismiss: dismiss.length ? dismiss : undefined,
-        decisions_seen: found.decisions.length,
-      }),
-      ({ state }) => RESULTS[state] + (state === "resolved" ? ` as ${words(reason)}` : ""),
-    );
+  const addTypedNote = async (): Promise<void> => {
+    const text = typed(`case ${found.id}`);
+    if (text.trim()) await post("/v1/cases/{key}/notes", { text }, { key: found.id });
+    setTyped(`case ${found.id}`, "");
+  };
+  const resolve = async (reason: string, findings: Findings): Promise<void> => {
+    await addTypedNote();
+    const review = {
+      reason,
+      ...findings,
+      dismiss: dismiss.length ? dismiss : undefined,
+      decisions_seen: found.decisions.length,
+    };
+    const result = ({ state }: Case): string => RESULTS[state] + (state === "resolved" ? ` as ${words(reason)}` : "");
+    const now = await get("/v1/cases/{key}", { key: found.id });
+    // A refusal must come while the case is on the screen, and an ended lease would bring the case again.
+    const isInDoubt =
+      !isMine(now) ||
+      now.decisions.length !== found.decisions.length ||
+      Date.parse(now.lease?.until ?? "") < Date.now() + 2 * UNDO_MS;
+    if (isInDoubt) return goOn(finish("resolve", review), result);
+    const send = async (): Promise<string> => `Case ${found.id} ${result(await finish("resolve", review))}.`;
+    await defer({ id: found.id, address: caseLink(found), reason, send });
+    await takeNext(found.queue, "", true);
+  };
   const release = (): void =>
     void finish("release").then(
       () => goWithNotice(link(["cases", found.queue]), `Case ${found.id} is back in the queue.`),
@@ -141,7 +176,7 @@ function Verbs({ context, reload, dismiss }: Props & { dismiss: Api["HitChoice"]
           <Opens
             key={reason}
             title={`Resolve as ${words(reason)}`}
-            look="primary"
+            look={`toned ${toneOf(queue.reasons?.[reason] ?? "")}`}
             shortcut={at < 9 ? String(at + 1) : undefined}
           >
             {(close) => (
@@ -163,7 +198,12 @@ function Verbs({ context, reload, dismiss }: Props & { dismiss: Api["HitChoice"]
               verb="Escalate"
               autofocus
               close={close}
-              onSubmit={() => goOn(finish("escalate"), () => "is escalated")}
+              onSubmit={() =>
+                goOn(
+                  addTypedNote().then(() => finish("escalate")),
+                  () => "is escalated",
+                )
+              }
             >
               <p>
                 Case {found.id} goes to {queue.escalate_to ? `the queue ${queue.escalate_to}` : "another reviewer"},
@@ -175,11 +215,48 @@ function Verbs({ context, reload, dismiss }: Props & { dismiss: Api["HitChoice"]
             </Form>
           )}
         </Opens>
+        <Assign found={found} onDone={() => reload()} />
         <button aria-keyshortcuts="R" onClick={release}>
           Release
           <Shortcut name="R" />
         </button>
       </div>
+    </div>
+  );
+}
+
+/** The review that can still be undone, and those that the node has refused. It shows on every page. */
+export function Reviews(): VNode {
+  const undo = async (): Promise<void> => {
+    const review = takeBack();
+    if (!review) return;
+    const [page, , next] = route.value.parts;
+    // If this fails, the lease ends by itself.
+    if (page === "cases" && next && Number(next) !== review.id)
+      await post("/v1/cases/{key}:release", {}, { key: Number(next) }).catch(() => undefined);
+    goWithNotice(review.address, `Case ${review.id} is not resolved, and is still yours.`);
+  };
+  return (
+    <div class="toasts stack" role="status">
+      {refused.value.map((it) => (
+        <Note key={it.id} tone="bad">
+          Your review of case {it.id} is not confirmed. {it.cause}{" "}
+          <a href={it.address} onClick={() => (refused.value = refused.value.filter((other) => other !== it))}>
+            Open the case
+          </a>
+        </Note>
+      ))}
+      {pending.value ? (
+        <Note>
+          Resolving case {pending.value.id} as {words(pending.value.reason)}…{" "}
+          <button aria-keyshortcuts="U" onClick={() => void undo()}>
+            Undo
+            <Shortcut name="U" />
+          </button>
+        </Note>
+      ) : (
+        lastResult.value && <Note>{lastResult.value}</Note>
+      )}
     </div>
   );
 }

@@ -1,28 +1,36 @@
 // One case, with all that its reviewer needs on one page.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, type Failure, get, object, post, session } from "../api";
+import { type Api, type Failure, get, post, session } from "../api";
 import type { Case } from "../cases";
-import { count, NONE, show, words } from "../format";
+import { count, plural, words } from "../format";
 import { useLoad } from "../load";
-import { type Flow, moneyField } from "../objects";
+import { amountOf, currencyField } from "../money";
+import { flowOf, moneyField } from "../objects";
 import { link } from "../router";
-import { Badge, Card, Data, Facts, Failed, Heading, Note, Notes, Rows, Time } from "../ui/basics";
+import { Badge, Card, Data, Facts, Failed, Fold, Heading, Note, Notes, Rows, Time } from "../ui/basics";
 import { Comments } from "../ui/comments";
+import { InputFacts, Reasons, valueOf } from "../ui/values";
+import { describeFact } from "../wording";
 import { CaseVerbs } from "./case-verbs";
-import { Explanation } from "./decision";
+import { BlockOf, type Explained, Explanation, headline, Sentences, Why } from "./decision";
+import { SharedValues } from "./links";
 import { CaseRows, CaseState, Notice } from "./queues";
-import { SharedValues } from "./unit";
 import { Reported } from "./what-if";
 
-function Title({ id, found }: { id: string; found?: Case }): VNode {
+function Title({ id, found, decision }: { id: string; found?: Case; decision?: Explained | null }): VNode {
   const about = found && (
     <>
-      <CaseState of={found} /> · <a href={link(["cases", found.queue])}>{found.queue}</a> · expected loss{" "}
-      {count(found.expected_loss)} · due <Time at={found.due_at} />
+      <CaseState of={found} /> · <a href={link(["cases", found.queue])}>{found.queue}</a>{" "}
+      {found.decisions.length > 1 && ` · the newest of ${found.decisions.length} decisions`} · due{" "}
+      <Time at={found.due_at} />
     </>
   );
-  return <Heading title={`Case ${id}`} about={about} />;
+  return (
+    <Heading title={`Case ${id}${decision ? `: ${headline(decision)}` : ""}`} about={about}>
+      {decision && <BlockOf found={decision} />}
+    </Heading>
+  );
 }
 
 function Summary({ found }: { found: Case }): VNode {
@@ -36,13 +44,14 @@ function Summary({ found }: { found: Case }): VNode {
               <Time at={found.opened_at} /> by {found.opened_by ?? `the flow ${found.flow}`}
             </>,
           ],
+          ["expected loss", count(found.expected_loss)],
           ["escalated by", found.escalated_by],
           [
             "decisions",
             <div class="row">
-              {found.decisions.map((id) => (
+              {found.decisions.map((id, at) => (
                 <a key={id} href={link(["decisions", id])}>
-                  <code>{id}</code>
+                  Decision {at + 1}
                 </a>
               ))}
             </div>,
@@ -76,15 +85,12 @@ function Summary({ found }: { found: Case }): VNode {
   );
 }
 
-function History({ found, unit }: { found: Case; unit: Api["UnitView"] }): VNode {
-  const money = moneyField(
-    useLoad(() => object<Flow>("flow", found.flow), [found.flow], { isFixed: true }).value?.body,
-  );
+function History({ found, decisions, title }: { found: Case; decisions: Api["UnitDecision"][]; title: string }): VNode {
   return (
-    <Card title="History of the unit" side={unit.next && <small>The newest {unit.decisions.length}</small>}>
+    <Card title={title}>
       <Rows
-        name="History of the unit"
-        rows={unit.decisions}
+        name={title}
+        rows={decisions}
         columns={[
           [
             "Time",
@@ -102,17 +108,39 @@ function History({ found, unit }: { found: Case; unit: Api["UnitView"] }): VNode
               </>
             ),
           ],
-          ["Amount", (it) => show(it.input[money] ?? NONE), "number"],
-          ["Reasons", (it) => <small>{it.reasons.slice(0, 2).join(", ")}</small>],
+          ["Amount", (it) => amountOf(flowOf(it.flow), it.input), "number"],
+          ["Why", (it) => <Reasons {...it} />],
         ]}
       />
-      {unit.outcomes.length > 0 && (
-        <>
-          <h3>Outcomes of the unit</h3>
-          <Reported name="Outcomes of the unit" outcomes={unit.outcomes} />
-        </>
-      )}
     </Card>
+  );
+}
+
+const SHOWN = 5;
+const FIELDS_SHOWN = 9;
+
+/** What settles most cases: the reasons, and the facts that the rules with a hit have read. */
+function Brief({ decision }: { decision: Explained }): VNode {
+  const flow = flowOf(decision.flow);
+  const read = decision.hits.flatMap((rule) => rule.reads.map((it) => it.name));
+  const all = Object.keys(decision.input).filter((name) => name !== moneyField(flow) && name !== currencyField(flow));
+  const rank = (name: string): number =>
+    valueOf(decision, name) || flow?.fields[name]?.sensitive ? 0 : read.includes(name) ? 1 : 2;
+  const windows = decision.windows
+    .filter((it) => it.value != null)
+    .sort((left, right) => rank(left.name) - rank(right.name));
+  return (
+    <div class="columns thirds">
+      <Why found={decision} />
+      <Card title="Who and what">
+        <InputFacts of={decision} fields={all.sort((left, right) => rank(left) - rank(right)).slice(0, FIELDS_SHOWN)} />
+      </Card>
+      {windows.length > 0 && (
+        <Card title="Before this request">
+          <Sentences texts={windows.slice(0, SHOWN + 1).map((it) => describeFact(it, flow))} />
+        </Card>
+      )}
+    </div>
   );
 }
 
@@ -125,23 +153,44 @@ function Evidence({
 }): VNode {
   const addNote = (text: string): Promise<void> =>
     post("/v1/cases/{key}/notes", { text }, { key: found.id }).then(reload);
-  const past = (
-    <>
-      {history && <History found={found} unit={history} />}
-      {history?.linked.some((it) => it.units.length) && <SharedValues unit={history} />}
-      <Card title="Similar cases">
-        <CaseRows name="Similar cases" cases={similar} isResolved empty="No resolved case is similar." />
-      </Card>
-      <Summary found={found} />
-    </>
-  );
-  const own = <Comments noun="note" written={notes} onAdd={addNote} shortcut="W" />;
-  if (decision) return <Explanation found={decision} left={past} right={own} />;
+  const reported = history?.outcomes ?? decision?.observed ?? [];
+  const older = history?.decisions.slice(SHOWN) ?? [];
   return (
-    <div class="columns">
-      <div class="stack">{past}</div>
-      {own}
-    </div>
+    <>
+      {decision && <Brief decision={decision} />}
+      <div class="columns">
+        <div class="stack">
+          {history && <History found={found} decisions={history.decisions.slice(0, SHOWN)} title="Newest decisions" />}
+          {reported.length > 0 && (
+            <Card title="Reported so far">
+              <Reported name="Outcomes of the unit" outcomes={reported} />
+            </Card>
+          )}
+        </div>
+        <div class="stack">
+          <Comments noun="note" written={notes} onAdd={addNote} shortcut="W" subject={`case ${found.id}`} />
+          {history && <SharedValues unit={history} isBrief />}
+        </div>
+      </div>
+      <div>
+        {older.length > 0 && (
+          <Fold title="Older decisions">
+            <History found={found} decisions={older} title={plural(older.length, "older decision")} />
+          </Fold>
+        )}
+        {decision && (
+          <Fold title="Score, rules and all fields">
+            <Explanation found={decision} />
+          </Fold>
+        )}
+        <Fold title={plural(similar.length, "similar case")}>
+          <CaseRows name="Similar cases" cases={similar} isResolved empty="No resolved case is similar." />
+        </Fold>
+        <Fold title={`This case, with ${plural(found.reviews.length, "review")}`}>
+          <Summary found={found} />
+        </Fold>
+      </div>
+    </>
   );
 }
 
@@ -155,7 +204,7 @@ function Review({ id }: { id: string }): VNode {
   const reload = (failure?: Failure): void => setLast({ failure });
   return (
     <>
-      <Title id={id} found={loaded.value?.case} />
+      <Title id={id} found={loaded.value?.case} decision={loaded.value?.decision} />
       <Data of={loaded}>
         {(context) => (
           <>
@@ -173,10 +222,13 @@ function Review({ id }: { id: string }): VNode {
 
 function Outline({ id }: { id: string }): VNode {
   const loaded = useLoad(() => get("/v1/cases/{key}", { key: Number(id) }), [id], { everyMs: 5_000 });
+  const key = loaded.value?.decisions.at(-1);
+  const decision = useLoad(async () => (key ? get("/v1/decisions/{key}", { key }) : null), [key], { isFixed: true });
   return (
     <>
-      <Title id={id} found={loaded.value} />
-      <Note tone="plain">Only a reviewer sees the notes and the sensitive fields, and can take the case.</Note>
+      <Title id={id} found={loaded.value} decision={decision.value} />
+      <Data of={decision}>{(found) => found && <Brief decision={found} />}</Data>
+      <Note tone="plain">Only a reviewer sees the notes, and can take the case.</Note>
       <Data of={loaded}>{(found) => <Summary found={found} />}</Data>
     </>
   );

@@ -1,11 +1,11 @@
-// The draft: its difference, its check and its backtest, and the ways to ship it.
-import { applyPatch, structuredPatch } from "diff";
+// A person's edits: their difference, check and backtest, and the ways to ship them.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type Api, type Failure, failureOf, get, may, mayDraft } from "../api";
 import { asText, draft, type Edit, readDraft, readOriginal, setDraft, setEdit, useCheck } from "../draft";
-import { plural, words } from "../format";
+import { words } from "../format";
 import { useLoad } from "../load";
+import { merge } from "../merge";
 import { flows } from "../objects";
 import { go, link, objectLink, route } from "../router";
 import { newName, saveDraft } from "../saved-drafts";
@@ -16,18 +16,6 @@ import { Backtest } from "./backtest";
 import { Remarks } from "./object";
 import { StartExperiment, StartRollout } from "./ship";
 
-/** Applies a person's edit to a newer version. Returns `null` if both changed the same place. */
-function merge(edit: Edit, theirs: Edit["before"]): Edit["after"] | null {
-  const [before, after, newer] = [
-    asText(edit.kind, edit.before),
-    asText(edit.kind, edit.after),
-    asText(edit.kind, theirs),
-  ];
-  if (before === newer) return edit.after;
-  if (typeof theirs !== "string") return null;
-  return applyPatch(newer, structuredPatch("", "", before, after, "", "", { context: 2 })) || null;
-}
-
 function Conflict({ edit }: { edit: Edit }): VNode {
   const { kind, name } = edit;
   const loaded = useLoad(
@@ -37,7 +25,7 @@ function Conflict({ edit }: { edit: Edit }): VNode {
   return (
     <Data of={loaded}>
       {([theirs, { entries }]) => {
-        const merged = merge(edit, theirs.before);
+        const merged = merge(edit.before, edit.after, theirs.before);
         const authors = entries
           .filter((entry) => entry.revision > edit.revision)
           .map((entry) => `${entry.author} (“${entry.why}”)`);
@@ -74,10 +62,10 @@ function OpenDraft(): VNode {
   return (
     <Card>
       <Empty>
-        The draft is empty. Edit a <a href="#/rules">rule</a>, a table, a list or a <a href="#/flags">flag</a>, and it
+        You have no edits. Edit a <a href="#/rules">rule</a>, a table, a list or a <a href="#/flags">flag</a>, and it
         appears here.
       </Empty>
-      <FilePicker label="Or open a downloaded draft" onPick={([file]) => file && open(file)} />
+      <FilePicker label="Or open downloaded edits" onPick={([file]) => file && open(file)} />
       <Failed failure={failure} />
     </Card>
   );
@@ -104,7 +92,7 @@ function SaveForm({ changes, close }: { changes: Api["ObjectChange"][]; close: (
         placeholder="It goes into the history."
       />
       <p>
-        The draft moves from this browser to the cluster, where others can read and approve it. Nothing is published.
+        Your edits move from this browser to the cluster, where others can read and approve them. Nothing is published.
       </p>
     </Form>
   );
@@ -123,11 +111,8 @@ export function ChangePage(): VNode {
   };
   return (
     <>
-      <Heading
-        title="Change"
-        about={`${plural(edits.length, "object")} in your draft. It stays in this browser until you save or ship it.`}
-      >
-        {edits.length > 0 && <button onClick={() => download("draft.json", JSON.stringify(edits))}>Download</button>}
+      <Heading title="My edits" about={"They stay in this browser until you publish them, or save them as a draft."}>
+        {edits.length > 0 && <button onClick={() => download("edits.json", JSON.stringify(edits))}>Download</button>}
         {edits.length > 0 && mayDraft() && (
           <Opens title="Save as a draft" look={may("editor") ? undefined : "primary"} disabled={!changes.length}>
             {(close) => <SaveForm changes={changes} close={close} />}

@@ -1,16 +1,9 @@
-// The cluster: members, storage, actors, keys and alerts.
+// The cluster: members, storage, actors and alerts.
 import type { VNode } from "preact";
-import { type Api, get, objects } from "../api";
+import { type Api, get } from "../api";
 import { bytes, count, NONE, precise, words } from "../format";
 import { useLoad } from "../load";
 import { Badge, Card, Data, Facts, Heading, Notes, Rows, Stats, Time } from "../ui/basics";
-
-interface Key {
-  role: string;
-  flows?: string[];
-  expires?: string;
-  comment?: string;
-}
 
 export function Alerts(): VNode {
   const loaded = useLoad(() => get("/v1/alerts"), [], { everyMs: 15_000, isFixed: true });
@@ -86,7 +79,6 @@ function Members(): VNode {
 
 export function ClusterPage(): VNode {
   const status = useLoad(() => get("/v1/status"), [], { everyMs: 5_000 });
-  const keys = useLoad(() => objects<Key>("key"), []);
   return (
     <>
       <Heading
@@ -137,23 +129,6 @@ export function ClusterPage(): VNode {
                       ["failure", journal.failed ?? log.failed],
                     ]}
                   />
-                </Card>
-                <Card title="Keys in the catalogue">
-                  <Data of={keys}>
-                    {(rows) => (
-                      <Rows
-                        name="Keys"
-                        rows={rows}
-                        columns={[
-                          ["Key", (it) => it.name],
-                          ["Role", ({ body }) => body.role],
-                          ["Flows", ({ body }) => body.flows?.join(", ") ?? "all"],
-                          ["Expires", ({ body }) => body.expires ?? "never"],
-                        ]}
-                      />
-                    )}
-                  </Data>
-                  <pre>verdict admin keys api NAME --role editor</pre>
                 </Card>
               </div>
               <Card title="Actors of this node">

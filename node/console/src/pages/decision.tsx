@@ -3,13 +3,16 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type Api, get, mayDraft } from "../api";
 import { useBacktest } from "../backtests";
-import { command, latency, NONE, plural, show, signed, sum, words } from "../format";
+import { caseLink, casesOf } from "../cases";
+import { latency, NONE, signed, sum, words } from "../format";
 import { useLoad } from "../load";
-import { link, objectLink } from "../router";
+import { amountOf } from "../money";
+import { flowOf } from "../objects";
+import { link, objectLink, ruleLink } from "../router";
 import {
   Badge,
   Card,
-  type Child,
+  Command,
   Data,
   Empty,
   Facts,
@@ -19,21 +22,78 @@ import {
   Notes,
   Rows,
   Select,
-  Steps,
   Time,
-  toneOf,
 } from "../ui/basics";
 import { Span } from "../ui/charts";
-import { UnitLink } from "./decisions";
-import { NewRule } from "./new-rule";
+import { InputFacts, named, unitOf, ValueLink, valueOf } from "../ui/values";
+import { capital, describeFact, describeSource, DONE, phrase, rounded } from "../wording";
+import { Block } from "./block";
+import { NewRule } from "./rule";
 import { AddTest, Reported, WhatIf } from "./what-if";
 
 export type Explained = Api["ExplainedDecision"];
-const values = (named: Api["NamedValue"][]): [string, string][] => named.map(({ name, value }) => [name, show(value)]);
-const ruleLink = (rule: Api["RuleExplained"]): string =>
-  objectLink("rule_set", rule.set.split("@")[0] ?? "", { rule: rule.id });
+const RuleLink = ({ flow, rule }: { flow: string; rule: Api["RuleExplained"] }): VNode => (
+  <a href={ruleLink(flow, rule.set.split("@")[0], rule.id.split("/").at(-1))}>{phrase(rule.id)}</a>
+);
 
-function Waterfall({ points, hits }: Pick<Explained, "points" | "hits">): VNode {
+export const Sentences = ({ texts }: { texts: string[] }): VNode =>
+  texts.length ? (
+    <ul class="bare">
+      {texts.map((text, at) => (
+        <li key={at}>{text}</li>
+      ))}
+    </ul>
+  ) : (
+    <Empty>None.</Empty>
+  );
+
+/** Returns who and how much. */
+export function headline(found: Explained): string {
+  const amount = amountOf(flowOf(found.flow), found.input);
+  return [amount === NONE ? phrase(found.flow) : amount, unitOf(found)?.title].filter(Boolean).join(" from ");
+}
+
+export function Why({ found }: { found: Explained }): VNode {
+  const { principal_reasons = [], abstained = [], degraded = [] } = found.decision as Partial<Api["Decision"]>;
+  const sources = found.outcomes.filter((it) => it.outcome === found.outcome && !it.suppressed).map((it) => it.source);
+  const causes = [
+    ...sources.map((it) => describeSource(it) + (it.startsWith("rule:") ? " asks for it" : "")),
+    ...abstained.map((it) => `Verdict is unsure (${words(it)})`),
+  ];
+  const ordered = principal_reasons.toSorted(
+    (left, right) => Number(sources.includes(right.source)) - Number(sources.includes(left.source)),
+  );
+  const texts = ordered.map(
+    ({ text, code, source }) =>
+      (text ?? phrase(code)) + (source.startsWith("rule:") ? "" : ", as the model weighs it."),
+  );
+  return (
+    <Card title="Why">
+      {degraded.length > 0 && (
+        <Note tone="warn">Partial: this decision was made with {degraded.map(words).join(", ")}.</Note>
+      )}
+      <p>
+        <strong>
+          It was {DONE[found.outcome]}
+          {causes.length > 0 && `, because ${causes.join(", and ")}`}.
+        </strong>{" "}
+        {!!found.points?.score && `Its score is ${found.points.score} of 1,000.`}
+      </p>
+      {texts.length > 0 && <Sentences texts={texts} />}
+    </Card>
+  );
+}
+
+export const BlockOf = ({ found }: { found: Explained }): VNode => (
+  <Block
+    flow={found.flow}
+    valueIn={(field) =>
+      valueOf(found, field) ?? (Array.isArray(found.input[field]) ? undefined : named(field, found.input[field]))
+    }
+  />
+);
+
+function Waterfall({ points, hits, flow }: Explained): VNode {
   if (points?.score == null) return <Empty>This flow gave no score.</Empty>;
   const parts = points.parts
     .filter((part) => part.points)
@@ -48,15 +108,15 @@ function Waterfall({ points, hits }: Pick<Explained, "points" | "hits">): VNode 
   for (const part of parts) add(part.source, part.points ?? 0);
   const rest = points.score - points.base - sum(parts.map((part) => part.points ?? 0));
   if (rest) add(rest > 0 ? "raised by a floor" : "cut by a cap", rest);
-  rows.push({ name: "score", from: 0, to: points.score, colour: "challenge" });
+  rows.push({ name: "score", from: 0, to: points.score, colour: "first" });
   const { medium, high, critical } = points.thresholds;
   const axis: [number, number] = [
     Math.min(0, ...rows.map((row) => row.to)),
     Math.max(1_000, ...rows.map((row) => row.to)),
   ];
-  const named = (source: string): VNode | string => {
+  const titleOf = (source: string): VNode | string => {
     const rule = hits.find((hit) => `rule:${hit.id}` === source);
-    return rule ? <a href={ruleLink(rule)}>{rule.id}</a> : source;
+    return rule ? <RuleLink flow={flow} rule={rule} /> : capital(describeSource(source));
   };
   return (
     <>
@@ -64,7 +124,7 @@ function Waterfall({ points, hits }: Pick<Explained, "points" | "hits">): VNode 
         name="Score"
         rows={rows}
         columns={[
-          ["Source", (row) => named(row.name)],
+          ["Source", (row) => titleOf(row.name)],
           ["From the base to the score", (row) => <Span {...row} axis={axis} marks={[medium, high, critical]} />],
           [
             "Points",
@@ -86,9 +146,9 @@ function RulesCard({ found }: { found: Explained }): VNode {
   const [group, setGroup] = useState<keyof typeof groups>("hits");
   const cause = (rule: Api["RuleExplained"]): string =>
     rule.failing
-      ? `false: ${rule.failing.text}`
+      ? `Not true: ${rule.failing.text}`
       : rule.causes.map((it) => it.text).join("; ") ||
-        rule.reads.map(({ name, value }) => `${name} = ${show(value)}`).join(", ");
+        rule.reads.map((it) => describeFact(it, flowOf(found.flow))).join(". ");
   const options = Object.entries(groups).map(([name, rules]): [string, string] => [name, `${name} (${rules.length})`]);
   return (
     <Card
@@ -103,11 +163,11 @@ function RulesCard({ found }: { found: Explained }): VNode {
             "Rule",
             (rule) => (
               <>
-                <a href={ruleLink(rule)}>{rule.id}</a> {rule.snoozed && <Badge word="snoozed" />}
+                <RuleLink flow={found.flow} rule={rule} /> {rule.snoozed && <Badge word="snoozed" />}
               </>
             ),
           ],
-          ["What it read", (rule) => <code>{cause(rule)}</code>],
+          ["What it read", cause],
         ]}
       />
     </Card>
@@ -123,8 +183,8 @@ function Contributions({ model }: { model: Api["ModelContributions"] }): VNode {
         rows={model.contributions.slice(0, 8)}
         empty={model.unavailable ?? "None."}
         columns={[
-          ["Column", (it) => it.column],
-          ["Value", (it) => it.feature],
+          ["Column", (it) => phrase(it.column)],
+          ["Value", (it) => rounded(it.feature)],
           [
             `Towards ${model.label ?? "unusual"}`,
             (it) => (
@@ -173,132 +233,91 @@ function Blame({ id }: { id: string }): VNode {
         </p>
       )}
       <Notes notes={blame?.notes} />
-      <pre>{command("verdict", "backtest", "--blame", id)}</pre>
+      <Command words={["backtest", "--blame", id]} />
     </Card>
   );
 }
 
-/** A decision in two columns. A page may add its own cards near the top of each. */
-export function Explanation({ found, left, right }: { found: Explained; left?: Child; right?: Child }): VNode {
+export function Explanation({ found }: { found: Explained }): VNode {
   const decision = found.decision as Partial<Api["Decision"]>;
-  const features = found.derived.filter(({ name }) => name.startsWith("features."));
-  const results = found.derived.filter((it) => !features.includes(it) && it.value != null);
-  const why = decision.principal_reasons ?? [];
+  const facts = [...found.windows, ...found.derived].filter((it) => it.value != null);
   return (
-    <>
-      {!!decision.degraded?.length && (
-        <Note tone="warn">Partial: this decision was made with {decision.degraded.map(words).join(", ")}.</Note>
-      )}
-      <Steps
-        steps={[
-          ["Input", plural(Object.keys(found.input).length, "field")],
-          ["Windows", `${plural(found.windows.length, "window")}, ${plural(features.length, "feature")}`],
-          [
-            "Rules",
-            `${found.hits.length} of ${found.hits.length + found.misses.length + found.unknown.length} hit`,
-            found.hits.length ? "warn" : undefined,
-          ],
-          [
-            "Models",
-            results
-              .map(
-                ({ name, value }) =>
-                  `${name.replace("scores.", "")} ${typeof value === "number" ? value.toFixed(2) : show(value)}`,
-              )
-              .join(", ") || "none ran",
-          ],
-          [`Score ${found.points?.score ?? NONE}`, `level ${found.points?.level ?? NONE}`],
-          [
-            found.outcome,
-            [
-              ...found.outcomes.filter((it) => it.outcome === found.outcome && !it.suppressed).map((it) => it.source),
-              ...(decision.abstained ?? []),
-            ].join(", "),
-            toneOf(found.outcome),
-          ],
-        ]}
-      />
-      <div class="columns">
-        <div class="stack">
-          {why.length > 0 && (
-            <Card title="Why">
-              <ul class="bare">
-                {why.map((it) => (
-                  <li key={it.code}>
-                    {it.text ?? it.source} <small>{it.code}</small>
-                  </li>
-                ))}
-              </ul>
-            </Card>
-          )}
-          {left}
-          <Card title="Score">
-            <Waterfall {...found} />
-          </Card>
-          <RulesCard found={found} />
-          {found.models.map((model) => (
-            <Contributions key={model.stage} model={model} />
-          ))}
-        </div>
-        <div class="stack">
-          {right}
-          {(!right || found.observed.length > 0) && (
-            <Card title="Later outcomes">
-              <Reported outcomes={found.observed} />
-            </Card>
-          )}
-          <Card title="Input">
-            <Facts
-              items={[
-                ["unit", <UnitLink unit={found.unit} />],
-                ...Object.entries(found.input).map(([name, value]): [string, string] => [name, show(value)]),
-              ]}
-            />
-          </Card>
-          <Card title="Windows and features">
-            <Facts items={values([...found.windows, ...features])} />
-          </Card>
-          <Card title="Record">
-            <Facts
-              items={[
-                ["id", <code>{found.decision_id}</code>],
-                ["request id", decision.request_id],
-                ["took", latency(decision.took_us)],
-                ["revision", <a href={link(["history"], { revision: found.revision })}>{found.revision}</a>],
-                ...(decision.exposures ?? []).map((it): [string, VNode] => [
-                  it.kind,
-                  <a href={objectLink(it.kind, it.key)}>
-                    {it.key}: {it.arm}
-                  </a>,
-                ]),
-                ...found.flags.map((it): [string, string] => [`flag ${it.key}`, it.variant ?? NONE]),
-              ]}
-            />
-            <pre>{command("verdict", "explain", found.decision_id)}</pre>
-          </Card>
-          <Blame id={found.decision_id} />
-        </div>
+    <div class="columns">
+      <div class="stack">
+        <Why found={found} />
+        <Card title="Score">
+          <Waterfall {...found} />
+        </Card>
+        <RulesCard found={found} />
+        {found.models.map((model) => (
+          <Contributions key={model.stage} model={model} />
+        ))}
       </div>
-    </>
+      <div class="stack">
+        {found.observed.length > 0 && (
+          <Card title="Later outcomes">
+            <Reported outcomes={found.observed} />
+          </Card>
+        )}
+        <Card title="Request">
+          <InputFacts
+            of={found}
+            fields={Object.keys(found.input).sort(
+              (left, right) => Number(!valueOf(found, left)) - Number(!valueOf(found, right)),
+            )}
+          />
+        </Card>
+        <Card title="Before this request">
+          <Sentences texts={facts.map((it) => describeFact(it, flowOf(found.flow)))} />
+        </Card>
+        <Card title="Record">
+          <Facts
+            items={[
+              ["id", <code>{found.decision_id}</code>],
+              ["request id", decision.request_id],
+              ["took", latency(decision.took_us)],
+              ["revision", <a href={link(["history"], { revision: found.revision })}>{found.revision}</a>],
+              ...(decision.exposures ?? []).map((it): [string, VNode] => [
+                it.kind,
+                <a href={objectLink(it.kind, it.key)}>
+                  {it.key}: {it.arm}
+                </a>,
+              ]),
+              ...found.flags.map((it): [string, string] => [`flag ${it.key}`, it.variant ?? NONE]),
+            ]}
+          />
+          <Command words={["explain", found.decision_id]} />
+        </Card>
+        <Blame id={found.decision_id} />
+      </div>
+    </div>
   );
 }
 
 export function DecisionPage({ name }: { name: string }): VNode {
   const loaded = useLoad(() => get("/v1/decisions/{key}", { key: name }), [name], { everyMs: 30_000, isFixed: true });
   const found = loaded.value;
+  const own = useLoad(() => casesOf([name]), [name], { isFixed: true }).value?.[0];
   return (
     <>
       <Heading
-        title="Decision"
+        title={found ? headline(found) : "Decision"}
         about={
           found && (
             <>
-              <Badge word={found.outcome} /> {found.flow} · <Time at={found.received_at} /> ·{" "}
-              <UnitLink unit={found.unit} />
+              <Badge word={found.outcome} /> {words(found.flow)} · <Time at={found.received_at} /> ·{" "}
+              <ValueLink to={unitOf(found)} />
+              {own && (
+                <>
+                  {" "}
+                  · <a href={caseLink(own)}>Case {own.id}</a>
+                </>
+              )}
             </>
           )
         }
       >
+        {found && <BlockOf found={found} />}
         {found && <WhatIf found={found} />}
         {found && mayDraft() && (
           <>

@@ -1,20 +1,34 @@
 // The search for decisions, with a time series and the most frequent values.
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { type Api, get, may } from "../api";
+import { type Api, type Failure, failureOf, may } from "../api";
 import { refreshMs, useCounts } from "../counts";
-import { command, count, NONE, periodOf, plural, short, show, since } from "../format";
+import { count, groupBy, periodOf, plural, show, since, words } from "../format";
 import { useLoad } from "../load";
-import { flows, moneyField } from "../objects";
-import { go, here, link, route } from "../router";
-import type { Parameters } from "../routes";
+import { flowOf, flows, indexedFields, moneyField } from "../objects";
+import { go, here, route } from "../router";
+import { type Found, search, type Search, searchAll, toCsv } from "../search";
 import { Opens } from "../ui/action";
-import { Badge, Card, Data, Empty, Gaps, Heading, Input, PeriodSelect, Rows, Select, Time } from "../ui/basics";
+import {
+  Card,
+  Command,
+  Data,
+  download,
+  Empty,
+  Failed,
+  Gaps,
+  Heading,
+  Input,
+  Note,
+  PeriodSelect,
+  Rows,
+  Select,
+} from "../ui/basics";
 import { OutcomeBars, OUTCOMES, Span } from "../ui/charts";
+import { DecisionRows, LABELS, named, unitOf, valueOf } from "../ui/values";
+import { noun, phrase } from "../wording";
 import { type Chosen, IDS_MAX, OpenCases } from "./open-cases";
 
-type Search = Parameters<"get", "/v1/decisions">;
-type Found = Api["FoundDecision"];
 const FILTERS = [
   "flow",
   "outcome",
@@ -28,59 +42,104 @@ const FILTERS = [
   "score_max",
   "revision",
 ];
-const LABELS: Record<string, string> = { positive: "fraud", negative: "good", unknown: "unknown" };
 const SAMPLE = 300;
-export const REDACTED = "[redacted]";
+const PAGE = 30;
+/** The browser sorts and writes CSV, so both have a limit. */
+const SORTED_MAX = 10_000;
+const DOWNLOADED_MAX = 50_000;
+const amount = (it: Found): number => Number(it.input?.[moneyField(flowOf(it.flow))]) || 0;
+const ORDERS: Record<string, [title: string, rank: (it: Found) => number]> = {
+  "": ["Newest first", () => 0],
+  oldest: ["Oldest first", (it) => Date.parse(it.at)],
+  largest: ["Largest amount first", (it) => -amount(it)],
+  smallest: ["Smallest amount first", amount],
+  score: ["Highest score first", (it) => -(it.score ?? 0)],
+};
 
-export const LabelBadge = ({ label }: { label?: string | null }): VNode =>
-  label && label !== "unknown" ? <Badge word={label} text={LABELS[label]} /> : <>{NONE}</>;
-export const UnitLink = ({ unit }: { unit?: string | null }): VNode =>
-  unit && unit !== REDACTED ? <a href={link(["units", unit])}>{unit}</a> : <>{unit ?? NONE}</>;
-
-function search(query: Search): Promise<Api["DecisionPage"]> {
-  return get("/v1/decisions", { ...query, scope: "cluster", input: true });
+function sorted(decisions: Found[], order = ""): Found[] {
+  const rank = ORDERS[order]?.[1];
+  return rank ? decisions.toSorted((left, right) => rank(left) - rank(right)) : decisions;
 }
 
-/** Reads the pages of a search, until it ends or has too many decisions for cases. */
+/** Returns the start of a day in the browser's time zone. */
+function startOf(day: string, later = 0): string {
+  const date = new Date(`${day}T00:00`);
+  date.setDate(date.getDate() + later);
+  return date.toJSON() ?? day;
+}
+
 async function findAll(query: Search): Promise<Chosen> {
-  const chosen: Chosen = { ids: [] };
-  let cursor: string | null | undefined;
-  do {
-    const page = await get("/v1/decisions", { ...query, scope: "cluster", limit: IDS_MAX, cursor });
-    chosen.ids.push(...page.decisions.map((it) => it.decision_id));
-    if (!chosen.coverage?.missing?.length) chosen.coverage = page;
-    cursor = page.next;
-  } while (cursor && chosen.ids.length <= IDS_MAX);
-  return chosen;
+  const coverage = await searchAll({ ...query, input: false }, IDS_MAX + 1);
+  return { ids: coverage.decisions.map((it) => it.decision_id), coverage };
 }
 
-function TopValues({ found, indexed }: { found: Found[]; indexed: string[] }): VNode {
+function Download({ query, total = 0 }: { query: () => Search; total?: number }): VNode {
+  const [state, setState] = useState<{ read?: number; failure?: Failure; done?: Api["DecisionPage"] }>({});
+  const run = async (): Promise<void> => {
+    setState({ read: 0 });
+    const done =
+      total <= DOWNLOADED_MAX && (await searchAll(query(), DOWNLOADED_MAX + 1, (read) => setState({ read })));
+    if (!done || done.next)
+      throw new Error(`A download has at most ${count(DOWNLOADED_MAX)} decisions. Choose fewer days.`);
+    download(
+      done.missing?.length ? "decisions-partial.csv" : "decisions.csv",
+      toCsv(sorted(done.decisions, route.value.query.order)),
+    );
+    setState({ done });
+  };
+  return (
+    <>
+      <button
+        disabled={state.read !== undefined}
+        onClick={() => void run().catch((error: unknown) => setState({ failure: failureOf(error) }))}
+      >
+        {state.read === undefined ? "Download CSV" : `Read ${count(state.read)} of ${count(total)}…`}
+      </button>
+      <Failed failure={state.failure} />
+      {state.done && <Gaps of={state.done} />}
+    </>
+  );
+}
+
+/** A filter that applies when its input is left, and not at each key. */
+function Limit({ name, label, type }: { name: string; label: string; type: "date" | "number" }): VNode {
+  const applied = route.value.query[name] ?? "";
+  const [value, setValue] = useState(applied);
+  useEffect(() => setValue(applied), [applied]);
+  const apply = ({ target }: Event): void => go(here({ [name]: (target as HTMLInputElement).value, cursor: null }));
+  return (
+    <div onChange={apply}>
+      <Input label={label} type={type} value={value} onChange={setValue} />
+    </div>
+  );
+}
+
+function TopValues({ found }: { found: Found[] }): VNode {
   const fields = [...new Set(found.flatMap((it) => Object.keys(it.input ?? {})))].sort();
   const chosen = route.value.query.top ?? "unit";
   const field = chosen.replace(/^field\./, "");
-  const valuesOf = (it: Found): unknown[] =>
-    chosen === "unit" ? [it.unit] : chosen === "reason" ? it.reasons : [it.input?.[field]];
-  const counts = new Map<string, number>();
-  for (const value of found.flatMap(valuesOf))
-    if (value != null) counts.set(show(value), (counts.get(show(value)) ?? 0) + 1);
-  const top = [...counts].sort((left, right) => right[1] - left[1]).slice(0, 6);
-  const canFilter = (value: string): boolean => value !== REDACTED && (chosen === field || indexed.includes(field));
+  const valuesOf = (it: Found): { title: string; address?: string }[] => {
+    if (chosen === "reason")
+      return it.reasons.map((reason) => ({ title: phrase(reason), address: here({ reason, cursor: null }) }));
+    const value = chosen === "unit" ? unitOf(it) : valueOf(it, field);
+    return value ? [value] : it.input?.[field] == null ? [] : [{ title: show(it.input[field]) }];
+  };
+  const top = groupBy(found.flatMap(valuesOf), (it) => it.address ?? it.title)
+    .slice(0, 6)
+    .map(([, all]) => [all[0], all.length] as const);
   return (
     <>
       <Select
         label={`Among the newest ${count(found.length)}, by`}
         value={chosen}
-        options={["unit", "reason", ...fields.map((name): [string, string] => [`field.${name}`, name])]}
+        options={["unit", "reason", ...fields.map((name): [string, string] => [`field.${name}`, noun(name)])]}
         onChange={(top) => go(here({ top }))}
       />
       <Rows
         name="Top values"
         rows={top}
         columns={[
-          [
-            "Value",
-            ([value]) => (canFilter(value) ? <a href={here({ [chosen]: value, cursor: null })}>{value}</a> : value),
-          ],
+          ["Value", ([value]) => (value?.address ? <a href={value.address}>{value.title}</a> : value?.title)],
           ["Share", ([, times]) => <Span from={0} to={times} axis={[0, top[0]?.[1] ?? 1]} />],
           ["Count", ([, times]) => times, "number"],
         ]}
@@ -103,7 +162,10 @@ function TextFilter({ indexed }: { indexed: string[] }): VNode {
         label="Filter"
         value={name}
         onChange={setName}
-        options={[...FILTERS.slice(3), ...indexed.map((field): [string, string] => [`field.${field}`, field])]}
+        options={[...FILTERS.slice(3), ...indexed.map((field) => `field.${field}`)].map((name): [string, string] => [
+          name,
+          words(name.replace("field.", "")),
+        ])}
       />
       <Input label="Value" value={value} onChange={setValue} required />
       <button>Add filter</button>
@@ -118,31 +180,38 @@ export function DecisionsPage(): VNode {
   const filters = Object.fromEntries(
     Object.entries(query).filter(([name]) => FILTERS.includes(name) || name.startsWith("field.")),
   );
-  const key = JSON.stringify([filters, period]);
-  const counts = useCounts(filters, period);
+  const limits = {
+    amount_min: query.amount_min,
+    amount_max: query.amount_max,
+    until: query.to && startOf(query.to, 1),
+  };
+  const hasDays = !!(query.from || query.to);
+  const asked = (): Search => ({
+    ...filters,
+    ...limits,
+    since: hasDays ? query.from && startOf(query.from) : since(period),
+  });
+  const key = JSON.stringify([filters, limits, period, query.from]);
+  const counts = useCounts(hasDays ? { ...asked(), interval: "1d" } : { ...filters, ...limits }, period);
   const [isPointed, setPointed] = useState(false);
+  const [read, setRead] = useState(0);
   const page = useLoad(
-    () => search({ ...filters, since: since(period), cursor: query.cursor, limit: 30 }),
-    [key, query.cursor],
-    { everyMs: query.cursor ? 0 : Math.min(5_000, refreshMs(period)), isFixed: true },
+    () =>
+      query.order ? searchAll(asked(), SORTED_MAX, setRead) : search({ ...asked(), cursor: query.cursor, limit: PAGE }),
+    [key, !query.order && query.cursor],
+    { everyMs: query.cursor || query.order ? 0 : Math.min(5_000, refreshMs(period)), isFixed: true },
   );
   // The rows stand still while a person aims at one.
   const [still, setStill] = useState(page.value);
   useEffect(() => void ((!isPointed || !page.value || !still) && setStill(page.value)), [page.value, isPointed]);
-  const sample = useLoad(() => search({ ...filters, since: since(period), limit: SAMPLE }), [key], {
+  const sample = useLoad(() => search({ ...asked(), limit: SAMPLE }), [key], {
     isFixed: true,
     delayMs: 200,
   });
   const searched = all?.filter((flow) => !query.flow || flow.name === query.flow) ?? [];
-  const indexed = [
-    ...new Set(
-      searched.flatMap((flow) =>
-        Object.entries(flow.body.fields)
-          .filter(([, it]) => it.indexed)
-          .map(([name]) => name),
-      ),
-    ),
-  ];
+  const indexed = [...new Set(searched.flatMap((flow) => indexedFields(flow.body)))];
+  const first = query.order ? Number(query.cursor) || 0 : 0;
+  const next = query.order ? first + PAGE < (still?.decisions.length ?? 0) && first + PAGE : still?.next;
   const choose = (name: string, label: string, options: (string | [string, string])[]): VNode => (
     <Select
       label={label}
@@ -151,20 +220,16 @@ export function DecisionsPage(): VNode {
       onChange={(value) => go(here({ [name]: value, cursor: null }))}
     />
   );
-  const options = Object.entries(filters).flatMap(([name, value]) =>
-    name.startsWith("field.") ? ["--field", `${name.slice(6)}=${value}`] : [`--${name.replace("_", "-")}`, value],
-  );
-  const money = (it: Found): unknown => it.input?.[moneyField(all?.find((flow) => flow.name === it.flow)?.body)];
+  const options = Object.entries(asked())
+    .filter(([, value]) => value)
+    .flatMap(([name, value]) =>
+      name.startsWith("field.")
+        ? ["--field", `${name.slice(6)}=${value}`]
+        : [`--${name.replace("_", "-")}`, String(value)],
+    );
   return (
     <>
-      <Heading
-        title="Decisions"
-        about={
-          counts.value
-            ? `${plural(counts.value.total.count, "decision")}${counts.value.total.amount ? `, ${short(counts.value.total.amount)} in money` : ""}`
-            : "Of all nodes"
-        }
-      >
+      <Heading title="Decisions" about={counts.value ? plural(counts.value.total.count, "decision") : "Of all nodes"}>
         <a class="button" href={here({ outcome: "approve", label: "positive", cursor: null })}>
           Missed fraud
         </a>
@@ -174,11 +239,7 @@ export function DecisionsPage(): VNode {
         {may("editor") && (
           <Opens title="Open as cases">
             {(close) => (
-              <OpenCases
-                find={() => findAll({ ...filters, since: since(period) })}
-                usual={searched[0]?.body.review?.queue}
-                close={close}
-              />
+              <OpenCases find={() => findAll(asked())} usual={searched[0]?.body.review?.queue} close={close} />
             )}
           </Opens>
         )}
@@ -187,13 +248,17 @@ export function DecisionsPage(): VNode {
         {choose("flow", "Flow", all?.map((flow) => flow.name) ?? [])}
         {choose("outcome", "Outcome", [...OUTCOMES])}
         {choose("label", "Label", Object.entries(LABELS))}
-        <PeriodSelect period={period} />
+        {!hasDays && <PeriodSelect period={period} />}
+        <Limit name="from" label="First day" type="date" />
+        <Limit name="to" label="Last day" type="date" />
+        <Limit name="amount_min" label="Amount from" type="number" />
+        <Limit name="amount_max" label="Amount up to" type="number" />
         <TextFilter indexed={indexed} />
         {Object.entries(filters)
           .filter(([name]) => !FILTERS.slice(0, 3).includes(name))
           .map(([name, value]) => (
             <a key={name} class="button" href={here({ [name]: null, cursor: null })} title="Remove this filter">
-              {name}: {value} ×
+              {words(name.replace("field.", ""))}: {named("", value)?.title} ×
             </a>
           ))}
       </div>
@@ -203,25 +268,38 @@ export function DecisionsPage(): VNode {
             {(found) => (
               <>
                 <Gaps of={found} />
-                <OutcomeBars counts={found} period={period} />
+                <OutcomeBars counts={found} period={hasDays ? undefined : period} />
               </>
             )}
           </Data>
         </Card>
         <Card title="Top values">
           <Data of={sample}>
-            {({ decisions }) =>
-              decisions.length ? <TopValues found={decisions} indexed={indexed} /> : <Empty>None.</Empty>
-            }
+            {({ decisions }) => (decisions.length ? <TopValues found={decisions} /> : <Empty>None.</Empty>)}
           </Data>
         </Card>
       </div>
       <Card
-        title="Newest first"
+        title="Results"
         side={
           <>
-            {query.cursor && <a href={here({ cursor: null })}>Newest</a>}
-            {still?.next && <a href={here({ cursor: still.next })}>Older</a>}
+            {query.cursor && (
+              <a class="button" href={here({ cursor: null })}>
+                First page
+              </a>
+            )}
+            {next && (
+              <a class="button" href={here({ cursor: next })}>
+                Next page
+              </a>
+            )}
+            <Select
+              label="Order"
+              value={query.order ?? ""}
+              options={Object.entries(ORDERS).map(([name, [title]]) => [name, title])}
+              onChange={(order) => go(here({ order, cursor: null }))}
+            />
+            <Download query={asked} total={counts.value?.total.count} />
           </>
         }
       >
@@ -232,49 +310,30 @@ export function DecisionsPage(): VNode {
           onFocusIn={() => setPointed(true)}
           onFocusOut={() => setPointed(false)}
         >
+          {query.order && !page.isCurrent && <small>Read {count(read)} decisions to sort them.</small>}
           <Data of={{ ...page, value: page.value && (still ?? page.value) }}>
             {(found) => (
               <>
                 {!counts.value && <Gaps of={found} />}
-                <Rows
+                {query.order && found.next && (
+                  <Note tone="warn">
+                    Only the newest {count(SORTED_MAX)} decisions are sorted. Narrow the days or the amounts.
+                  </Note>
+                )}
+                <DecisionRows
                   name="Decisions"
-                  rows={found.decisions}
+                  decisions={sorted(found.decisions, query.order).slice(first, first + PAGE)}
                   empty={
                     found.next
-                      ? "None in the newest records. Choose Older to search on."
+                      ? "None in the newest records. The next page searches on."
                       : "No decision matches these filters."
                   }
-                  columns={[
-                    [
-                      "Time",
-                      (it) => (
-                        <a href={link(["decisions", it.decision_id])}>
-                          <Time at={it.at} />
-                        </a>
-                      ),
-                    ],
-                    ["Flow", (it) => it.flow],
-                    ["Outcome", (it) => <Badge word={it.outcome} />],
-                    ["Unit", (it) => (it.erased ? "erased" : <UnitLink unit={it.unit} />)],
-                    ["Amount", (it) => show(money(it) ?? NONE), "number"],
-                    ["Score", (it) => it.score ?? NONE, "number"],
-                    ["Label", (it) => <LabelBadge label={it.label} />],
-                    [
-                      "Reasons",
-                      (it) => (
-                        <small>
-                          {it.unreadable ?? it.reasons.slice(0, 3).join(", ")}
-                          {it.reasons.length > 3 && ` +${it.reasons.length - 3}`}
-                        </small>
-                      ),
-                    ],
-                  ]}
                 />
               </>
             )}
           </Data>
         </div>
-        <pre>{command("verdict", "decisions", ...options, "--since", since(period).slice(0, 16) + ":00Z")}</pre>
+        <Command words={["decisions", ...options]} />
       </Card>
     </>
   );

@@ -5,16 +5,17 @@ import { type Api, may, mayDraft, post, remove, session } from "../api";
 import { draft as edits } from "../draft";
 import { plural } from "../format";
 import { go, link } from "../router";
-import { editable, editInBrowser, noteSaved, type Saved, storeDraft } from "../saved-drafts";
+import { editable, editInBrowser, mergeNewer, noteSaved, type Saved, storeDraft } from "../saved-drafts";
 import { Form, Opens } from "../ui/action";
 import { type Child, Input, Note } from "../ui/basics";
+import { Pace, paceOf } from "./ship";
 
 interface Props {
   saved: Saved;
   /** The content that the person has read; absent while the page does not show it. */
   content?: string;
-  /** The changes, with the revisions of the objects against which the page shows them. */
-  rebased?: Api["ObjectChange"][];
+  /** The flow on which a rollout would run. */
+  flow?: string;
   onSaved: (content: string) => void;
 }
 
@@ -42,7 +43,15 @@ function Verb({
   );
 }
 
-function Publishing({ saved: { name, state, draft }, content = "" }: Props): VNode {
+function Publishing({ saved: { name, state, draft }, content = "", flow }: Props): VNode {
+  const [pace, setPace] = useState("careful");
+  const [others, setOthers] = useState("");
+  const changed = draft.changes.filter((it) => it.kind !== "source");
+  const canRollOut =
+    may("releaser") &&
+    !!flow &&
+    changed.length > 0 &&
+    changed.every((it) => !it.patch && ["rule_set", "flow", "table", "list", "flag", "alias"].includes(it.kind));
   const [time, setTime] = useState("");
   const [emergency, setEmergency] = useState("");
   const publish = (order?: Partial<Api["PublishDraft"]>): Promise<unknown> =>
@@ -63,7 +72,7 @@ function Publishing({ saved: { name, state, draft }, content = "" }: Props): VNo
           <Input label="The emergency" value={emergency} onChange={setEmergency} required autofocus maxLength={2_000} />
         </Verb>
       )}
-      {state !== "outdated" && (
+      {state !== "outdated" && !draft.approvals.some((it) => it.by === session.value?.name && isReady) && (
         <Verb
           title="Approve"
           look={isReady ? undefined : "primary"}
@@ -71,8 +80,7 @@ function Publishing({ saved: { name, state, draft }, content = "" }: Props): VNo
           run={() => post("/v1/drafts/{key}/approve", { content }, { key: name }).then(noteSaved)}
         >
           <p>
-            You approve the content <code>{content?.slice(0, 12)}</code>, which this page shows. The approval ends if
-            the draft or one of its objects changes.
+            You approve the change that this page shows. The approval ends if the draft or one of its objects changes.
           </p>
         </Verb>
       )}
@@ -89,7 +97,17 @@ function Publishing({ saved: { name, state, draft }, content = "" }: Props): VNo
             />
             <p>The cluster then publishes the draft under your name, unless one of its objects has changed.</p>
           </Verb>
-          <Verb title="Publish now" look="primary" disabled={!content} run={() => publish()}>
+          {canRollOut && (
+            <Verb
+              title="Roll out"
+              look="primary"
+              disabled={!content}
+              run={() => publish({ rollout: paceOf(flow, pace, others) })}
+            >
+              <Pace flow={flow} changes={changed} pace={[pace, setPace]} others={[others, setOthers]} />
+            </Verb>
+          )}
+          <Verb title="Publish now" look={canRollOut ? undefined : "primary"} disabled={!content} run={() => publish()}>
             <Note tone="warn">Every node serves the change at once.</Note>
           </Verb>
         </>
@@ -99,11 +117,11 @@ function Publishing({ saved: { name, state, draft }, content = "" }: Props): VNo
 }
 
 export function DraftVerbs(props: Props): VNode | null {
-  const { saved, content, rebased, onSaved } = props;
+  const { saved, content, onSaved } = props;
   const { name, state, draft } = saved;
   if (state === "published" || !mayDraft()) return null;
   const saveAgain = async (): Promise<void> =>
-    onSaved((await storeDraft(name, draft.why, rebased ?? [], content)).draft.content);
+    onSaved((await storeDraft(name, draft.why, await mergeNewer(saved), content)).draft.content);
   const mayReplace = may("editor") || (!draft.schedule && draft.authors.includes(session.value?.name ?? ""));
   return (
     <>
@@ -123,7 +141,7 @@ export function DraftVerbs(props: Props): VNode | null {
       {editable(saved) && (
         <Verb title="Edit" run={() => editInBrowser(saved)}>
           <p>
-            This copies the draft to the page Change. Save it there under {mayReplace ? "the same" : "another"} name.
+            This copies the draft to the page My edits. Save it there under {mayReplace ? "the same" : "another"} name.
           </p>
           {edits.value.length > 0 && (
             <Note tone="warn">You lose your edits of {plural(edits.value.length, "object")} in this browser.</Note>
@@ -131,11 +149,8 @@ export function DraftVerbs(props: Props): VNode | null {
         </Verb>
       )}
       {state === "outdated" && mayReplace && (
-        <Verb title="Save again" look="primary" disabled={!content} run={saveAgain}>
-          <Note tone="warn">
-            The draft replaces the objects as they are now, so it undoes their newer changes.
-            {editable(saved) && " To keep those, choose Edit."}
-          </Note>
+        <Verb title="Merge" look="primary" disabled={!content} run={saveAgain}>
+          <p>This adds the newer changes to the draft. It fails if both alter the same place.</p>
           <p>You become an author. The draft needs a new backtest and new approvals.</p>
         </Verb>
       )}

@@ -7,12 +7,14 @@ import { count, moment, plural, words } from "../format";
 import { useLoad } from "../load";
 import { flows } from "../objects";
 import { link, route } from "../router";
-import { noteSaved, type Saved, toChange } from "../saved-drafts";
-import { Badge, Card, Data, Facts, Heading, Note, Time } from "../ui/basics";
+import { noteSaved, type Saved } from "../saved-drafts";
+import { Badge, Card, Data, Facts, Fold, Heading, Note, Time } from "../ui/basics";
 import { Comments } from "../ui/comments";
 import { Diff } from "../ui/diff";
+import { phrase } from "../wording";
 import { Backtest } from "./backtest";
 import { DraftVerbs } from "./draft-verbs";
+import { RolloutPage } from "./rollouts";
 
 type Change = Api["DraftedChange"];
 /** `at` is the revision from which `before` was read; the newest if absent. */
@@ -53,15 +55,16 @@ function Patch({ change: { name, body } }: { change: Change }): VNode {
   );
 }
 
-/** A text need not agree with the value that nodes serve, so an approver sees both. */
+/** A text need not agree with the value that nodes serve, so an approver reads the value. */
 function Difference({ change }: { change: Compared }): VNode {
   if (change.patch) return <Patch change={change} />;
   const { kind, name, body, before, at } = change;
   const challenger = (kind === "rollout" && (body as { changes?: Change[] } | null)?.changes) || [];
   const whole = <Diff before={asText(kind, before?.body)} after={asText(kind, body)} />;
+  if (kind === "source") return <Fold title={`Comments and layout of ${name.split("/").at(-1)}`}>{whole}</Fold>;
   return (
     <Card
-      title={kind === "source" ? `Text of ${name}` : `${words(kind)} ${name}`}
+      title={`${phrase(kind)} ${name}`}
       side={body == null ? <Badge word="critical" text="deleted" /> : !before && <Badge word="draft" text="new" />}
     >
       {challenger.map((change) => (
@@ -79,6 +82,19 @@ function Difference({ change }: { change: Compared }): VNode {
   );
 }
 
+const STEPS = ["Write", "Backtest", "Approve", "Roll out", "Watch"];
+
+/** The way of a change to all traffic. */
+export const Path = ({ at }: { at: number }): VNode => (
+  <ol class="path" aria-label="Steps of a change">
+    {STEPS.map((title, step) => (
+      <li key={title} aria-current={step === at ? "step" : undefined}>
+        {title}
+      </li>
+    ))}
+  </ol>
+);
+
 function Standing({
   saved: {
     state,
@@ -93,7 +109,7 @@ function Standing({
   if (published) {
     return (
       <Note tone={published.emergency ? "warn" : "good"}>
-        {published.by} published it on <Time at={published.at} />, as{" "}
+        {published.by} {published.rollout ? "started its rollout" : "published it"} on <Time at={published.at} />, as{" "}
         <a href={link(["history"], { revision })}>revision {revision}</a>.
         {published.emergency && ` It had no approval, because of an emergency: “${published.emergency}”`}
       </Note>
@@ -102,8 +118,12 @@ function Standing({
   if (state === "outdated")
     return (
       <Note tone="warn">
-        Somebody has changed {conflicts.map(({ kind, name }) => `${kind}/${name}`).join(", ")} since the draft was
-        saved, so its approvals have ended. The difference is against the objects as they are now.
+        Somebody has changed{" "}
+        {conflicts
+          .map(({ name }) => name.split("/").at(-1))
+          .filter((it, at, all) => all.indexOf(it) === at)
+          .join(", ")}{" "}
+        since the draft was saved, so its approvals have ended. The difference is against the objects as they are now.
       </Note>
     );
   if (state === "waiting")
@@ -120,7 +140,7 @@ function Standing({
 function Evidence({
   saved: {
     state,
-    draft: { authors, content, tests_passed, backtest, approvals },
+    draft: { authors, tests_passed, backtest, approvals },
   },
 }: {
   saved: Saved;
@@ -141,7 +161,6 @@ function Evidence({
         items={[
           ["authors", authors.join(", ")],
           ["approved by", approvers.length ? approvers : "nobody"],
-          ["content", <code title={content}>{content.slice(0, 12)}</code>],
           ["tests", `${count(tests_passed)} passed`],
           [
             "backtest",
@@ -149,7 +168,7 @@ function Evidence({
               ? `${count(backtest.changed)} of ${plural(backtest.decisions, "decision")} of ${backtest.flow} change`
               : "none",
           ],
-          ["period", backtest?.period?.map((at) => moment(at, "day")).join(" to ")],
+          ["period", backtest?.period?.map((at) => moment(at, "minute")).join(" to ")],
           ["frauds caught", backtest && move(backtest.caught)],
           ["false alarms", backtest && move(backtest.false_alarms)],
         ]}
@@ -167,9 +186,6 @@ function Shown({ saved }: { saved: Saved }): VNode {
   // The page follows the catalogue, and nobody must approve what has changed while they were reading.
   const [read, setRead] = useState(draft.content);
   const isRead = read === draft.content;
-  const rebased = compared.value?.map(({ kind, name, before, body }) =>
-    toChange(kind, name, before?.revision ?? 0, body),
-  );
   const all = useLoad(flows, []).value ?? [];
   const named = draft.changes.map(({ body }) => (body as { flow?: string } | null)?.flow).find(Boolean);
   const flow = all.find((it) => it.name === (route.value.query.flow ?? named)) ?? all[0];
@@ -178,20 +194,20 @@ function Shown({ saved }: { saved: Saved }): VNode {
   return (
     <>
       <Heading
-        title={name}
+        title={draft.why.split(". ")[0] ?? name}
         about={
           <>
             <span role="status">
-              <Badge word={state} />
+              <Badge word={state} text={draft.published?.rollout ? "sent to its rollout" : undefined} />
             </span>{" "}
-            {draft.why}
+            {draft.why.split(". ").slice(1).join(". ")} Draft {name}
           </>
         }
       >
         <DraftVerbs
           saved={saved}
           content={isRead && compared.value ? read : undefined}
-          rebased={rebased}
+          flow={flow?.name}
           onSaved={setRead}
         />
       </Heading>
@@ -204,7 +220,9 @@ function Shown({ saved }: { saved: Saved }): VNode {
         </Note>
       )}
       {draft.failure && <Note tone="bad">The publication at the set time failed: {draft.failure}</Note>}
+      <Path at={isOpen ? (["ready", "scheduled"].includes(state) ? 3 : 2) : 4} />
       <Standing saved={saved} />
+      {draft.published?.rollout && <RolloutPage name={name} isPart />}
       <div class="aside">
         <div class="stack">
           <Data of={compared}>
@@ -213,7 +231,12 @@ function Shown({ saved }: { saved: Saved }): VNode {
         </div>
         <div class="stack">
           <Evidence saved={saved} />
-          <Comments noun="comment" written={draft.comments} onAdd={isOpen && mayDraft() ? comment : undefined} />
+          <Comments
+            noun="comment"
+            subject={`draft ${name}`}
+            written={draft.comments}
+            onAdd={isOpen && mayDraft() ? comment : undefined}
+          />
         </div>
       </div>
       {flow && isOpen && state !== "outdated" && (

@@ -1,12 +1,14 @@
 // Experiments: the advice, each metric on one axis, and the verbs of their life cycle.
 import type { VNode } from "preact";
 import { type Api, get, may, object, objects } from "../api";
-import { count, moment, NONE, percent, precise, words } from "../format";
+import { count, moment, NONE, percent, plural, precise, signed, words } from "../format";
 import { useLoad } from "../load";
 import { link } from "../router";
 import { Action } from "../ui/action";
 import { Badge, Card, Data, Empty, Heading, Note, Notes, Rows, Stats, toneOf } from "../ui/basics";
 import { Lines, Span } from "../ui/charts";
+import { capital, phrase } from "../wording";
+import { NewExperiment } from "./ship";
 
 interface Experiment {
   state?: string;
@@ -26,14 +28,16 @@ export function ExperimentsPage(): VNode {
   const all = useLoad(() => objects<Experiment>("experiment"), []);
   return (
     <>
-      <Heading title="Experiments" about="An experiment gives its arms to random units, and measures the difference." />
+      <Heading title="Experiments" about="An experiment gives its arms to random units, and measures the difference.">
+        {may("editor") && <NewExperiment />}
+      </Heading>
       <Card>
         <Data of={all}>
           {(rows) => (
             <Rows
               name="Experiments"
               rows={rows}
-              empty="No experiment yet. Edit a rule or a threshold, and make one on the page Change."
+              empty="No experiment yet."
               columns={[
                 [
                   "Experiment",
@@ -65,7 +69,7 @@ function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
       // The interval of the planned test is the one on which the advice rests.
       const interval = compared.test?.ci ?? compared.anytime?.ci;
       const [low, high] = control && interval ? interval.map((end) => Number(end) / Math.abs(control)) : [];
-      return { metric, compared, control, value: valueOf(compared.arm), low, high };
+      return { metric, compared, control, value: valueOf(compared.arm), interval, low, high };
     }),
   );
   const reach = Math.min(
@@ -82,7 +86,7 @@ function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
           "Metric",
           ({ metric, compared }) => (
             <>
-              {metric.metric}
+              {phrase(metric.metric)}
               <br />
               <small>
                 {metric.role}, {compared.arm}, should {metric.direction}
@@ -93,7 +97,7 @@ function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
         ["Control", (row) => precise(row.control), "number"],
         ["Arm", (row) => precise(row.value), "number"],
         [
-          `Change, on an axis from −${percent(reach)} to +${percent(reach)}`,
+          "Lower or higher than the control",
           ({ low, high, compared }) =>
             low === undefined || high === undefined ? (
               <small>{compared.test?.reason ?? compared.reason ?? "No interval yet."}</small>
@@ -107,11 +111,26 @@ function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
               />
             ),
         ],
-        ["Interval", ({ low, high }) => (low === undefined ? NONE : `${percent(low)} to ${percent(high)}`), "number"],
+        [
+          "Likely difference",
+          ({ interval }) => (interval ? interval.map((end) => signed(Number(end))).join(" to ") : NONE),
+          "number",
+        ],
         ["Finding", ({ compared }) => <Badge word={compared.test?.finding ?? "pending"} />],
       ]}
     />
   );
+}
+
+function timeLeft({
+  state,
+  progress: { days_to_go, units_planned, reason },
+}: Api["ExperimentResult"]): [string, string] {
+  if (state !== "running") return ["none", `It is ${state}.`];
+  const goal = `until ${count(units_planned)} units have a result`;
+  if (days_to_go == null) return ["not known yet", units_planned ? goal : capital(reason ?? "")];
+  const time = days_to_go < 1 ? plural(Math.ceil(days_to_go * 24), "hour") : plural(Math.ceil(days_to_go), "day");
+  return [days_to_go > 0 ? `about ${time}` : "none", goal];
 }
 
 function Result({ name }: { name: string }): VNode {
@@ -125,19 +144,20 @@ function Result({ name }: { name: string }): VNode {
         const series = arms.flatMap(({ arm }, at) =>
           ["lower", "upper"].map((name, end) => ({
             name: `${arm}, ${name} end`,
-            colour: ["challenge", "review", "decline"][at % 3] ?? "",
+            colour: ["first", "second", "edge"][at % 3] ?? "",
             values: result.timeline.map((point) => point.intervals[at]?.[end]),
           })),
         );
         return (
           <>
             <Note tone={result.recommendation.action === "none" ? "plain" : toneOf(result.recommendation.action)}>
-              <strong>{result.recommendation.sentence}</strong>
+              <strong>{words(result.recommendation.sentence.replace(/, adjusted p [^)]*/g, ""))}</strong>
             </Note>
             <Notes notes={result.notes} tone="warn" />
             <Stats
               items={[
-                ["Units", count(result.units), words(result.method)],
+                ["Time left", ...timeLeft(result)],
+                ["Units", count(result.units), `${count(result.progress.units_mature)} with a result`],
                 ...result.arms.map((it): [string, string, string] => [
                   `Arm ${it.arm}`,
                   count(it.units),

@@ -8,7 +8,8 @@ import { useLoad } from "../load";
 import type { Flag } from "../objects";
 import { link } from "../router";
 import { Action } from "../ui/action";
-import { Area, Badge, Card, Data, Facts, Heading, Input, Note, Rows, Select } from "../ui/basics";
+import { Area, Badge, Card, Data, Facts, Fold, Heading, Input, Note, Rows, Select } from "../ui/basics";
+import { describeTargeting } from "../wording";
 import { Remarks } from "./object";
 import { NewObject } from "./rules";
 
@@ -169,18 +170,22 @@ function Settings({ flag, onEdit }: { flag: Flag; onEdit?: (flag: Flag) => void 
             />
           ))}
       </div>
-      <JsonArea
-        label="Targeting, in JsonLogic"
-        readOnly={!onEdit}
-        value={flag.targeting}
-        onChange={(targeting) => set({ targeting })}
-      />
-      <JsonArea
-        label="Variants"
-        readOnly={!onEdit}
-        value={flag.variants}
-        onChange={(variants) => set({ variants: variants as Fields })}
-      />
+      {flag.targeting != null && <p>Targeting: {describeTargeting(flag.targeting)}.</p>}
+      <Fold title="Targeting and variants as JSON">
+        {" "}
+        <JsonArea
+          label="Targeting, in JsonLogic"
+          readOnly={!onEdit}
+          value={flag.targeting}
+          onChange={(targeting) => set({ targeting })}
+        />
+        <JsonArea
+          label="Variants"
+          readOnly={!onEdit}
+          value={flag.variants}
+          onChange={(variants) => set({ variants: variants as Fields })}
+        />
+      </Fold>
     </Card>
   );
 }
@@ -206,7 +211,7 @@ function Editing({ original }: { original: Original }): VNode {
     <div class="aside">
       <Settings flag={flag} onEdit={mayDraft() ? (after) => setEdit(edit ?? original, { ...after }) : undefined} />
       <div class="stack">
-        <Card title={edit ? "Try your draft" : "Try a context"}>
+        <Card title={edit ? "Try your edit" : "Try a context"}>
           <JsonArea label="Context" value={context} onChange={setContext} />
           <Data of={trial}>
             {(found) => (

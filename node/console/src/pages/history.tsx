@@ -6,6 +6,7 @@ import { asText } from "../draft";
 import { plural, words } from "../format";
 import { findKind, isEditedAsText, kinds } from "../kinds";
 import { useLoad } from "../load";
+import { isSession } from "../objects";
 import { go, here, link, objectLink, route } from "../router";
 import { Action } from "../ui/action";
 import { Card, Data, Empty, Heading, Note, Select, Time } from "../ui/basics";
@@ -156,7 +157,7 @@ export function HistoryPage(): VNode {
                 <Empty>No change of an object is here. One of comments alone is under “Comments and layout”.</Empty>
               </Card>
             )}
-            {byRevision(entries).map((it) => (
+            {byRevision(query.kind || query.revision ? entries : entries.filter((it) => !isSession(it))).map((it) => (
               <Revision key={it.head.revision} {...it} isChosen={!!query.revision} />
             ))}
             {next && (

@@ -2,13 +2,28 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type Api, get, may, object, objects, post } from "../api";
-import { bytes, count, latency, moment, NONE, percent, precise, sum, words } from "../format";
+import { bytes, count, latency, moment, NONE, percent, plural, precise, sum, words } from "../format";
 import { useLoad } from "../load";
-import { link } from "../router";
+import { go, here, link, route } from "../router";
 import { tar } from "../tar";
 import { Action, ChangeForm, Opens } from "../ui/action";
-import { Badge, Card, Data, Facts, FilePicker, Gaps, Heading, Input, Notes, Rows, Stats, Time } from "../ui/basics";
+import {
+  Badge,
+  Card,
+  Data,
+  Facts,
+  FilePicker,
+  Gaps,
+  Heading,
+  Input,
+  Notes,
+  Rows,
+  Select,
+  Stats,
+  Time,
+} from "../ui/basics";
 import { Lines, Span } from "../ui/charts";
+import { phrase } from "../wording";
 
 type Model = Api["ModelObject"];
 const JOB_VERBS: Record<string, string[]> = {
@@ -154,8 +169,45 @@ export function ModelsPage(): VNode {
   );
 }
 
+const SPANS: [string, string][] = [
+  ["1h", "Last hour"],
+  ["6h", "Last 6 hours"],
+  ["24h", "Last 24 hours"],
+  ["48h", "Last 48 hours"],
+  ["90d", "All that nodes keep"],
+];
+
+function Shift({ feature: { name, bins } }: { feature: Api["FeatureDrift"] }): VNode {
+  const top = Math.max(...bins.flatMap((it) => [it.reference, it.current]));
+  const bar = (share: number, colour: string): VNode => (
+    <>
+      {percent(share)}
+      <Span from={0} to={share} axis={[0, top]} colour={colour} />
+    </>
+  );
+  return (
+    <Opens title={phrase(name)} look="link">
+      {(close) => (
+        <>
+          <Rows
+            name="Shares"
+            rows={bins}
+            columns={[
+              ["Values", (it) => it.label],
+              ["In the reference", (it) => bar(it.reference, "edge")],
+              ["Now", (it) => bar(it.current, "first")],
+            ]}
+          />
+          <button onClick={close}>Close</button>
+        </>
+      )}
+    </Opens>
+  );
+}
+
 function Monitoring({ name }: { name: string }): VNode {
-  const loaded = useLoad(() => get("/v1/models/{name}/monitoring", { name, last: "48h" }), [name], {
+  const { last = "48h" } = route.value.query;
+  const loaded = useLoad(() => get("/v1/models/{name}/monitoring", { name, last }), [name, last], {
     everyMs: 30_000,
     isFixed: true,
   });
@@ -164,13 +216,13 @@ function Monitoring({ name }: { name: string }): VNode {
       {(found) => {
         const features = found.drift?.features.toSorted((left, right) => (right.psi ?? 0) - (left.psi ?? 0)) ?? [];
         const series = [
-          { name: "AUC", colour: "challenge", values: found.windows.map((it) => it.realised?.auc) },
+          { name: "AUC", colour: "first", values: found.windows.map((it) => it.realised?.auc) },
           {
             name: "average precision",
-            colour: "decline",
+            colour: "second",
             values: found.windows.map((it) => it.realised?.average_precision),
           },
-          { name: "mean score", colour: "approve", values: found.windows.map((it) => it.scores?.mean) },
+          { name: "mean score", colour: "edge", values: found.windows.map((it) => it.scores?.mean) },
         ];
         return (
           <>
@@ -178,9 +230,13 @@ function Monitoring({ name }: { name: string }): VNode {
             <Notes notes={found.notes} />
             <Stats
               items={[
-                ["Calls in 48 hours", count(found.requests), `${count(found.errors)} errors`],
+                ["Calls", count(found.requests), `${count(found.errors)} errors`],
                 ["Latency, p99", latency(found.latency_us?.p99)],
-                ["AUC on labels", precise(found.realised?.auc), `${count(found.realised?.n ?? 0)} labelled`],
+                [
+                  "Quality (AUC; 0.5 is chance)",
+                  precise(found.realised?.auc),
+                  `${plural(found.realised?.n ?? 0, "label")}, also of earlier calls`,
+                ],
                 ["Drifted columns", percent(found.drift?.drifted_share)],
               ]}
             />
@@ -195,10 +251,11 @@ function Monitoring({ name }: { name: string }): VNode {
               <Card title="Drift by column">
                 <Rows
                   name="Drift"
+                  keyOf={(it) => it.name}
                   rows={features}
                   empty="No drift is measured: the model has no reference profile, or no traffic."
                   columns={[
-                    ["Column", (it) => it.name],
+                    ["Column", (it) => <Shift feature={it} />],
                     [
                       "Distance",
                       (it) => <Span from={0} to={it.psi ?? 0} axis={[0, Math.max(0.3, features[0]?.psi ?? 0)]} />,
@@ -222,6 +279,12 @@ export function ModelPage({ name }: { name: string }): VNode {
   return (
     <>
       <Heading title={name} about="Model">
+        <Select
+          label="Period"
+          value={route.value.query.last ?? "48h"}
+          options={SPANS}
+          onChange={(last) => go(here({ last }))}
+        />
         <a class="button" href={link(["history"], { kind: "model", name })}>
           Versions in the history
         </a>

@@ -320,7 +320,8 @@ export function ObjectPage({ name }: { name: string }): VNode {
         title={name}
         about={
           <>
-            {words(kind)} {loaded.value?.revision === 0 && "that does not exist yet"} {edit && <Badge word="draft" />}
+            {words(kind)} {loaded.value?.revision === 0 && "that does not exist yet"}{" "}
+            {edit && <Badge word="draft" text="edited" />}
           </>
         }
       >
@@ -333,6 +334,11 @@ export function ObjectPage({ name }: { name: string }): VNode {
             onClick={() => confirm(`Discard your edits of ${name}?`) && setEdit(edit, edit.before)}
           >
             Discard
+          </button>
+        )}
+        {!edit && mayDraft() && loaded.value?.revision === 0 && (
+          <button class="primary" onClick={() => loaded.value && setEdit(loaded.value, template(loaded.value))}>
+            Add to my edits
           </button>
         )}
         {draft.value.length > 0 && (

@@ -1,56 +1,85 @@
 // The overview: how one flow is doing, and what is going on in the cluster.
 import type { VNode } from "preact";
-import { get, objects } from "../api";
+import { type Api, get, objects } from "../api";
 import { frauds, fraudShare, useCounts } from "../counts";
-import { count, latency, percent, type Period, periodOf, plural, short } from "../format";
+import { count, percent, type Period, periodOf, plural, words } from "../format";
+import { hasEditor } from "../kinds";
 import { useLoad } from "../load";
-import { blindSpots, flows } from "../objects";
+import { findCurrencies } from "../money";
+import { blindSpots, type Flow, flowOf, flows } from "../objects";
 import { go, here, link, route } from "../router";
-import { Badge, Card, Data, Empty, Gaps, Heading, Notes, PeriodSelect, Rows, Select, Stats, Time } from "../ui/basics";
-import { Bars, intervalsOf, OutcomeBars } from "../ui/charts";
+import { awaitingMe } from "../saved-drafts";
+import {
+  Badge,
+  Card,
+  Data,
+  Empty,
+  Gaps,
+  Heading,
+  Note,
+  Notes,
+  PeriodSelect,
+  Rows,
+  Select,
+  Stats,
+  Time,
+} from "../ui/basics";
+import { Bars, intervalsOf, OutcomeBars, OUTCOMES } from "../ui/charts";
+import { capital } from "../wording";
 import { Alerts } from "./cluster";
 import { byRevision } from "./history";
 import { isLive } from "./rollouts";
 
 function Figures({ flow, period }: { flow: string; period: Period }): VNode {
   const counts = useCounts({ flow }, period);
-  const times = useLoad(() => get("/v1/flows/{name}/monitoring", { name: flow, last: "1h" }), [flow], {
-    everyMs: 30_000,
-  }).value?.latency_us;
+  const main = useLoad(() => findCurrencies(flowOf(flow) as Flow, {}), [flow], { isFixed: true }).value?.[0];
+  const ofMain = useCounts({ flow, ...main?.[1] }, period).value;
+  const queue = useLoad(() => get("/v1/queues"), [], { everyMs: 15_000 }).value?.queues.find(
+    (it) => it.definition.queue === flowOf(flow)?.review?.queue,
+  );
   return (
     <Data of={counts}>
       {(found) => {
         const { total } = found;
         const share = (outcome: string): string => percent((total.outcomes[outcome]?.count ?? 0) / total.count);
-        const { labels, found: intervals } = intervalsOf(found, period);
-        const series = [
-          { name: "stopped or checked", colour: "approve", values: intervals.map((it) => frauds(it, false, "amount")) },
-          { name: "approved", colour: "decline", values: intervals.map((it) => frauds(it, true, "amount")) },
-        ];
+        const { labels, found: intervals } = intervalsOf(ofMain ?? found, period);
+        const series = OUTCOMES.map((outcome) => ({
+          name: outcome,
+          colour: outcome,
+          values: intervals.map(
+            (it) => it?.groups.find((group) => group.label === "positive" && group.outcome === outcome)?.amount,
+          ),
+        }));
         const missed = link(["decisions"], { flow, period, outcome: "approve", label: "positive" });
         return (
           <>
             <Gaps of={found} />
             <Stats
               items={[
-                ["Decisions", count(total.count), `${short(total.amount)} in money`],
+                ["Decisions", count(total.count), <a href={link(["week"], { flow })}>The money of this week</a>],
                 ["Approval rate", share("approve"), `${share("decline")} declined`],
                 ["Review rate", share("review"), `${share("challenge")} challenged`],
                 ["Fraud rate", percent(fraudShare(total.labels)), "of labelled decisions"],
                 [
-                  "Money in missed fraud",
-                  short(frauds(total, true, "amount")),
+                  "Frauds missed",
+                  percent(frauds(total, true, "count") / (total.labels.positive?.count ?? 0)),
                   <a href={missed}>{plural(frauds(total, true, "count"), "missed fraud")}</a>,
                 ],
-                ["Latency, p99", latency(times?.p99), "in the last hour"],
+                [
+                  "Open cases",
+                  count(queue?.open),
+                  queue && <a href={link(["cases", queue.definition.queue ?? ""])}>{count(queue.overdue)} overdue</a>,
+                ],
               ]}
             />
             <div class="columns">
               <Card title="Decisions" side={<a href={link(["decisions"], { flow, period })}>Search</a>}>
                 <OutcomeBars counts={found} period={period} />
               </Card>
-              <Card title="Money in fraud">
-                {total.labels.positive ? (
+              <Card title={`Fraud by its outcome${main?.[0] ? ` (${main[0]})` : ""}`}>
+                {!main || !ofMain ? (
+                  <div class="loading" />
+                ) : total.labels.positive ? (
                   <Bars name="Money in fraud over time" labels={labels} series={series} />
                 ) : (
                   <Empty>No fraud is known in this period.</Empty>
@@ -89,10 +118,25 @@ async function running(): Promise<[name: string, address: string, kind: string, 
   ];
 }
 
+/** Returns the newest changes of what decides. Sign-ons, comments and the steps of rollouts are none. */
+async function latestChanges(): Promise<{ entries: Api["HistoryEntry"][] }> {
+  const isShown = ({ kind }: Api["HistoryEntry"]): boolean =>
+    hasEditor(kind) || ["flag", "model", "alias", "experiment", "rollout"].includes(kind);
+  const entries: Api["HistoryEntry"][] = [];
+  let cursor: string | null | undefined;
+  for (let pages = 0; pages < 10 && (cursor || !pages) && byRevision(entries).length <= 5; pages++) {
+    const page = await get("/v1/history", { limit: 200, bodies: false, cursor });
+    entries.push(...page.entries.filter(isShown));
+    cursor = page.next;
+  }
+  return { entries };
+}
+
 export function OverviewPage(): VNode {
   const all = useLoad(flows, []);
   const trials = useLoad(running, []);
-  const history = useLoad(() => get("/v1/history", { limit: 60, bodies: false }), []);
+  const history = useLoad(latestChanges, []);
+  const waiting = useLoad(awaitingMe, []).value ?? [];
   const period = periodOf(route.value.query.period);
   const flow = route.value.query.flow ?? all.value?.[0]?.name;
   return (
@@ -106,6 +150,11 @@ export function OverviewPage(): VNode {
         />
         <PeriodSelect period={period} />
       </Heading>
+      {waiting.slice(0, 3).map((it) => (
+        <Note key={it.name}>
+          {it.draft.authors.at(-1)} asks for your approval: <a href={link(["drafts", it.name])}>{it.draft.why}</a>
+        </Note>
+      ))}
       <Notes tone="warn" notes={all.value?.filter((it) => it.name === flow).flatMap(blindSpots)} />
       <Data of={all}>
         {() =>
@@ -146,12 +195,15 @@ export function OverviewPage(): VNode {
               <ul class="bare">
                 {byRevision(entries)
                   .slice(0, 5)
-                  .map(({ head }) => (
+                  .map(({ head, entries }) => (
                     <li key={head.revision}>
-                      <a href={link(["history"], { revision: head.revision })}>{head.why}</a>
+                      <a href={link(["history"], { revision: head.revision })}>{capital(head.why)}</a>
                       <br />
                       <small>
-                        {head.kind}/{head.name} · {head.author} · <Time at={head.at} />
+                        {head.author.includes(":") ? "Verdict" : head.author}{" "}
+                        {head.after ? (head.before ? "changed" : "added") : "removed"} the {words(head.kind)}{" "}
+                        {head.name}
+                        {entries.length > 1 && ` and ${entries.length - 1} more`} · <Time at={head.at} />
                       </small>
                     </li>
                   ))}

@@ -1,15 +1,35 @@
 // Queues: their backlogs, their cases, and the work of their reviewers.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, get, session } from "../api";
+import { type Api, get, may, mayDraft, objects, post, session } from "../api";
 import { type Case, caseLink, isMine, notice, takeNext } from "../cases";
 import { count, duration, NONE, percent, periodOf, since, words } from "../format";
 import { useLoad } from "../load";
-import { link, objectLink, route } from "../router";
-import { Badge, Card, Data, Gaps, Heading, Note, PeriodSelect, Rows, Stats, Tabs, Time } from "../ui/basics";
+import { amountOf } from "../money";
+import { flowOf, type Key } from "../objects";
+import { here, link, objectLink, route } from "../router";
+import type { Found } from "../search";
+import { Form, Opens } from "../ui/action";
+import {
+  Badge,
+  Card,
+  type Column,
+  Data,
+  Gaps,
+  Heading,
+  Input,
+  Note,
+  PeriodSelect,
+  Rows,
+  Stats,
+  Tabs,
+  Time,
+} from "../ui/basics";
 import { Shortcut } from "../ui/shortcut";
+import { Reasons, unitOf, ValueLink } from "../ui/values";
+import { lastResult } from "../undo";
 
-const LISTED = 50;
+const LISTED = 25;
 const REFRESH = { everyMs: 5_000 };
 
 export const Notice = (): VNode => (
@@ -45,33 +65,97 @@ export function CaseState({ of }: { of: Case }): VNode {
     <>
       <Badge word={of.state} /> {isPast(of.due_at) && <Badge word="overdue" />}{" "}
       {of.escalated_by && <Badge word="warning" text="escalated" />}{" "}
-      {of.lease && !isPast(of.lease.until) && `held by ${isMine(of) ? "you" : of.lease.reviewer}`}
+      {of.lease && !isPast(of.lease.until) && `held by ${isMine(of) ? "you" : of.lease.reviewer}`}{" "}
+      {of.assignee && `assigned to ${of.assignee === session.value?.name ? "you" : of.assignee}`}
     </>
   );
 }
 
-export function CaseRows({
-  name,
-  cases,
-  isResolved,
-  empty,
-}: {
+function AssignForm({ found, onDone, close }: { found: Case; onDone: () => void; close: () => void }): VNode {
+  const [to, setTo] = useState(found.assignee ?? "");
+  const keys = useLoad(() => objects<Key>("key"), [], { isFixed: true }).value;
+  const reviewers = keys
+    ?.filter(({ body }) => !body.group && (body.cases || ["reviewer", "operator"].includes(body.role)))
+    .map((it) => it.body.person ?? it.name);
+  return (
+    <Form
+      verb="Assign"
+      close={close}
+      onSubmit={() => post("/v1/cases/{key}:assign", { to: to.trim() || null }, { key: found.id }).then(onDone)}
+    >
+      <Input
+        label="Reviewer, or empty for anybody"
+        value={to}
+        onChange={setTo}
+        list="reviewers"
+        autofocus
+        maxLength={64}
+      />
+      <datalist id="reviewers">
+        {[...new Set(reviewers)].map((name) => (
+          <option key={name} value={name} />
+        ))}
+      </datalist>
+      {to && reviewers && !reviewers.some((name) => name.startsWith(to.trim())) && (
+        <Note tone="warn">No reviewer of this name has a key or a session. Check the spelling.</Note>
+      )}
+      <p>Case {found.id} is this person's next one. Others get it once it is overdue.</p>
+    </Form>
+  );
+}
+
+export const Assign = (props: { found: Case; onDone: () => void }): VNode | null =>
+  may("reviewer") ? <Opens title="Assign">{(close) => <AssignForm {...props} close={close} />}</Opens> : null;
+
+interface RowsProps {
   name: string;
   cases: Case[];
-  isResolved: boolean;
   empty: string;
-}): VNode {
+  isResolved?: boolean;
+  /** The newest decision of each case. */
+  summaries?: Found[];
+  onAssigned?: () => void;
+}
+
+export function CaseRows({ name, cases, isResolved, empty, summaries, onAssigned }: RowsProps): VNode {
+  const rows = cases.map((it) => ({
+    ...it,
+    newest: summaries?.find((one) => one.decision_id === it.decisions.at(-1)),
+  }));
+  type Columns = Column<(typeof rows)[number]>[];
+  const about: Columns = [
+    ["Who", ({ newest }) => <ValueLink to={newest && unitOf(newest)} />],
+    [
+      "Amount",
+      (it) => (
+        <>
+          {amountOf(flowOf(it.flow), it.newest?.input)}{" "}
+          {it.decisions.length > 1 && <small>and {it.decisions.length - 1} more</small>}
+        </>
+      ),
+      "number",
+    ],
+    [
+      "Why",
+      ({ newest }) => (newest ? <Reasons {...newest} /> : <small>This node cannot read the decision now.</small>),
+    ],
+  ];
+  const verbs: Columns =
+    onAssigned && !isResolved && may("reviewer")
+      ? [["Reviewer", (it) => <Assign found={it} onDone={onAssigned} />]]
+      : [];
   return (
     <Rows
       name={name}
-      rows={cases}
+      rows={rows}
       empty={empty}
+      keyOf={(it) => it.id}
       columns={[
         ["Case", (it) => <a href={caseLink(it)}>Case {it.id}</a>],
+        ...(summaries ? about : []),
         [isResolved ? "Resolution" : "State", (it) => <CaseState of={it} />],
         [isResolved ? "Resolved" : "Due", (it) => <Time at={(isResolved && it.reviews.at(-1)?.at) || it.due_at} />],
-        ["Decisions", (it) => it.decisions.length, "number"],
-        ["Expected loss", (it) => count(it.expected_loss), "number"],
+        ...verbs,
       ]}
     />
   );
@@ -86,7 +170,12 @@ export function QueuesPage(): VNode {
   );
   return (
     <>
-      <Heading title="Cases" about="A case holds the decisions of one unit that wait for a person.">
+      <Heading title="Cases" about="A case holds the decisions of one customer that wait for a person.">
+        {mayDraft() && (
+          <a class="button" href="#/rules?tab=queue">
+            Edit queues
+          </a>
+        )}
         {all.value?.queues.length === 1 && (
           <NextCase queue={all.value.queues[0]?.definition.queue ?? ""} shortcut="N" />
         )}
@@ -118,31 +207,49 @@ export function QueuesPage(): VNode {
           )}
         </Data>
       </Card>
+      {session.value?.reviews && (
+        <Card title="My cases">
+          <Cases tab="mine" />
+        </Card>
+      )}
     </>
   );
 }
 
-function Cases({ queue, isResolved }: { queue: string; isResolved: boolean }): VNode {
+function Cases({ queue, tab }: { queue?: string; tab: string }): VNode {
+  const { cursor } = route.value.query;
+  const [changed, setChanged] = useState({});
+  const isResolved = tab === "resolved";
+  const filter = isResolved ? { state: "resolved" as const } : { only: tab as Api["CaseFilter"] };
   const listed = useLoad(
-    () => get("/v1/cases", { queue, state: isResolved ? "resolved" : "open", limit: LISTED }),
-    [queue, isResolved],
-    REFRESH,
+    () => get("/v1/cases", { queue, ...filter, cursor, summaries: true, limit: LISTED }),
+    [queue, tab, cursor, changed, lastResult.value],
+    { everyMs: 10_000, isFixed: true },
   );
   return (
     <Data of={listed}>
-      {({ cases }) => (
+      {({ cases, summaries = [], next }) => (
         <>
           <CaseRows
             name="Cases"
             cases={cases}
+            summaries={summaries}
             isResolved={isResolved}
-            empty={isResolved ? "No case is resolved yet." : "No case waits."}
+            onAssigned={() => setChanged({})}
+            empty={isResolved ? "No case is resolved yet." : "No case waits here."}
           />
-          {cases.length === LISTED && (
-            <small>
-              The {isResolved ? "newest" : "first"} {LISTED} are shown.
-            </small>
-          )}
+          <div class="row">
+            {cursor && (
+              <a class="button" href={here({ cursor: null })}>
+                First page
+              </a>
+            )}
+            {next && (
+              <a class="button" href={here({ cursor: next })}>
+                Next page
+              </a>
+            )}
+          </div>
         </>
       )}
     </Data>
@@ -216,18 +323,16 @@ export function QueuePage({ name }: { name: string }): VNode {
             <Tabs
               tabs={[
                 ["", "Waiting"],
+                ["mine", "My cases"],
+                ["free", "Unassigned"],
+                ["overdue", "Overdue"],
+                ["escalated", "Escalated"],
                 ["resolved", "Resolved"],
                 ["reviewers", "Reviewers"],
               ]}
               current={tab}
             />
-            <Card>
-              {tab === "reviewers" ? (
-                <Reviewers report={report} />
-              ) : (
-                <Cases queue={name} isResolved={tab === "resolved"} />
-              )}
-            </Card>
+            <Card>{tab === "reviewers" ? <Reviewers report={report} /> : <Cases queue={name} tab={tab} />}</Card>
           </>
         )}
       </Data>

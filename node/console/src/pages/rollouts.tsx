@@ -32,7 +32,7 @@ export function RolloutsPage(): VNode {
             <Rows
               name="Rollouts"
               rows={rollouts}
-              empty="No rollout yet. Edit something, and roll it out from the page Change."
+              empty="No rollout yet. Roll out a draft, or your edits."
               columns={[
                 [
                   "Rollout",
@@ -60,7 +60,7 @@ export function RolloutsPage(): VNode {
 function verbsOf(report: Api["RolloutReport"]): [verb: string, title: string, effect: string][] {
   const abort: [string, string, string] = [
     "abort",
-    report.phase === "completed" ? "Roll back" : "Abort",
+    "Roll back",
     "All traffic returns to what was served before this rollout.",
   ];
   if (!isLive(report))
@@ -98,7 +98,7 @@ function Report({ report }: { report: Api["RolloutReport"] }): VNode {
   ]);
   const objects = report.challenger.map((id) => (
     <a key={id} href={objectLink(id.split("/")[0] ?? "", id.slice(id.indexOf("/") + 1).split(" ")[0] ?? "")}>
-      {id}{" "}
+      {words(id.replace("/", " "))}{" "}
     </a>
   ));
   return (
@@ -171,10 +171,10 @@ function Report({ report }: { report: Api["RolloutReport"] }): VNode {
           <ul class="bare">
             {report.timeline.toReversed().map((event) => (
               <li key={event.revision}>
-                <strong>{words(event.phase)}</strong> {event.reason}
+                <strong>{words(event.phase)}</strong> {event.reason.replace(/ put it$/, " created it")}
                 <br />
                 <small>
-                  <Time at={event.at} /> · {event.author} · revision {event.revision}
+                  <Time at={event.at} /> · {event.author.includes(":") ? "automatic" : event.author}
                 </small>
               </li>
             ))}
@@ -185,20 +185,21 @@ function Report({ report }: { report: Api["RolloutReport"] }): VNode {
   );
 }
 
-export function RolloutPage({ name }: { name: string }): VNode {
+export function RolloutPage({ name, isPart }: { name: string; isPart?: boolean }): VNode {
   const loaded = useLoad(() => get("/v1/rollouts/{key}", { key: name }), [name], { everyMs: 3_000 });
   const report = loaded.value;
   return (
     <>
       <Heading
-        title={name}
+        title={isPart ? "Its rollout" : name}
+        isPart={isPart}
         about={
           report && (
             <>
               <span role="status">
                 <State {...report} />
               </span>{" "}
-              Rollout on {report.flow}. {report.description}
+              Rollout on {report.flow}. {!isPart && report.description}
             </>
           )
         }

@@ -7,8 +7,9 @@ import { findEdit } from "../draft";
 import { count, percent, periodOf, short, sum, words } from "../format";
 import { kindsWithTab } from "../kinds";
 import { useLoad } from "../load";
+import { currencyOf } from "../money";
 import { blindSpots, type Flow, flows, type RuleSet } from "../objects";
-import { go, here, link, objectLink, route } from "../router";
+import { go, here, link, objectLink, route, ruleLink } from "../router";
 import { Form, Opens } from "../ui/action";
 import {
   Badge,
@@ -25,7 +26,8 @@ import {
   Select,
   Tabs,
 } from "../ui/basics";
-import { NewRule } from "./new-rule";
+import { phrase } from "../wording";
+import { NewRule } from "./rule";
 
 function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
   const period = periodOf(route.value.query.period);
@@ -51,7 +53,10 @@ function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
               }),
             );
           const rows = rules.filter((rule) =>
-            [rule.id, rule.description, rule.when].join(" ").toLowerCase().includes(filter.toLowerCase()),
+            [rule.id, words(rule.id), rule.description, rule.when]
+              .join(" ")
+              .toLowerCase()
+              .includes(filter.toLowerCase()),
           );
           rows.sort((left, right) => (right.hits ?? 0) - (left.hits ?? 0));
           return (
@@ -65,7 +70,7 @@ function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
                     "Rule",
                     (rule) => (
                       <>
-                        <a href={objectLink("rule_set", rule.set, { rule: rule.id })}>{rule.id}</a>
+                        <a href={ruleLink(flow.name, rule.set, rule.id)}>{phrase(rule.id)}</a>
                         <br />
                         <small>{rule.description ?? rule.when}</small>
                       </>
@@ -92,8 +97,8 @@ function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
                     "number",
                   ],
                   ["Precision", (rule) => percent(fraudShare(rule.labels)), "number"],
-                  ["Money", (rule) => short(rule.money), "number"],
-                  ["Money in fraud", (rule) => short(rule.labels?.positive?.amount), "number"],
+                  [`Money ${currencyOf(flow.body)}`, (rule) => short(rule.money), "number"],
+                  ["Of it in fraud", (rule) => short(rule.labels?.positive?.amount), "number"],
                 ]}
               />
               <small>
@@ -122,7 +127,8 @@ function Objects({ kind }: { kind: Kind }): VNode {
                 "Name",
                 ({ name }) => (
                   <>
-                    <a href={objectLink(kind, name)}>{name}</a> {findEdit(kind, name) && <Badge word="draft" />}
+                    <a href={objectLink(kind, name)}>{name}</a>{" "}
+                    {findEdit(kind, name) && <Badge word="draft" text="edited" />}
                   </>
                 ),
               ],
@@ -153,15 +159,15 @@ export function NewObject({ kind, address }: { kind: Kind; address: (name: strin
   );
 }
 
-export function RulesPage(): VNode {
+export function RulesPage({ tab }: { tab?: Kind } = {}): VNode {
   const { query } = route.value;
   const all = useLoad(flows, []);
   const flow = all.value?.find((it) => !query.flow || it.name === query.flow);
   const tabs = kindsWithTab().map(({ kind, title }): [Kind, string] => [kind, title]);
-  const kind = tabs.find(([name]) => name === query.tab)?.[0];
+  const kind = tabs.find(([name]) => name === (tab ?? query.tab))?.[0];
   return (
     <>
-      <Heading title="Rules" about={!kind && flow?.body.description}>
+      <Heading title={tabs.find(([name]) => name === kind)?.[1] ?? "Rules"} about={!kind && flow?.body.description}>
         {!kind && (
           <Select
             label="Flow"
@@ -178,7 +184,7 @@ export function RulesPage(): VNode {
             flow && <NewRule flow={flow.name} />
           ))}
       </Heading>
-      <Tabs tabs={[["", "Rules"], ...tabs]} current={kind ?? ""} />
+      {!tab && <Tabs tabs={[["", "Rules"], ...tabs]} current={kind ?? ""} />}
       {kind ? (
         <Objects kind={kind} />
       ) : (

@@ -1,14 +1,15 @@
 // A draft as the challenger of a rollout, or as the arm of an experiment.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, type Fields, objects, type Stored } from "../api";
+import { type Api, type Fields, may, objects, type Stored } from "../api";
 import { check, draft, setDraft } from "../draft";
 import { useLoad } from "../load";
-import type { Flow } from "../objects";
+import { type Flow, flows } from "../objects";
 import { go, link } from "../router";
 import { newName } from "../saved-drafts";
 import { ChangeForm, Opens } from "../ui/action";
 import { Data, Empty, Input, Note, Select } from "../ui/basics";
+import { capital, noun, nouns, phrase } from "../wording";
 
 interface Props {
   flow: Stored<Flow>;
@@ -36,7 +37,7 @@ const PACES: Record<string, [title: string, settings: Fields]> = {
         { share: 100, shadow: true, samples_min: 20, duration_min: "2s" },
         { share: 50, samples_min: 20, duration_min: "2s" },
       ],
-      watch_for: "5s",
+      watch_for: "10m",
     },
   ],
 };
@@ -65,18 +66,48 @@ function shipped(page: string, name: string): void {
   go(link([page, name]));
 }
 
+export const paceOf = (flow: string, pace: string, others: string): Fields => ({
+  flow,
+  other_flows: others.split(/[\s,]+/).filter(Boolean),
+  ...PACES[pace]?.[1],
+});
+
+type Text = [string, (value: string) => void];
+
+export function Pace({
+  flow,
+  changes,
+  pace: [pace, setPace],
+  others: [others, setOthers],
+}: {
+  flow: string;
+  changes: { kind: string }[];
+  pace: Text;
+  others: Text;
+}): VNode {
+  return (
+    <>
+      {" "}
+      <Select
+        label="Pace"
+        value={pace}
+        onChange={setPace}
+        options={Object.entries(PACES).map(([key, [title]]) => [key, title])}
+      />
+      {changes.some(({ kind }) => !["rule_set", "flow"].includes(kind)) && (
+        <Input label="Other flows that the change may reach" value={others} onChange={setOthers} />
+      )}
+      <p>The cluster compares the change with what {flow} serves now, and withdraws it if it does harm.</p>
+    </>
+  );
+}
+
 function RolloutForm({ flow, changes, close }: FormProps): VNode {
   const [name, setName] = useState(() => newName(changes));
   const [pace, setPace] = useState("careful");
   const [others, setOthers] = useState("");
   const challenger = withoutTexts(changes).map(({ kind, name, body }) => ({ kind, name, body: body ?? null }));
-  const rollout = {
-    rollout: name,
-    flow: flow.name,
-    changes: challenger,
-    other_flows: others.split(/[\s,]+/).filter(Boolean),
-    ...PACES[pace]?.[1],
-  };
+  const rollout = { rollout: name, changes: challenger, ...paceOf(flow.name, pace, others) };
   // The texts are stored now, and apply when the promotion gives their objects this meaning.
   const body = { changes: [create("rollout", name, rollout), ...changes.filter((change) => change.kind === "source")] };
   return (
@@ -92,16 +123,7 @@ function RolloutForm({ flow, changes, close }: FormProps): VNode {
       onDrafted={() => setDraft([])}
     >
       <Input label="Name" value={name} onChange={setName} required />
-      <Select
-        label="Pace"
-        value={pace}
-        onChange={setPace}
-        options={Object.entries(PACES).map(([key, [title]]) => [key, title])}
-      />
-      {challenger.some(({ kind }) => !["rule_set", "flow"].includes(kind)) && (
-        <Input label="Other flows that the change may reach" value={others} onChange={setOthers} />
-      )}
-      <p>The cluster compares the draft with what {flow.name} serves now, and withdraws it if it does harm.</p>
+      <Pace flow={flow.name} changes={challenger} pace={[pace, setPace]} others={[others, setOthers]} />
     </ChangeForm>
   );
 }
@@ -136,38 +158,81 @@ function armOf({ flow, changes }: Props, name: string): { arm: Fields; sets: Pro
 }
 
 function ExperimentForm({ metrics, ...props }: FormProps & { metrics: string[] }): VNode {
-  const [name, setName] = useState(() => newName(props.changes));
+  const [name, setName] = useState(() => newName([...props.changes, props.flow]));
+  const [units, setUnits] = useState("10000");
+  const present = props.flow.body.score?.levels ?? { medium: 300, high: 600, critical: 850 };
+  const [levels, setLevels] = useState<Record<string, string | number>>({ ...present });
+  const hasEdits = props.changes.length > 0;
+  const numbers = Object.fromEntries(Object.entries(levels).map(([level, from]) => [level, Number(from)]));
+  // As a running one, its dry run shows a clash with another experiment.
+  const state = may("releaser") ? "running" : undefined;
   const [metric, setMetric] = useState(metrics[0] ?? "");
-  const found = armOf(props, name);
+  const found = hasEdits ? armOf(props, name) : { arm: { levels: numbers }, sets: [] };
   if (!found)
     return (
       <Note tone="warn">
-        An arm can change the rule sets and the levels of its flow. This draft changes more, so roll it out.
+        An arm can change the rule sets and the levels of its flow. Your edits change more, so roll them out.
       </Note>
     );
   const arms = [
     { name: "control", weight: 50 },
-    { name: "draft", weight: 50, ...found.arm },
+    { name: "new", weight: 50, ...found.arm },
   ];
   const changes = [
     ...found.sets,
-    create("experiment", name, { experiment: name, flow: props.flow.name, arms, metrics: [metric] }),
+    create("experiment", name, {
+      experiment: name,
+      flow: props.flow.name,
+      state,
+      arms,
+      metrics: [metric],
+      analysis: { units: Number(units) },
+    }),
   ];
   return (
     <ChangeForm
-      verb="Create the experiment"
+      verb={state ? "Start the experiment" : "Create the experiment"}
       route="/v1/changes"
       body={{ changes }}
       words={["apply", "DIR"]}
       isShown
-      guard={requireCurrent}
+      guard={hasEdits ? requireCurrent : undefined}
       close={props.close}
-      onDone={() => shipped("experiments", name)}
-      onDrafted={() => setDraft([])}
+      onDone={() => (hasEdits ? shipped("experiments", name) : go(link(["experiments", name])))}
+      onDrafted={() => hasEdits && setDraft([])}
     >
       <Input label="Name" value={name} onChange={setName} required />
-      <Select label="Primary metric" value={metric} onChange={setMetric} options={metrics} />
-      <p>Half of the units get the draft. A releaser starts the experiment on its page.</p>
+      <Select
+        label="Primary metric"
+        value={metric}
+        onChange={setMetric}
+        options={metrics.map((it) => [it, phrase(it)])}
+      />
+      <div class="row fields">
+        {!hasEdits &&
+          Object.entries(levels).map(([level, from]) => (
+            <Input
+              key={level}
+              label={`${capital(level)} from`}
+              type="number"
+              required
+              value={String(from)}
+              onChange={(value) => setLevels({ ...levels, [level]: value })}
+            />
+          ))}
+        <Input
+          label={`${capital(nouns(noun(props.flow.body.unit)))} to compare`}
+          type="number"
+          required
+          value={units}
+          onChange={setUnits}
+        />
+      </div>
+      <p>
+        Half of them get{" "}
+        {hasEdits ? "your edits." : "these thresholds of the score. To try a rule, write it, and add it to your edits."}{" "}
+        {!state && "A releaser starts the experiment on its page."}
+      </p>
     </ChangeForm>
   );
 }
@@ -192,5 +257,23 @@ function WithMetrics(props: FormProps): VNode {
 export const StartExperiment = (props: Props): VNode => (
   <Opens title="Experiment" disabled={!withoutTexts(props.changes).length}>
     {(close) => <WithMetrics {...props} close={close} />}
+  </Opens>
+);
+
+function WithFlow({ close }: { close: () => void }): VNode {
+  const all = useLoad(flows, []).value ?? [];
+  const [name, setName] = useState("");
+  const flow = all.find((it) => it.name === name) ?? all[0];
+  return (
+    <>
+      <Select label="Flow" value={flow?.name ?? ""} onChange={setName} options={all.map((it) => it.name)} />
+      {flow && <WithMetrics key={flow.name} flow={flow} changes={[]} close={close} />}
+    </>
+  );
+}
+
+export const NewExperiment = (): VNode => (
+  <Opens title="New experiment" look="primary">
+    {(close) => <WithFlow close={close} />}
   </Opens>
 );

@@ -1,15 +1,23 @@
-// One card or customer: its decisions, windows and outcomes, and the units that share a value with it.
+// One account, card or device: its totals, frauds, cases and links.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, get, mayDraft } from "../api";
-import { command, NONE, show } from "../format";
+import { type Api, get } from "../api";
+import { casesOf } from "../cases";
+import { frauds } from "../counts";
+import { count, groupBy, show, sum } from "../format";
 import { useLoad } from "../load";
-import { flows, moneyField } from "../objects";
-import { go, here, link, route } from "../router";
+import { currencyField, sumsOf } from "../money";
+import { flowOf, indexedFields } from "../objects";
+import { go, link } from "../router";
+import { type Found, type Search, searchAll } from "../search";
 import { Form } from "../ui/action";
-import { Badge, Card, Data, Facts, Gaps, Heading, Input, Note, Notes, Rows, Time } from "../ui/basics";
-import { LabelBadge, UnitLink } from "./decisions";
-import { NewRule } from "./new-rule";
+import { Card, Data, Facts, Fold, Gaps, Heading, Input, Note, Notes, Rows, Stats, Time } from "../ui/basics";
+import { DecisionRows, LabelBadge, named, type Named, unitOf, ValueLink, valueOf } from "../ui/values";
+import { capital, describeFact, noun, REDACTED } from "../wording";
+import { Block } from "./block";
+import { Graph, SharedValues } from "./links";
+import { CaseRows } from "./queues";
+import { NewRule } from "./rule";
 import { Reported } from "./what-if";
 
 export function UnitsPage(): VNode {
@@ -26,130 +34,159 @@ export function UnitsPage(): VNode {
   );
 }
 
-export function SharedValues({ unit }: { unit: Api["UnitView"] }): VNode {
+const SAMPLE = 300;
+const SHOWN = 20;
+const isFraud = (it: Found): boolean => it.label === "positive";
+
+function Sharers({ value, decisions }: { value: Named; decisions: Found[] }): VNode {
+  const units = groupBy(decisions, (it) => unitOf(it)?.key ?? "").flatMap(([, all]) => {
+    const unit = all[0] && unitOf(all[0]);
+    return unit ? [{ ...unit, all, isFraud: all.some(isFraud) }] : [];
+  });
+  units.sort((left, right) => Number(right.isFraud) - Number(left.isFraud) || left.all.length - right.all.length);
   return (
-    <Card title="Units that share a value">
+    <Card
+      title={`Who has used this ${noun(value.field)}`}
+      side={
+        units.length > SHOWN && (
+          <small>
+            {SHOWN} of {units.length}
+          </small>
+        )
+      }
+    >
+      <Graph links={[{ value, units, hasMore: false }]} />
       <Rows
-        name="Shared values"
-        rows={unit.linked.filter((it) => it.units.length)}
-        empty="No other unit has one of its indexed values."
+        name="Units"
+        rows={units.slice(0, SHOWN)}
         columns={[
           [
-            "Value",
+            "Who",
             (it) => (
               <>
-                <small>{it.field}</small>
-                <br />
-                {show(it.value ?? it.hash)}
+                <ValueLink to={it} /> {it.isFraud && <LabelBadge label="positive" />}
               </>
             ),
           ],
-          [
-            "Units",
-            (it) => (
-              <div class="row">
-                {it.units.slice(0, 6).map((other) =>
-                  other.unit ? (
-                    <UnitLink key={other.unit_hash} unit={other.unit} />
-                  ) : (
-                    <a key={other.unit_hash} href={link(["decisions", other.decision_id])}>
-                      {other.unit_hash.slice(0, 8)}
-                    </a>
-                  ),
-                )}
-                {(it.more || it.units.length > 6) && "and more"}
-              </div>
-            ),
-          ],
+          ["Decisions", (it) => it.all.length, "number"],
+          ["Frauds", (it) => it.all.filter(isFraud).length, "number"],
         ]}
       />
     </Card>
   );
 }
 
-export function UnitPage({ name }: { name: string }): VNode {
-  const { cursor } = route.value.query;
-  const options = { everyMs: 15_000, isFixed: true };
-  const view = useLoad(() => get("/v1/units/{key}", { key: name, cursor, limit: 50 }), [name, cursor], options);
-  const labelled = useLoad(
-    () => get("/v1/decisions", { unit: name, cursor, limit: 50, scope: "cluster", input: true }),
-    [name, cursor],
-    options,
-  ).value;
-  const all = useLoad(flows, []).value;
-  const flow = all?.find((it) => it.name === view.value?.decisions[0]?.flow);
-  const indexed = Object.entries(flow?.body.fields ?? {})
-    .filter(([, field]) => field.indexed)
-    .map(([field]) => field);
-  const shown = [moneyField(flow?.body), ...indexed.slice(0, 3)];
+function OfUnit({ name }: { name: string }): VNode {
+  const view = useLoad(() => get("/v1/units/{key}", { key: name, limit: 50 }), [name], { isFixed: true });
+  const describe = ({ window, value, flow, key, partial }: Api["UnitWindow"]): [string, string] => [
+    key.value === REDACTED ? `${noun(key.field)} ${key.hash.slice(0, 4)}` : show(key.value),
+    describeFact({ name: window, value }, flowOf(flow)) + (partial ? " (partial)" : ""),
+  ];
+  return (
+    <Data of={view}>
+      {(unit) => (
+        <div class="stack">
+          {unit.hold?.active && (
+            <Note>
+              Its records are held until <Time at={unit.hold.until} />: {unit.hold.reason}
+            </Note>
+          )}
+          <SharedValues unit={unit} />
+          <Fold title="Later outcomes">
+            <Reported outcomes={unit.outcomes} />
+          </Fold>
+          <Fold title="Activity now">
+            <Facts items={unit.windows.map(describe)} />
+          </Fold>
+          <Notes tone="plain" notes={unit.notes.map((note) => note.replace(/: pages with.*/, "."))} />
+        </div>
+      )}
+    </Data>
+  );
+}
+
+function Cases({ decisions }: { decisions: Found[] }): VNode {
+  const loaded = useLoad(() => casesOf(decisions.map((it) => it.decision_id)), [decisions], { isFixed: true });
+  return (
+    <Card title="Cases">
+      <Data of={loaded}>{(cases) => <CaseRows name="Cases" cases={cases} empty="It has no case." />}</Data>
+    </Card>
+  );
+}
+
+function Totals({ filter, sample }: { filter: Search; sample: Api["DecisionPage"] }): VNode {
+  const counts = useLoad(() => get("/v1/decision-counts", { ...filter, scope: "cluster", interval: "30d" }), [], {
+    isFixed: true,
+  });
+  const stopped = ["decline", "block"];
+  const sums = (keeps: (it: Found) => boolean): string => sumsOf(sample.decisions.filter(keeps));
+  return (
+    <Data of={counts}>
+      {({ total }) => (
+        <Stats
+          items={[
+            ["Decisions", count(total.count), sums(() => true)],
+            [
+              "Declined or blocked",
+              count(sum(stopped.map((it) => total.outcomes[it]?.count ?? 0))),
+              sums((it) => stopped.includes(it.outcome)),
+            ],
+            ["Frauds", count(total.labels.positive?.count ?? 0), sums(isFraud)],
+            [
+              "Frauds that were approved",
+              count(frauds(total, true, "count")),
+              sums((it) => isFraud(it) && it.outcome === "approve"),
+            ],
+          ]}
+        />
+      )}
+    </Data>
+  );
+}
+
+/** The page of a unit, or with `field` that of a value such as a card. */
+export function UnitPage({ name, field }: { name: string; field?: string }): VNode {
+  const filter = { [field ? `field.${field}` : "unit"]: name };
+  const loaded = useLoad(() => searchAll(filter, SAMPLE), [name, field], { isFixed: true });
+  const newest = loaded.value?.decisions[0];
+  const flow = flowOf(newest?.flow);
+  const own =
+    (newest && (field ? valueOf(newest, field) : unitOf(newest))) ?? (named(field ?? "unit", name, name) as Named);
+  const others = [flow?.unit ?? "", ...indexedFields(flow)].filter(
+    (it) => it && it !== own.field && it !== currencyField(flow),
+  );
   return (
     <>
-      <Heading title={name} about="Unit">
-        {flow && mayDraft() && <NewRule flow={flow.name} />}
+      <Heading title={own.title} about={capital(noun(own.field))}>
+        {flow && <Block flow={flow.flow} valueIn={(it) => (it === own.field ? own : undefined)} />}
+        {flow && <NewRule flow={flow.flow} />}
       </Heading>
-      <Data of={view}>
-        {(unit) => (
+      <Data of={loaded}>
+        {(sample) => (
           <>
-            <Gaps of={unit} />
-            <Notes
-              notes={[...unit.notes, ...unit.unreadable.map((it) => `${it.decision_id}: ${it.detail}`)]}
-              tone="warn"
-            />
-            {unit.hold?.active && (
-              <Note>
-                Its records are held until <Time at={unit.hold.until} />: {unit.hold.reason}
-              </Note>
-            )}
-            <Card title="Timeline" side={unit.next && <a href={here({ cursor: unit.next })}>Older</a>}>
-              <Rows
-                name="Timeline"
-                rows={unit.decisions}
-                empty="No decision is about this unit."
-                columns={[
-                  [
-                    "Time",
-                    (it) => (
-                      <a href={link(["decisions", it.decision_id])}>
-                        <Time at={it.at} />
-                      </a>
-                    ),
-                  ],
-                  ["Outcome", (it) => <Badge word={it.outcome} />],
-                  [
-                    "Label",
-                    (it) => (
-                      <LabelBadge
-                        label={labelled?.decisions.find((other) => other.decision_id === it.decision_id)?.label}
-                      />
-                    ),
-                  ],
-                  ...shown.map((field): [string, (it: Api["UnitDecision"]) => string] => [
-                    field,
-                    (it) => show(it.input[field] ?? NONE),
-                  ]),
-                  ["Reasons", (it) => <small>{it.reasons.slice(0, 3).join(", ")}</small>],
-                ]}
-              />
-              <pre>{command("verdict", "decisions", "--unit", name)}</pre>
-            </Card>
+            <Gaps of={sample} />
+            <Totals filter={filter} sample={sample} />
+            {sample.next && <small>Sums, links and cases are those of the newest {SAMPLE} decisions.</small>}
             <div class="columns">
-              <div class="stack">
-                <SharedValues unit={unit} />
-                <Card title="Later outcomes">
-                  <Reported outcomes={unit.outcomes} />
-                </Card>
-              </div>
-              <Card title="Windows now">
-                <Facts
-                  items={unit.windows.map((it) => [
-                    `${it.window} of ${show(it.key.value ?? it.key.hash)}`,
-                    <>
-                      {show(it.value)} {it.partial && <Badge word="warning" text="partial" />}
-                    </>,
-                  ])}
-                />
-              </Card>
+              {field ? <Sharers value={own} decisions={sample.decisions} /> : <OfUnit name={name} />}
+              <Cases decisions={sample.decisions} />
             </div>
+            <Card
+              title="Newest decisions"
+              side={<a href={link(["decisions"], { ...filter, period: "90d" })}>Search all</a>}
+            >
+              <DecisionRows
+                name="Timeline"
+                decisions={sample.decisions.slice(0, SHOWN)}
+                fields={[...new Set(others)].slice(0, 3)}
+                empty="No decision has this value."
+              />
+            </Card>
+            {own.key !== own.title && (
+              <Fold title="Its alias, which any colleague can search for">
+                <pre>{own.key}</pre>
+              </Fold>
+            )}
           </>
         )}
       </Data>

@@ -11,7 +11,7 @@ import { go, objectLink } from "../router";
 import { Form, Opens } from "../ui/action";
 import { Badge, Data, Facts, Input, Note, Rows, Select, Time } from "../ui/basics";
 import { OUTCOMES } from "../ui/charts";
-import { REDACTED } from "./decisions";
+import { describeOutcome, REDACTED } from "../wording";
 
 type Props = { found: Api["ExplainedDecision"] };
 
@@ -29,9 +29,9 @@ export function Reported({
       empty="Nothing has been reported."
       columns={[
         ["Time", (it) => (typeof it.at === "string" ? <Time at={it.at} /> : NONE)],
-        ["Outcome", (it) => it.metric],
+        ["Outcome", (it) => describeOutcome(it)[0]],
         ["Source", (it) => it.source ?? NONE],
-        ["Value", (it) => show(it.value), "number"],
+        ["Value", (it) => describeOutcome(it)[1]],
       ]}
     />
   );
@@ -73,7 +73,7 @@ function Trial({ found }: Props): VNode {
   const run = async (): Promise<Api["FlowTrial"]> => {
     const checked = version === "draft" ? await check(draft.value) : undefined;
     if (checked?.faults.length || checked?.conflicts.length)
-      throw new Error("The draft has faults or conflicts: see the page Change.");
+      throw new Error("Your edits have faults or conflicts: see the page My edits.");
     const input = Object.fromEntries(edited(found.input, fields).filter(([, value]) => value != null));
     return tryFlow(found, {
       input,
@@ -140,7 +140,7 @@ function Trial({ found }: Props): VNode {
           onChange={setVersion}
           options={[
             ["served", "what is served now"],
-            ["draft", "my draft"],
+            ["draft", "my edits"],
           ]}
         />
       )}
@@ -193,7 +193,7 @@ function TestForm({ found, close }: Props & { close: () => void }): VNode {
     go(objectLink("flow", found.flow, { at: "end" }));
   };
   return (
-    <Form verb="Add to the draft" onSubmit={add} close={close}>
+    <Form verb="Add to my edits" onSubmit={add} close={close}>
       <Input label="What the test shows" value={description} onChange={setDescription} required autofocus />
       <Select label="Expected outcome" value={outcome} onChange={setOutcome} options={[...OUTCOMES]} />
       <small>

@@ -1,13 +1,13 @@
 // Dialogs. Every change passes one that shows its effect and its command, and asks for a reason.
 import type { VNode } from "preact";
-import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { type Api, call, type Failure, failureOf, type Fields, get, newId, noteWritten } from "../api";
 import { asText } from "../draft";
-import { command } from "../format";
 import { useLoad } from "../load";
 import type { Body, Parameters } from "../routes";
 import { changesOf, NAME_PATTERN, newName, saveDraft } from "../saved-drafts";
-import { type Child, Data, Failed, Input, Note, Notes } from "./basics";
+import { noun, phrase } from "../wording";
+import { type Child, Command, Data, Failed, Input, Note, Notes } from "./basics";
 import { Diff } from "./diff";
 import { Shortcut } from "./shortcut";
 
@@ -162,9 +162,12 @@ export type Change = { [P in ChangePath]: Call<P> }[ChangePath] & ChangeOptions;
 
 interface ChangeOptions {
   /** The words after `verdict` of the command that does the same. */
-  words: (string | number)[];
+  words?: (string | number)[];
   /** Whether the page shows the difference already. */
   isShown?: boolean;
+  /** The reason with which the form begins. */
+  reason?: string;
+  onReason?: (why: string) => void;
   /** A last check, which refuses the change by throwing. */
   guard?: () => Promise<void>;
   onDone?: (revision: number) => void;
@@ -179,13 +182,19 @@ export function ChangeForm({
   words,
   isShown,
   guard,
+  reason = "",
+  onReason,
   onDone,
   onDrafted,
   verb,
   close,
   children,
 }: Change & { verb: string; close: () => void; children?: Child }): VNode {
-  const [why, setWhy] = useState("");
+  const field = useRef<HTMLDivElement>(null);
+  // The form may appear after its dialog has opened.
+  useLayoutEffect(() => field.current?.querySelector("input")?.focus(), []);
+  const [why, setWhy] = useState(reason);
+  useEffect(() => onReason?.(why), [why]);
   const [refusal, setRefusal] = useState<Failure>();
   const [name, setName] = useState("");
   const sent = JSON.stringify(body ?? {});
@@ -229,23 +238,26 @@ export function ChangeForm({
   }
   return (
     <Form verb={verb} onSubmit={apply} close={close} staysOpen disabled={!effect.value || !effect.isCurrent}>
-      <Input
-        label="Reason"
-        value={why}
-        onChange={setWhy}
-        required
-        autofocus
-        maxLength={512}
-        placeholder="It goes into the history."
-      />
+      <div ref={field}>
+        {" "}
+        <Input
+          label="Reason"
+          value={why}
+          onChange={setWhy}
+          required
+          autofocus
+          maxLength={512}
+          placeholder="It goes into the history."
+        />
+      </div>
       {children}
       <Data of={effect}>
         {({ differences, findings }) => (
           <>
             <p class="faint">
               The dry run passed
-              {differences.length
-                ? `, and changes ${differences.map(({ kind, name }) => `${kind}/${name}`).join(", ")}`
+              {differences.length && !isShown
+                ? `, and changes ${differences.map(({ kind, name }) => `the ${noun(kind)} ${name}`).join(", ")}`
                 : ""}
               .
             </p>
@@ -254,7 +266,7 @@ export function ChangeForm({
               differences.slice(0, 20).map(({ kind, name, before, after }) => (
                 <details key={`${kind}/${name}`} open={differences.length < 3 && !kind.startsWith("rollout_")}>
                   <summary>
-                    {kind}/{name}
+                    {phrase(kind)} {name}
                   </summary>
                   <Diff before={asText(kind, before?.body)} after={asText(kind, after?.body)} />
                 </details>
@@ -262,8 +274,7 @@ export function ChangeForm({
           </>
         )}
       </Data>
-      <small>The same from a terminal:</small>
-      <pre>{command("verdict", ...words, "--why", why || "REASON")}</pre>
+      {words && <Command words={[...words, "--why", why || "REASON"]} />}
     </Form>
   );
 }

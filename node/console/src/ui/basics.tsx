@@ -1,10 +1,12 @@
 // The components from which every page is built.
 import type { ComponentChildren, VNode } from "preact";
-import { useEffect } from "preact/hooks";
-import type { Failure } from "../api";
-import { moment, type Period, PERIODS, words } from "../format";
+import { useEffect, useState } from "preact/hooks";
+import { type Failure, may } from "../api";
+import { command, moment, type Period, PERIODS, words } from "../format";
 import type { Loaded } from "../load";
+import { flowOf } from "../objects";
 import { go, here } from "../router";
+import { ZONE } from "../wording";
 
 export type Child = ComponentChildren;
 export type Tone = "good" | "warn" | "bad" | "info" | "plain";
@@ -20,11 +22,15 @@ export const toneOf = (word: string): Tone =>
   (Object.keys(TONES) as Tone[]).find((tone) => TONES[tone].split(" ").includes(word)) ?? "plain";
 
 export function Badge({ word, text }: { word: string; text?: string }): VNode {
-  return <span class={`badge ${toneOf(word)}`}>{text ?? words(word.toLowerCase())}</span>;
+  return (
+    <span class={`badge ${toneOf(word)}`}>
+      {text ?? (word === "draft" ? "not started" : words(word.toLowerCase()))}
+    </span>
+  );
 }
 
 export const Time = ({ at }: { at: string }): VNode => (
-  <time dateTime={at} title={at}>
+  <time dateTime={at} title={`${moment(at)} in ${ZONE}`}>
     {moment(at)}
   </time>
 );
@@ -44,12 +50,22 @@ export const Notes = ({ notes, tone }: { notes?: string[]; tone?: Tone }): VNode
   </>
 );
 
-export function Heading({ title, about, children }: { title: string; about?: Child; children?: Child }): VNode {
-  useEffect(() => void (document.title = `${title} · Verdict`), [title]);
+export function Heading({
+  title,
+  about,
+  isPart,
+  children,
+}: {
+  title: string;
+  isPart?: boolean;
+  about?: Child;
+  children?: Child;
+}): VNode {
+  useEffect(() => void (isPart || (document.title = `${title} · Verdict`)), [title]);
   return (
     <div class="head">
       <div>
-        <h1>{title}</h1>
+        {isPart ? <h2>{title}</h2> : <h1>{title}</h1>}
         {about && <div class="faint">{about}</div>}
       </div>
       <div class="row fields">{children}</div>
@@ -63,7 +79,7 @@ export function Card({ title, side, children }: { title?: string; side?: Child; 
       {title && (
         <div class="head">
           <h2>{title}</h2>
-          <div class="row">{side}</div>
+          <div class="row fields">{side}</div>
         </div>
       )}
       {children}
@@ -150,6 +166,13 @@ interface Coverage {
   complete_since?: string | null;
 }
 
+/** A flow without the searched field has no record to miss. */
+function lacksField(flow: string, why: string): boolean {
+  const field = /does not index the field (\w+)/.exec(why)?.[1];
+  const fields = flowOf(flow)?.fields;
+  return !!field && !!fields && !(field in fields);
+}
+
 /** Says what a response lacks. */
 export function Gaps({ of }: { of: Coverage }): VNode {
   const missing = of.missing ?? of.missing_nodes ?? [];
@@ -157,9 +180,9 @@ export function Gaps({ of }: { of: Coverage }): VNode {
   const notes = [
     ...missing.map((node) => `Partial: the data of node ${node} is missing.`),
     ...copied.map((node) => `Node ${node} did not respond. Its copy was read, which may lack the last second.`),
-    ...Object.entries(of.flows_left_out ?? {}).map(
-      ([flow, why]) => `Partial: the flow ${flow} is left out, because ${why}.`,
-    ),
+    ...Object.entries(of.flows_left_out ?? {})
+      .filter(([flow, why]) => !lacksField(flow, why))
+      .map(([flow, why]) => `Partial: the flow ${flow} is left out, because ${why}.`),
     ...(of.complete_since ? [`Partial: records before ${moment(of.complete_since)} have expired.`] : []),
   ];
   return <Notes notes={notes} tone="warn" />;
@@ -172,16 +195,19 @@ export function Rows<T>({
   rows,
   columns,
   empty = "None.",
+  keyOf,
 }: {
   name: string;
   rows: T[];
   columns: Column<T>[];
   empty?: Child;
+  /** Keeps an open dialog with its row while the rows move. */
+  keyOf?: (row: T) => string | number;
 }): VNode {
   if (!rows.length) return <Empty>{empty}</Empty>;
   return (
     <div class="scroll" tabIndex={0} role="group" aria-label={name}>
-      <table>
+      <table class={columns.length > 3 ? "wide" : undefined}>
         <thead>
           <tr>
             {columns.map(([title, , align]) => (
@@ -193,9 +219,9 @@ export function Rows<T>({
         </thead>
         <tbody>
           {rows.map((row, at) => (
-            <tr key={at}>
+            <tr key={keyOf?.(row) ?? at}>
               {columns.map(([title, cell, align]) => (
-                <td key={title} class={align}>
+                <td key={title} class={align} data-title={title}>
                   {cell(row)}
                 </td>
               ))}
@@ -220,10 +246,11 @@ export function Input({
   type = "text",
   ...rest
 }: Control & {
-  type?: "text" | "number" | "password" | "search" | "datetime-local";
+  type?: "text" | "number" | "password" | "search" | "date" | "datetime-local";
   required?: boolean;
   placeholder?: string;
   pattern?: string;
+  list?: string;
   maxLength?: number;
   autofocus?: boolean;
 }): VNode {
@@ -320,7 +347,7 @@ export function Tabs({ tabs, current }: { tabs: [name: string, title: string][];
   return (
     <nav class="tabs" aria-label="Parts of this page">
       {tabs.map(([tab, title]) => (
-        <a key={tab} href={here({ tab })} aria-current={tab === current ? "page" : undefined}>
+        <a key={tab} href={here({ tab, cursor: null })} aria-current={tab === current ? "page" : undefined}>
           {title}
         </a>
       ))}
@@ -349,3 +376,22 @@ export function download(name: string, text: string): void {
   anchor.click();
   URL.revokeObjectURL(anchor.href);
 }
+
+/** A part that most readers do not need. It loads when it is opened. */
+export function Fold({ title, children }: { title: string; children: Child }): VNode {
+  const [wasOpened, setOpened] = useState(false);
+  return (
+    <details onToggle={() => setOpened(true)}>
+      <summary>{title}</summary>
+      {wasOpened && <div class="stack">{children}</div>}
+    </details>
+  );
+}
+
+/** The command that does what a page does, for the roles that use a terminal. */
+export const Command = ({ words }: { words: (string | number)[] }): VNode | null =>
+  may("editor") ? (
+    <Fold title="The same from a terminal">
+      <pre>{command("verdict", ...words)}</pre>
+    </Fold>
+  ) : null;

@@ -110,7 +110,7 @@ export function Lines({
     values
       .map((value, at) =>
         Number.isFinite(value)
-          ? `${Number.isFinite(values[at - 1]) ? "L" : "M"}${x(at)} ${((top - Number(value)) / (top - bottom)) * 100}h0`
+          ? `${at > values.findIndex(Number.isFinite) ? "L" : "M"}${x(at)} ${((top - Number(value)) / (top - bottom)) * 100}h0`
           : "",
       )
       .join("");
@@ -138,7 +138,7 @@ export function Span({
   from,
   to,
   axis: [low, high],
-  colour = "challenge",
+  colour = "first",
   marks = [],
 }: {
   from: number;
@@ -162,12 +162,12 @@ export function Span({
 /** Returns every interval of a period with its label, also those without a decision. */
 export function intervalsOf(
   counts: Api["DecisionCounts"],
-  period: Period,
+  period?: Period,
 ): { labels: string[]; found: (Api["CountedInterval"] | undefined)[] } {
   const step = counts.interval_ms;
   const known = new Map(counts.intervals.map((interval) => [Date.parse(interval.at), interval]));
-  const last = Math.max(Math.floor(Date.now() / step) * step, ...known.keys());
-  const length = PERIODS[period].ms / step + 1;
+  const last = Math.max(period ? Math.floor(Date.now() / step) * step : 0, ...known.keys());
+  const length = (period ? PERIODS[period].ms : last - Math.min(last, ...known.keys())) / step + 1;
   const starts = Array.from({ length }, (_, at) => last - (length - 1 - at) * step);
   return {
     labels: starts.map((start) => moment(start, step < 86_400_000 ? "minute" : "day")),
@@ -175,7 +175,7 @@ export function intervalsOf(
   };
 }
 
-export function OutcomeBars({ counts, period }: { counts: Api["DecisionCounts"]; period: Period }): VNode {
+export function OutcomeBars({ counts, period }: { counts: Api["DecisionCounts"]; period?: Period }): VNode {
   if (!counts.total.count) return <Empty>No decision in this period.</Empty>;
   const { labels, found } = intervalsOf(counts, period);
   const series = OUTCOMES.filter((name) => counts.total.outcomes[name]).map((name) => ({

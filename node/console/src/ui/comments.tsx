@@ -1,6 +1,7 @@
 // What people have written about a case or a draft.
 import type { VNode } from "preact";
-import { useRef, useState } from "preact/hooks";
+import { useRef } from "preact/hooks";
+import { setTyped, typed } from "../typed";
 import { Form } from "./action";
 import { Card, Empty, Input, Time } from "./basics";
 import { Shortcut } from "./shortcut";
@@ -10,10 +11,13 @@ interface Props {
   written: { by: string; at: string; text: string }[];
   onAdd?: (text: string) => Promise<unknown>;
   shortcut?: string;
+  /** The name under which the browser keeps an unsent text. */
+  subject: string;
 }
 
-export function Comments({ noun, written, onAdd, shortcut }: Props): VNode {
-  const [text, setText] = useState("");
+export function Comments({ noun, written, onAdd, shortcut, subject }: Props): VNode {
+  const text = typed(subject);
+  const setText = (text: string): void => setTyped(subject, text);
   const form = useRef<HTMLDivElement>(null);
   const input = (): HTMLElement | null | undefined => form.current?.querySelector("input");
   const add = async (): Promise<void> => {

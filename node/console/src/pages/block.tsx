@@ -1,0 +1,142 @@
+// "Block": a value goes into a list that a rule of its flow declines.
+import type { VNode } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import { may, objects, post } from "../api";
+import { moment, show, words } from "../format";
+import { useLoad } from "../load";
+import { flowOf, type Rule, type RuleSet } from "../objects";
+import { ruleLink } from "../router";
+import { ChangeForm, Opens } from "../ui/action";
+import { Data, Note, Select } from "../ui/basics";
+import type { Named } from "../ui/values";
+import { noun } from "../wording";
+
+interface Props {
+  flow: string;
+  /** Returns the value that a field has here. */
+  valueIn: (field: string) => Named | undefined;
+}
+interface Target {
+  list: string;
+  value: Named;
+  rule: Rule;
+}
+const ENDS: [days: string, title: string][] = [
+  ["1", "For a day"],
+  ["7", "For a week"],
+  ["30", "For 30 days"],
+  ["365", "For a year"],
+  ["", "Until somebody unblocks it"],
+];
+const OUTCOMES = ["block", "decline"];
+
+/** Finds the rules whose whole condition, or one of whose alternatives, is that a value is listed. */
+async function findTargets({ flow, valueIn }: Props): Promise<Target[]> {
+  const sets = (await objects<RuleSet>("rule_set")).filter((set) => flowOf(flow)?.rules?.includes(set.name));
+  const rules = OUTCOMES.flatMap((outcome) =>
+    sets.flatMap((set) => set.body.rules).filter((rule) => rule.then?.outcome === outcome),
+  );
+  return rules.flatMap((rule) => {
+    const parts = /&&|!\s*\(|\?/.test(rule.when ?? "") ? [] : (rule.when?.split("||") ?? []);
+    return parts.flatMap((part) => {
+      const [, list = "", field = ""] = /^\s*listed\(\s*["']([\w.-]+)["']\s*,\s*(\w+)\s*\)\s*$/.exec(part) ?? [];
+      const value = list && valueIn(field);
+      return value ? [{ list, value, rule }] : [];
+    });
+  });
+}
+
+function BlockForm({
+  flow,
+  targets,
+  close,
+  onDone,
+}: {
+  flow: string;
+  targets: Target[];
+  close: () => void;
+  onDone: (text: string) => void;
+}): VNode {
+  const [chosen, choose] = useState("0");
+  const [days, setDays] = useState("30");
+  const [comment, setComment] = useState("");
+  const { list, value, rule } = targets[Number(chosen)] as Target;
+  const entry = useLoad(() => post("/v1/trials/entry", { flow, list, field: value.field, value: value.key }), [chosen]);
+  const expires = useMemo(
+    () => (days ? new Date(Date.now() + Number(days) * 86_400_000).toISOString() : undefined),
+    [days],
+  );
+  const options = targets.map((it, at): [string, string] => [String(at), `${it.value.title}, in ${words(it.list)}`]);
+  return (
+    <Data of={entry}>
+      {({ value: listed, expected_revision, present }) => {
+        const valid = present.find((it) => !it.expires || Date.parse(it.expires) > Date.now());
+        const body = valid
+          ? { remove: [...new Set(present.map((it) => it.value))] }
+          : { add: [{ value: listed, expires, comment: comment || undefined }] };
+        return (
+          <ChangeForm
+            key={!valid}
+            verb={valid ? "Unblock" : "Block"}
+            route="/v1/changes"
+            body={{ changes: [{ kind: "list", name: list, op: "patch", expected_revision, body }] }}
+            words={[
+              "admin",
+              "list",
+              valid ? "remove" : "add",
+              list,
+              valid?.value ?? listed,
+              ...(expires && !valid ? ["--expires", expires] : []),
+            ]}
+            isShown
+            reason={valid ? "" : comment}
+            onReason={setComment}
+            close={close}
+            onDone={() => onDone(`${value.title} is ${valid ? "no longer " : ""}in the list ${words(list)}.`)}
+          >
+            <Select label="What, and in which list" value={chosen} onChange={choose} options={options} />
+            {valid ? (
+              <Note tone="warn">
+                It is blocked already, {valid.expires ? `until ${moment(valid.expires, "minute")}` : "without an end"}.{" "}
+                {valid.comment}
+              </Note>
+            ) : (
+              <Select label="End" value={days} onChange={setDays} options={ENDS} />
+            )}
+            <p>
+              While it is listed, the rule “{words(rule.id)}” asks to {show(rule.then?.outcome)} each request with this{" "}
+              {noun(value.field)}.
+            </p>
+          </ChangeForm>
+        );
+      }}
+    </Data>
+  );
+}
+
+function WithTargets(props: Props & { close: () => void; onDone: (text: string) => void }): VNode {
+  const loaded = useLoad(() => findTargets(props), [], { isFixed: true });
+  const none = (
+    <Note tone="warn">
+      No rule declines such a value for being in a list. Make <a href="#/rules?tab=list">a list</a>, and{" "}
+      <a href={ruleLink(props.flow)}>a rule</a> with a condition like <code>listed("stolen_cards", card_id)</code>. A
+      sensitive field must be indexed.
+    </Note>
+  );
+  return <Data of={loaded}>{(targets) => (targets.length ? <BlockForm {...props} targets={targets} /> : none)}</Data>;
+}
+
+export function Block(props: Props): VNode | null {
+  const [result, setResult] = useState("");
+  if (!may("editor")) return null;
+  return (
+    <>
+      <span role="status" class="notice">
+        {result}
+      </span>
+      <Opens title="Block" look="danger">
+        {(close) => <WithTargets {...props} close={close} onDone={setResult} />}
+      </Opens>
+    </>
+  );
+}

@@ -1,0 +1,50 @@
+// Searches that read more than one page, and their CSV.
+import { type Api, get } from "./api";
+import { show } from "./format";
+import type { Parameters } from "./routes";
+import { REDACTED } from "./wording";
+
+export type Search = Parameters<"get", "/v1/decisions">;
+export type Found = Api["FoundDecision"];
+const PAGE_MAX = 1_000;
+
+export const search = (query: Search): Promise<Api["DecisionPage"]> =>
+  get("/v1/decisions", { input: true, ...query, scope: "cluster" });
+
+/** Reads the newest `most` decisions. `next` says that there may be more. A throw of `onPage` ends it. */
+export async function searchAll(
+  query: Search,
+  most: number,
+  onPage?: (count: number) => void,
+): Promise<Api["DecisionPage"]> {
+  let all: Api["DecisionPage"] = { decisions: [], next: null };
+  do {
+    const page = await search({ ...query, cursor: all.next, limit: Math.min(PAGE_MAX, most - all.decisions.length) });
+    const missing = [...new Set([...(all.missing ?? []), ...(page.missing ?? [])])];
+    all = { ...all, ...page, missing, decisions: [...all.decisions, ...page.decisions] };
+    onPage?.(all.decisions.length);
+  } while (all.next && all.decisions.length < most);
+  return all;
+}
+
+/** Every cell is quoted, because some spreadsheets split at semicolons. */
+function toCell(value: unknown): string {
+  const text = value == null ? "" : show(value);
+  const isFormula = /^\s*[=+\-@＝＋－＠]|^[\t\r]/.test(text) && !/^-\d+(\.\d+)?$/.test(text);
+  return `"${isFormula ? "'" : ""}${text.replaceAll('"', '""')}"`;
+}
+
+export function toCsv(decisions: Found[]): string {
+  const own = ["decision_id", "at", "flow", "outcome", "score", "label", "request_id", "erased", "unreadable"] as const;
+  const fields = [...new Set(decisions.flatMap((it) => Object.keys(it.input ?? {})))];
+  const orAlias = (value: unknown, alias?: string | null): unknown => (value === REDACTED && alias) || value;
+  const rows = decisions.map((it) => [
+    ...own.map((name) => it[name]),
+    orAlias(it.unit, it.unit_alias),
+    it.reasons.join(" "),
+    ...fields.map((name) => orAlias(it.input?.[name], it.aliases?.[name])),
+  ]);
+  const header = [...own, "unit", "reasons", ...fields.map((name) => `input.${name}`)];
+  // Without the mark, Excel reads the file in the system's code page.
+  return "\ufeff" + [header, ...rows].map((row) => `${row.map(toCell).join(",")}\r\n`).join("");
+}

@@ -1,0 +1,129 @@
+// The node's names, codes and expressions, as a person would say them.
+import type { Api } from "./api";
+import { show, words } from "./format";
+import type { Flow, FlowWindow } from "./objects";
+
+export const REDACTED = "[redacted]";
+export const ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
+export const DONE: Record<string, string> = {
+  approve: "approved",
+  challenge: "challenged",
+  review: "sent to review",
+  decline: "declined",
+  block: "blocked",
+};
+const TIMES: Record<string, string> = { s: "second", m: "minute", h: "hour", d: "day" };
+const MEASURES: Record<string, string> = {
+  sum: "Total",
+  mean: "Average",
+  min: "Lowest",
+  max: "Highest",
+  last: "Last",
+  stddev: "Spread of the",
+};
+
+export const capital = (text: string): string => text.replace(/^./, (first) => first.toUpperCase());
+/** Returns "Stolen card" for `STOLEN_CARD`. */
+export const phrase = (code: string): string => capital(words(code).toLowerCase());
+/** Returns "card" for the field `card_id`. */
+export const noun = (field = "unit"): string => words(field.replace(/_(id|token|hash)$/, ""));
+export const nouns = (one: string): string =>
+  /[^aeiou]y$/.test(one) ? `${one.slice(0, -1)}ies` : /(ss|x)$/.test(one) ? `${one}es` : one.replace(/s?$/, "s");
+
+/** Shows a computed value. The node writes decimals as texts with all their digits. */
+export function rounded(value: unknown): string {
+  if (typeof value === "boolean") return value ? "yes" : "no";
+  if (value === REDACTED) return "hidden";
+  const isNumber = typeof value === "number" || (typeof value === "string" && /^-?\d{1,12}\.\d+$/.test(value));
+  if (!isNumber) return show(value);
+  const digits = Math.abs(Number(value)) < 1 ? { maximumSignificantDigits: 2 } : { maximumFractionDigits: 2 };
+  return Number(value).toLocaleString("en", digits);
+}
+
+function span(length: string): string {
+  const [, number, letter = ""] = /^(\d+)([smhd])$/.exec(length) ?? [];
+  if (!number) return length;
+  return number === "1" ? `${letter === "h" ? "an" : "a"} ${TIMES[letter]}` : `${number} ${TIMES[letter]}s`;
+}
+
+function windowOf(name: string, flow?: Flow): FlowWindow | undefined {
+  const [, of, over = "", key = "", value] = /^window_(\w+)\("(\w+)", (\w+)(?:, (\w+))?\)$/.exec(name) ?? [];
+  return of ? { of, over, key, value } : name.startsWith("windows.") ? flow?.windows?.[name.slice(8)] : undefined;
+}
+
+/** Returns a sentence such as "3 payments with this card in an hour". Other facts get their name. */
+export function describeFact({ name, value }: { name: string; value?: unknown }, flow?: Flow): string {
+  const window = windowOf(name, flow);
+  const shown = rounded(value);
+  // A condition, a delay or another flow has no short sentence.
+  if (!window || window.where || window.delay || window.flow)
+    return `${window?.description?.replace(/\.$/, "") ?? phrase(name.replace(/^(windows|features)\./, "").replace(/^scores\.(.*)/, "$1 score"))}: ${shown}`;
+  const keys = [window.key].flat().map((key) => noun(key));
+  const whose = keys.length ? ` with this ${keys.join(" and ")}` : "";
+  const scope = `${whose} ${window.over === "ever" ? "so far" : `in ${span(window.over)}`}`;
+  const event = /^pay(ment)?s?$|_payments?$/.test(flow?.flow ?? "") ? "payment" : "request";
+  const counted = window.of === "count" ? event : noun(window.value);
+  if (["count", "distinct"].includes(window.of))
+    return typeof value === "number"
+      ? `${shown} ${value === 1 ? counted : nouns(counted)}${scope}`
+      : `${capital(nouns(counted))}${scope}: ${shown}`;
+  const measure = MEASURES[window.of];
+  if (measure) return `${measure} ${counted}${scope}: ${shown}`;
+  return `Seconds since the ${window.of === "first_seen" ? "first" : "last"} ${event}${scope}: ${shown}`;
+}
+
+/** Returns "the score is critical" for `level:critical`. */
+export function describeSource(source: string): string {
+  const [kind = "", name = ""] = source.split(/[:@]/);
+  if (kind === "level") return `the score is ${name}`;
+  return name ? `the ${words(kind)} “${words(name)}”` : words(kind);
+}
+
+export function describeOutcome({ metric, value }: Api["ReportedOutcome"]): [what: string, value: string] {
+  if (metric === "verdict:resolution") return ["Review", value ? "fraud" : "good"];
+  return [phrase(metric.replace("verdict:", "")), rounded(value)];
+}
+
+const OPERATORS: Record<string, string> = {
+  "==": "is",
+  "===": "is",
+  "!=": "is not",
+  "!==": "is not",
+  "<": "is below",
+  "<=": "is at most",
+  ">": "is above",
+  ">=": "is at least",
+  in: "is in",
+  and: "and",
+  or: "or",
+  starts_with: "starts with",
+  ends_with: "ends with",
+};
+
+/** Returns the targeting of a flag in words. An operation without words stays JsonLogic. */
+export function describeTargeting(rule: unknown, isNested = false): string {
+  if (Array.isArray(rule)) return rule.map((it) => describeTargeting(it)).join(", ");
+  if (rule == null) return "the default";
+  if (typeof rule !== "object") return typeof rule === "string" ? `“${rule}”` : show(rule);
+  const [operator = "", given] = Object.entries(rule)[0] ?? [];
+  const parts: unknown[] = [given].flat();
+  const texts = parts.map((part) => describeTargeting(part, operator !== "if"));
+  if (operator === "var" && parts.length === 1) return words(show(parts[0]));
+  if (operator === "$ref") return `in the segment ${show(given)}`;
+  if (operator === "!") return `not (${texts[0]})`;
+  if (operator === "fractional")
+    return `a split into ${parts
+      .filter(Array.isArray)
+      .map(([variant, weight = 1]) => `${show(weight)} parts “${show(variant)}”`)
+      .join(" and ")}`;
+  if (operator === "if")
+    return texts
+      .map((text, at) =>
+        at % 2 ? `then ${text};` : `${at ? "else " : ""}${at < texts.length - 1 ? `if ${text},` : text}`,
+      )
+      .join(" ")
+      .replace(/;$/, "");
+  if (!Object.hasOwn(OPERATORS, operator)) return show(rule);
+  const text = texts.join(` ${OPERATORS[operator]} `);
+  return isNested && ["and", "or"].includes(operator) ? `(${text})` : text;
+}
