@@ -167,7 +167,7 @@ impl Filling {
 
     /// Stores the ledger, gives decisions and members the coverage, and wakes the worker.
     fn announce(&self, book: &mut Book) {
-        book.add_lost(Some(self.lost_ms.load(Ordering::SeqCst)).filter(|at| *at != COMPLETE));
+        book.add_lost(self.lost_until_ms());
         book.store(&self.journal);
         if book.has_gap() {
             self.is_busy.store(true, Ordering::SeqCst);

@@ -208,9 +208,10 @@ fn check_size(events: usize) -> Result<(), RuntimeError> {
 fn check_not_in_valkey(core: &RuntimeCore, flow: &str, at_ms: i64) -> Result<(), RuntimeError> {
     let born_ms = core.valkey.as_ref().map_or(0, |valkey| valkey.born_ms());
     if !core.filling.may_be_only_in_valkey(flow, at_ms, born_ms) {
+        core.filling.note_refill(flow, at_ms);
         return Ok(());
     }
-    let detail = "these events could count twice: a node has lost records, and Valkey still has their \
+    let detail = "these events could count twice: a node has lost records, and Valkey may have their \
                   counts. To keep those counts and end windows_partial, import a file that has only \
                   its header, with --complete-from. To count from your file, empty Valkey first";
     Err(RuntimeError::Invalid(detail.to_owned()))

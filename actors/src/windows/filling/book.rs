@@ -11,7 +11,7 @@ use verdict_supervision::clock;
 
 use super::coverage::{self, COMPLETE, Coverage, FILLING, Part};
 use super::imported::import_flow;
-use super::ledger::{Entry, FlowStart, Ledger, Loss, Progress, Statement, WindowId};
+use super::ledger::{Cause, Entry, FlowStart, Ledger, Loss, Progress, Statement, WindowId};
 use super::plan::Plan;
 use crate::windows::ages::WindowAges;
 
@@ -134,13 +134,17 @@ impl Book {
                 times.max().map(|at| if counter.read.counts_labels() { clock::now().0 } else { at })
             };
             let entry = self.ledger.windows.entry(*id).or_insert_with(|| Entry {
-                removal_ms: inherited_ms(),
+                inherited_ms: inherited_ms(),
                 window_ms: counter.read.window_ms,
                 stopped: Some((Place::default(), flow.at_ms)),
                 ..Entry::default()
             });
             let is_in_gap = |at: &i64| entry.stopped.is_some_and(|(_, since)| *at >= since);
             entry.removal_ms = entry.removal_ms.max(removal.map(|at| at.0).filter(is_in_gap));
+            if let Some((_, since_ms)) = entry.stopped {
+                entry.inherited_ms =
+                    entry.inherited_ms.max(inherited_ms().filter(|at| *at >= since_ms));
+            }
             entry.flow = Some(counter.flow().to_owned());
             entry.in_valkey = counter.read.storage.in_valkey;
             entry.start(end);
@@ -175,7 +179,15 @@ impl Book {
     pub fn loss(&self, id: WindowId) -> Option<Loss> {
         let entry = self.ledger.windows.get(&id)?;
         let left_ms = self.old_names.get(&(entry.window_ms, *self.measures.get(&id)?));
-        entry.loss(self.progress.get(&id).and_then(|it| it.loss.as_ref()), left_ms.copied())
+        let loss =
+            entry.loss(self.progress.get(&id).and_then(|it| it.loss.as_ref()), left_ms.copied());
+        let is_refilled =
+            entry.flow.as_ref().is_some_and(|flow| self.ledger.refilled.contains(flow));
+        let doubled_ms = entry
+            .lost_ms
+            .filter(|_| entry.in_valkey && is_refilled && self.ledger.valkey_knows_more);
+        let doubt = doubled_ms.map(|until_ms| Loss { until_ms, cause: Cause::Doubled });
+        loss.into_iter().chain(doubt).max_by_key(|it| it.until_ms)
     }
 
     pub fn coverage(&self) -> Coverage {

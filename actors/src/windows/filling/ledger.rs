@@ -4,7 +4,7 @@
 //! gap would make a window too small unnoticed. [`Progress`] is part of the windows' checkpoint, so
 //! a crash loses a cursor together with the events that it stands for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -42,6 +42,17 @@ pub(super) enum Cause {
     Corrected,
     /// Valkey has lost events, and the journals cannot send them again.
     Valkey,
+    /// The records are in an inherited journal. No fill reads them, and an import skips them.
+    Inherited,
+    /// Valkey has the counts of lost records, and the same events may have been added again.
+    Doubled,
+}
+
+impl Cause {
+    /// Returns whether an import can complete the window.
+    pub const fn ends_by_import(&self) -> bool {
+        !matches!(self, Self::Corrected | Self::Inherited | Self::Doubled)
+    }
 }
 
 /// Events that a window lacks for good.
@@ -106,6 +117,9 @@ pub(super) struct Entry {
     /// Time until which Valkey has lost events for good.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub valkey_lost_ms: Option<i64>,
+    /// Time of the newest record that the window lacks, and that an inherited journal has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherited_ms: Option<i64>,
 }
 
 impl Entry {
@@ -140,13 +154,13 @@ impl Entry {
             (self.lost_ms, Cause::Restored),
             (self.valkey_lost_ms, Cause::Valkey),
             (self.corrected_ms, Cause::Corrected),
+            (self.inherited_ms, Cause::Inherited),
             (left_ms.filter(|_| self.is_carried), Cause::NotCarried),
         ];
         let others =
             others.into_iter().filter_map(|(at, cause)| Some(Loss { until_ms: at?, cause }));
         let stated = |loss: Loss| match self.statement.filter(|it| loss.until_ms <= it.at_ms) {
-            // No import takes an event out.
-            _ if loss.cause == Cause::Corrected => loss,
+            _ if !loss.cause.ends_by_import() => loss,
             Some(it) => Loss { until_ms: loss.until_ms.min(it.from_ms.saturating_sub(1)), ..loss },
             None => loss,
         };
@@ -166,6 +180,12 @@ pub(super) struct Ledger {
     /// The segments in which recovery has skipped records. No index has them, so no scan meets them.
     pub corrupted: Vec<Range<Place>>,
     pub windows: BTreeMap<WindowId, Entry>,
+    /// The flows that have got past events since the journal lost records.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub refilled: BTreeSet<String>,
+    /// Whether Valkey is older than that loss, and so has counts that no journal has.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub valkey_knows_more: bool,
 }
 
 impl Ledger {

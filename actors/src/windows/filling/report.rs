@@ -19,6 +19,8 @@ fn describe_cause(cause: &Cause) -> String {
         Cause::Age => "they were older than the window when it was filled".to_owned(),
         Cause::Retention => "the journal does not reach back so far".to_owned(),
         Cause::Valkey => "Valkey has lost them, and the journal cannot send them again".to_owned(),
+        Cause::Inherited => "it began after a restore or a removal, and no fill reads the earlier records".into(),
+        Cause::Doubled => "Valkey has the counts of lost records, and may have got the same events again".into(),
         Cause::Unreadable => "records cannot be read".to_owned(),
         Cause::Erased => "it needs sensitive fields of erased units".to_owned(),
         Cause::Field(name) => format!("the field {name} did not exist, or had another type"),
@@ -43,6 +45,10 @@ fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
                  another `over` or `where`, so that it is counted anew",
                 describe_cause(&loss.cause)
             );
+        }
+        if !loss.cause.ends_by_import() {
+            let cause = describe_cause(&loss.cause);
+            return format!("is in doubt, because {cause}. Answers say windows_partial until {until}");
         }
         format!(
             "lacks events until {}, because {}. Answers say windows_partial until {until}: wait, or \

@@ -2,6 +2,7 @@
 //! cursor. A fill follows these frames before it reads any record, and so repeats nothing after a crash.
 
 use std::ops::Range;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use verdict_config::TimestampMs;
@@ -32,6 +33,10 @@ impl Filling {
             return Ok(true);
         }
         let mut scanned = Scan::new(sources, job).run()?;
+        // An old copy of the journal may repeat a fill.
+        if !scanned.for_valkey.is_empty() {
+            self.note_refill(&job.flow, i64::MIN);
+        }
         for (counter, loss) in job.counters.iter().zip(scanned.losses) {
             let mut cursor = self.cursor_of(counter.id);
             let from = std::mem::replace(&mut cursor.filled, scanned.next);
@@ -108,6 +113,42 @@ impl Filling {
             let is_stated = entry.statement.is_some_and(|it| it.at_ms >= lost_ms);
             at_ms <= lost_ms && (at_ms >= born_ms || !is_stated)
         })
+    }
+
+    /// Returns the time until which this node has lost records.
+    pub(crate) fn lost_until_ms(&self) -> Option<i64> {
+        Some(self.lost_ms.load(Ordering::SeqCst)).filter(|at| *at != coverage::COMPLETE)
+    }
+
+    /// Records that a flow gets an event which a lost record may have had. Blocking.
+    pub(crate) fn note_refill(&self, flow: &str, at_ms: i64) {
+        if Some(at_ms) <= self.lost_until_ms()
+            && let Some(book) = &mut self.known.lock().book
+            && book.ledger.refilled.insert(flow.to_owned())
+        {
+            self.announce(book);
+        }
+    }
+
+    /// Records whether Valkey has counts of lost records. A statement that rests on those ends if a lane
+    /// `is_set_back` to a time before the loss. Blocking.
+    pub(crate) fn observe_valkey(&self, knows_more: bool, is_set_back: bool) {
+        let Some(book) = &mut self.known.lock().book else { return };
+        let knew_more = std::mem::replace(&mut book.ledger.valkey_knows_more, knows_more);
+        let now_ms = verdict_supervision::clock::now().0;
+        for entry in
+            book.ledger.windows.values_mut().filter(|it| it.in_valkey && knew_more && is_set_back)
+        {
+            if entry
+                .statement
+                .is_some_and(|it| (Some(it.from_ms)..=Some(it.at_ms)).contains(&entry.lost_ms))
+            {
+                entry.statement = Some(super::Statement { at_ms: now_ms, from_ms: now_ms });
+            }
+        }
+        if !book.is_stored() {
+            self.announce(book);
+        }
     }
 
     /// Returns whether a start has skipped records in a range.

@@ -266,6 +266,21 @@ impl Valkey {
             );
             return false;
         }
+        if let Some(lost_ms) = self.filling.lost_until_ms() {
+            let complete_ms = view.cursor(self.journal.id()).complete_ms;
+            let is_set_back = clock::now().0 - (server_ms - complete_ms) < lost_ms;
+            if is_set_back || batch.is_none() {
+                let knows_more = self
+                    .lanes
+                    .iter()
+                    .any(|it| (1..lost_ms).contains(&it.born_ms.load(Ordering::Relaxed)));
+                let filling = Arc::clone(&self.filling);
+                let _ = spawn::blocking("valkey", move || {
+                    filling.observe_valkey(knows_more, is_set_back)
+                })
+                .await;
+            }
+        }
         lane.view.store(Arc::new(view));
         journal.valkey().waiting.confirm(number, cursor.next_place(journal));
         join_all(long.iter().map(|(key, old)| fold(client, number, key, old))).await;
