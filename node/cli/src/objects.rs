@@ -138,7 +138,7 @@ fn plan(
             .is_some()
         {
             output.warn(format!(
-                "the list {} keeps the entries that resolutions have added",
+                "the list {} keeps the hashes that reviewers and Block have added",
                 id.name
             ));
         }

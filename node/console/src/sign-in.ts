@@ -1,7 +1,7 @@
 // The ways to a session: a key, a one-time token, or a sign-on at the identity provider.
 import { hasExpired, noteWritten, post, remove, ROOT, session } from "./api";
 import { forgetTyped } from "./typed";
-import { flush } from "./undo";
+import { flush, pending, unconfirmed } from "./undo";
 
 /** The node serves the console at `ui` too, but the provider needs to know only this address. */
 const RETURN_ADDRESS = new URL("ui/", ROOT).href;
@@ -56,7 +56,9 @@ export async function finishSignOn(): Promise<void> {
 
 /** Ends the session, and then sends the browser to the provider if that can end its own. */
 export async function signOut(): Promise<void> {
+  const last = pending.peek()?.id;
   await flush();
+  if (unconfirmed().some((it) => it.id === last)) throw new Error("Your last review is not confirmed.");
   forgetTyped();
   localStorage.setItem(SIGNED_OUT, "true");
   const { sign_out_url } = await remove("/v1/session");

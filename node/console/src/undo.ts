@@ -1,6 +1,7 @@
 // A review waits here for a few seconds. The node cannot take one back: it labels, lists and calls webhooks.
 import { signal } from "@preact/signals";
-import { failureOf } from "./api";
+import { type Api, failureOf, get, session, unlessMissing } from "./api";
+import { setTyped, typed } from "./typed";
 
 export const UNDO_MS = 5_000;
 
@@ -14,8 +15,29 @@ export interface Pending {
 
 export const pending = signal<Pending | null>(null);
 export const lastResult = signal("");
-/** The reviews that the node has not confirmed. They stay until the reviewer opens their cases. */
-export const refused = signal<(Pending & { cause: string })[]>([]);
+/** A review that the node has not confirmed. It has no cause if its tab was closed. */
+export type Unconfirmed = Pick<Pending, "id" | "address"> & { at: number; cause?: string };
+export const unconfirmed = (): Unconfirmed[] => JSON.parse(typed("reviews") || "[]") as Unconfirmed[];
+
+export function setUnconfirmed(id: number, review?: Unconfirmed): void {
+  const all = [...unconfirmed().filter((it) => it.id !== id), ...(review ? [review] : [])];
+  setTyped("reviews", all.length ? JSON.stringify(all) : "");
+}
+
+/** Asks what became of the reviews whose tab or session has ended. */
+export async function confirmEarlier(): Promise<void> {
+  for (const review of unconfirmed().filter(
+    (it) => !unsent && !it.cause && it.id !== pending.peek()?.id && it.at < Date.now() - 2 * UNDO_MS,
+  )) {
+    const found = await get("/v1/cases/{key}", { key: review.id }).catch(unlessMissing);
+    const isMe = (lease?: Api["Lease"] | null): boolean => lease?.reviewer === session.peek()?.name;
+    // The first review is hidden while the second is due.
+    const isDone =
+      !found || found.reviews.some((it) => isMe(it.lease)) || (found.state === "second_review" && !isMe(found.lease));
+    setUnconfirmed(review.id, isDone ? undefined : { ...review, cause: "The case does not have it." });
+  }
+}
+
 let timer = 0;
 let sending = Promise.resolve();
 let unsent = 0;
@@ -33,8 +55,12 @@ export function flush(): Promise<void> {
   if (!review) return sending;
   unsent++;
   const sent = review.send().then(
-    (text) => (lastResult.value = text),
-    (error: unknown) => (refused.value = [...refused.value, { ...review, cause: failureOf(error).message }]),
+    (text) => {
+      lastResult.value = text;
+      setUnconfirmed(review.id);
+    },
+    (error: unknown) =>
+      session.peek() && setUnconfirmed(review.id, { ...review, at: 0, cause: failureOf(error).message }),
   );
   sending = Promise.all([sending, sent]).then(() => void unsent--);
   return sending;
@@ -44,12 +70,13 @@ export async function defer(review: Pending): Promise<void> {
   await flush();
   lastResult.value = "";
   pending.value = review;
+  setUnconfirmed(review.id, { ...review, at: Date.now() });
   timer = setTimeout(() => void flush(), UNDO_MS);
 }
 
 addEventListener("beforeunload", (event) => {
   void flush();
-  if (unsent || refused.peek().length) event.preventDefault();
+  if (unsent) event.preventDefault();
 });
 // A phone may end a hidden tab without a word.
 document.addEventListener("visibilitychange", () => document.hidden && void flush());

@@ -264,8 +264,7 @@ test("a reviewer signs on, resolves five cases by keyboard, and the rule's preci
   await status(page, "No case waits for you.");
   await eventually(async () => (await api("/v1/cases/6")).state === "resolved", "the last resolution");
   await page.getByRole("row", { name: /^Case 4 card-4 600 .* open escalated/ }).waitFor();
-  await page.reload();
-  await confirm(page, "Assign", { Reviewer: "flo@example.com" });
+  await confirm(page.getByRole("row", { name: /^Case 4 / }), "Assign", { Reviewer: "flo@example.com" });
   await page.getByText("assigned to flo@example.com").waitFor();
   await check(page);
   await as("ann", "/cases/desk?tab=reviewers");
@@ -426,6 +425,22 @@ test("a case shows each party beside its entry, and a reviewer dismisses one hit
   await button(page.getByRole("dialog"), "Resolve").click();
   const hits = async () => (await api("/v1/decisions/shops", { input, test: true })).reasons[0].evidence.hits;
   await eventually(async () => (await hits()).map((hit) => hit.party).join() === "0", "the dismissal");
+});
+
+test("a review that never arrived is reported after its tab was closed", async () => {
+  const { decision_id } = await pay("closed", 500);
+  const { id } = await eventually(async () => (await api(`/v1/cases?decisions=${decision_id}`)).cases[0], "the case");
+  const page = await as("ann", `/cases/desk/${id}`);
+  await page.evaluate(() => {
+    const { fetch } = window;
+    window.fetch = (url, options) => (String(url).endsWith(":resolve") ? new Promise(() => {}) : fetch(url, options));
+  });
+  await button(page, "Take this case").click();
+  await confirm(page, "Resolve as fraud", {}, "Resolve");
+  await page.waitForURL((url) => !url.hash.endsWith(`/${id}`));
+  page.once("dialog", (dialog) => dialog.accept());
+  await page.reload();
+  await page.getByText(`Your review of case ${id} is not confirmed`).waitFor();
 });
 
 test("the console shows a provider's refusal, and takes no code of another tab", async () => {

@@ -1,5 +1,7 @@
 //! The entries of lists that stand for sensitive values.
 
+use std::collections::BTreeMap;
+
 use verdict_actors::Handle;
 use verdict_actors::aliases::UNIT;
 use verdict_api::{EntryRequest, FoundEntry};
@@ -19,6 +21,22 @@ pub(super) fn hash_key_of(entries: &ListEntries) -> (String, bool) {
         Some(known) => (known.to_owned(), false),
         None => (hex::encode(rand::random::<[u8; 16]>()), true),
     }
+}
+
+/// Returns the entries that have a text in any case, or its hash. An old file can bring a second key.
+fn find_matching(entries: &ListEntries, text: &str) -> Vec<ListEntry> {
+    let lower = text.trim().to_lowercase();
+    let mut hashes = BTreeMap::new();
+    let matches = |entry: &ListEntry| match ListEntry::hash_key(&entry.value) {
+        Some(key) => {
+            entry.value
+                == *hashes
+                    .entry(key.to_owned())
+                    .or_insert_with(|| CodeList::hashed_entry(key, text))
+        }
+        None => entry.value.trim().to_lowercase() == lower,
+    };
+    entries.iter().filter(matches).collect()
 }
 
 fn absent(what: &str) -> ClusterError {
@@ -52,14 +70,31 @@ impl People {
             let list = object.list().ok()?;
             let (key, is_new) = hash_key_of(&list.entries);
             let hashed = CodeList::hashed_entry(&key, &text);
-            let present =
-                list.entries.with_values(&[text.as_str(), hashed.as_str()].into_iter().collect());
             Some(FoundEntry {
-                present: present.into_iter().map(|(_, entry)| entry).collect(),
+                present: find_matching(&list.entries, &text),
                 expected_revision: (is_hidden && is_new).then_some(object.revision),
                 value: if is_hidden { hashed } else { text },
             })
         });
         finding.await?.ok_or_else(|| absent("list"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_found_under_every_key_and_in_any_case() {
+        let hash = |digit: &str, text| CodeList::hashed_entry(&digit.repeat(32), text);
+        let entry = |value| ListEntry {
+            value,
+            expires: None,
+            comment: None,
+            qualifiers: Default::default(),
+        };
+        let all =
+            [hash("a", "other"), hash("b", "c-1"), hash("a", "C-1"), "C-1".to_owned()].map(entry);
+        assert_eq!(find_matching(&all.to_vec().into(), "c-1"), all[1..]);
     }
 }

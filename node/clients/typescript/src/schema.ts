@@ -370,6 +370,8 @@ export interface components {
             escalated_by: string | null;
             /** @description The reviewers who escalated it before that one; absent if there are none. */
             escalated_before?: string[];
+            /** @description The reviewer for whom it waits until it is due; absent if there is none. */
+            assignee?: string | null;
             /** @description The newest lease, which may have ended. */
             lease: components["schemas"]["Lease"] | null;
             /**
@@ -431,6 +433,8 @@ export interface components {
             escalated_by: string | null;
             /** @description The reviewers who escalated it before that one; absent if there are none. */
             escalated_before?: string[];
+            /** @description The reviewer for whom it waits until it is due; absent if there is none. */
+            assignee?: string | null;
             /** @description The newest lease, which may have ended. */
             lease: components["schemas"]["Lease"] | null;
             /**
@@ -460,6 +464,8 @@ export interface components {
              * @default null
              */
             next: string | null;
+            /** @description With `summaries=true`, the newest decision of each case, if this node can read it. */
+            summaries?: components["schemas"]["FoundDecision"][];
         };
         /** @description A note on a case. */
         CaseNote: {
@@ -1029,6 +1035,12 @@ export interface components {
              *     It has all outcomes of the request.
              */
             double_of?: string | null;
+            /** @description The alias of a sensitive unit. Searches and the routes of units take it in place of the unit. */
+            unit_alias?: string | null;
+            /** @description The aliases of the sensitive fields that are indexed. Searches take them in place of the values. */
+            aliases?: {
+                [key: string]: string;
+            };
         };
         /** @description Assignment of the decision's unit to an arm. */
         Exposure: {
@@ -1069,10 +1081,12 @@ export interface components {
         FieldValue: {
             /** @description The field. */
             field: string;
-            /** @description The value. A sensitive one is redacted below the role `operator`. */
+            /** @description The value. A sensitive one is redacted without the scope `sensitive`. */
             value: unknown;
             /** @description A keyed hash of the value, which is equal for equal values. */
             hash: string;
+            /** @description The alias of a sensitive value that is indexed. */
+            alias?: string | null;
             /** @description The newest decision of the page that has the value. */
             decision_id: string;
         };
@@ -1097,7 +1111,7 @@ export interface components {
             flow: string;
             /** @description The outcome. */
             outcome: components["schemas"]["Outcome"];
-            /** @description Reason codes. */
+            /** @description Reason codes, the deciding one first. */
             reasons: string[];
             /** @description Whether it was a test request. */
             test: boolean;
@@ -1113,10 +1127,18 @@ export interface components {
             label?: components["schemas"]["FoundLabel"] | null;
             /** @description Whether the unit was erased. */
             erased?: boolean | null;
-            /** @description The input. Sensitive fields are redacted below the role `operator`, and absent if `erased`. */
+            /** @description The input. Sensitive fields are redacted without the scope `sensitive`, and absent if `erased`. */
             input?: {
                 [key: string]: unknown;
             } | null;
+            /** @description The alias of a sensitive unit. Searches and the routes of units take it in place of the unit. */
+            unit_alias?: string | null;
+            /** @description The aliases of the sensitive fields that are indexed. Searches take them in place of the values. */
+            aliases?: {
+                [key: string]: string;
+            };
+            /** @description The description of the rule behind the first reason. */
+            why?: string | null;
             /** @description The reason why the record cannot be read. */
             unreadable?: string | null;
         };
@@ -1211,10 +1233,12 @@ export interface components {
         };
         /** @description Another unit with the same value. */
         LinkedUnit: {
-            /** @description The unit. A sensitive one is redacted below the role `operator`. */
+            /** @description The unit. A sensitive one is redacted without the scope `sensitive`. */
             unit: string;
             /** @description Its keyed hash. */
             unit_hash: string;
+            /** @description The alias of a sensitive unit. Searches and the routes of units take it in place of the unit. */
+            unit_alias?: string | null;
             /** @description Its newest decision with the value. */
             decision_id: string;
             /** @description Time of that decision. */
@@ -1538,6 +1562,10 @@ export interface components {
             at: components["schemas"]["Timestamp"];
             /** @description The reason why it did not wait for an approval. */
             emergency: string | null;
+            /** @description The flow and the pace of the rollout that it started, which has the draft's name. */
+            rollout?: {
+                [key: string]: unknown;
+            } | null;
         };
         /** @description A queue of cases; the file is `queues/NAME.yaml`. */
         QueueDefinition: {
@@ -1832,10 +1860,12 @@ export interface components {
         SharedValue: {
             /** @description The field. */
             field: string;
-            /** @description The value. A sensitive one is redacted below the role `operator`. */
+            /** @description The value. A sensitive one is redacted without the scope `sensitive`. */
             value: unknown;
             /** @description A keyed hash of the value, which is equal for equal values. */
             hash: string;
+            /** @description The alias of a sensitive value that is indexed. */
+            alias?: string | null;
             /** @description The newest decision of the page that has the value. */
             decision_id: string;
             /** @description The other units, the most recent first. */
@@ -1920,7 +1950,7 @@ export interface components {
             reasons: string[];
             /** @description Whether it was a test request. */
             test: boolean;
-            /** @description The input. Sensitive fields are redacted below the role `operator`. */
+            /** @description The input. Sensitive fields are redacted without the scope `sensitive`. */
             input: {
                 [key: string]: unknown;
             };

@@ -49,10 +49,10 @@ async function findTargets({ flow, valueIn }: Props): Promise<Target[]> {
 function BlockForm({
   flow,
   targets,
+  valueIn,
   close,
   onDone,
-}: {
-  flow: string;
+}: Props & {
   targets: Target[];
   close: () => void;
   onDone: (text: string) => void;
@@ -66,6 +66,13 @@ function BlockForm({
     () => (days ? new Date(Date.now() + Number(days) * 86_400_000).toISOString() : undefined),
     [days],
   );
+  const checkReason = async (): Promise<void> => {
+    const hidden = Object.entries(flowOf(flow)?.fields ?? {}).flatMap(
+      ([name, field]) => (field.sensitive && valueIn(name)) || [],
+    );
+    const quoted = hidden.find(({ title }) => title.length > 3 && comment.toLowerCase().includes(title.toLowerCase()));
+    if (quoted) throw new Error(`Take the ${noun(quoted.field)} out of the reason.`);
+  };
   const options = targets.map((it, at): [string, string] => [String(at), `${it.value.title}, in ${words(it.list)}`]);
   return (
     <Data of={entry}>
@@ -91,6 +98,7 @@ function BlockForm({
             isShown
             reason={valid ? "" : comment}
             onReason={setComment}
+            guard={checkReason}
             close={close}
             onDone={() => onDone(`${value.title} is ${valid ? "no longer " : ""}in the list ${words(list)}.`)}
           >
@@ -107,6 +115,7 @@ function BlockForm({
               While it is listed, the rule “{words(rule.id)}” asks to {show(rule.then?.outcome)} each request with this{" "}
               {noun(value.field)}.
             </p>
+            <small>Every viewer reads the reason, and no erasure reaches it. So name no card or person in it.</small>
           </ChangeForm>
         );
       }}

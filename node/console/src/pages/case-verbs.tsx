@@ -11,7 +11,7 @@ import { setTyped, typed } from "../typed";
 import { Form, Opens } from "../ui/action";
 import { Input, Note, Select, toneOf } from "../ui/basics";
 import { Shortcut } from "../ui/shortcut";
-import { defer, lastResult, pending, refused, takeBack, UNDO_MS } from "../undo";
+import { confirmEarlier, defer, lastResult, pending, setUnconfirmed, takeBack, unconfirmed, UNDO_MS } from "../undo";
 import { CaseHits, hitsOf } from "./case-hits";
 import { Assign, NextCase } from "./queues";
 
@@ -227,9 +227,11 @@ function Verbs({ context, reload, dismiss }: Props & { dismiss: Api["HitChoice"]
 
 /** The review that can still be undone, and those that the node has refused. It shows on every page. */
 export function Reviews(): VNode {
+  useLoad(confirmEarlier, [], { everyMs: 3_000, isFixed: true });
   const undo = async (): Promise<void> => {
     const review = takeBack();
     if (!review) return;
+    setUnconfirmed(review.id);
     const [page, , next] = route.value.parts;
     // If this fails, the lease ends by itself.
     if (page === "cases" && next && Number(next) !== review.id)
@@ -238,14 +240,16 @@ export function Reviews(): VNode {
   };
   return (
     <div class="toasts stack" role="status">
-      {refused.value.map((it) => (
-        <Note key={it.id} tone="bad">
-          Your review of case {it.id} is not confirmed. {it.cause}{" "}
-          <a href={it.address} onClick={() => (refused.value = refused.value.filter((other) => other !== it))}>
-            Open the case
-          </a>
-        </Note>
-      ))}
+      {unconfirmed()
+        .filter((it) => it.cause)
+        .map((it) => (
+          <Note key={it.id} tone="bad">
+            Your review of case {it.id} is not confirmed. {it.cause}{" "}
+            <a href={it.address} onClick={() => setUnconfirmed(it.id)}>
+              Open the case
+            </a>
+          </Note>
+        ))}
       {pending.value ? (
         <Note>
           Resolving case {pending.value.id} as {words(pending.value.reason)}…{" "}

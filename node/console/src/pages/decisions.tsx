@@ -106,7 +106,8 @@ function Limit({ name, label, type }: { name: string; label: string; type: "date
   const applied = route.value.query[name] ?? "";
   const [value, setValue] = useState(applied);
   useEffect(() => setValue(applied), [applied]);
-  const apply = ({ target }: Event): void => go(here({ [name]: (target as HTMLInputElement).value, cursor: null }));
+  const apply = ({ target }: Event): void =>
+    go(here({ [name]: (target as HTMLInputElement).value.replace(/^\./, "0."), cursor: null }));
   return (
     <div onChange={apply}>
       <Input label={label} type={type} value={value} onChange={setValue} />

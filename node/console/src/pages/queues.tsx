@@ -96,7 +96,7 @@ function AssignForm({ found, onDone, close }: { found: Case; onDone: () => void;
           <option key={name} value={name} />
         ))}
       </datalist>
-      {to && reviewers && !reviewers.some((name) => name.startsWith(to.trim())) && (
+      {to && reviewers && !reviewers.some((name) => name.toLowerCase().startsWith(to.trim().toLowerCase())) && (
         <Note tone="warn">No reviewer of this name has a key or a session. Check the spelling.</Note>
       )}
       <p>Case {found.id} is this person's next one. Others get it once it is overdue.</p>

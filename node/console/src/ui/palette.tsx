@@ -40,12 +40,14 @@ async function findRecords(text: string): Promise<Option[]> {
   const unlessUnfit = (error: unknown): Promise<null> | null =>
     [400, 422].includes(failureOf(error).status) ? null : Promise.reject(error);
   const first = async (filter: string): Promise<Found | undefined> =>
-    (await searchAll({ [filter]: text, input: false }, 1).catch(unlessUnfit))?.decisions[0];
+    (await searchAll({ [filter]: text }, 1).catch(unlessUnfit))?.decisions[0];
   const [ofUnit, ofRequest] = await Promise.all([first("unit"), first("request_id")]);
-  if (ofUnit) found.push([text, link(["units", text]), noun(flowOf(ofUnit.flow)?.unit)]);
+  if (ofUnit) found.push([text, link(["units", ofUnit.unit_alias ?? text]), noun(flowOf(ofUnit.flow)?.unit)]);
   if (ofRequest) found.push([text, link(["decisions", ofRequest.decision_id]), "request id"]);
-  for (const field of fields)
-    if (await first(`field.${field}`)) found.push([text, link(["values", field, text]), noun(field)]);
+  for (const field of fields) {
+    const one = await first(`field.${field}`);
+    if (one) found.push([text, link(["values", field, one.aliases?.[field] ?? text]), noun(field)]);
+  }
   return found;
 }
 

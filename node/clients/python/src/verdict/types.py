@@ -136,6 +136,7 @@ class FieldValue(TypedDict):
     field: str
     value: Any
     hash: str
+    alias: NotRequired[str | None]
     decision_id: str
 
 
@@ -657,6 +658,9 @@ class FoundDecision(TypedDict):
     label: NotRequired[FoundLabel | None]
     erased: NotRequired[bool | None]
     input: NotRequired[dict[str, Any] | None]
+    unit_alias: NotRequired[str | None]
+    aliases: NotRequired[dict[str, str]]
+    why: NotRequired[str | None]
     unreadable: NotRequired[str | None]
 
 
@@ -679,6 +683,7 @@ class Lease(TypedDict):
 class LinkedUnit(TypedDict):
     unit: str
     unit_hash: str
+    unit_alias: NotRequired[str | None]
     decision_id: str
     at: Timestamp
 
@@ -743,6 +748,7 @@ class Publication(TypedDict):
     role: Role
     at: Timestamp
     emergency: str | None
+    rollout: NotRequired[dict[str, Any] | None]
 
 
 class QueueDefinition(TypedDict):
@@ -820,6 +826,7 @@ class SharedValue(TypedDict):
     field: str
     value: Any
     hash: str
+    alias: NotRequired[str | None]
     decision_id: str
     units: list[LinkedUnit]
     more: bool
@@ -909,6 +916,7 @@ class Case(TypedDict):
     state: CaseState
     escalated_by: str | None
     escalated_before: NotRequired[list[str]]
+    assignee: NotRequired[str | None]
     lease: Lease | None
     reviews: list[Review]
     sequence: int | None
@@ -930,6 +938,7 @@ class CaseEvent(TypedDict):
     state: CaseState
     escalated_by: str | None
     escalated_before: NotRequired[list[str]]
+    assignee: NotRequired[str | None]
     lease: Lease | None
     reviews: list[Review]
     sequence: int | None
@@ -940,6 +949,7 @@ class CaseEvent(TypedDict):
 class CaseList(TypedDict):
     cases: list[Case]
     next: str | None
+    summaries: NotRequired[list[FoundDecision]]
 
 
 class ChangeDraft(TypedDict):
@@ -1121,6 +1131,8 @@ class ExplainedDecision(TypedDict):
     models: list[ModelContributions]
     observed: list[ReportedOutcome]
     double_of: NotRequired[str | None]
+    unit_alias: NotRequired[str | None]
+    aliases: NotRequired[dict[str, str]]
 
 
 class Reason(TypedDict):

@@ -114,7 +114,11 @@ fn counted(bucket: &Bucket) -> api::Counted {
 
 fn read_amounts(filter: &api::DecisionFilter, faults: &mut QueryFaults) -> Option<[i64; 2]> {
     let mut read = |name, text: &Option<String>| {
-        let is_plain = text.as_ref()?.bytes().all(|it| it.is_ascii_digit() || b"-.".contains(&it));
+        let digits = text.as_deref().map(|it| it.strip_prefix('-').unwrap_or(it))?;
+        let (whole, fraction) = digits.split_once('.').unwrap_or((digits, "0"));
+        let are_digits =
+            |part: &str| !part.is_empty() && part.bytes().all(|it| it.is_ascii_digit());
+        let is_plain = whole.len() <= 14 && are_digits(whole) && are_digits(fraction);
         let amount = text.as_ref()?.parse::<f64>().ok().filter(|_| is_plain);
         if amount.is_none() {
             faults.add(name, "expected a number like 99.50");
