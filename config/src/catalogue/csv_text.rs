@@ -369,7 +369,7 @@ mod tests {
 
     #[test]
     fn a_written_list_has_no_formula_and_reads_back_unchanged() {
-        let read = |bytes: &[u8]| read_list("lists/a.csv", bytes, &mut Faults::new()).unwrap();
+        let read = |bytes: &[u8]| read_list("lists/a.csv", bytes).unwrap();
         let list = read(b"value,@x,comment\n+49,-1,=A1\n'=kept,,'t Hooft\n");
         assert_eq!(list.entries.iter().nth(1).unwrap().value, "'=kept");
         let written = String::from_utf8(write_list(&list)).unwrap();
