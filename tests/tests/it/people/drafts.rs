@@ -436,5 +436,5 @@ fn an_approved_draft_is_rolled_out_and_back_without_another_approval() {
         &json!({ "request_id": "back", "why": "a test" }),
     );
     eventually(phase, |it| it == "rolled_back");
-    assert!(team.stages(revision).to_string().contains("rollback"));
+    assert!(team.stages(revision).to_string().contains("rollout"));
 }

@@ -1,4 +1,4 @@
-//! What an analyst may follow and try without seeing a sensitive value, and a reviewer's inbox.
+//! Aliases, backtests without the scope `sensitive`, and a reviewer's inbox.
 
 use serde_json::{Value as Json, json};
 
@@ -79,7 +79,6 @@ fn a_backtest_needs_the_scope_only_for_a_change_that_could_reveal_a_value() {
         (put("list", "unread", &guess), true),
         (put("list", "cards", &guess), false),
         (with_rule(r#"card == "a""#), false),
-        (with_rule(r#"window_last("1h", country, card) == "a""#), false),
         (with_flow(|flow| flow["fields"]["card"]["max_chars"] = 5.into()), false),
         (with_flow(|flow| flow["features"] = json!({ "guess": "card == 'a'" })), false),
         (

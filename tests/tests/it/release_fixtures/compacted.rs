@@ -33,7 +33,8 @@ fn check(release: &Release, decided: &[(Json, &Json)]) {
         if response["request_id"].is_string() {
             assert_eq!(search(node, "request_id", &response["request_id"]), [id]);
         }
-        (explained, of_unit)
+        // The search has waited for the key of units, which an alias needs too.
+        (node.get(&format!("/v1/decisions/{id}")).json(), of_unit)
     };
     let mut node = release.start(folder);
     let before: Vec<_> = decided.iter().map(|(_, response)| read(&node, response)).collect();
