@@ -56,7 +56,8 @@ async function as(role, address) {
     tabs.set(role, await openTab(browser, { viewport: { width: 1440, height: 900 } }));
     const { page } = tabs.get(role);
     await page.exposeFunction("countClick", () => clicks++);
-    await page.addInitScript(() => window.addEventListener("pointerdown", () => window.countClick(), true));
+    // The driver stops a click that missed at the window, and tries again.
+    await page.addInitScript(() => document.addEventListener("pointerdown", () => window.countClick(), true));
     await page.goto(`http://${host}/ui/#/units`);
     await button(page, "Sign on").press("Enter");
     await page.getByLabel("Account").fill(role);
@@ -287,7 +288,7 @@ test("the jobs of a day", async (context) => {
       changes: [{ kind: "guard", name: "rules", op: "put", body: { guard: "rules", objects: ["rule_set"] } }],
     });
     for (const [, job, who, most] of stated) {
-      await context.test(job, async () => {
+      await context.test(job, async (own) => {
         clicks = 0;
         roles = new Set();
         await JOBS[job]().catch(async (error) => {
@@ -299,6 +300,7 @@ test("the jobs of a day", async (context) => {
           [[...roles].join(", "), [...tabs.values()].flatMap((tab) => tab.troubles.splice(0))],
           [who, []],
         );
+        own.diagnostic(`${clicks} clicks`);
         assert.ok(clicks <= Number(most), `${clicks} clicks, and the manual says ${most}`);
       });
     }

@@ -486,6 +486,8 @@ test("verdict login gives later commands a session, and logout ends it", async (
   }
   assert.match((await login).stdout, /Signed on as ann@example.com, with the role reviewer/);
   const key = JSON.parse(readFileSync(join(folder, "home/verdict/sessions.json"), "utf8"))[node];
+  const { decision_id } = await pay("terminal", 500);
+  await eventually(async () => (await api(`/v1/cases?decisions=${decision_id}`)).cases[0], "a free case");
   const taken = JSON.parse((await elsewhere("--json", "cases", "next", "desk")).stdout);
   assert.equal(taken.case.lease.reviewer, "ann@example.com");
   assert.match((await elsewhere("logout")).stdout, /\/session\/end\?client_id=verdict&id_token_hint=ey/);

@@ -56,6 +56,10 @@ fn the_journal_alone_explains_the_decisions_of_each_demo_flow() {
         assert_eq!(&explanation["decision"], response, "{explanation}");
         let (models, models_before) = (explanation["models"].take(), expected["models"].take());
         assert_eq!(models[0]["unavailable"].is_string(), models_before[0].is_object(), "{models}");
+        // Each cluster has aliases of its own.
+        for name in ["unit_alias", "aliases"] {
+            assert_eq!(explanation[name].take().is_null(), expected[name].take().is_null());
+        }
         assert_eq!(explanation, expected);
         let replay = node.post(&format!("{}:replay", path(response)), &json!({})).json();
         assert_eq!(replay["equal"], true, "{replay}");
