@@ -172,6 +172,11 @@ pub enum Record {
         /// The case in the response.
         case: Json,
     },
+    /// A node acknowledged the assignment of a case to a reviewer who never comes.
+    Assigned {
+        /// The case in the response.
+        case: Json,
+    },
     /// A search for an erased unit while its node was away.
     Sought(Sought),
     /// A backup to the store reported success.

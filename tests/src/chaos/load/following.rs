@@ -13,9 +13,11 @@ use crate::chaos::http::ApiRequest;
 const LISTED_EVERY: u64 = 5;
 /// The most listed units, so that the list stays small enough for the log.
 const LISTED_MAX: u64 = 60;
+/// Cases for each one that goes to an absent reviewer.
+const ASSIGNED_EVERY: u64 = 12;
 
 impl Client {
-    /// Takes a case at one node, and resolves it at another.
+    /// Takes a case at one node, and resolves or assigns it at another.
     pub(super) async fn review(mut self, stop: Stop) {
         let mut taken_count: u64 = 0;
         while !stop.is_set() {
@@ -30,8 +32,16 @@ impl Client {
                 body["list"] = json!({ "name": LIST, "for": "30d" });
             }
             taken_count += 1;
-            let path = format!("/v1/cases/{id}:resolve");
             let node = self.choose_node();
+            if taken_count.is_multiple_of(ASSIGNED_EVERY) {
+                let path = format!("/v1/cases/{id}:assign");
+                let to = json!({ "to": "absent" });
+                if let Some((case, _)) = self.send(node, ApiRequest::post(&path, &to)).await {
+                    self.shared.recorder.add(Record::Assigned { case });
+                }
+                continue;
+            }
+            let path = format!("/v1/cases/{id}:resolve");
             if let Some((case, _)) = self.send(node, ApiRequest::post(&path, &body)).await {
                 self.shared.recorder.add(Record::Resolved { case });
             }

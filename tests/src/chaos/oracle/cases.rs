@@ -1,5 +1,5 @@
-//! Invariants 20 and 21: each `review` decision has one case, each resolution has its effects, and
-//! each stream has every item.
+//! Invariants 20, 21 and 33: each `review` decision has one case, each resolution has its effects,
+//! each stream has every item, and an assigned case waits for its reviewer.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,6 +12,7 @@ use crate::chaos::records::{Kept, Sequel, is_erasable};
 
 const CASES: u8 = 20;
 const STREAMS: u8 = 21;
+const ASSIGNMENTS: u8 = 33;
 
 /// Returns the exported records that no client wants to erase, by id.
 fn lasting(kept: &Kept) -> HashMap<String, &Json> {
@@ -51,6 +52,15 @@ pub fn check(records: &[Record], kept: &Kept, checks: &mut CheckResult) {
         if must_stay && !resolved.iter().any(is_same) {
             checks
                 .add(CASES, format!("the acknowledged resolution of case {} is lost", case["id"]));
+        }
+    }
+    for record in records {
+        let Record::Assigned { case } = record else { continue };
+        let waits = |it: &Json| it["id"] == case["id"] && it["assignee"] == case["assignee"];
+        let must_stay = decisions_of(case).any(|id| lasting.contains_key(id));
+        checks.count("assignments", usize::from(must_stay));
+        if must_stay && !kept.cases.iter().any(waits) {
+            checks.add(ASSIGNMENTS, format!("case {} has not waited for its reviewer", case["id"]));
         }
     }
     for case in resolved {

@@ -142,6 +142,15 @@ fn a_lost_or_doubled_case_and_a_resolution_without_its_effects_are_caught() {
 }
 
 #[test]
+fn a_case_that_another_reviewer_took_from_its_assignee_is_caught() {
+    let forge = |it: &mut History| {
+        let case = json!({ "id": 7, "decisions": ["a"], "assignee": "absent" });
+        it.events.push(Record::Assigned { case });
+    };
+    assert_eq!(violated(forge), [33]);
+}
+
+#[test]
 fn a_skipped_item_of_a_stream_and_a_gap_without_a_loss_are_caught() {
     let forgeries: [fn(&mut History); 5] = [
         |it| it.stream("decisions").items.clear(),
