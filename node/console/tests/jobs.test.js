@@ -172,6 +172,7 @@ const JOBS = {
     const page = await as("editor", `/decisions/${(await pay()).decision_id}`);
     await confirm(page, "Block", "Block", withReason);
     assert.equal((await pay()).outcome, "block");
+    await button(page, "Unblock").waitFor();
     const { value, expires, comment } = (await api("objects/list/stolen_cards")).body.entries.at(-1);
     assert.deepEqual(
       [value.slice(0, 5), Math.round((Date.parse(expires) - Date.now()) / 86_400_000), comment],

@@ -1,7 +1,7 @@
 // "Block": a value goes into a list that a rule of its flow declines.
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { may, objects, post } from "../api";
+import { type Api, may, objects, post } from "../api";
 import { moment, show, words } from "../format";
 import { useLoad } from "../load";
 import { flowOf, type Rule, type RuleSet } from "../objects";
@@ -21,12 +21,13 @@ interface Target {
   value: Named;
   rule: Rule;
 }
+// Each block has an end, because `apply` keeps only those hashes that have one.
 const ENDS: [days: string, title: string][] = [
   ["1", "For a day"],
   ["7", "For a week"],
   ["30", "For 30 days"],
   ["365", "For a year"],
-  ["", "Until somebody unblocks it"],
+  ["3653", "For ten years"],
 ];
 const OUTCOMES = ["block", "decline"];
 
@@ -46,26 +47,34 @@ async function findTargets({ flow, valueIn }: Props): Promise<Target[]> {
   });
 }
 
+const findEntry = (flow: string, { list, value }: Target): Promise<Api["FoundEntry"]> =>
+  post("/v1/trials/entry", { flow, list, field: value.field, value: value.key });
+const isValid = (it: Api["FoundEntry"]["present"][number]): boolean =>
+  !it.expires || Date.parse(it.expires) > Date.now();
+
+async function findListed(props: Props): Promise<(Target & { isListed: boolean })[]> {
+  const withState = async (target: Target): Promise<Target & { isListed: boolean }> => ({
+    ...target,
+    isListed: (await findEntry(props.flow, target)).present.some(isValid),
+  });
+  return may("editor") ? Promise.all((await findTargets(props)).map(withState)) : [];
+}
+
 function BlockForm({
   flow,
   targets,
   valueIn,
   close,
-  onDone,
 }: Props & {
   targets: Target[];
   close: () => void;
-  onDone: (text: string) => void;
 }): VNode {
   const [chosen, choose] = useState("0");
   const [days, setDays] = useState("30");
   const [comment, setComment] = useState("");
   const { list, value, rule } = targets[Number(chosen)] as Target;
-  const entry = useLoad(() => post("/v1/trials/entry", { flow, list, field: value.field, value: value.key }), [chosen]);
-  const expires = useMemo(
-    () => (days ? new Date(Date.now() + Number(days) * 86_400_000).toISOString() : undefined),
-    [days],
-  );
+  const entry = useLoad(() => findEntry(flow, { list, value, rule }), [chosen]);
+  const expires = useMemo(() => new Date(Date.now() + Number(days) * 86_400_000).toISOString(), [days]);
   const checkReason = async (): Promise<void> => {
     const hidden = Object.entries(flowOf(flow)?.fields ?? {}).flatMap(
       ([name, field]) => (field.sensitive && valueIn(name)) || [],
@@ -77,7 +86,7 @@ function BlockForm({
   return (
     <Data of={entry}>
       {({ value: listed, expected_revision, present }) => {
-        const valid = present.find((it) => !it.expires || Date.parse(it.expires) > Date.now());
+        const valid = present.find(isValid);
         const body = valid
           ? { remove: [...new Set(present.map((it) => it.value))] }
           : { add: [{ value: listed, expires, comment: comment || undefined }] };
@@ -93,14 +102,13 @@ function BlockForm({
               valid ? "remove" : "add",
               list,
               valid?.value ?? listed,
-              ...(expires && !valid ? ["--expires", expires] : []),
+              ...(valid ? [] : ["--expires", expires]),
             ]}
             isShown
             reason={valid ? "" : comment}
             onReason={setComment}
             guard={checkReason}
             close={close}
-            onDone={() => onDone(`${value.title} is ${valid ? "no longer " : ""}in the list ${words(list)}.`)}
           >
             <Select label="What, and in which list" value={chosen} onChange={choose} options={options} />
             {valid ? (
@@ -123,7 +131,7 @@ function BlockForm({
   );
 }
 
-function WithTargets(props: Props & { close: () => void; onDone: (text: string) => void }): VNode {
+function WithTargets(props: Props & { close: () => void }): VNode {
   const loaded = useLoad(() => findTargets(props), [], { isFixed: true });
   const none = (
     <Note tone="warn">
@@ -136,15 +144,15 @@ function WithTargets(props: Props & { close: () => void; onDone: (text: string) 
 }
 
 export function Block(props: Props): VNode | null {
-  const [result, setResult] = useState("");
+  const targets = useLoad(() => findListed(props), []).value ?? [];
   if (!may("editor")) return null;
   return (
     <>
       <span role="status" class="notice">
-        {result}
+        {targets.map((it) => it.isListed && `${it.value.title} is in the list ${words(it.list)}. `)}
       </span>
-      <Opens title="Block" look="danger">
-        {(close) => <WithTargets {...props} close={close} onDone={setResult} />}
+      <Opens title={targets[0]?.isListed ? "Unblock" : "Block"} look="danger">
+        {(close) => <WithTargets {...props} close={close} />}
       </Opens>
     </>
   );

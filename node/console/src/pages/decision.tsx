@@ -32,6 +32,7 @@ import { NewRule } from "./rule";
 import { AddTest, Reported, WhatIf } from "./what-if";
 
 export type Explained = Api["ExplainedDecision"];
+const UNIT_ERASED = "VD0406";
 const RuleLink = ({ flow, rule }: { flow: string; rule: Api["RuleExplained"] }): VNode => (
   <a href={ruleLink(flow, rule.set.split("@")[0], rule.id.split("/").at(-1))}>{phrase(rule.id)}</a>
 );
@@ -296,7 +297,8 @@ export function Explanation({ found }: { found: Explained }): VNode {
 
 export function DecisionPage({ name }: { name: string }): VNode {
   const loaded = useLoad(() => get("/v1/decisions/{key}", { key: name }), [name], { everyMs: 30_000, isFixed: true });
-  const found = loaded.value;
+  const isErased = loaded.failure?.problem.code === UNIT_ERASED;
+  const found = isErased ? undefined : loaded.value;
   const own = useLoad(() => casesOf([name]), [name], { isFixed: true }).value?.[0];
   return (
     <>
@@ -326,7 +328,13 @@ export function DecisionPage({ name }: { name: string }): VNode {
           </>
         )}
       </Heading>
-      <Data of={loaded}>{(found) => <Explanation found={found} />}</Data>
+      {isErased ? (
+        <Empty>
+          This customer's data was erased, so Verdict can no longer explain the decision. Lists still show its outcome.
+        </Empty>
+      ) : (
+        <Data of={loaded}>{(found) => <Explanation found={found} />}</Data>
+      )}
     </>
   );
 }

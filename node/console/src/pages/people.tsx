@@ -59,6 +59,7 @@ function RightsForm({
   const [name, setName] = useState(held.name);
   const [key, setKey] = useState(held.body);
   const [limit, setLimit] = useState(key.flows?.join(", ") ?? "");
+  const all = useLoad(() => objects<Key>("key"), [], { isFixed: true }).value;
   const isGroup = key.group !== undefined;
   const body = { ...key, flows: limit.match(/[^\s,]+/g) ?? (held.body.flows?.length === 0 ? [] : undefined) };
   return (
@@ -79,6 +80,9 @@ function RightsForm({
         />
       ) : (
         !held.revision && <Input label="Name" value={name} onChange={setName} required pattern={NAME_PATTERN} />
+      )}
+      {!held.revision && all?.some((it) => it.name === name) && (
+        <Note tone="bad">A key has this name already. Choose another one.</Note>
       )}
       <Select
         label="Role"
