@@ -37,7 +37,7 @@ pub fn begin(catalogue: &Catalogue, key: &str, now: TimestampMs) -> Result<Rollo
     kind_version::check(catalogue, ObjectKind::RolloutState).map_or(Ok(()), Err)?;
     let rollout = require_rollout(catalogue, key)?;
     if !rollout.is_waiting() {
-        return Err(state_fault(format!("{key} is a draft: use `start` first")));
+        return Err(state_fault(format!("{key} has not started: use `start` first")));
     }
     let definition = &rollout.definition;
     let started = start(catalogue, &rollout, now);

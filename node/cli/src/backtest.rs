@@ -147,7 +147,7 @@ fn run_on_file(
     if base_label.is_some() && base_label != label {
         report
             .notes
-            .push("The base defines its label differently. Both sides use the draft's.".into());
+            .push("The base defines its label differently. Both sides use the candidate's.".into());
     }
     // The caller of the parts has the examples of their problems, and reports them.
     let status = part.map_or_else(|| report_problems(&run.history.problems, output), |_| EXIT_OK);

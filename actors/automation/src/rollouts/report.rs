@@ -161,7 +161,7 @@ fn describe_stored(catalogue: &Catalogue, rollout: &Rollout) -> RolloutReport {
     timeline.reverse();
     let wait = match rollout.state {
         Some(_) => None,
-        None if definition.draft => Some((WaitKind::Paused, "the draft needs the verb `start`")),
+        None if definition.draft => Some((WaitKind::Paused, "it waits for the verb `start`")),
         None if is_frozen(catalogue) => {
             Some((WaitKind::Frozen, "all automatic actions are frozen"))
         }

@@ -77,7 +77,7 @@ impl Analysis<'_> {
         let nothing =
             |reason| advise(Action::None, format!("There is nothing to judge: {reason}."));
         if experiment.state == ExperimentState::Draft {
-            return nothing("the experiment is a draft");
+            return nothing("the experiment has not started");
         }
         let failed = health.iter().filter(|check| check.status == HealthCheckStatus::Failed);
         let failures: Vec<&str> = failed.map(|check| check.detail.as_str()).collect();

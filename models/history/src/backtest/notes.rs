@@ -24,7 +24,7 @@ impl Backtest {
             ));
         }
         notes.push(match (report.curve.is_empty(), report.costs.is_some_and(BacktestCosts::prices_alarms)) {
-            (true, _) => "The draft's risk score does not vary, so there is no curve over thresholds.",
+            (true, _) => "The candidate's risk score does not vary, so there is no curve over thresholds.",
             (false, false) => "Give the cost of a false alarm or of a review to get the best threshold.",
             (false, true) => {
                 "The best threshold fits this period, so confirm it on a later one. It leaves out \
@@ -85,7 +85,7 @@ impl Backtest {
         let unlabelled: u64 = report.let_in.iter().map(|it| it.tally.unlabelled()).sum();
         if unlabelled > 0 {
             notes.push(format!(
-                "Declined requests have no label. The draft lets in {unlabelled} such requests, and \
+                "Declined requests have no label. The candidate lets in {unlabelled} such requests, and \
                  their positives are not among the missed ones."
             ));
         }

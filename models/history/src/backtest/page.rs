@@ -72,7 +72,7 @@ impl BacktestReport {
             vec![("cost", line(&|it| it.recall.and(it.cost))), ("money missed", missed)];
         money.retain(|(_, points)| !points.is_empty());
         html! {
-            (chart("Precision and recall", "If the draft flagged exactly the decisions from this score on.").draw(&shares))
+            (chart("Precision and recall", "If the candidate flagged exactly the decisions from this score on.").draw(&shares))
             (chart("Money", "A lower threshold misses less, and has more false alarms.").draw(&money))
         }
     }
@@ -92,6 +92,6 @@ impl BacktestReport {
         let across = &format!("days since {}", first.day);
         let chart =
             Chart { title: "Reviews a day", across, hint: "Days are those of UTC.", mark: None };
-        chart.draw(&[("draft", line(|day| day.draft)), ("base", line(|day| day.base))])
+        chart.draw(&[("candidate", line(|day| day.draft)), ("base", line(|day| day.base))])
     }
 }

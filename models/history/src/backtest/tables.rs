@@ -78,7 +78,7 @@ impl BacktestReport {
             BaseKind::Approve => "approving all, because there is no base and no recorded outcome",
         };
         format!(
-            "The draft of {} changes {} of {} decisions{}, compared with {base}.",
+            "The candidate of {} changes {} of {} decisions{}, compared with {base}.",
             self.flow,
             self.changed,
             self.decisions,
@@ -153,18 +153,18 @@ impl BacktestReport {
         ];
         let tables = [
             table("Changes", &[&["from", "to"], &tally], changes),
-            table("Outcomes, base → draft", &[&["outcome"], &tally], outcomes),
+            table("Outcomes, base → candidate", &[&["outcome"], &tally], outcomes),
             self.measure_table(),
             table(
-                "Declines that the draft lets in",
+                "Declines that the candidate lets in",
                 &[&let_in],
                 self.let_in.iter().map(|it| self.let_in_row(it)),
             ),
-            self.rule_table("Rules of the draft", &self.draft),
+            self.rule_table("Rules of the candidate", &self.draft),
             self.rule_table("Rules of the base", &self.base),
             self.threshold_table(),
             table(
-                "Segments, base → draft",
+                "Segments, base → candidate",
                 &[&segments],
                 self.segments.iter().map(|it| self.segment_row(it)),
             ),
@@ -207,7 +207,7 @@ impl BacktestReport {
             rows.push(row(&title, &|it| share(it.average_precision.get(name).copied())));
         }
         rows.retain(|row| row[1..].iter().any(|cell| cell != NONE));
-        table("Measures", &[&["measure", "base", "draft"]], rows)
+        table("Measures", &[&["measure", "base", "candidate"]], rows)
     }
 
     fn let_in_row(&self, LetIn { outcome, tally, estimate }: &LetIn) -> Vec<String> {
@@ -285,7 +285,7 @@ impl BacktestReport {
             "money missed",
             "cost",
         ];
-        table("Thresholds of the draft's risk score", &[&head], rows)
+        table("Thresholds of the candidate's risk score", &[&head], rows)
     }
 
     fn segment_row(&self, segment: &BacktestSegment) -> Vec<String> {

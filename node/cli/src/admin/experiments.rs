@@ -48,7 +48,7 @@ pub enum ExperimentCommand {
         #[command(flatten)]
         write: WriteArgs,
     },
-    /// Start a draft after a check of its metrics, collisions and power, or resume after a pause.
+    /// Start an experiment after a check of its metrics, collisions and power, or resume after a pause.
     #[command(after_help = "Example: verdict admin experiment start stricter --dry-run")]
     Start(VerbArgs),
     /// Assign no unit until the next start.

@@ -22,10 +22,10 @@ use crate::{CommandResult, EXIT_OK, completion};
 pub enum RolloutCommand {
     #[command(flatten)]
     Report(crate::admin::rollouts::reports::ReportCommand),
-    /// Put a rollout from a file or from options. It starts at once, unless it is a draft.
+    /// Put a rollout from a file or from options. It starts at once, unless --draft is given.
     #[command(after_help = create::HELP)]
     Create(create::CreateArgs),
-    /// Start a draft, or run a withdrawn or failed rollout again.
+    /// Start a rollout that waits, or run a withdrawn or failed rollout again.
     #[command(after_help = "Example: verdict admin rollout start risk-2")]
     Start(VerbArgs),
     /// Take no further step. The controller still rolls back.

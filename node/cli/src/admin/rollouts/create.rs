@@ -45,7 +45,7 @@ pub struct CreateArgs {
     /// Wait for `verdict admin rollout start`.
     #[arg(long)]
     draft: bool,
-    /// Replace a draft or a finished rollout of this key.
+    /// Replace a rollout of this key that has not started, or has ended.
     #[arg(long)]
     replace: bool,
     #[command(flatten)]
