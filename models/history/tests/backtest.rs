@@ -296,3 +296,14 @@ fn options_that_cannot_apply_are_refused() {
         assert!(fault.message.contains(message), "{fault}");
     }
 }
+
+#[test]
+fn the_money_is_the_field_that_the_records_sum() {
+    let flow = json!({"record": {"amount": "total"}, "fields": {
+        "card": {"type": "symbol"},
+        "amount": {"type": "int"},
+        "total": {"type": "decimal"},
+    }});
+    let candidate = timeline(json!([above(1, json!({"outcome": "decline"}))]), flow);
+    assert_eq!(start(candidate, None, json!({})).finish().money.as_deref(), Some("total"));
+}

@@ -103,7 +103,8 @@ impl Plan {
             Some(name) => check_money(flows, &name).map(|()| Some(name))?,
             None => {
                 let found = flows.iter().filter_map(|flow| flow.definition().money());
-                let mut names = std::iter::once("amount").chain(found);
+                let stated = flows.iter().filter_map(|flow| flow.definition().amount_field());
+                let mut names = stated.chain(["amount"]).chain(found);
                 names.find(|name| check_money(flows, name).is_ok()).map(str::to_owned)
             }
         };
