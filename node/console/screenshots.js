@@ -15,6 +15,10 @@ await withDemo(async ({ page, address, read }) => {
     await page.reload();
     await settle(page);
     await page.screenshot({ path, fullPage });
+    const cut = await page.$$eval(".scroll:has(td[data-title])", (all) =>
+      all.filter((it) => it.scrollWidth > it.clientWidth + 1).map((it) => it.ariaLabel),
+    );
+    if (cut.length) console.warn(`${path}: these tables are cut: ${cut.join(", ")}`);
   };
   if (!process.argv[2]) {
     const images = fileURLToPath(new URL("../../docs/images/", import.meta.url));
@@ -55,6 +59,15 @@ await withDemo(async ({ page, address, read }) => {
     "history",
     "cluster",
     "api",
+    "cases",
+    "cases/merchants",
+    "lists",
+    "rules/list/stolen_cards",
+    "change",
+    "models",
+    "flags",
+    "experiments",
+    "rollouts",
   ];
   for (const colorScheme of process.argv[2] ? ["light", "dark"] : []) {
     await page.emulateMedia({ colorScheme });

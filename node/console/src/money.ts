@@ -1,12 +1,13 @@
 // Amounts with their currencies. Verdict converts none, so a sum is of one currency or says that it is not.
-import { type Api, type Fields, get } from "./api";
+import { type Api, type Fields } from "./api";
 import { groupBy, NONE } from "./format";
 import { type Flow, flowOf, moneyField } from "./objects";
 import type { Parameters } from "./routes";
+import { searchAll } from "./search";
 
 type Filters = Parameters<"get", "/v1/decision-counts">;
 const SAMPLE = 200;
-const CURRENCIES_MAX = 8;
+const CURRENCIES_MAX = 40;
 export const MIXED = "in mixed currencies";
 
 const stated = (flow?: Flow): string => (typeof flow?.record === "object" && flow.record.currency) || "currency";
@@ -34,20 +35,16 @@ export function amountOf(flow?: Flow, input?: Fields | null): string {
   return `${amount.toLocaleString("en", digits)} ${currencyOf(flow, input)}`.trim();
 }
 
-/** Returns the currencies of the newest decisions, the most frequent first, each with the filter that counts it alone. */
+/** Returns the currencies of the newest decisions of some searches, the most frequent first, each with the filter that counts it alone. */
 export async function findCurrencies(
   flow: Flow,
-  filters: Pick<Filters, "since" | "until">,
+  searches: Filters[],
+  most = SAMPLE,
 ): Promise<[currency: string, filter: Filters][]> {
   const field = currencyField(flow);
   if (!field || !flow.fields[field]?.indexed) return [[currencyOf(flow), {}]];
-  const { decisions } = await get("/v1/decisions", {
-    ...filters,
-    flow: flow.flow,
-    scope: "cluster",
-    input: true,
-    limit: SAMPLE,
-  });
+  const decisions: Api["FoundDecision"][] = [];
+  for (const filters of searches) decisions.push(...(await searchAll({ ...filters, flow: flow.flow }, most)).decisions);
   const groups = groupBy(decisions, (it) => currencyOf(flow, it.input ?? {})).filter(([currency]) => currency);
   if (!groups.length) return [[MIXED, {}]];
   return groups.slice(0, CURRENCIES_MAX).map(([currency]) => [currency, { [`field.${field}`]: currency }]);

@@ -36,7 +36,7 @@ function toCell(value: unknown): string {
 
 export function toCsv(decisions: Found[]): string {
   const own = ["decision_id", "at", "flow", "outcome", "score", "label", "request_id", "erased", "unreadable"] as const;
-  const fields = [...new Set(decisions.flatMap((it) => Object.keys(it.input ?? {})))];
+  const fields = [...new Set(decisions.flatMap((it) => Object.keys(it.input ?? {})))].sort();
   const orAlias = (value: unknown, alias?: string | null): unknown => (value === REDACTED && alias) || value;
   const rows = decisions.map((it) => [
     ...own.map((name) => it[name]),

@@ -16,7 +16,7 @@ export interface Pending {
 export const pending = signal<Pending | null>(null);
 export const lastResult = signal("");
 /** A review that the node has not confirmed. It has no cause if its tab was closed. */
-export type Unconfirmed = Pick<Pending, "id" | "address"> & { at: number; cause?: string };
+export type Unconfirmed = Pick<Pending, "id" | "address"> & { at: number; cause?: string; isRefused?: boolean };
 export const unconfirmed = (): Unconfirmed[] => JSON.parse(typed("reviews") || "[]") as Unconfirmed[];
 
 export function setUnconfirmed(id: number, review?: Unconfirmed): void {
@@ -24,17 +24,17 @@ export function setUnconfirmed(id: number, review?: Unconfirmed): void {
   setTyped("reviews", all.length ? JSON.stringify(all) : "");
 }
 
-/** Asks what became of the reviews whose tab or session has ended. */
+/** Asks what became of the reviews whose response never came. */
 export async function confirmEarlier(): Promise<void> {
   for (const review of unconfirmed().filter(
-    (it) => !unsent && !it.cause && it.id !== pending.peek()?.id && it.at < Date.now() - 2 * UNDO_MS,
+    (it) => !unsent && !it.isRefused && it.id !== pending.peek()?.id && it.at < Date.now() - 2 * UNDO_MS,
   )) {
     const found = await get("/v1/cases/{key}", { key: review.id }).catch(unlessMissing);
     const isMe = (lease?: Api["Lease"] | null): boolean => lease?.reviewer === session.peek()?.name;
     // The first review is hidden while the second is due.
     const isDone =
       !found || found.reviews.some((it) => isMe(it.lease)) || (found.state === "second_review" && !isMe(found.lease));
-    setUnconfirmed(review.id, isDone ? undefined : { ...review, cause: "The case does not have it." });
+    setUnconfirmed(review.id, isDone ? undefined : { ...review, cause: "The case does not have it.", isRefused: true });
   }
 }
 
@@ -60,7 +60,13 @@ export function flush(): Promise<void> {
       setUnconfirmed(review.id);
     },
     (error: unknown) =>
-      session.peek() && setUnconfirmed(review.id, { ...review, at: 0, cause: failureOf(error).message }),
+      session.peek() &&
+      setUnconfirmed(review.id, {
+        ...review,
+        at: Date.now() - UNDO_MS,
+        cause: failureOf(error).message,
+        isRefused: !failureOf(error).isPassing,
+      }),
   );
   sending = Promise.all([sending, sent]).then(() => void unsent--);
   return sending;

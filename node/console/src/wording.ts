@@ -22,11 +22,16 @@ const MEASURES: Record<string, string> = {
   stddev: "Spread of the",
 };
 
-export const capital = (text: string): string => text.replace(/^./, (first) => first.toUpperCase());
+export const capital = (text: string): string =>
+  text.replace(/^(ip|cvv|mcc|iban|url)\b|^./, (first) => first.toUpperCase());
 /** Returns "Stolen card" for `STOLEN_CARD`. */
-export const phrase = (code: string): string => capital(words(code).toLowerCase());
+export const phrase = (code: string): string =>
+  capital(words(code.replace(/^MODEL_([A-Z0-9]+)$/, "score of the $1 model")).toLowerCase());
 /** Returns "card" for the field `card_id`. */
 export const noun = (field = "unit"): string => words(field.replace(/_(id|token|hash)$/, ""));
+/** The cluster's own duties have names with a colon. */
+export const authorOf = (author: string): string => (author.includes(":") ? "Verdict" : author);
+export const reasonOf = (why: string): string => why.replace(/ put it$/, " created it");
 export const nouns = (one: string): string =>
   /[^aeiou]y$/.test(one) ? `${one.slice(0, -1)}ies` : /(ss|x)$/.test(one) ? `${one}es` : one.replace(/s?$/, "s");
 

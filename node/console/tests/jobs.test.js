@@ -172,7 +172,7 @@ const JOBS = {
     const page = await as("editor", `/decisions/${(await pay()).decision_id}`);
     await confirm(page, "Block", "Block", withReason);
     assert.equal((await pay()).outcome, "block");
-    await button(page, "Unblock").waitFor();
+    await sees(page, "is in the list stolen cards");
     const { value, expires, comment } = (await api("objects/list/stolen_cards")).body.entries.at(-1);
     assert.deepEqual(
       [value.slice(0, 5), Math.round((Date.parse(expires) - Date.now()) / 86_400_000), comment],
@@ -200,9 +200,12 @@ const JOBS = {
   },
   async "See the money of this week"() {
     const page = await as("lead", "/");
+    await pay({ currency: "CHF", card_id: "TOK_STOLEN_0001" });
+    for (let later = 0; later < 210; later++) await pay({ card_id: `later-${later}`, account_id: `later-${later}` });
     const asking = page.waitForRequest(/interval=7d.*field\.currency=EUR/);
     await menu(page, "Week");
     const week = new URL((await asking).url()).searchParams;
+    await sees(page, "62 CHF");
     const lost = await page.locator(".stats .card", { hasText: "Fraud lost" }).innerText();
     const { decisions } = await api(
       `decisions?flow=payment&outcome=approve&label=positive&input=true&limit=1000&since=${week.get("since")}&until=${week.get("until")}`,
@@ -260,6 +263,26 @@ async function downloadWithScope() {
   );
 }
 
+async function workWithoutScope() {
+  const { decision_id } = await pay({ card_id: "another", device_id: "shared", ip_country: "PT" });
+  await pay({ card_id: "third", device_id: "shared", account_id: "other" });
+  const page = await as("editor", `/decisions/${decision_id}`);
+  await button(page, "What if…").click();
+  await sees(page, /hidden from you:.* card_id/);
+  await page.keyboard.press("Escape");
+  await button(page, "Block").click();
+  const choice = page.getByLabel("What, and in which list");
+  await choice.selectOption("shared, in blocked devices");
+  await sees(page, "At least 2 customers have used this device");
+  const [card, ...others] = await choice.locator("option").allTextContents();
+  assert.deepEqual(others, ["shared, in blocked devices"]);
+  await page.keyboard.press("Escape");
+  await page.keyboard.press("Control+k");
+  await page.getByRole("dialog").getByRole("combobox").fill(card.split(",")[0]);
+  await page.getByRole("option", { name: card.split(",")[0] }).click();
+  await sees(page, "Who has used this card");
+}
+
 test("the jobs of a day", async (context) => {
   assert.deepEqual(
     stated.map((row) => row[1]),
@@ -306,5 +329,9 @@ test("the jobs of a day", async (context) => {
       });
     }
     await context.test("the analyst signs on again, and downloads sorted cards without a formula", downloadWithScope);
+    await context.test(
+      "an editor is told what a trial lacks, blocks no country, and finds a short alias",
+      workWithoutScope,
+    );
   }, settings);
 });

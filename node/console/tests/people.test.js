@@ -313,9 +313,7 @@ test("a guarded change needs a second person, and the history has the names", as
   await bo.getByLabel("Name of the draft").fill("stricter");
   await button(bo.getByRole("dialog"), "Save as a draft").click();
   await bo.getByText("1 of 8 decisions of pay change").waitFor();
-  await confirm(bo, "Approve");
-  await bo.getByText("bo@example.com is an author of the draft").waitFor();
-  await bo.keyboard.press("Escape");
+  assert.equal(await button(bo, "Approve").count(), 0);
 
   const cy = await as("cy", "/drafts/stricter");
   await cy.getByLabel("New comment").fill(MARKUP);

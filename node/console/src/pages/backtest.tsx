@@ -106,7 +106,7 @@ export function Result({ report, flow, mayEdit }: ResultProps): VNode {
           ["Decisions changed", count(report.changed), `of ${count(report.decisions)}`],
           compared("Frauds caught", (side) => side.caught),
           compared("False alarms", (side) => side.false_alarms),
-          compared(`Money caught ${currencyOf(flow.body)}`, (side) => side.amount_caught),
+          ...(report.money ? [compared(`Money caught ${currencyOf(flow.body)}`, (side) => side.amount_caught)] : []),
           compared("Reviews a day", (side) => side.reviews.mean),
         ]}
       />

@@ -6,6 +6,7 @@ import { moment, show, words } from "../format";
 import { useLoad } from "../load";
 import { flowOf, type Rule, type RuleSet } from "../objects";
 import { ruleLink } from "../router";
+import { type Found, searchAll } from "../search";
 import { ChangeForm, Opens } from "../ui/action";
 import { Data, Note, Select } from "../ui/basics";
 import type { Named } from "../ui/values";
@@ -58,6 +59,19 @@ async function findListed(props: Props): Promise<(Target & { isListed: boolean }
     isListed: (await findEntry(props.flow, target)).present.some(isValid),
   });
   return may("editor") ? Promise.all((await findTargets(props)).map(withState)) : [];
+}
+
+/** Says whom else a block would stop. */
+function Reach({ flow, value }: { flow: string; value: Named }): VNode | null {
+  const isShared = value.field !== flowOf(flow)?.unit && flowOf(flow)?.fields[value.field]?.indexed;
+  const read = async (): Promise<Found[]> =>
+    isShared ? (await searchAll({ flow, [`field.${value.field}`]: value.key }, 100)).decisions : [];
+  const { size } = new Set(useLoad(read, [value.key], { isFixed: true }).value?.map((it) => it.unit_alias ?? it.unit));
+  return size > 1 ? (
+    <Note tone="warn">
+      At least {size} customers have used this {noun(value.field)}.
+    </Note>
+  ) : null;
 }
 
 function BlockForm({
@@ -114,11 +128,12 @@ function BlockForm({
             {valid ? (
               <Note tone="warn">
                 It is blocked already, {valid.expires ? `until ${moment(valid.expires, "minute")}` : "without an end"}.{" "}
-                {valid.comment}
+                {valid.comment && `The reason was “${valid.comment}”.`}
               </Note>
             ) : (
               <Select label="End" value={days} onChange={setDays} options={ENDS} />
             )}
+            <Reach flow={flow} value={value} />
             <p>
               While it is listed, the rule “{words(rule.id)}” asks to {show(rule.then?.outcome)} each request with this{" "}
               {noun(value.field)}.
@@ -136,8 +151,8 @@ function WithTargets(props: Props & { close: () => void }): VNode {
   const none = (
     <Note tone="warn">
       No rule declines such a value for being in a list. Make <a href="#/rules?tab=list">a list</a>, and{" "}
-      <a href={ruleLink(props.flow)}>a rule</a> with a condition like <code>listed("stolen_cards", card_id)</code>. A
-      sensitive field must be indexed.
+      <a href={ruleLink(props.flow)}>a rule</a> with a condition like <code>listed("stolen_cards", card_id)</code>. The
+      field must be the unit, or have <code>indexed: true</code>.
     </Note>
   );
   return <Data of={loaded}>{(targets) => (targets.length ? <BlockForm {...props} targets={targets} /> : none)}</Data>;
@@ -145,13 +160,17 @@ function WithTargets(props: Props & { close: () => void }): VNode {
 
 export function Block(props: Props): VNode | null {
   const targets = useLoad(() => findListed(props), []).value ?? [];
+  const listed = targets.filter((it) => it.isListed);
   if (!may("editor")) return null;
   return (
     <>
       <span role="status" class="notice">
-        {targets.map((it) => it.isListed && `${it.value.title} is in the list ${words(it.list)}. `)}
+        {listed.map((it) => `${it.value.title} is in the list ${words(it.list)}. `)}
       </span>
-      <Opens title={targets[0]?.isListed ? "Unblock" : "Block"} look="danger">
+      <Opens
+        title={listed.length ? (listed.length < targets.length ? "Block or unblock" : "Unblock") : "Block"}
+        look="danger"
+      >
         {(close) => <WithTargets {...props} close={close} />}
       </Opens>
     </>

@@ -76,9 +76,7 @@ function ResolveForm({
       {lists.length > 0 && (
         <div class="row fields">
           <Select label="Add to a list" value={list} onChange={setList} options={[["", "no"], ...lists]} />
-          {list && (
-            <Input label="Fields to list, such as iban; the unit if empty" value={fields} onChange={setFields} />
-          )}
+          {list && <Input label="Fields to list; the unit if empty" value={fields} onChange={setFields} />}
           {list && <Input label="Time, such as 12h or 30d" value={time} onChange={setTime} required />}
         </div>
       )}

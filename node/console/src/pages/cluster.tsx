@@ -134,7 +134,7 @@ export function ClusterPage(): VNode {
               <Card title="Actors of this node">
                 <Rows
                   name="Actors"
-                  rows={tree ? flatten(tree) : []}
+                  rows={tree ? flatten(tree).sort((left, right) => right.restarts - left.restarts) : []}
                   columns={[
                     [
                       "Actor",

@@ -25,7 +25,7 @@ import {
   Time,
 } from "../ui/basics";
 import { Span } from "../ui/charts";
-import { InputFacts, named, unitOf, ValueLink, valueOf } from "../ui/values";
+import { InputFacts, named, unitOf, ValueLink, valueOf, whoOf } from "../ui/values";
 import { capital, describeFact, describeSource, DONE, phrase, rounded } from "../wording";
 import { Block } from "./block";
 import { NewRule } from "./rule";
@@ -51,7 +51,7 @@ export const Sentences = ({ texts }: { texts: string[] }): VNode =>
 /** Returns who and how much. */
 export function headline(found: Explained): string {
   const amount = amountOf(flowOf(found.flow), found.input);
-  return [amount === NONE ? phrase(found.flow) : amount, unitOf(found)?.title].filter(Boolean).join(" from ");
+  return [amount === NONE ? phrase(found.flow) : amount, whoOf(found)?.title].filter(Boolean).join(" from ");
 }
 
 export function Why({ found }: { found: Explained }): VNode {
@@ -85,14 +85,17 @@ export function Why({ found }: { found: Explained }): VNode {
   );
 }
 
-export const BlockOf = ({ found }: { found: Explained }): VNode => (
-  <Block
-    flow={found.flow}
-    valueIn={(field) =>
-      valueOf(found, field) ?? (Array.isArray(found.input[field]) ? undefined : named(field, found.input[field]))
-    }
-  />
-);
+/** Only a field that tells people apart is offered. A listed country would stop everybody in it. */
+export function BlockOf({ found }: { found: Explained }): VNode {
+  const isPersonal = (field: string): boolean =>
+    !!flowOf(found.flow)?.fields[field]?.sensitive && !Array.isArray(found.input[field]);
+  return (
+    <Block
+      flow={found.flow}
+      valueIn={(field) => valueOf(found, field) ?? (isPersonal(field) ? named(field, found.input[field]) : undefined)}
+    />
+  );
+}
 
 function Waterfall({ points, hits, flow }: Explained): VNode {
   if (points?.score == null) return <Empty>This flow gave no score.</Empty>;

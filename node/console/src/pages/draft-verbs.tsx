@@ -1,9 +1,10 @@
 // What people do with a saved draft. An approval and a publication name the content that was read.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, may, mayDraft, post, remove, session } from "../api";
+import { type Api, may, mayDraft, objects, post, remove, session } from "../api";
 import { draft as edits } from "../draft";
 import { plural } from "../format";
+import { useLoad } from "../load";
 import { go, link } from "../router";
 import { editable, editInBrowser, mergeNewer, noteSaved, type Saved, storeDraft } from "../saved-drafts";
 import { Form, Opens } from "../ui/action";
@@ -43,7 +44,7 @@ function Verb({
   );
 }
 
-function Publishing({ saved: { name, state, draft }, content = "", flow }: Props): VNode {
+function Publishing({ saved: { name, state, needs, draft }, content = "", flow }: Props): VNode {
   const [pace, setPace] = useState("careful");
   const [others, setOthers] = useState("");
   const changed = draft.changes.filter((it) => it.kind !== "source");
@@ -57,6 +58,9 @@ function Publishing({ saved: { name, state, draft }, content = "", flow }: Props
   const publish = (order?: Partial<Api["PublishDraft"]>): Promise<unknown> =>
     post("/v1/drafts/{key}/publish", { content, ...order }, { key: name }).then(noteSaved);
   const isReady = state === "ready" || state === "scheduled";
+  const guards = useLoad(() => objects<{ override_role?: Api["Role"] }>("guard"), []).value;
+  const mayOverride = guards?.some((it) => may(it.body.override_role ?? "operator"));
+  const mayApprove = may(needs ?? "editor") && !draft.authors.includes(session.value?.name ?? "");
   return (
     <>
       {draft.schedule && (
@@ -64,7 +68,7 @@ function Publishing({ saved: { name, state, draft }, content = "", flow }: Props
           <p>The draft keeps its approvals, and waits until somebody publishes it.</p>
         </Verb>
       )}
-      {state === "waiting" && (
+      {state === "waiting" && mayOverride && (
         <Verb title="Override" look="danger" disabled={!content} run={() => publish({ emergency })}>
           <Note tone="warn">
             This publishes the draft at once, without an approval. It raises an alert with your name and your reason.
@@ -72,18 +76,20 @@ function Publishing({ saved: { name, state, draft }, content = "", flow }: Props
           <Input label="The emergency" value={emergency} onChange={setEmergency} required autofocus maxLength={2_000} />
         </Verb>
       )}
-      {state !== "outdated" && !draft.approvals.some((it) => it.by === session.value?.name && isReady) && (
-        <Verb
-          title="Approve"
-          look={isReady ? undefined : "primary"}
-          disabled={!content}
-          run={() => post("/v1/drafts/{key}/approve", { content }, { key: name }).then(noteSaved)}
-        >
-          <p>
-            You approve the change that this page shows. The approval ends if the draft or one of its objects changes.
-          </p>
-        </Verb>
-      )}
+      {state !== "outdated" &&
+        mayApprove &&
+        !draft.approvals.some((it) => it.by === session.value?.name && isReady) && (
+          <Verb
+            title="Approve"
+            look={isReady ? undefined : "primary"}
+            disabled={!content}
+            run={() => post("/v1/drafts/{key}/approve", { content }, { key: name }).then(noteSaved)}
+          >
+            <p>
+              You approve the change that this page shows. The approval ends if the draft or one of its objects changes.
+            </p>
+          </Verb>
+        )}
       {isReady && (
         <>
           <Verb title="Publish at a time" disabled={!content} run={() => publish({ at: new Date(time).toISOString() })}>

@@ -11,6 +11,7 @@ import { go, here, link, objectLink, route } from "../router";
 import { Action } from "../ui/action";
 import { Card, Data, Empty, Heading, Note, Select, Time } from "../ui/basics";
 import { Diff } from "../ui/diff";
+import { authorOf, capital, reasonOf } from "../wording";
 import { Recall } from "./recall";
 
 type Entry = Api["HistoryEntry"];
@@ -85,7 +86,7 @@ function Revision({ head, entries, isChosen }: { head: Entry; entries: Entry[]; 
   );
   return (
     <Card
-      title={head.why}
+      title={capital(reasonOf(head.why))}
       side={
         <>
           {canRecall && <Recall revision={head.revision} />}
@@ -94,7 +95,7 @@ function Revision({ head, entries, isChosen }: { head: Entry; entries: Entry[]; 
       }
     >
       <small>
-        Revision {head.revision} · {head.author}
+        Revision {head.revision} · {authorOf(head.author)}
         {head.address && ` from ${head.address}`} · <Time at={head.at} />
         {head.restores != null && ` · restores revision ${head.restores}`}
       </small>

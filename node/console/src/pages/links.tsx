@@ -140,7 +140,7 @@ export function SharedValues({ unit, isBrief }: { unit: Api["UnitView"]; isBrief
               {!isBrief && links.length > 0 && <Graph links={first.length ? first : links} />}
               <LinkRows name="Rare values" links={first} />
               {rest.length > 0 && (
-                <Fold title={plural(rest.length, "more shared value")}>
+                <Fold title={plural(rest.length, "other shared value")}>
                   <LinkRows name="Common values" links={rest} />
                   <small>
                     Fraud is marked for rare values and the first {JUDGED_MAX}. The page of a value has all.

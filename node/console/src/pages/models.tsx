@@ -294,7 +294,7 @@ export function ModelPage({ name }: { name: string }): VNode {
           <>
             <Monitoring name={name} />
             <div class="columns">
-              <Card title="Card">
+              <Card title="About the model">
                 <Facts
                   items={[
                     ["version", manifest.version],

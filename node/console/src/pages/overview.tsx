@@ -25,14 +25,14 @@ import {
   Time,
 } from "../ui/basics";
 import { Bars, intervalsOf, OutcomeBars, OUTCOMES } from "../ui/charts";
-import { capital } from "../wording";
+import { authorOf, capital } from "../wording";
 import { Alerts } from "./cluster";
 import { byRevision } from "./history";
 import { isLive } from "./rollouts";
 
 function Figures({ flow, period }: { flow: string; period: Period }): VNode {
   const counts = useCounts({ flow }, period);
-  const main = useLoad(() => findCurrencies(flowOf(flow) as Flow, {}), [flow], { isFixed: true }).value?.[0];
+  const main = useLoad(() => findCurrencies(flowOf(flow) as Flow, [{}]), [flow], { isFixed: true }).value?.[0];
   const ofMain = useCounts({ flow, ...main?.[1] }, period).value;
   const queue = useLoad(() => get("/v1/queues"), [], { everyMs: 15_000 }).value?.queues.find(
     (it) => it.definition.queue === flowOf(flow)?.review?.queue,
@@ -104,7 +104,7 @@ async function running(): Promise<[name: string, address: string, kind: string, 
       .map((it): [string, string, string, string] => [
         it.rollout,
         link(["rollouts", it.rollout]),
-        `rollout at ${it.share}%`,
+        it.phase === "shadow" ? "rollout" : `rollout at ${it.share}%`,
         it.phase ?? "draft",
       ]),
     ...experiments
@@ -200,9 +200,8 @@ export function OverviewPage(): VNode {
                       <a href={link(["history"], { revision: head.revision })}>{capital(head.why)}</a>
                       <br />
                       <small>
-                        {head.author.includes(":") ? "Verdict" : head.author}{" "}
-                        {head.after ? (head.before ? "changed" : "added") : "removed"} the {words(head.kind)}{" "}
-                        {head.name}
+                        {authorOf(head.author)} {head.after ? (head.before ? "changed" : "added") : "removed"} the{" "}
+                        {words(head.kind)} {head.name}
                         {entries.length > 1 && ` and ${entries.length - 1} more`} · <Time at={head.at} />
                       </small>
                     </li>

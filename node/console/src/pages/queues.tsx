@@ -26,7 +26,7 @@ import {
   Time,
 } from "../ui/basics";
 import { Shortcut } from "../ui/shortcut";
-import { Reasons, unitOf, ValueLink } from "../ui/values";
+import { Reasons, ValueLink, whoOf } from "../ui/values";
 import { lastResult } from "../undo";
 
 const LISTED = 25;
@@ -124,7 +124,7 @@ export function CaseRows({ name, cases, isResolved, empty, summaries, onAssigned
   }));
   type Columns = Column<(typeof rows)[number]>[];
   const about: Columns = [
-    ["Who", ({ newest }) => <ValueLink to={newest && unitOf(newest)} />],
+    ["Who", ({ newest }) => <ValueLink to={newest && whoOf(newest)} />],
     [
       "Amount",
       (it) => (

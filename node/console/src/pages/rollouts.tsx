@@ -7,6 +7,7 @@ import { link, objectLink } from "../router";
 import { Action } from "../ui/action";
 import { Badge, Card, Data, Facts, Gaps, Heading, Note, Notes, Rows, Steps, Time, type Tone } from "../ui/basics";
 import { Span } from "../ui/charts";
+import { authorOf, reasonOf } from "../wording";
 
 type Summary = Pick<Api["RolloutSummary"], "phase" | "mode">;
 export const isLive = ({ phase }: Summary): boolean =>
@@ -93,7 +94,7 @@ function Report({ report }: { report: Api["RolloutReport"] }): VNode {
   };
   const steps = report.steps.map((step, at): [string, string, Tone?] => [
     `${step.shadow ? "Shadow" : "Canary"} ${step.share}%`,
-    `${toneAt(at) === "good" ? "Done" : toneAt(at) === "info" ? "Now" : "Needs"}: ${count(step.samples_min)} decisions, ${step.duration_min}`,
+    `${toneAt(at) === "good" ? "Done" : toneAt(at) === "info" ? "Now" : "Planned"}: ${count(step.samples_min)} decisions, ${step.duration_min}`,
     toneAt(at),
   ]);
   const objects = report.challenger.map((id) => (
@@ -171,10 +172,10 @@ function Report({ report }: { report: Api["RolloutReport"] }): VNode {
           <ul class="bare">
             {report.timeline.toReversed().map((event) => (
               <li key={event.revision}>
-                <strong>{words(event.phase)}</strong> {event.reason.replace(/ put it$/, " created it")}
+                <strong>{words(event.phase)}:</strong> {reasonOf(event.reason)}
                 <br />
                 <small>
-                  <Time at={event.at} /> · {event.author.includes(":") ? "automatic" : event.author}
+                  <Time at={event.at} /> · {authorOf(event.author)}
                 </small>
               </li>
             ))}
@@ -214,6 +215,7 @@ export function RolloutPage({ name, isPart }: { name: string; isPart?: boolean }
               route="/v1/rollouts/{key}"
               parameters={{ key: `${name}:${verb}` }}
               words={["admin", "rollout", verb, name]}
+              isShown
             >
               <p>{effect}</p>
             </Action>

@@ -9,7 +9,7 @@ import type { Editor } from "../editor/editor";
 import { loadEditor, vocabulary } from "../editor/load";
 import { count, periodOf, plural, since, words } from "../format";
 import { useLoad } from "../load";
-import type { Flow, Rule, RuleSet } from "../objects";
+import { type Flow, moneyField, type Rule, type RuleSet } from "../objects";
 import { go, here, link, objectLink, route, ruleLink } from "../router";
 import { NAME_PATTERN, newName, storeDraft } from "../saved-drafts";
 import { setTyped, typed } from "../typed";
@@ -221,13 +221,24 @@ function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: 
   const fields = (
     <fieldset class="stack" disabled={!mayDraft()}>
       <div class="columns narrow">
-        {!rule && <Input label="Name" {...bind("id")} required pattern={NAME_PATTERN} placeholder="many_cards" />}
+        {!rule && (
+          <Input
+            label="Name"
+            value={parts.id}
+            onChange={(name) => bind("id").onChange(name.toLowerCase().replaceAll(" ", "_"))}
+            required
+            pattern={NAME_PATTERN}
+            placeholder="many_cards"
+          />
+        )}
         <Input label="Description, which a customer may read" {...bind("description")} />
       </div>
       <Condition flow={flow.name} {...bind("when")} faults={checked.value?.faults} />
       <small>
         Names complete as you type, and Ctrl Space lists them. For example:{" "}
-        <code>amount &gt; 500 &amp;&amp; window_count("1h", {flow.body.unit ?? "FIELD"}) &gt;= 3</code>
+        <code>
+          {moneyField(flow.body)} &gt; 500 &amp;&amp; window_count("1h", {flow.body.unit ?? "FIELD"}) &gt;= 3
+        </code>
       </small>
       <div class="row fields">
         <Select label="Outcome, at least" {...bind("outcome")} options={[["", "by the score"], ...OUTCOMES]} />

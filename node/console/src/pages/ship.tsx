@@ -164,6 +164,10 @@ function ExperimentForm({ metrics, ...props }: FormProps & { metrics: string[] }
   const [levels, setLevels] = useState<Record<string, string | number>>({ ...present });
   const hasEdits = props.changes.length > 0;
   const numbers = Object.fromEntries(Object.entries(levels).map(([level, from]) => [level, Number(from)]));
+  const requireDifference = async (): Promise<void> => {
+    if (JSON.stringify(numbers) === JSON.stringify(present))
+      throw new Error("Both halves would get the same. Change a threshold.");
+  };
   // As a running one, its dry run shows a clash with another experiment.
   const state = may("releaser") ? "running" : undefined;
   const [metric, setMetric] = useState(metrics[0] ?? "");
@@ -196,7 +200,7 @@ function ExperimentForm({ metrics, ...props }: FormProps & { metrics: string[] }
       body={{ changes }}
       words={["apply", "DIR"]}
       isShown
-      guard={hasEdits ? requireCurrent : undefined}
+      guard={hasEdits ? requireCurrent : requireDifference}
       close={props.close}
       onDone={() => (hasEdits ? shipped("experiments", name) : go(link(["experiments", name])))}
       onDrafted={() => hasEdits && setDraft([])}
@@ -246,7 +250,7 @@ function WithMetrics(props: FormProps): VNode {
           <ExperimentForm {...props} metrics={all.map((it) => it.name)} />
         ) : (
           <Empty>
-            An experiment needs a metric. <a href="#/rules?tab=metric">Publish one first.</a>
+            An experiment needs a metric. <a href="#/rules?tab=metric">Publish one under Rules, Metrics.</a>
           </Empty>
         )
       }

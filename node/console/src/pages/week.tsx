@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type Api, get, objects } from "../api";
 import { fraudShare } from "../counts";
-import { count, duration, moment, percent, plural, sum } from "../format";
+import { count, duration, moment, percent, sum } from "../format";
 import { useLoad } from "../load";
 import { currencyField, findCurrencies, MIXED, money } from "../money";
 import { blindSpots, type Flow, flows, type RuleSet } from "../objects";
@@ -24,6 +24,12 @@ interface Row {
 }
 const WEEK_MS = 7 * 86_400_000;
 const DECLINES = ["decline", "block"];
+/** Only frauds and declines count in the figures, so the currencies are sought among these. */
+const COUNTED = [{ label: "positive" }, { outcome: "decline" }, { outcome: "block" }] as const;
+const SOUGHT_MAX = 3_000;
+
+const countedIn = ({ groups }: Total): number =>
+  sum(groups.filter((it) => it.label === "positive" || DECLINES.includes(it.outcome)).map((it) => it.count));
 
 const amountIn = (total: Total, outcomes: readonly string[], labels: string[]): number =>
   sum(total.groups.filter((it) => outcomes.includes(it.outcome) && labels.includes(it.label)).map((it) => it.amount));
@@ -43,13 +49,16 @@ const countIn = (flow: Flow, week: Week, more: object = {}): Promise<Api["Decisi
   get("/v1/decision-counts", { flow: flow.flow, scope: "cluster", interval: "7d", ...week, ...more });
 
 async function readMoney(flow: Flow, week: Week, earlier: Week): Promise<{ rows: Row[]; gaps: Api["DecisionCounts"] }> {
-  const gaps = await countIn(flow, { ...week, since: earlier.since });
+  const both = { ...week, since: earlier.since };
+  const gaps = await countIn(flow, both);
+  const searches = countedIn(gaps.total) ? COUNTED.map((it) => ({ ...it, ...both })) : [{ until: week.until }];
   const rows: Row[] = [];
-  for (const [currency, filter] of await findCurrencies(flow, { until: week.until })) {
+  for (const [currency, filter] of await findCurrencies(flow, searches, SOUGHT_MAX)) {
     const [now, before] = await Promise.all([countIn(flow, week, filter), countIn(flow, earlier, filter)]);
     gaps.missing = [...new Set([gaps, now, before].flatMap((it) => it.missing ?? []))];
     rows.push({ currency, now: now.total, before: before.total });
   }
+  rows.sort((left, right) => right.now.count + right.before.count - left.now.count - left.before.count);
   return { rows, gaps };
 }
 
@@ -59,12 +68,12 @@ function Money({ flow, week, earlier }: { flow: Flow; week: Week; earlier: Week 
     <Data of={loaded}>
       {({ rows, gaps }) => {
         const [main, ...others] = rows as [Row, ...Row[]];
-        const left = gaps.total.count - sum(rows.map((it) => it.now.count + it.before.count));
+        const left = countedIn(gaps.total) - sum(rows.map((it) => countedIn(it.now) + countedIn(it.before)));
         const cell =
           (of: (total: Total) => number) =>
           (it: Row): VNode => (
             <>
-              {money(of(it.now), it.currency)} <small>before: {count(of(it.before))}</small>
+              {money(of(it.now), it.currency)} <small>({count(of(it.before))} before)</small>
             </>
           );
         return (
@@ -82,7 +91,10 @@ function Money({ flow, week, earlier }: { flow: Flow; week: Week; earlier: Week 
               </Note>
             )}
             {left > 0 && (
-              <Note tone="warn">The sums leave out {plural(left, "decision")} with a rare currency, or none.</Note>
+              <Note tone="warn">
+                The sums are too low. They leave out {count(left)} of {count(countedIn(gaps.total))} frauds and
+                declines, whose currency is absent or rare.
+              </Note>
             )}
             <Stats
               items={FIGURES.map(([title, caveat, of]) => [
@@ -181,15 +193,8 @@ function Worth({ flow, week }: { flow: Flow; week: Week }): VNode {
                 columns={[
                   ["Rule", (it) => it.title],
                   ["Reviews", (it) => count(it.reviews), "number"],
-                  [
-                    "Frauds",
-                    (it) => (
-                      <>
-                        {count(it.labels?.positive?.count ?? 0)} <small>{percent(fraudShare(it.labels))}</small>
-                      </>
-                    ),
-                    "number",
-                  ],
+                  ["Frauds", (it) => count(it.labels?.positive?.count ?? 0), "number"],
+                  ["Share of known", (it) => percent(fraudShare(it.labels)), "number"],
                 ]}
               />
               <small>A review counts for every rule that hit in it. The share is of those with a known result.</small>

@@ -11,7 +11,7 @@ import { go, objectLink } from "../router";
 import { Form, Opens } from "../ui/action";
 import { Badge, Data, Facts, Input, Note, Rows, Select, Time } from "../ui/basics";
 import { OUTCOMES } from "../ui/charts";
-import { describeOutcome, REDACTED } from "../wording";
+import { describeOutcome, phrase, REDACTED } from "../wording";
 
 type Props = { found: Api["ExplainedDecision"] };
 
@@ -96,10 +96,18 @@ function Trial({ found }: Props): VNode {
   const only = (these: Api["RuleExplained"][], those: Api["RuleExplained"][]): string =>
     these
       .filter((it) => !those.some(({ id }) => id === it.id))
-      .map((it) => it.id)
+      .map((it) => phrase(it.id))
       .join(", ");
+  const values: Fields = { ...found.input, ...Object.fromEntries(found.windows.map((it) => [it.name, it.value])) };
+  const hidden = Object.keys(values).filter((name) => values[name] === REDACTED && edits[name] === undefined);
   return (
     <>
+      {hidden.length > 0 && (
+        <Note tone="warn">
+          This trial lacks the values that are hidden from you: {hidden.join(", ")}. A rule that reads one, such as a
+          list of blocked cards, may decide otherwise for the real request.
+        </Note>
+      )}
       <div class="stack" role="status">
         <Data of={trial}>
           {({ explanation: now, ignored_windows }) => (

@@ -207,7 +207,7 @@ export function Rows<T>({
   if (!rows.length) return <Empty>{empty}</Empty>;
   return (
     <div class="scroll" tabIndex={0} role="group" aria-label={name}>
-      <table class={columns.length > 3 ? "wide" : undefined}>
+      <table class={columns.length > 4 ? "wide" : undefined}>
         <thead>
           <tr>
             {columns.map(([title, , align]) => (

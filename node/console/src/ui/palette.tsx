@@ -12,8 +12,10 @@ import { type Found, searchAll } from "../search";
 import { noun } from "../wording";
 import { Dialog } from "./action";
 import { Failed } from "./basics";
+import { unitOf, valueOf } from "./values";
 
 type Option = [title: string, address: string, kind?: string];
+const ALIASES_SOUGHT = 3_000;
 
 /** Reads the names of the objects that have a tab or a page. */
 async function readObjects(): Promise<Stored<null>[]> {
@@ -28,13 +30,29 @@ async function readRules(): Promise<Option[]> {
   );
 }
 
+/** Finds a value by the start of its alias, which pages show. No index has that. */
+async function findShortAlias(start: string): Promise<Option[]> {
+  const { decisions } = await searchAll({}, ALIASES_SOUGHT);
+  const values = decisions.flatMap((it) => [
+    unitOf(it),
+    ...Object.keys(it.aliases ?? {}).map((field) => valueOf(it, field)),
+  ]);
+  const one = values.find((it) => it?.key.startsWith(`alias${start}`));
+  if (!one) throw new Error("No recent decision has this short name. Ask for the link of its page.");
+  return [[one.title, one.address, noun(one.field)]];
+}
+
 /** Asks the records what a text is. */
 async function findRecords(text: string): Promise<Option[]> {
+  const start = /(?:^| )(~[\w-]{6})$/.exec(text)?.[1];
+  if (start) return findShortAlias(start);
   const number = /^(?:case )?#?(\d{1,12})$/i.exec(text)?.[1];
   const one = number && (await get("/v1/cases/{key}", { key: Number(number) }).catch(unlessMissing));
   const found: Option[] = one ? [[`Case ${one.id}`, caseLink(one), "case"]] : [];
   const fields = new Set(
-    (await flows()).flatMap(({ body }) => indexedFields(body).filter((name) => name !== body.unit)),
+    (await flows()).flatMap(({ body }) =>
+      indexedFields(body).filter((name) => name !== body.unit || text.startsWith("alias~")),
+    ),
   );
   // A text need not fit every field.
   const unlessUnfit = (error: unknown): Promise<null> | null =>

@@ -35,6 +35,15 @@ export function named(field: string, value: unknown, alias?: string | null, isUn
 export const unitOf = (it: Decided): Named | undefined =>
   named(flowOf(it.flow)?.unit ?? "unit", it.unit, it.unit_alias, true);
 
+/** Returns the unit under the input's `name`, by which people know a merchant. */
+export function whoOf(it: Decided): Named | undefined {
+  const unit = unitOf(it);
+  const name = it.input?.name;
+  return unit && typeof name === "string" && name.trim() && name !== REDACTED
+    ? { ...unit, title: name.slice(0, 60) }
+    : unit;
+}
+
 export function valueOf(it: Decided, field: string): Named | undefined {
   const flow = flowOf(it.flow);
   const value = it.input?.[field];
@@ -92,7 +101,7 @@ export function DecisionRows({
   const who: Column<Found>[] = fields?.map((field) => [
     capital(noun(field)),
     (it) => <ValueLink to={valueOf(it, field)} />,
-  ]) ?? [["Who", (it) => (it.erased ? "erased" : <ValueLink to={unitOf(it)} />)]];
+  ]) ?? [["Who", (it) => (it.erased ? "erased" : <ValueLink to={whoOf(it)} />)]];
   const flow: Column<Found>[] =
     new Set(decisions.map((it) => it.flow)).size > 1 ? [["Flow", (it) => words(it.flow)]] : [];
   return (
