@@ -14,7 +14,8 @@ use verdict_config::{Fault, FromText, ObjectKind, TimestampMs};
 use super::challenger::{edits_of, identity, named_models};
 use super::edits::Edits;
 use super::{
-    Rollout, find, hash_of_base, invalid, read_all, read_automation, require_rollout, state_fault,
+    Rollout, find, hash_of_base, invalid, read_all, read_automation, require_rollout, revision_of,
+    state_fault,
 };
 use crate::catalogue::Catalogue;
 use crate::command::Change;
@@ -86,6 +87,27 @@ pub(super) fn start(
     }
     state.challenger_hash = identity(&challenger, definition);
     Ok(with_facts(state, &champion, &challenger, definition))
+}
+
+/// Checks that the whole values in `changes` would undo nothing that somebody has published since.
+pub(super) fn check_current(catalogue: &Catalogue, key: &str) -> Result<(), Fault> {
+    let objects = &catalogue.objects;
+    let rollout = require_rollout(catalogue, key)?;
+    let written = revision_of(objects, ObjectKind::Rollout, key);
+    for change in &rollout.definition.changes {
+        let id = format!("{}/{}", change.kind, change.name);
+        let is_changed = match rollout.state.as_ref().and_then(|state| state.bases.get(&id)) {
+            Some(base) => hash_of_base(objects, &id) != *base,
+            None => revision_of(objects, change.kind, &change.name) > written,
+        };
+        if is_changed {
+            return Err(state_fault(format!(
+                "{id} has changed since this rollout was written, and it would undo that: make a \
+                 new rollout from the present value"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Returns who gave a rollout its meaning. An edit of a note does not change the author.
@@ -170,8 +192,8 @@ pub(super) fn check_not_withdrawn(
 ) -> Result<(), Fault> {
     let hash = identity(&edits_of(&catalogue.objects, rollout)?, rollout);
     if read_automation(catalogue).account.withdrawn.contains(&hash) {
-        let message = "this challenger was withdrawn before: to try it again, put the rollout as a \
-                       draft and use `start`";
+        let message = "this challenger was withdrawn before: to try it again, put the rollout with \
+                       `draft: true` and use `start`";
         return Err(state_fault(message));
     }
     Ok(())

@@ -4,7 +4,7 @@ use verdict_config::definition::{RolloutAction, RolloutState, Transition};
 use verdict_config::{Code, Fault, ObjectKind, TimestampMs};
 
 use super::gates::check_signature;
-use super::start::start;
+use super::start::{check_current, start};
 use super::{begin, plan, require_rollout, revision_of, state_fault, written_state};
 use crate::catalogue::Catalogue;
 use crate::command::ChangeSet;
@@ -45,6 +45,9 @@ impl RolloutChange {
             return Err(ChangeRejected::Invalid(vec![state_fault(message)]));
         }
         let next = successor(catalogue, &self.key, Transition { at, ..self.transition.clone() });
+        if self.transition.action == RolloutAction::Start && next.is_ok() {
+            check_current(catalogue, &self.key).map_err(|it| ChangeRejected::Invalid(vec![it]))?;
+        }
         let changes = next.and_then(|next| plan(catalogue, &self.key, next));
         changes.map(set).map_err(|fault| ChangeRejected::Invalid(vec![fault]))
     }

@@ -151,6 +151,22 @@ fn a_persons_change_ends_the_split_and_is_never_overwritten() {
 }
 
 #[test]
+fn a_start_does_not_undo_a_change_that_is_newer_than_the_rollout() {
+    let change = json!({ "kind": "alias", "name": "risk", "body": { "model": "new" } });
+    let whole = json!({ "aliases": {}, "changes": [change] });
+    let mut ended = Leader::after_steps(3, whole.clone());
+    ended.judge(Rollback).unwrap();
+    ended.verb("ann", Start).unwrap();
+    ended.verb("ann", Abort).unwrap();
+    let mut waiting = Leader::new();
+    waiting.put("ann", "rollout/r", &with(rollout(whole), json!({ "draft": true }))).unwrap();
+    for mut leader in [ended, waiting] {
+        leader.put("bob", "alias/risk", &json!({ "model": "safe" })).unwrap();
+        assert_refused(leader.verb("ann", Start), "would undo that");
+    }
+}
+
+#[test]
 fn windows_follow_local_time_and_never_stop_a_rollback() {
     let night =
         json!({ "days": ["sat"], "from": "22:00", "until": "04:00", "zone": "Europe/Berlin" });
