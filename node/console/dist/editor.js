@@ -147,7 +147,7 @@ ${t.comment}`:t.comment}this.doc.range[2]=t.offset;break}default:this.errors.pus
 ${r("  ")}`);let[a,h]=s.range;if(s.flow&&!s.items.length)return n.slice(0,a).trimEnd()+l(`
 ${r("  ").trimEnd()}`)+n.slice(h);if(s.flow)return`${n.slice(0,h-1).trimEnd().replace(/,$/,"")}, ${JSON.stringify(t)}${n.slice(h-1)}`;let c=n.slice(n.lastIndexOf(`
 `,a)+1,a);return o(n.slice(0,h))+l(`
-${r(c)}`)+n.slice(h)}function Xw(n,e,t){let i=Ks($c(n),e);if(!B(i)||!i.range)throw new Error(`The file does not state ${e}: add it in the editor.`);return n.slice(0,i.range[0])+String(t)+n.slice(i.range[1])}function Yw(n,e,t,i){let s=Ks($c(n),e);if(!Oe(s)||!s.range)throw new Error(`The file does not state ${e}: change it in the editor.`);let r={lineWidth:0,collectionStyle:"flow",blockQuote:!1,doubleQuotedAsJSON:!0},l=typeof i=="string"&&(s.flow||i.includes(`
+${r(c)}`)+n.slice(h)}function Xw(n,e,t){let i=Ks($c(n),e);if(!B(i)||!i.range)throw new Error(`The file does not state ${e}: add it in the editor.`);return n.slice(0,i.range[0])+String(t)+n.slice(i.range[1])}function Yw(n,e,t,i){let s=Ks($c(n),e);if(!Oe(s)||!s.range)throw new Error(`The file does not state ${e}: change it in the editor.`);let r={lineWidth:0,collectionStyle:"flow",blockQuote:!1,doubleQuotedAsJSON:!0},l=typeof i=="string"&&(s.flow&&/\W/.test(i)||i.includes(`
 `))?JSON.stringify(i):new ut(i).toString(r).trim(),a=s.get(t,!0);if(a?.range){let[f,u]=a.range;return n.slice(0,f)+l+n.slice(f+n.slice(f,u).trimEnd().length)}let h=(s.items.at(-1)?.key).range?.[0]??0,c=" ".repeat(h-n.lastIndexOf(`
 `,h)-1);return`${n.slice(0,h)}${t}: ${l}${s.flow?", ":(n.includes(`\r
 `)?`\r

@@ -42,6 +42,7 @@ export function moment(at: string | number, part: "day" | "minute" | "second" = 
     hourCycle: "h23",
   } as const;
   return new Date(at).toLocaleString("en", {
+    year: Math.abs(new Date(at).getTime() - Date.now()) > 180 * 86_400_000 ? "numeric" : undefined,
     month: "short",
     day: "numeric",
     ...(part === "day" ? { timeZone: "UTC", timeZoneName: "short" } : clock),

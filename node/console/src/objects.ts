@@ -75,6 +75,12 @@ export async function flows(): Promise<Stored<Flow>[]> {
   return all.sort((left, right) => Number(!left.body.label) - Number(!right.body.label));
 }
 
+/** Returns the id that decisions give a rule: `SET/ID` if another set of the flow has the same id. */
+export function ruleId(flow: Flow, sets: Stored<RuleSet>[], set: string, id: string): string {
+  const others = sets.filter((it) => it.name !== set && flow.rules?.includes(it.name));
+  return others.some((it) => it.body.rules.some((rule) => rule.id === id)) ? `${set}/${id}` : id;
+}
+
 export function moneyField(flow?: Flow): string {
   return (typeof flow?.record === "object" && flow.record.amount) || "amount";
 }
@@ -102,6 +108,7 @@ export interface Key {
   cases?: boolean;
   sensitive?: boolean;
   labels?: boolean;
+  backups?: boolean;
 }
 
 export const isSession = ({ kind, name }: { kind: string; name: string }): boolean =>

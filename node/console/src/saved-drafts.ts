@@ -91,12 +91,10 @@ export function editable({
 /** Returns a draft as edits of the objects as they were when it was saved. */
 function toEdits(saved: Saved): Promise<Edit[]> {
   const origin = { name: saved.name, why: saved.draft.why, content: saved.draft.content };
+  const isOld = saved.conflicts.length > 0 || saved.state === "published";
   const edits = (editable(saved) ?? []).map(async ({ kind, name, base, after }): Promise<Edit> => {
     const absent = { kind, name, revision: 0, before: typeof after === "string" ? "" : {} };
-    const original =
-      saved.conflicts.length && !base
-        ? absent
-        : await readOriginal(kind, name, saved.conflicts.length ? base : undefined);
+    const original = isOld && !base ? absent : await readOriginal(kind, name, isOld ? base : undefined);
     return { ...original, after, origin };
   });
   return Promise.all(edits);

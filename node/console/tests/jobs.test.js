@@ -263,6 +263,21 @@ async function downloadWithScope() {
   );
 }
 
+async function mergeAfterRollback() {
+  const { body } = await api("objects/rule_set/payment_fraud");
+  const changes = [{ kind: "rule_set", name: "payment_fraud", op: "put", body: { ...body, description: "Theirs." } }];
+  const [{ name }] = (await api("drafts")).drafts;
+  const { content } = (await api("drafts/theirs", { why: "theirs", changes })).draft;
+  await api("drafts/theirs/publish", { content, emergency: "a test" });
+  const page = await as("lead", `/drafts/${name}`);
+  await confirm(page, "Merge into a new draft");
+  await sees(page, "must approve it");
+  const merged = (await api(page.url().split("#/")[1].split("?")[0])).draft.changes.find(
+    (it) => it.kind === "rule_set",
+  ).body;
+  assert.deepEqual([merged.description, merged.rules.length], ["Theirs.", body.rules.length + 1]);
+}
+
 async function workWithoutScope() {
   const { decision_id } = await pay({ card_id: "another", device_id: "shared", ip_country: "PT" });
   await pay({ card_id: "third", device_id: "shared", account_id: "other" });
@@ -329,6 +344,7 @@ test("the jobs of a day", async (context) => {
       });
     }
     await context.test("the analyst signs on again, and downloads sorted cards without a formula", downloadWithScope);
+    await context.test("a withdrawn rule is merged with a colleague's later change", mergeAfterRollback);
     await context.test(
       "an editor is told what a trial lacks, blocks no country, and finds a short alias",
       workWithoutScope,

@@ -102,7 +102,7 @@ export function setInMap(text: string, path: string, key: string, value: unknown
   const map = find(root(text), path);
   if (!isMap(map) || !map.range) throw new Error(`The file does not state ${path}: change it in the editor.`);
   const style = { lineWidth: 0, collectionStyle: "flow", blockQuote: false, doubleQuotedAsJSON: true } as const;
-  const needsQuotes = typeof value === "string" && (map.flow || value.includes("\n"));
+  const needsQuotes = typeof value === "string" && ((map.flow && /\W/.test(value)) || value.includes("\n"));
   const written = needsQuotes ? JSON.stringify(value) : new Document(value).toString(style).trim();
   const old = map.get(key, true) as Node | undefined;
   if (old?.range) {

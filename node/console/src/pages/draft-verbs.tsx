@@ -1,14 +1,24 @@
 // What people do with a saved draft. An approval and a publication name the content that was read.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, may, mayDraft, objects, post, remove, session } from "../api";
+import { type Api, may, mayDraft, object, objects, post, remove, session } from "../api";
 import { draft as edits } from "../draft";
 import { plural } from "../format";
 import { useLoad } from "../load";
 import { go, link } from "../router";
-import { editable, editInBrowser, mergeNewer, noteSaved, type Saved, storeDraft } from "../saved-drafts";
+import {
+  editable,
+  editInBrowser,
+  mergeNewer,
+  newName,
+  noteSaved,
+  type Saved,
+  saveDraft,
+  storeDraft,
+} from "../saved-drafts";
 import { Form, Opens } from "../ui/action";
 import { type Child, Input, Note } from "../ui/basics";
+import { Rivals } from "../ui/rivals";
 import { Pace, paceOf } from "./ship";
 
 interface Props {
@@ -73,6 +83,7 @@ function Publishing({ saved: { name, state, needs, draft }, content = "", flow }
           <Note tone="warn">
             This publishes the draft at once, without an approval. It raises an alert with your name and your reason.
           </Note>
+          <Rivals changes={changed} />
           <Input label="The emergency" value={emergency} onChange={setEmergency} required autofocus maxLength={2_000} />
         </Verb>
       )}
@@ -102,6 +113,7 @@ function Publishing({ saved: { name, state, needs, draft }, content = "", flow }
               autofocus
             />
             <p>The cluster then publishes the draft under your name, unless one of its objects has changed.</p>
+            <Rivals changes={changed} />
           </Verb>
           {canRollOut && (
             <Verb
@@ -115,6 +127,7 @@ function Publishing({ saved: { name, state, needs, draft }, content = "", flow }
           )}
           <Verb title="Publish now" look={canRollOut ? undefined : "primary"} disabled={!content} run={() => publish()}>
             <Note tone="warn">Every node serves the change at once.</Note>
+            <Rivals changes={changed} />
           </Verb>
         </>
       )}
@@ -122,10 +135,31 @@ function Publishing({ saved: { name, state, needs, draft }, content = "", flow }
   );
 }
 
+/** A rollout that has ended cannot start again once a colleague has changed the same object. */
+function Again({ saved }: { saved: Saved }): VNode | null {
+  const phase = useLoad(() => object<{ phase: string }>("rollout_state", saved.name), []).value?.body.phase;
+  const save = async (): Promise<void> => {
+    // After a change by the API, the text can differ everywhere.
+    const values = saved.draft.changes.filter((it) => it.kind !== "source");
+    const changes = await mergeNewer(saved).catch(() =>
+      mergeNewer({ ...saved, draft: { ...saved.draft, changes: values } }),
+    );
+    if (!changes.length) throw new Error("This change is served already.");
+    await saveDraft(newName([saved]), saved.draft.why, changes);
+  };
+  if (phase !== "failed" && phase !== "rolled_back") return null;
+  return (
+    <Verb title="Merge into a new draft" run={save}>
+      <p>This makes the same change to what is served now. The new draft needs its own approval.</p>
+    </Verb>
+  );
+}
+
 export function DraftVerbs(props: Props): VNode | null {
   const { saved, content, onSaved } = props;
   const { name, state, draft } = saved;
-  if (state === "published" || !mayDraft()) return null;
+  if (!mayDraft()) return null;
+  if (state === "published") return draft.published?.rollout ? <Again saved={saved} /> : null;
   const saveAgain = async (): Promise<void> =>
     onSaved((await storeDraft(name, draft.why, await mergeNewer(saved), content)).draft.content);
   const mayReplace = may("editor") || (!draft.schedule && draft.authors.includes(session.value?.name ?? ""));

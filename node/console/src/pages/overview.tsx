@@ -25,10 +25,10 @@ import {
   Time,
 } from "../ui/basics";
 import { Bars, intervalsOf, OutcomeBars, OUTCOMES } from "../ui/charts";
+import { isLive } from "../ui/rivals";
 import { authorOf, capital } from "../wording";
 import { Alerts } from "./cluster";
 import { byRevision } from "./history";
-import { isLive } from "./rollouts";
 
 function Figures({ flow, period }: { flow: string; period: Period }): VNode {
   const counts = useCounts({ flow }, period);

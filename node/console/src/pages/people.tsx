@@ -17,6 +17,7 @@ const SCOPES = {
   drafts: "writes drafts",
   cases: "reviews cases",
   labels: "reports labels",
+  backups: "makes backups",
 } as const;
 const scopes = Object.keys(SCOPES) as (keyof typeof SCOPES)[];
 const CLOSED = "decider";
@@ -34,11 +35,21 @@ async function newSecret(): Promise<{ secret: string; hash: string }> {
   };
 }
 
+/** Returns whether a key has a right in fact. Some roles include it, and others cannot have it. */
+function has(key: Key, scope: keyof typeof SCOPES): boolean {
+  if (scope === "labels") return !!key.hash && key.labels !== false;
+  if (scope === "backups") return !!key.backups || key.role === "operator";
+  const isEditor = ["editor", "releaser"].includes(key.role);
+  if (key.role === "operator" || key.role === CLOSED) return key.role === "operator";
+  if (scope === "cases") return key.role === "reviewer" || (isEditor && !!key.cases);
+  return !!key[scope] || (scope === "drafts" && isEditor);
+}
+
 function describeRights(key: Key): string {
   if (key.group && key.role === CLOSED) return "no access";
   return [
     key.role,
-    ...scopes.filter((it) => key[it]).map((it) => SCOPES[it]),
+    ...scopes.filter((it) => has(key, it)).map((it) => SCOPES[it]),
     ...(key.flows ? [`only in ${key.flows.join(" and ")}`] : []),
   ].join(", ");
 }
@@ -91,18 +102,34 @@ function RightsForm({
         options={ROLES.map((role) => [role, isGroup && role === CLOSED ? "no access" : role])}
       />
       {scopes
-        .filter((it) => !isGroup || it !== "labels")
+        .filter((it) => !isGroup || !["labels", "backups"].includes(it))
         .map((scope) => (
           <label key={scope} class="row">
             <input
               type="checkbox"
-              checked={key[scope] ?? scope === "labels"}
+              checked={has(key, scope)}
+              disabled={has({ ...key, [scope]: true }, scope) === has({ ...key, [scope]: false }, scope)}
               onChange={(event) => setKey({ ...key, [scope]: event.currentTarget.checked })}
             />
             {capital(SCOPES[scope])}
           </label>
         ))}
       <Input label="Flows, or empty for all" value={limit} onChange={setLimit} />
+      {key.hash && (
+        <div class="row fields">
+          <Input
+            label="Person, if it is one's own"
+            value={key.person ?? ""}
+            onChange={(person) => setKey({ ...key, person: person || undefined })}
+          />
+          <Input
+            label="Last day, in UTC"
+            type="date"
+            value={key.expires?.slice(0, 10) ?? ""}
+            onChange={(day) => setKey({ ...key, expires: day ? `${day}T23:59:59Z` : undefined })}
+          />
+        </div>
+      )}
       {isGroup && <p>This counts from each person's next sign-on. To apply it at once, also end their sessions.</p>}
       {children}
     </ChangeForm>

@@ -7,11 +7,10 @@ import { link, objectLink } from "../router";
 import { Action } from "../ui/action";
 import { Badge, Card, Data, Facts, Gaps, Heading, Note, Notes, Rows, Steps, Time, type Tone } from "../ui/basics";
 import { Span } from "../ui/charts";
+import { isLive } from "../ui/rivals";
 import { authorOf, reasonOf } from "../wording";
 
 type Summary = Pick<Api["RolloutSummary"], "phase" | "mode">;
-export const isLive = ({ phase }: Summary): boolean =>
-  !!phase && !["completed", "rolled_back", "failed"].includes(phase);
 const State = (it: Summary): VNode => (
   <>
     <Badge word={it.phase ?? "draft"} /> {isLive(it) && it.mode && it.mode !== "running" && <Badge word={it.mode} />}

@@ -1,7 +1,7 @@
 // One rule: its condition, its hits on last week's decisions, and its way to all traffic.
 import type { VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, get, mayDraft, object, type Stored } from "../api";
+import { type Api, type Failure, failureOf, get, mayDraft, object, objects, type Stored } from "../api";
 import { useBacktest } from "../backtests";
 import { useCounts } from "../counts";
 import { asText, check, type Edit, findEdit, readOriginal, setEdit } from "../draft";
@@ -9,7 +9,7 @@ import type { Editor } from "../editor/editor";
 import { loadEditor, vocabulary } from "../editor/load";
 import { count, periodOf, plural, since, words } from "../format";
 import { useLoad } from "../load";
-import { type Flow, moneyField, type Rule, type RuleSet } from "../objects";
+import { type Flow, moneyField, type Rule, ruleId, type RuleSet } from "../objects";
 import { go, here, link, objectLink, route, ruleLink } from "../router";
 import { NAME_PATTERN, newName, storeDraft } from "../saved-drafts";
 import { setTyped, typed } from "../typed";
@@ -65,8 +65,12 @@ async function toEdit(parts: Parts, old: Parts, isNew: boolean, original?: Edit)
   const set = (key: string, value: unknown): string => (text = editor.setInMap(text, `rules[${position}]`, key, value));
   if (parts.when !== old.when) set("when", when);
   if (parts.description !== old.description) set("description", parts.description);
-  if (parts.points !== old.points || parts.outcome !== old.outcome)
-    set("then", { ...rules[position]?.then, ...effect });
+  const altered = (["points", "outcome"] as const).filter((key) => parts[key] !== old[key]);
+  const then = rules[position]?.then ?? {};
+  // Single values keep the comments beside them.
+  if (altered.every((key) => key in then && effect[key] !== undefined))
+    for (const key of altered) text = editor.setInMap(text, `rules[${position}].then`, key, effect[key]);
+  else set("then", { ...then, ...effect });
   return { ...from, after: text };
 }
 
@@ -173,6 +177,7 @@ function Hits({ flow, id }: { flow: string; id: string }): VNode {
 
 function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: Rule }): VNode {
   const subject = route.value.parts.join("/");
+  const sets = useLoad(() => objects<RuleSet>("rule_set"), []);
   const served: Parts = {
     set,
     id: rule?.id ?? "",
@@ -293,7 +298,9 @@ function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: 
         )}
       </Card>
       {changes.length > 0 && <Preview flow={flow} id={parts.id || "unnamed_rule"} changes={changes} />}
-      {rule && !isChanged && <Hits flow={flow.name} id={rule.id} />}
+      {rule && !isChanged && (
+        <Data of={sets}>{(all) => <Hits flow={flow.name} id={ruleId(flow.body, all, set, rule.id)} />}</Data>
+      )}
     </>
   );
 }

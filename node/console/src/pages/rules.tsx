@@ -8,7 +8,7 @@ import { count, percent, periodOf, short, sum, words } from "../format";
 import { kindsWithTab } from "../kinds";
 import { useLoad } from "../load";
 import { currencyOf } from "../money";
-import { blindSpots, type Flow, flows, type RuleSet } from "../objects";
+import { blindSpots, type Flow, flows, ruleId, type RuleSet } from "../objects";
 import { go, here, link, objectLink, route, ruleLink } from "../router";
 import { Form, Opens } from "../ui/action";
 import {
@@ -46,10 +46,11 @@ function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
             .filter((set) => set.body.flow === flow.name)
             .flatMap((set) =>
               set.body.rules.map((rule) => {
-                const labels = counts.value?.rules?.[rule.id];
+                const key = ruleId(flow.body, found, set.name, rule.id);
+                const labels = counts.value?.rules?.[key];
                 const total = (part: "count" | "amount"): number | undefined =>
                   counts.value && sum(Object.values(labels ?? {}).map((it) => it[part]));
-                return { ...rule, set: set.name, labels, hits: total("count"), money: total("amount") };
+                return { ...rule, key, set: set.name, labels, hits: total("count"), money: total("amount") };
               }),
             );
           const rows = rules.filter((rule) =>
@@ -70,7 +71,7 @@ function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
                     "Rule",
                     (rule) => (
                       <>
-                        <a href={ruleLink(flow.name, rule.set, rule.id)}>{phrase(rule.id)}</a>
+                        <a href={ruleLink(flow.name, rule.set, rule.id)}>{phrase(rule.key)}</a>
                         <br />
                         <small>{rule.description ?? rule.when}</small>
                       </>
@@ -92,7 +93,7 @@ function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
                   [
                     "Hits",
                     (rule) => (
-                      <a href={link(["decisions"], { flow: flow.name, rule: rule.id, period })}>{count(rule.hits)}</a>
+                      <a href={link(["decisions"], { flow: flow.name, rule: rule.key, period })}>{count(rule.hits)}</a>
                     ),
                     "number",
                   ],

@@ -6,7 +6,7 @@ import { fraudShare } from "../counts";
 import { count, duration, moment, percent, sum } from "../format";
 import { useLoad } from "../load";
 import { currencyField, findCurrencies, MIXED, money } from "../money";
-import { blindSpots, type Flow, flows, type RuleSet } from "../objects";
+import { blindSpots, type Flow, flows, ruleId, type RuleSet } from "../objects";
 import { go, here, link, route, ruleLink } from "../router";
 import { Card, type Column, Data, Empty, Gaps, Heading, Note, Notes, Rows, Select, Stats } from "../ui/basics";
 import { OUTCOMES } from "../ui/charts";
@@ -171,7 +171,7 @@ function Worth({ flow, week }: { flow: Flow; week: Week }): VNode {
           .flatMap((set) =>
             set.body.rules.map(({ id }) => {
               const [hits, labels] = [all, reviewed].map((it) => it.rules?.[`${set.name}/${id}`] ?? it.rules?.[id]);
-              const title = <a href={ruleLink(flow.flow, set.name, id)}>{phrase(id)}</a>;
+              const title = <a href={ruleLink(flow.flow, set.name, id)}>{phrase(ruleId(flow, sets, set.name, id))}</a>;
               return { title, hits, labels, reviews: sum(Object.values(labels ?? {}).map((it) => it.count)) };
             }),
           );

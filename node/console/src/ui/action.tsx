@@ -9,6 +9,7 @@ import { changesOf, NAME_PATTERN, newName, saveDraft } from "../saved-drafts";
 import { noun, phrase } from "../wording";
 import { type Child, Command, Data, Failed, Input, Note, Notes } from "./basics";
 import { Diff } from "./diff";
+import { Rivals } from "./rivals";
 import { Shortcut } from "./shortcut";
 
 export function Dialog({ title, onClose, children }: { title: string; onClose: () => void; children: Child }): VNode {
@@ -261,6 +262,7 @@ export function ChangeForm({
                 : ""}
               .
             </p>
+            <Rivals changes={differences} />
             {!isShown && <Notes tone="warn" notes={findings.slice(0, 5).map((finding) => finding.message)} />}
             {!isShown &&
               differences.slice(0, 20).map(({ kind, name, before, after }) => (
