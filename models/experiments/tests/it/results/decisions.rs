@@ -8,7 +8,8 @@ use super::*;
 
 #[test]
 fn without_data_the_sentence_has_the_reason() {
-    Run::new(json!({ "state": "draft", "arms": [], "slices": [] })).advises(Action::None, "draft");
+    Run::new(json!({ "state": "draft", "arms": [], "slices": [] }))
+        .advises(Action::None, "not started");
     Run::new(json!({ "metrics": [] })).both(500, &[], &[]).advises(Action::None, "no primary");
     Run::new(json!({})).advises(Action::Continue, "0 and 0 mature units");
     Run::new(json!({})).both(99, &[1], &[98]).advises(Action::Continue, "needs 100");
