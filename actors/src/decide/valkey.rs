@@ -6,15 +6,28 @@ use std::time::Instant;
 use verdict_config::Value;
 use verdict_decisions::{Session, WindowEvent};
 use verdict_journal::{DecisionId, NewWindowEvent, RequestGuard};
-use verdict_rules::Scratch;
+use verdict_rules::{Scratch, WindowFunction};
 use verdict_supervision::clock;
 use verdict_windows::valkey::{Entry, Key, Source};
 
 use super::Decision;
+use super::retry::FirstAttempt;
 use crate::recording::{ReadSeries, RecordOrigin};
 use crate::windows::readings::Reading;
 use crate::windows::reserved::Reserved;
 use crate::windows::valkey::Lookup;
+
+/// Returns whether another attempt has a higher value in a window that grows with its events.
+fn has_counted_more(other: &FirstAttempt<'_>, series: &ReadSeries, own: &[Option<Value>]) -> bool {
+    use WindowFunction::{Count, Distinct, Sum};
+    series.iter().zip(own).any(|((read, series), own)| {
+        let reading = other.reading(series.name(), read.function);
+        let theirs = reading.and_then(|it| Value::from(it.as_ref()?).as_f64());
+        let both = theirs.zip(own.as_ref().and_then(Value::as_f64));
+        matches!(read.function, Count | Distinct | Sum)
+            && both.is_some_and(|(theirs, own)| theirs > own)
+    })
+}
 
 impl Decision<'_> {
     /// Reads the windows of a flow in Valkey, and what Valkey has of an embedded one that lacks its past.
@@ -65,6 +78,7 @@ impl Decision<'_> {
             // Rules and journal keep half of the time that is left.
             deadline: Some(now + self.timing.deadline.saturating_duration_since(now) / 2),
         };
+        let is_retry = self.shared_request.is_some_and(|it| core.first_attempt(it, None).is_some());
         let found = match &core.valkey {
             Some(valkey) => valkey.look_up(&lookup).await,
             None => None,
@@ -88,7 +102,7 @@ impl Decision<'_> {
             return session.mark_windows_failed();
         };
         let mut values: Vec<_> = found.readings.into_iter().map(|it| it?.value.ok()).collect();
-        let may_count_itself = self.use_first_readings(&series, &mut values);
+        let may_count_itself = self.use_first_readings(&series, &mut values, is_retry);
         let has_gap =
             core.window_peers.horizon(self.state, flow, as_of).is_some_and(|it| it.has_gap);
         session.set_windows(values, found.lag_ms);
@@ -134,9 +148,17 @@ impl Decision<'_> {
 
     /// Gives a retry the values of its first attempt, and notes the values for later retries. Returns
     /// whether a value may include that attempt.
-    fn use_first_readings(&mut self, series: &ReadSeries, values: &mut [Option<Value>]) -> bool {
+    fn use_first_readings(
+        &mut self,
+        series: &ReadSeries,
+        values: &mut [Option<Value>],
+        is_retry: bool,
+    ) -> bool {
         let Some(request) = self.shared_request else { return false };
         let first = self.core.first_attempt(request, None);
+        // An attempt that ended during the round trip may have read after this one. With its values, the
+        // request would lose the place under a limit that it has reserved.
+        let first = first.filter(|other| is_retry || !has_counted_more(other, series, values));
         let mut lacks_reading = false;
         self.readings.clear();
         for ((read, series), value) in series.iter().zip(values) {
