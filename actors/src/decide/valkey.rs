@@ -65,6 +65,9 @@ impl Decision<'_> {
         let origin = origin.filter(|_| in_valkey);
         let reserved = origin.map(|origin| self.reserve_events(session, &series, reader, origin));
         let queries = session.window_queries().iter().zip(&series);
+        let horizon = core.window_peers.horizon(self.state, flow, as_of);
+        let is_retry = self.shared_request.is_some_and(|it| core.first_attempt(it, None).is_some());
+        let lag_ms = horizon.filter(|_| !is_retry).map(|it| core.window_peers.judge(it).0);
         let now = Instant::now();
         let lookup = Lookup {
             state: self.state,
@@ -72,13 +75,13 @@ impl Decision<'_> {
             as_of,
             lacks_past,
             reader,
+            known_ms: lag_ms.map(|it| reader.received_ms.saturating_sub_unsigned(it)),
             windows: queries.map(|(it, (_, series))| (&*it.read, &it.key, series.name())).collect(),
             is_present: as_of == self.timing.received_at,
             reserved: reserved.unwrap_or_default(),
             // Rules and journal keep half of the time that is left.
             deadline: Some(now + self.timing.deadline.saturating_duration_since(now) / 2),
         };
-        let is_retry = self.shared_request.is_some_and(|it| core.first_attempt(it, None).is_some());
         let found = match &core.valkey {
             Some(valkey) => valkey.look_up(&lookup).await,
             None => None,
@@ -103,8 +106,7 @@ impl Decision<'_> {
         };
         let mut values: Vec<_> = found.readings.into_iter().map(|it| it?.value.ok()).collect();
         let may_count_itself = self.use_first_readings(&series, &mut values, is_retry);
-        let has_gap =
-            core.window_peers.horizon(self.state, flow, as_of).is_some_and(|it| it.has_gap);
+        let has_gap = horizon.is_some_and(|it| it.has_gap);
         session.set_windows(values, found.lag_ms);
         let is_partial = found.is_partial || may_count_itself || self.is_ahead(session);
         if is_partial || has_gap || core.filling.is_partial(before) {

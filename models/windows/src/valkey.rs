@@ -4,6 +4,7 @@
 //! only appends. The reader adds the tail to the buckets with the embedded store's code, so the values
 //! have the same bits.
 
+mod attempts;
 mod content;
 mod outbox;
 

@@ -137,7 +137,11 @@ async fn check_limit(cluster: &Arc<Cluster>, card: u64, checks: &mut CheckResult
     let passed: BTreeSet<_> = passed.map(|it| it["request_id"].to_string()).collect();
     let is_whole =
         |it: &Json| it["degraded"] == json!([]) || it["degraded"] == json!(["decided_again"]);
-    if decisions.iter().all(is_whole) {
+    // A try that finds its first attempt in the buckets is partial, and that attempt has the request's place.
+    let is_over = |it: &Json| {
+        it["degraded"] == json!(["windows_partial"]) && tally::value(it, "window") >= Some(LIMIT)
+    };
+    if decisions.iter().all(|it| is_whole(it) || is_over(it)) {
         checks.count("exact limits", 1);
         if passed.len() as u64 != LIMIT {
             checks.add(EXACT_LIMIT, format!("{passed:?} pass a limit of {LIMIT}"));

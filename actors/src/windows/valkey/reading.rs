@@ -39,6 +39,8 @@ pub(crate) struct Lookup<'a> {
     /// Whether the flow's store lacks events of the past, which the other store may have.
     pub lacks_past: bool,
     pub reader: Source,
+    /// The time until which this node knows the requests of the others; `None` if that does not matter.
+    pub known_ms: Option<i64>,
     pub reserved: Vec<(Key, Entry)>,
     pub deadline: Option<Instant>,
 }
@@ -121,6 +123,8 @@ impl Valkey {
             let reading =
                 counts.then(|| of_key.content.read(query, embedded.as_ref(), lookup.is_present));
             found.is_partial |= reading.as_ref().is_some_and(|it| !it.complete);
+            found.is_partial |=
+                lookup.known_ms.is_some_and(|it| of_key.content.may_count_twice(it));
             found.readings.push(reading);
             found.has_lost |= of_key.has_lost;
             let regions = lookup.state.regions_of_flow(read.counted_flow(flow.name()));

@@ -6,15 +6,13 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_rules::window::{WindowMeasure, WindowReading, WindowSeries, WindowSpan};
 
+use super::attempts::{ATTEMPTS_MS, Attempts};
 use super::{Entry, Source, StoredEvent, decode};
 use crate::marks::NEVER;
 use crate::series::{Cell, Kind, OWN, Series, Slot, Stamp, View};
 use crate::shard::{HashedMap, encode_into};
 use crate::{EventValue, Query, Scope};
 
-/// The time within which entries with one request id are attempts of one request. The journal takes a
-/// later double out by itself.
-const ATTEMPTS_MS: u64 = 60_000;
 /// The age and the number of entries that a fold leaves in the tail, where a retry finds them.
 const YOUNG_MS: i64 = 1_000;
 const YOUNG_MAX: usize = 8;
@@ -52,13 +50,23 @@ impl<'a> Parts<'a> {
             |it: &&Entry| it.source.request.is_some() && it.source.received_ms > now.0 - YOUNG_MS;
         let young = entries.iter().rev().take(YOUNG_MAX).take_while(is_young).count();
         let young = entries.split_off(entries.len() - young);
-        entries.iter().for_each(|entry| folded.add(entry));
+        // A double waits in the tail, where readers can leave it out.
+        let mut doubles = Vec::new();
+        for entry in entries {
+            if folded.attempts.other(&entry.source).is_some() {
+                doubles.push(entry);
+            } else {
+                folded.attempts.add(&entry.source, now.0);
+                folded.add(&entry);
+            }
+        }
+        folded.attempts.forget(now.0);
         folded.series.retain(|it| it.expiry_ms > now.0);
         let mut buckets = Vec::new();
         encode_into(&mut buckets, &folded);
         let length = u32::try_from(buckets.len()).ok()?.to_le_bytes();
         let mut bytes = [&version[..], &length, &buckets].concat();
-        young.iter().for_each(|entry| encode_into(&mut bytes, entry));
+        doubles.iter().chain(&young).for_each(|entry| encode_into(&mut bytes, entry));
         Some(bytes)
     }
 }
@@ -75,6 +83,7 @@ struct FoldedSeries {
 pub struct Folded {
     missing_until_ms: Option<i64>,
     series: Vec<FoldedSeries>,
+    attempts: Attempts,
 }
 
 impl Folded {
@@ -141,6 +150,7 @@ fn without_taken_out(entries: Vec<Entry>) -> Vec<Entry> {
 pub struct Content {
     folded: Arc<Folded>,
     entries: Vec<Entry>,
+    has_reader: bool,
 }
 
 impl Content {
@@ -150,11 +160,26 @@ impl Content {
         let mut entries = without_taken_out(entries);
         let mut seen: HashedMap<u64, i64> = HashedMap::default();
         seen.extend(reader.request.map(|request| (request, reader.received_ms)));
+        let removals = entries.iter().filter(|it| it.source.takes_out);
+        let taken_out: Vec<u64> = removals.map(|it| it.source.id).collect();
         entries.retain(|Entry { source, .. }| {
+            if folded.attempts.other(source).is_some_and(|id| !taken_out.contains(&id)) {
+                return false;
+            }
             let earlier_ms = source.request.and_then(|it| seen.insert(it, source.received_ms));
             earlier_ms.is_none_or(|at_ms| at_ms.abs_diff(source.received_ms) > ATTEMPTS_MS)
         });
-        Self { folded, entries }
+        let has_reader = reader.request.is_some_and(|own| {
+            folded.attempts.has(own) || entries.iter().any(|it| it.source.request == Some(own))
+        });
+        Self { folded, entries, has_reader }
+    }
+
+    /// Returns whether the values may have the reader's first attempt, or another request twice. The node
+    /// knows the requests that the others have recorded until `known_ms`.
+    #[must_use]
+    pub fn may_count_twice(&self, known_ms: i64) -> bool {
+        self.has_reader || self.folded.attempts.forgotten_ms > Some(known_ms)
     }
 
     fn series(&self, query: Query) -> Series {

@@ -60,3 +60,44 @@ fn two_attempts_count_once_before_and_after_the_double_is_taken_out() {
         assert_eq!([sum(None), sum(Some(7))], [Ok(Value::Int(5)), Ok(Value::Int(0))]);
     }
 }
+
+/// Appends one payment for each request, and folds.
+fn fold_requests(bytes: &mut Vec<u8>, requests: std::ops::Range<u128>, ms: i64) {
+    for id in requests {
+        append(bytes, Source::new(id, Some(id), after(ms).0), events(1, NOW, 1));
+    }
+    *bytes = Parts::split(bytes).unwrap().fold([1; 6], after(ms)).unwrap();
+}
+
+#[test]
+fn a_double_counts_once_after_its_first_attempt_is_folded() {
+    for loser in [1, 99] {
+        let mut bytes = vec![0; 10];
+        let count = |it: &[u8]| content(it, None).unwrap().read(query(1, Count, NOW), None, true);
+        fold_requests(&mut bytes, 1..21, 0);
+        append(&mut bytes, Source::new(99, Some(1), NOW.0), events(1, NOW, 1));
+        assert_eq!(count(&bytes).value, Ok(Value::Int(20)));
+        fold_requests(&mut bytes, 21..41, 0);
+        assert_eq!(count(&bytes).value, Ok(Value::Int(40)));
+        let removal = Source { takes_out: true, ..Source::new(loser, None, NOW.0) };
+        append(&mut bytes, removal, events(1, NOW, 1));
+        assert_eq!(count(&bytes).value, Ok(Value::Int(40)));
+        fold_requests(&mut bytes, 41..61, 0);
+        assert_eq!(count(&bytes).value, Ok(Value::Int(60)));
+    }
+}
+
+#[test]
+fn a_retry_learns_that_its_first_attempt_may_be_folded() {
+    let doubts = |bytes: &[u8], request, known_ms| {
+        content(bytes, Some(request)).unwrap().may_count_twice(after(known_ms).0)
+    };
+    let mut bytes = vec![0; 10];
+    fold_requests(&mut bytes, 1..21, 0);
+    assert_eq!([1, 20, 77].map(|request| doubts(&bytes, request, -50)), [true, false, false]);
+    // The key forgets requests by their age, and then by their number.
+    fold_requests(&mut bytes, 21..41, 2_000);
+    assert_eq!([-50, 50].map(|known_ms| doubts(&bytes, 1, known_ms)), [true, false]);
+    fold_requests(&mut bytes, 41..3_000, 2_100);
+    assert_eq!([2_050, 2_150].map(|known_ms| doubts(&bytes, 41, known_ms)), [true, false]);
+}
