@@ -236,8 +236,13 @@ impl<'a> Filter<'a> {
             query.revision.map(|revision| Tag::Revision.name(&revision.to_string())),
         ];
         let fitting = |wanted: String| {
-            // The name of a model stands for all its versions.
+            let rule = Tag::Rule.value(&wanted);
+            // A model's name stands for all its versions, and a rule's id for that id in every set.
             let fits = |name: &String| {
+                let in_set = Tag::Rule.value(name).and_then(|it| it.split_once('/'));
+                if in_set.is_some_and(|(_, id)| Some(id) == rule) {
+                    return true;
+                }
                 let rest = name.strip_prefix(&wanted);
                 rest.is_some_and(|rest| {
                     rest.is_empty() || (Tag::is_tag(name) && rest.starts_with('@'))

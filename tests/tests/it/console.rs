@@ -147,3 +147,24 @@ fn the_living_demo_has_a_labelled_past_and_its_link_signs_in_once() {
     assert_eq!(past["rules"]["amount_band"]["negative"], of_rule["total"]["labels"]["negative"]);
     eventually(|| get("/v1/rollouts"), |list| list["rollouts"][0]["phase"] == "shadow");
 }
+
+#[test]
+fn a_search_by_rule_finds_an_id_that_two_sets_share() {
+    let set = |name: &str, amount: u32| {
+        let rule = format!("{{ id: big, when: amount == {amount}, then: {{ outcome: review }} }}");
+        format!("rule_set: {name}\nflow: pay\nrules: [{rule}]\n")
+    };
+    let node = Node::start(&[
+        ("flows/pay.yaml", &format!("{FLOW}rules: [one, two]\n")),
+        ("rules/one.yaml", &set("one", 1)),
+        ("rules/two.yaml", &set("two", 2)),
+    ]);
+    for amount in [1, 2, 2, 3] {
+        let response = node.post("/v1/decisions/pay", &json!({ "input": { "amount": amount } }));
+        assert_eq!(response.status, 200, "{response:?}");
+    }
+    for (rule, count) in [("big", 3), ("one/big", 1), ("two/big", 2), ("one", 0)] {
+        let search = || node.get(&format!("/v1/decisions?flow=pay&rule={rule}")).json();
+        eventually(search, |found| found["decisions"].as_array().map(Vec::len) == Some(count));
+    }
+}
