@@ -50,10 +50,24 @@ pub fn match_rounding(known: &[f64], value: f64) -> f64 {
     let start = known.partition_point(|number| *number < value - reach);
     let end = known.partition_point(|number| *number <= value + reach);
     let is_whole = |number: f64| number.fract() == 0.0;
-    match known.get(start..end) {
-        Some(&[near]) if value.is_finite() && !(is_whole(near) && is_whole(value)) => near,
-        _ => value,
+    let Some(&[near]) = known.get(start..end) else { return value };
+    if near.to_bits() == value.to_bits()
+        || !value.is_finite()
+        || (is_whole(near) && is_whole(value))
+    {
+        return value;
     }
+    if is_rounded(value, near) || is_rounded(near, value) { near } else { value }
+}
+
+/// Returns whether all digits of a number are those of an `f32`, or of its neighbour.
+fn is_rounded(number: f64, neighbour: f64) -> bool {
+    let text = format!("{number:e}");
+    let decimals = text.split_once('.').and_then(|(_, rest)| rest.find('e')).unwrap_or(0);
+    let single = number as f32;
+    text == format!("{single:e}")
+        || text == format!("{:e}", f64::from(single))
+        || [f64::from(single), neighbour].iter().any(|it| format!("{it:.decimals$e}") == text)
 }
 
 /// Returns the distinct finite numbers in ascending order.

@@ -94,7 +94,8 @@ fn rounding_to_32_bits_is_no_drift_in_either_direction() {
 
 #[test]
 fn whole_numbers_and_those_of_a_precise_column_are_not_rounded() {
-    for (before, now) in [([2e9, 7.0], 2e9 + 1.0), ([2e9 + 0.5, 2e9 + 1.5], 2e9 + 2.5)] {
+    let sparse = ([1_000_000.031_4, 7.0], 1_000_000.052_7);
+    for (before, now) in [([2e9, 7.0], 2e9 + 1.0), ([2e9 + 0.5, 2e9 + 1.5], 2e9 + 2.5), sparse] {
         let mut cell = [Number(now)];
         verdict_drift::files::match_spellings(before.map(Number).iter(), cell.iter_mut());
         assert_eq!(cell, [Number(now)]);
