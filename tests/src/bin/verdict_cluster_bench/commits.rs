@@ -187,11 +187,15 @@ impl Commits {
     /// Writes from all writers concurrently for one turn.
     async fn measure(
         &self,
-        all: Vec<Writer>,
+        mut all: Vec<Writer>,
         turn: u64,
         pids: &[u32],
         counted: &mut Measurement,
     ) -> Result<()> {
+        // A system that refuses every write ends the run with its reason.
+        if let Some(writer) = all.first_mut() {
+            writer.write(0, turn << 32, self.bytes).await?;
+        }
         let from = Instant::now() + WARM_UP;
         let until = from + Duration::from_secs_f64(self.seconds);
         let mut tasks = JoinSet::new();

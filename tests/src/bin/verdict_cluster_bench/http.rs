@@ -127,7 +127,7 @@ impl Multiplexed {
         self.sender.ready().await?;
         let request = Request::builder()
             .method(Method::POST)
-            .uri("http://bench/v1/changes")
+            .uri("http://localhost/v1/changes")
             .header("content-type", "application/json")
             .header("x-api-key", &self.key)
             .body(Full::new(body))?;
