@@ -27,6 +27,7 @@ class Input(Connection):
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
         self.cause = ""
+        self._logged_cause = ""
         self._waiting: list[Item] = []
         self._offsets: dict[int, int] = {}
         self._is_paused = False
@@ -44,8 +45,9 @@ class Input(Connection):
         self._waiting = self._send_or_split(self._waiting)
         if self._waiting:
             self.consumer.pause(self.consumer.assignment())
-            if not self._is_paused:
+            if not self._is_paused or self.cause != self._logged_cause:
                 self.log.warning("paused messages=%d cause=%s", len(self._waiting), self.cause)
+                self._logged_cause = self.cause
             self._is_paused = True
             return
         if self._offsets and self.commit([TopicPartition(self.topic, *it) for it in self._offsets.items()]):
