@@ -67,7 +67,6 @@ impl Decision<'_> {
         let queries = session.window_queries().iter().zip(&series);
         let horizon = core.window_peers.horizon(self.state, flow, as_of);
         let is_retry = self.shared_request.is_some_and(|it| core.first_attempt(it, None).is_some());
-        let lag_ms = horizon.filter(|_| !is_retry).map(|it| core.window_peers.judge(it).0);
         let now = Instant::now();
         let lookup = Lookup {
             state: self.state,
@@ -75,7 +74,7 @@ impl Decision<'_> {
             as_of,
             lacks_past,
             reader,
-            known_ms: lag_ms.map(|it| reader.received_ms.saturating_sub_unsigned(it)),
+            horizon: horizon.filter(|_| !is_retry),
             windows: queries.map(|(it, (_, series))| (&*it.read, &it.key, series.name())).collect(),
             is_present: as_of == self.timing.received_at,
             reserved: reserved.unwrap_or_default(),

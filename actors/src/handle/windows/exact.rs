@@ -89,7 +89,7 @@ impl<'a> Windows<'a> {
             is_present: true,
             lacks_past,
             reader: Source::new(0, None, as_of.0),
-            known_ms: None,
+            horizon,
             reserved: Vec::new(),
             deadline: None,
         };

@@ -19,6 +19,7 @@ use verdict_windows::valkey::{Content, Entry, Folded, Key, Parts, Source, grace_
 use super::client::{Client, READ};
 use super::view::{CURSOR_BYTES, Cursor, View};
 use super::{Cached, Valkey};
+use crate::windows::peers::Horizon;
 use crate::windows::reserved::Reservations;
 
 /// The time for which a reservation counts if its node neither records nor cancels it.
@@ -39,8 +40,8 @@ pub(crate) struct Lookup<'a> {
     /// Whether the flow's store lacks events of the past, which the other store may have.
     pub lacks_past: bool,
     pub reader: Source,
-    /// The time until which this node knows the requests of the others; `None` if that does not matter.
-    pub known_ms: Option<i64>,
+    /// How far this node knows the requests of the others; `None` if that does not matter.
+    pub horizon: Option<Horizon>,
     pub reserved: Vec<(Key, Entry)>,
     pub deadline: Option<Instant>,
 }
@@ -108,6 +109,8 @@ impl Valkey {
         let deadline = lookup.deadline.map_or(deadline, |own| own.min(deadline));
         let reads =
             tokio::time::timeout_at(deadline.into(), try_join_all(reads)).await.ok()?.ok()?;
+        let lag_ms = lookup.horizon.map(|it| self.filling.peers.judge(it).0);
+        let known_ms = lag_ms.map(|it| clock::now().0.saturating_sub_unsigned(it));
         let mut found = Found::default();
         for ((read, key, series), name) in lookup.windows.iter().zip(names) {
             let of_key = &reads[keys.iter().position(|key| *key == Key::of(name))?];
@@ -123,8 +126,7 @@ impl Valkey {
             let reading =
                 counts.then(|| of_key.content.read(query, embedded.as_ref(), lookup.is_present));
             found.is_partial |= reading.as_ref().is_some_and(|it| !it.complete);
-            found.is_partial |=
-                lookup.known_ms.is_some_and(|it| of_key.content.may_count_twice(it));
+            found.is_partial |= known_ms.is_some_and(|it| of_key.content.may_count_twice(it));
             found.readings.push(reading);
             found.has_lost |= of_key.has_lost;
             let regions = lookup.state.regions_of_flow(read.counted_flow(flow.name()));
