@@ -23,7 +23,8 @@ end
 local function erase_key(key, ordered, mark)
   local head = redis.call('GETRANGE', key, '0', '5')
   if head ~= '' and struct.unpack('<I6', head) > ordered then
-    redis.call('SET', key, new_head(ordered) .. mark, 'KEEPTTL')
+    -- The newest receipt stays, so that the same erasure from another journal keeps the mark.
+    redis.call('SET', key, new_head((struct.unpack('<I6', head))) .. mark, 'KEEPTTL')
   else
     redis.call('DEL', key)
   end
