@@ -105,7 +105,11 @@ pub fn entries_of_events(keys: &Keys, head: &WindowEventsHead) -> Option<Vec<(Ke
         let erasure = Entry::erasure(TimestampMs(head.id as i64));
         return Some(vec![(Key::of_unit(UnitTag::of(head.id)), erasure)]);
     }
-    let source =
-        Source { takes_out: head.takes_out, ..Source::new(head.id, None, head.received_ms) };
+    // A removal has the date of its decision, so that an erasure drops both. Other ids are hashes.
+    let decided_ms = crate::DecisionId(head.id).at().0;
+    let last_day = head.received_ms - verdict_config::time::DAY_MS..head.received_ms;
+    let removes_decision = head.takes_out && last_day.contains(&decided_ms);
+    let received_ms = if removes_decision { decided_ms } else { head.received_ms };
+    let source = Source { takes_out: head.takes_out, ..Source::new(head.id, None, received_ms) };
     Some(Entry::of_frame(source, &events::decode(keys, head.id, &head.windows)?))
 }
