@@ -147,6 +147,7 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     let rejections = Arc::new(RecentRejections::default());
     let telemetry = start_telemetry(&settings, &member, &prometheus).await?;
     let gateway = Arc::new(Gateway::new(GatewayOptions {
+        routes: verdict_server::http::route_table(),
         runtime: runtime.clone(),
         http: settings.http.clone(),
         flags_strict: settings.flags.strict,

@@ -1,54 +1,7 @@
-//! The gateway: all processing of a request before and after its handler.
+//! The routes of a node: their table, their OpenAPI description, and most handlers.
 //!
-//! ```text
-//! request  -> request id -> proxy's headers -> small body -> preflight? -> key -> its rate
-//!          -> minimum revision -> permit -> timeout -> handler
-//! response <- count <- CORS <- X-Verdict-Revision <- X-Request-Id <- problem or body
-//! ```
-//!
-//! It is one function rather than a stack of middleware: each step is a few instructions on a path
-//! with response times of microseconds, and the order is easy to see.
+//! The handlers of decisions, flags, inference and outcomes are in [`verdict_gateway::http`].
 
-use std::panic::AssertUnwindSafe;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
-
-use axum::body::Body;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Version, header};
-use axum::response::IntoResponse;
-use futures::FutureExt;
-use tokio::sync::Semaphore;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
-use tracing::Instrument;
-use verdict_actors::Handle;
-use verdict_api::{Deadline, ErrorFormat, Route};
-use verdict_cluster::Cluster;
-use verdict_cluster::keys::StreamSecret;
-use verdict_config::Code;
-use verdict_config::settings::HttpSettings;
-use verdict_consensus::Catalogue;
-
-use crate::features::Features;
-use crate::metrics::{HttpMetrics, Registry};
-use crate::rejections::RecentRejections;
-use crate::telemetry::Telemetry;
-use crate::transfers::Transfers;
-
-mod body;
-mod broken_text;
-pub mod console;
-pub mod cors;
-mod decision_trace;
-pub mod keys;
-mod learning;
-mod metrics_key;
-pub mod problem;
-mod query;
-pub mod status;
-
-mod access;
 mod admin;
 mod alerts;
 mod approvals;
@@ -56,426 +9,49 @@ mod audit;
 mod backtests;
 mod cases;
 mod changes;
-mod consistency;
-mod decisions;
 mod drafts;
 mod experiments;
 mod files;
-mod flag_events;
-mod forwarding;
-mod idempotency;
-mod incoming;
-mod infer;
 mod kinds;
 mod leader;
-mod limits;
-mod majority;
+mod learning;
 mod models;
 mod monitoring;
 mod node_status;
 mod objects;
-mod ofrep;
-mod open_inference;
-mod openai;
 mod openapi;
 mod operations;
-mod origin;
-mod outcomes;
 mod recent_requests;
 mod records;
-mod responses;
 mod rollouts;
-mod route_table;
 mod router;
-mod runtime_errors;
 mod screening;
-mod services;
 mod sessions;
 mod sign_on;
-pub(crate) mod streams;
+mod streams;
 mod trials;
 mod triggers;
 mod units;
 mod watch;
 mod windows;
 
-pub(crate) use verdict_supervision::clock::now;
-
-pub(crate) use access::caller;
-pub use forwarding::PeerAddress;
-pub(crate) use limits::Reserved;
-pub use openapi::openapi_for_applications;
-pub use router::declarations;
-pub use runtime_errors::problem_of;
-
-use access::{RequestContext, check_access};
-use body::await_within;
-use incoming::Incoming;
-use keys::{Caller, CatalogueKeys, KeyRing};
-use limits::Limits;
-use metrics_key::MetricsReaders;
-use origin::Origins;
-use problem::{HandlerResult, Problem};
-use query::last_segment;
-use responses::{
-    Handled, REVISION_HEADER, Reply, json, json_with_revision, json_with_status, remove_body,
+pub use verdict_gateway::http::{
+    Gateway, GatewayOptions, REVISION_WAIT_MAX, console, keys, problem_of,
 };
-use route_table::{Resolution, RouteTable};
-use services::{FLAG_STREAMS_MAX, Services, SharedServices, WATCHERS_MAX};
 
-/// The value of [`GatewayOptions::revision_wait`] in a node.
-pub const REVISION_WAIT_MAX: Duration = Duration::from_millis(1_000);
-/// Timeout for uploading a model folder.
-const MODEL_UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);
-/// Header on every response of a node that has lost contact with its cluster.
-const STALE_HEADER: &str = "x-verdict-stale";
-const REQUEST_ID_HEADER: HeaderName = HeaderName::from_static("x-request-id");
-/// The operations that a node out of service refuses beside decisions, because it could lose them.
-const RECORDING: [&str; 2] = ["report_outcomes", "import_events"];
-/// The operations whose handlers run on the threads that decide. Any other handler may compute for
-/// long, so its thread first hands the other connections over.
-const INLINE: [&str; 10] = [
-    verdict_api::DECIDE.route.operation,
-    verdict_api::EVALUATE_FLAG.route.operation,
-    verdict_api::EVALUATE_FLAGS.route.operation,
-    verdict_api::INFER.route.operation,
-    verdict_api::TENSOR_INFER.route.operation,
-    verdict_api::OPENAI_EMBEDDINGS.route.operation,
-    verdict_api::REPORT_OUTCOMES.route.operation,
-    verdict_api::STAGE_MODEL.route.operation,
-    verdict_api::HEALTH.route.operation,
-    verdict_api::READINESS.route.operation,
-];
+pub use openapi::openapi_for_applications;
+pub use router::{declarations, table as route_table};
+
+use verdict_gateway::http::query::last_segment;
+use verdict_gateway::http::{
+    Handled, Incoming, REVISION_HEADER, Reply, Services, SharedServices, WATCHERS_MAX, body,
+    caller, consistency, forwarding, incoming, json, json_with_revision, json_with_status,
+    majority, ofrep, problem, query, runtime_errors,
+};
+use verdict_supervision::clock::now;
 
 /// Returns the API's OpenAPI description as JSON.
 #[must_use]
 pub fn openapi_document() -> String {
     openapi::describe(&declarations())
-}
-
-/// Options of a gateway.
-pub struct GatewayOptions {
-    /// Handle of the node's runtime.
-    pub runtime: Handle,
-    /// Limits and allowed origins.
-    pub http: HttpSettings,
-    /// The setting `flags.strict`.
-    pub flags_strict: bool,
-    /// Accepted API keys.
-    pub keys: KeyRing,
-    /// Renders `/metrics`.
-    pub prometheus: Registry,
-    /// The export of traces, if it is on.
-    pub telemetry: Option<Arc<Telemetry>>,
-    /// The node's cluster.
-    pub cluster: Option<Cluster>,
-    /// The features of the node's cluster.
-    pub features: Option<Features>,
-    /// The state folder.
-    pub data_dir: std::path::PathBuf,
-    /// Rejected admin requests.
-    pub rejections: Arc<RecentRejections>,
-    /// Token that stops the process, after a drain.
-    pub stop: CancellationToken,
-    /// Tasks that continue when the client disconnects.
-    pub tasks: TaskTracker,
-    /// Maximum time that a change waits until other nodes are ready for it.
-    pub activation_wait: Duration,
-    /// Maximum time that a request waits for its requested revision.
-    pub revision_wait: Duration,
-}
-
-/// Handler of all HTTP requests, shared by every connection.
-pub struct Gateway {
-    services: Arc<Services>,
-    limits: Limits,
-    metrics_readers: MetricsReaders,
-    origins: Origins,
-    routes: RouteTable,
-}
-
-impl Gateway {
-    /// Creates the gateway with its routes.
-    #[must_use]
-    pub fn new(options: GatewayOptions) -> Self {
-        let GatewayOptions { runtime, http, flags_strict, keys, prometheus, .. } = options;
-        let GatewayOptions { cluster, data_dir, activation_wait, rejections, stop, tasks, .. } =
-            options;
-        let metrics_readers = MetricsReaders::new(&http);
-        let origins = Origins::new(&http);
-        let keys = keys.with_catalogue(CatalogueKeys::new(runtime.log().watch()));
-        let transfers = Arc::new(Transfers::new(data_dir.join("transfers")));
-        let routes = router::table();
-        let services = Arc::new(Services {
-            runtime,
-            http,
-            flags_strict,
-            prometheus,
-            telemetry: options.telemetry,
-            metrics: HttpMetrics::register(routes.labels()),
-            cluster,
-            features: options.features,
-            data_dir,
-            activation_wait,
-            revision_wait: options.revision_wait,
-            backups: Arc::new(Semaphore::new(1)),
-            transfers,
-            keys,
-            watchers: Arc::new(Semaphore::new(WATCHERS_MAX)),
-            flag_streams: Arc::new(Semaphore::new(FLAG_STREAMS_MAX)),
-            staging: Semaphore::new(1),
-            result_requests: Semaphore::new(experiments::results::REQUESTS_MAX),
-            analyses: Arc::new(Semaphore::new(experiments::results::CONCURRENT_MAX)),
-            draining: CancellationToken::new(),
-            ready: AtomicBool::new(false),
-            is_stopping: AtomicBool::new(false),
-            console: OnceLock::new(),
-            routes: routes.declarations().collect(),
-            rejections,
-            stop,
-            tasks,
-        });
-        let limits = Limits::new(&services.http, services.metrics.shed.clone());
-        Self { services, limits, metrics_readers, origins, routes }
-    }
-
-    /// Returns the served revision.
-    #[must_use]
-    pub fn revision(&self) -> u64 {
-        self.services.runtime.serving().revision
-    }
-
-    /// Returns the newest committed catalogue known to this node.
-    #[must_use]
-    pub fn catalogue(&self) -> Arc<Catalogue> {
-        self.services.runtime.log().catalogue()
-    }
-
-    /// Serves a console at `/ui`. A gateway keeps its first one.
-    pub fn set_console(&self, console: console::Console) {
-        self.services.console.get_or_init(|| console);
-    }
-
-    /// Marks the node as ready.
-    pub fn set_ready(&self) {
-        self.services.ready.store(true, Ordering::Release);
-    }
-
-    /// Marks the node as not ready for good. It goes on serving.
-    pub fn announce_stop(&self) {
-        self.services.is_stopping.store(true, Ordering::Release);
-    }
-
-    /// Marks the node as not ready, disconnects watchers, and makes responses close their
-    /// connections.
-    pub fn start_draining(&self) {
-        self.services.draining.cancel();
-    }
-
-    /// Runs a request of an authenticated operator through the same handlers as HTTP.
-    pub async fn perform(&self, caller: Caller, request: Request<Body>) -> Response<Body> {
-        let started = Instant::now();
-        let found = self.routes.resolve(request.method(), request.uri().path());
-        let caller = caller.with_stated_scopes(&self.catalogue());
-        let response = match self.run(found, Some(caller), request).await {
-            Ok(response) => response,
-            Err(problem) => problem.into_response(),
-        };
-        self.services.metrics.count(found.label(), response.status().as_u16(), started.elapsed());
-        response
-    }
-
-    /// Handles one request. It never fails and never panics.
-    pub async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
-        let started = Instant::now();
-        forwarding::apply(&self.services.http, &mut request);
-        let found = self.routes.resolve(request.method(), request.uri().path());
-        let http2 = request.version() == Version::HTTP_2;
-        let is_head = request.method() == Method::HEAD;
-        let origin = request.headers().get(header::ORIGIN).cloned();
-        let id = request_id(request.headers());
-        let route = found.route().map_or("other", |route| route.metric);
-        let span = tracing::debug_span!("request", id = ?id, method = %request.method(), route);
-        let errors = found.error_format(request.uri().path());
-        let evaluated = (errors == ErrorFormat::EvaluationFailure).then(|| request.uri().clone());
-
-        let answered = async {
-            let wait = Duration::from_millis(self.services.http.request_timeout_ms);
-            let request = body::read_small_body(request, wait).await?;
-            self.admit(found, request).await
-        };
-        let mut response = match (answered.instrument(span).await, evaluated) {
-            (Ok(response), _) => response,
-            (Err(problem), Some(uri)) => ofrep::failure(&uri, &problem),
-            (Err(problem), None) => match errors {
-                ErrorFormat::Tensor => problem.respond_with(open_inference::error_body(&problem)),
-                ErrorFormat::OpenAi => problem.respond_with(openai::error_body(&problem)),
-                ErrorFormat::Problem | ErrorFormat::EvaluationFailure => problem.into_response(),
-            },
-        };
-
-        if is_head {
-            remove_body(&mut response);
-        }
-        let headers = response.headers_mut();
-        headers
-            .entry(REVISION_HEADER)
-            .or_insert_with(|| self.services.runtime.serving().revision.into());
-        headers.insert(REQUEST_ID_HEADER, id);
-        if self.services.runtime.health().is_stale() {
-            headers.insert(STALE_HEADER, HeaderValue::from_static("true"));
-        }
-        if let Some(origin) = origin {
-            self.origins.cors().decorate(headers, &origin, found.is_public());
-        }
-        // Behind a load balancer, the client's next connection then reaches another node.
-        let is_leaving = self.services.draining.is_cancelled()
-            || self.services.runtime.health().check_in_service().is_err();
-        if is_leaving && !http2 {
-            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
-        }
-        self.services.metrics.count(found.label(), response.status().as_u16(), started.elapsed());
-        response
-    }
-
-    async fn admit(
-        &self,
-        found: Resolution<'_>,
-        mut request: Request<Body>,
-    ) -> HandlerResult<Response<Body>> {
-        let is_public = found.is_public();
-        self.origins.check(is_public, &request)?;
-        let cors = self.origins.cors();
-        if request.method() == Method::OPTIONS && cors.is_preflight(request.headers()) {
-            return Ok(cors.preflight(request.headers(), is_public));
-        }
-        let console = self.services.console.get().filter(|_| found.route().is_none());
-        if let Some(file) = console.and_then(|console| console.respond(&request)) {
-            return Ok(file);
-        }
-        let route = found.route();
-        // A stream stays open for hours and has its own limit.
-        let is_stream = route.is_some_and(|route| route.is_stream);
-        let caller = if found.is_guarded() {
-            let from = request.extensions().get::<PeerAddress>().map(|peer| peer.0);
-            let caller = self.caller(route, &request)?.with_address(from);
-            if request.extensions().get::<Reserved>().is_some() {
-                self.limits.check_reserved(&caller, is_stream)?;
-            }
-            self.limits.check_rate(&caller)?;
-            Some(caller)
-        } else {
-            if route.is_some_and(|route| route.operation == verdict_api::METRICS.operation) {
-                self.metrics_readers.check(&self.services.keys, request.headers())?;
-            }
-            None
-        };
-        consistency::wait_for_min_revision(&self.services, request.headers()).await?;
-        consistency::ensure_linearizable(&self.services, &mut request).await?;
-        let needs_permit = caller.is_some() && !is_stream;
-        let _permit = needs_permit.then(|| self.limits.take_permit(route)).transpose()?;
-        let _running = InFlight::enter(&self.services.metrics.in_flight);
-        self.run(found, caller, request).await
-    }
-
-    /// Returns the time that the handler of a route may take.
-    fn deadline(&self, route: &Route) -> Duration {
-        let of_request = Duration::from_millis(self.services.http.request_timeout_ms);
-        match route.deadline {
-            Deadline::Request => of_request,
-            // All reachable nodes may have to load a model before the change is proposed.
-            Deadline::Activation => of_request + self.services.activation_wait,
-            Deadline::Upload => MODEL_UPLOAD_TIMEOUT,
-        }
-    }
-
-    /// Checks the caller's access and runs the handler with a timeout. Every request passes here. A
-    /// panic only fails this request, with status 500.
-    async fn run(
-        &self,
-        found: Resolution<'_>,
-        caller: Option<Caller>,
-        mut request: Request<Body>,
-    ) -> HandlerResult<Response<Body>> {
-        let endpoint = found.endpoint(&request)?;
-        check_access(endpoint.route, caller.as_ref(), &request)?;
-        if let Err(error) = self.services.runtime.health().check_in_service()
-            && RECORDING.contains(&endpoint.route.operation)
-        {
-            return Err(problem_of(&error));
-        }
-        let context = RequestContext { caller, reader: Arc::clone(&endpoint.reader) };
-        request.extensions_mut().insert(context);
-        let deadline = self.deadline(endpoint.route);
-        let is_inline = is_inline(endpoint.route, request.headers());
-        let handling = broken_text::handle(endpoint, Arc::clone(&self.services), request);
-        let handling = match is_inline {
-            true => handling,
-            false => Box::pin(verdict_supervision::spawn::aside(handling)),
-        };
-        let handler = AssertUnwindSafe(handling).catch_unwind();
-        match await_within(deadline, handler).await {
-            Ok(Ok(response)) => response,
-            Ok(Err(_)) => {
-                self.services.metrics.panics.increment(1);
-                tracing::error!("a request ended with a fault of the program: report these lines");
-                Err(Problem::of(Code::Internal))
-            }
-            Err(_) => {
-                let detail = format!("It took longer than {} ms.", deadline.as_millis());
-                Err(Problem::new(Code::DeadlineExceeded, detail))
-            }
-        }
-    }
-
-    fn caller(&self, route: Option<&Route>, request: &Request<Body>) -> HandlerResult<Caller> {
-        let keys = &self.services.keys;
-        if route.is_some_and(|route| route.accepts_token)
-            && let Some(token) = flag_events::token_of(request.uri())
-        {
-            let secret = StreamSecret::of(&**self.services.runtime.log());
-            return keys.by_stream_token(secret, token, now()).ok_or_else(keys::unknown_key);
-        }
-        let of_session = sessions::authenticate(&self.services, request);
-        of_session.unwrap_or_else(|| match request.extensions().get() {
-            Some(last) => keys::authenticate_after(keys, last, request.headers()),
-            None => keys::authenticate(keys, request.headers()),
-        })
-    }
-}
-
-/// Counts a request as running until it is dropped, even if the client disconnects.
-struct InFlight(metrics::Gauge);
-
-impl InFlight {
-    fn enter(gauge: &metrics::Gauge) -> Self {
-        gauge.increment(1.0);
-        Self(gauge.clone())
-    }
-}
-
-impl Drop for InFlight {
-    fn drop(&mut self) {
-        self.0.decrement(1.0);
-    }
-}
-
-/// Returns whether a handler stays on the threads that decide. An upload and a small change only wait
-/// for blocking work. They wake often, and each further thread would keep memory of its own.
-fn is_inline(route: &Route, headers: &HeaderMap) -> bool {
-    INLINE.contains(&route.operation)
-        || (route.operation == verdict_api::CHANGE.operation && body::is_small(headers))
-}
-
-/// Returns the client's request id if it is short and plain, else a new one.
-fn request_id(headers: &HeaderMap) -> HeaderValue {
-    if let Some(id) = headers.get(REQUEST_ID_HEADER) {
-        let plain = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
-        if (1..=64).contains(&id.len()) && id.as_bytes().iter().all(plain) {
-            return id.clone();
-        }
-    }
-    let mut text = [0u8; ulid::ULID_LEN];
-    let text = ulid::Ulid::generate().array_to_str(&mut text);
-    HeaderValue::from_str(text).unwrap_or(HeaderValue::from_static("none"))
 }

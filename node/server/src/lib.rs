@@ -1,20 +1,17 @@
-//! The ports of a node: HTTP with its gateway and routes, the admin port, metrics and logs.
+//! The ports of a node: the routes of HTTP, the admin port, metrics and logs.
 //!
 //! ```text
-//! listener: connections, TLS, drain -> http: gateway -> routes -> verdict_actors::Handle
-//!                    admin: signed requests of operators ──┘
+//! verdict_gateway: listener, gateway -> http: routes -> verdict_actors::Handle
+//! admin: signed requests of operators ──┘
 //! ```
 //!
 //! This crate makes no decisions: handlers translate between HTTP and [`verdict_actors::Handle`].
+//! It exports the parts of [`verdict_gateway`] that a node starts.
 
 pub mod admin;
-pub mod features;
 pub mod http;
-mod listen_error;
-pub mod listener;
 pub mod logging;
 pub mod machine;
-pub mod metrics;
-pub mod rejections;
-pub mod telemetry;
-mod transfers;
+
+pub use verdict_gateway::{features, listener, metrics, rejections, telemetry};
+use verdict_gateway::{listen_error, transfers};

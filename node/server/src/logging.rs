@@ -93,7 +93,8 @@ const MOVED: &[(&str, &[&str])] = &[
             "verdict_supervision",
         ],
     ),
-    ("verdict_node", &["verdict_cli", "verdict_server"]),
+    ("verdict_node", &["verdict_cli", "verdict_gateway", "verdict_server"]),
+    ("verdict_server", &["verdict_gateway"]),
     ("verdict_neural", &["verdict_engines", "verdict_training"]),
     ("verdict_cluster::experiments", &["verdict_experiment_runs"]),
     (
@@ -272,6 +273,7 @@ mod tests {
             ("warn,verdict_actors=debug", "verdict_journal=debug"),
             ("verdict_actors::journal::sync=trace", "verdict_journal::sync=trace"),
             ("verdict_node::http=debug", "verdict_server::http=debug"),
+            ("verdict_server::listener=debug", "verdict_gateway::listener=debug"),
             ("verdict_cluster::experiments::homes=info", "verdict_experiment_runs::homes=info"),
             ("verdict_cluster::outbox=debug", "verdict_records::outbox=debug"),
             ("verdict_cluster::join", "verdict_cluster::membership::join"),

@@ -88,6 +88,7 @@ impl World {
         handle.wait_for_revision(revision, std::time::Duration::from_secs(20)).await.unwrap();
         let key = |name: &str, role| KeyEntry { name: name.into(), role, digest: digest(name) };
         let gateway = Gateway::new(GatewayOptions {
+            routes: verdict_server::http::route_table(),
             telemetry: None,
             rejections: Arc::default(),
             stop: tokio_util::sync::CancellationToken::new(),

@@ -94,8 +94,13 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     (
         "server",
         "actors admin alerts api automation blobs cluster compiler config consensus decisions \
-         experiment-runs experiments history inference journal monitoring outbound people records \
-         rollouts supervision telemetry",
+         experiment-runs experiments gateway history inference journal monitoring people records \
+         rollouts supervision",
+    ),
+    (
+        "gateway",
+        "actors api automation cluster config consensus decisions experiment-runs journal \
+         outbound people records supervision telemetry",
     ),
     ("telemetry", "config outbound"),
     ("harness", "links"),
@@ -114,7 +119,7 @@ const RESTRICTED_LIBRARIES: &[(&str, &[&str])] = &[
     ("openraft", &["consensus"]),
     ("ractor", &["supervision", "actors", "admin"]),
     ("ureq", &["outbound", "tests", "harness"]),
-    ("axum", &["server", "tests"]),
+    ("axum", &["gateway", "server", "tests"]),
     (
         "tokio",
         &[
@@ -132,6 +137,7 @@ const RESTRICTED_LIBRARIES: &[(&str, &[&str])] = &[
             "automation",
             "people",
             "backtests",
+            "gateway",
             "server",
             "cli",
             "node",

@@ -16,7 +16,7 @@ use crate::source_paths::{paths_of, rust_files};
 const UNITS: &[&str] = &["verdict-blobs", "verdict-cli", "verdict-compiler", "verdict-inference"];
 
 /// Large modules whose children must not form a circle either, by crate.
-const NESTED: &[(&str, &str)] = &[("verdict-server", "http")];
+const NESTED: &[(&str, &str)] = &[("verdict-gateway", "http"), ("verdict-server", "http")];
 
 type Uses = BTreeMap<String, BTreeSet<String>>;
 

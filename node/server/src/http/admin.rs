@@ -6,7 +6,6 @@ use axum::extract::State;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::{Cluster, ClusterError};
 use verdict_config::Code;
-use verdict_records::Records;
 use verdict_supervision::spawn;
 
 use super::keys::Caller;
@@ -33,6 +32,7 @@ pub(super) use losses::*;
 pub(super) use members::*;
 pub(super) use node::*;
 pub(super) use transfers::*;
+pub(super) use verdict_gateway::http::records;
 
 /// Maximum size of a request body on these routes.
 pub(super) const BODY_BYTES_MAX: usize = 256 << 10;
@@ -42,11 +42,6 @@ pub(super) fn cluster(services: &Services) -> HandlerResult<&Cluster> {
 
 pub(super) fn features(services: &Services) -> HandlerResult<&Features> {
     services.features.as_ref().ok_or_else(no_cluster)
-}
-
-/// Returns the records of the cluster, or `None` if the node has no cluster.
-pub(super) fn records(services: &Services) -> Option<&Records> {
-    services.features.as_ref().map(|features| &features.records)
 }
 
 fn no_cluster() -> Problem {

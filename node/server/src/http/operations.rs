@@ -1,50 +1,14 @@
-//! Routes for health, metrics, the API's description and the node's status.
-
-use std::sync::atomic::Ordering;
+//! Routes for metrics, the API's description and the node's status.
 
 use axum::extract::State;
-use axum::http::StatusCode;
 use serde_json::{Map, Value as Json};
 use verdict_api as api;
 use verdict_config::Code;
 use verdict_supervision::spawn;
 
 use super::problem::Problem;
-use super::{Handled, Incoming, Reply, SharedServices, json, json_with_status};
+use super::{Handled, Incoming, Reply, SharedServices, json};
 use super::{node_status, openapi};
-
-/// Returns whether the process works without a restart.
-pub(super) async fn healthz(State(services): SharedServices, _: Incoming) -> Handled<api::Health> {
-    match services.runtime.health().storage_failure() {
-        Some(failure) => not_ready(&failure),
-        None => json(&api::Health { status: "ok".to_owned(), details: Vec::new() }),
-    }
-}
-
-/// Returns whether the node accepts requests.
-pub(super) async fn readyz(State(services): SharedServices, _: Incoming) -> Handled<api::Health> {
-    if services.draining.is_cancelled() {
-        return not_ready("draining");
-    }
-    if services.is_stopping.load(Ordering::Acquire) {
-        return not_ready("stopping");
-    }
-    if !services.ready.load(Ordering::Acquire) {
-        return not_ready("starting");
-    }
-    let readiness = services.runtime.health().readiness();
-    let status = match readiness.ready {
-        true => StatusCode::OK,
-        false => StatusCode::SERVICE_UNAVAILABLE,
-    };
-    let reasons = if readiness.ready { "ok".to_owned() } else { readiness.reasons.join("; ") };
-    json_with_status(status, &api::Health { status: reasons, details: readiness.details })
-}
-
-fn not_ready(reason: &str) -> Handled<api::Health> {
-    let health = api::Health { status: reason.to_owned(), details: Vec::new() };
-    json_with_status(StatusCode::SERVICE_UNAVAILABLE, &health)
-}
 
 /// Returns all metrics in Prometheus' text format.
 pub(super) async fn metrics(State(services): SharedServices, _: Incoming) -> Handled {

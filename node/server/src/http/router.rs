@@ -5,19 +5,19 @@
 //! declares its action, such as `/v1/cases/{key}:take`, comes first.
 
 use verdict_api as api;
+use verdict_gateway::http::route_table::RouteTable;
+use verdict_gateway::http::{flag_events, health, inline, open_inference, openai};
 
 use super::experiments::results;
 use super::rollouts::{self, reports};
-use super::route_table::RouteTable;
 use super::windows;
 use super::{
-    admin, alerts, approvals, backtests, cases, changes, decisions, experiments, flag_events,
-    infer, leader, learning, models, monitoring, objects, ofrep, open_inference, openai,
-    operations, outcomes, records, screening, sign_on, watch,
+    admin, alerts, approvals, backtests, cases, changes, experiments, leader, learning, models,
+    monitoring, objects, operations, records, screening, sign_on, watch,
 };
 
 /// Returns the table of routes, in the order of the OpenAPI document.
-pub(super) fn table() -> RouteTable {
+pub fn table() -> RouteTable {
     RouteTable::default()
         .add(&api::SEARCH_DECISIONS, records::search::search)
         .add(&api::EXPORT_DECISIONS, records::search::export)
@@ -26,12 +26,14 @@ pub(super) fn table() -> RouteTable {
         .add(&api::SEARCH_EXPOSURES, experiments::exposures::search)
         .add(&api::GET_EXPOSURE, experiments::exposures::get)
         .add(&api::EXPORT_EXPERIMENT, experiments::exposures::export)
-        .add(&api::DECIDE, decisions::post)
+        .add_endpoint(inline::decide(|services, request, id| {
+            Box::pin(records::replay(services, request, id))
+        }))
         .add(&api::TRY_FLOW, super::trials::post_flow)
-        .add(&api::INFER, infer::post_model)
-        .add(&api::REPORT_OUTCOMES, outcomes::post_outcomes)
+        .add_endpoint(inline::infer())
+        .add_endpoint(inline::report_outcomes())
         .add(&api::GET_UNIT, super::units::get)
-        .add(&api::ERASE_UNIT, outcomes::delete_unit)
+        .add(&api::ERASE_UNIT, super::units::delete_unit)
         .add(&api::LIST_HOLDS, super::units::list_holds)
         .add(&api::PLACE_HOLD, super::units::post_hold)
         .add(&api::RELEASE_HOLD, super::units::delete_hold)
@@ -142,8 +144,8 @@ pub(super) fn table() -> RouteTable {
         .add(&api::READ_PIECE, admin::get_transfer)
         .add(&api::SEND_PIECE, admin::post_piece)
         .add(&api::END_TRANSFER, admin::delete_transfer)
-        .add(&api::EVALUATE_FLAGS, ofrep::post_flags)
-        .add(&api::EVALUATE_FLAG, ofrep::post_flag)
+        .add_endpoint(inline::evaluate_flags())
+        .add_endpoint(inline::evaluate_flag())
         .add(&api::FLAG_EVENTS, flag_events::get)
         .add(&api::TRY_FLAG, super::trials::post_flag)
         .add(&api::TENSOR_SERVER, open_inference::server)
@@ -154,12 +156,12 @@ pub(super) fn table() -> RouteTable {
         .add(&api::TENSOR_MODEL, open_inference::model)
         .add(&api::TENSOR_CONFIG, open_inference::config)
         .add(&api::TENSOR_MODEL_READY, open_inference::model_ready)
-        .add(&api::TENSOR_INFER, open_inference::infer)
+        .add_endpoint(inline::tensor_infer())
         .add(&api::OPENAI_MODELS, openai::models)
         .add(&api::OPENAI_MODEL, openai::model)
-        .add(&api::OPENAI_EMBEDDINGS, openai::embeddings)
-        .add(&api::HEALTH, operations::healthz)
-        .add(&api::READINESS, operations::readyz)
+        .add_endpoint(inline::openai_embeddings())
+        .add(&api::HEALTH, health::healthz)
+        .add(&api::READINESS, health::readyz)
         .add(&api::METRICS, operations::metrics)
         .add(&api::OPENAPI, operations::openapi)
 }
@@ -168,4 +170,147 @@ pub(super) fn table() -> RouteTable {
 #[must_use]
 pub fn declarations() -> Vec<&'static api::Route> {
     table().declarations().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::Body;
+    use axum::extract::Request;
+    use axum::http::Method;
+    use axum::response::IntoResponse;
+    use schemars::JsonSchema;
+    use serde::{Deserialize, Serialize};
+    use serde_json::Value as Json;
+    use verdict_api::{Deadline, Role, Route, Typed};
+    use verdict_config::Code;
+    use verdict_gateway::http::check_access;
+    use verdict_gateway::http::route_table::RouteTable;
+    use verdict_gateway::metrics::RouteLabel;
+
+    use crate::http::{Handled, Incoming, SharedServices, openapi, router};
+
+    /// Parameters of a route that only exists here.
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    struct DummyParameters {
+        /// The name.
+        name: String,
+        /// Maximum number of things.
+        limit: Option<u64>,
+    }
+
+    /// Request and response of a route that only exists here.
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    struct Dummy {
+        /// The reason.
+        why: String,
+    }
+
+    const READ: Typed<DummyParameters, (), Dummy> =
+        Route::get("/v1/dummies/{name}", "read_dummy", "Returns a dummy.")
+            .role(Role::Viewer)
+            .parameters()
+            .returns("The dummy.");
+    const CHANGE: Typed<DummyParameters, Dummy, Dummy> =
+        Route::post("/v1/dummies/{name}", "change_dummy", "Changes a dummy.")
+            .whole_scope(Role::Operator)
+            .deadline(Deadline::Activation)
+            .parameters()
+            .body()
+            .returns("The dummy.")
+            .refuses(&[409]);
+
+    async fn handle<B>(_: SharedServices, request: Incoming<DummyParameters, B>) -> Handled<Dummy> {
+        crate::http::json(&Dummy { why: request.parameters()?.name })
+    }
+
+    fn table() -> RouteTable {
+        router::table().add(&READ, handle).add(&CHANGE, handle)
+    }
+
+    fn request(method: &str, path: &str) -> Request {
+        Request::builder().method(method).uri(path).body(Body::empty()).unwrap()
+    }
+
+    /// Everything about a new route follows from its declaration.
+    #[test]
+    fn a_declaration_is_all_that_a_route_needs() {
+        let table = table();
+        let operation = |method: &str, path: &str| {
+            let found = table.resolve(&method.parse().unwrap(), path);
+            found.route().map(|route| route.operation)
+        };
+        assert_eq!(operation("GET", "/v1/dummies/a"), Some("read_dummy"));
+        assert_eq!(operation("HEAD", "/v1/dummies/a"), Some("read_dummy"));
+        assert_eq!(operation("POST", "/v1/dummies/a"), Some("change_dummy"));
+
+        let found = table.resolve(&Method::PUT, "/v1/dummies/a");
+        let problem = found.endpoint(&request("PUT", "/v1/dummies/a")).err().unwrap();
+        let refused = problem.into_response();
+        assert_eq!(refused.status(), 405);
+        assert_eq!(refused.headers()["allow"], "GET, HEAD, POST");
+        assert!(found.is_guarded() && !found.is_public());
+        assert!(table.labels().contains(&"/v1/dummies/{name}"));
+
+        let found = table.resolve(&Method::GET, "/v1/dummies/a");
+        let endpoint = found.endpoint(&request("GET", "/v1/dummies/a")).ok().unwrap();
+        let address = "/v1/dummies/a%20b?limit=3".parse().unwrap();
+        let (read, faults) = endpoint.reader.read::<DummyParameters>(&address).unwrap();
+        assert_eq!((read.name.as_str(), read.limit, faults.finish()), ("a b", Some(3), Ok(())));
+        let denied = check_access(&READ, None, &request("GET", "/v1/dummies/a")).unwrap_err();
+        assert_eq!(denied.code(), Code::Unauthenticated);
+
+        let parameters = DummyParameters { name: "a b".to_owned(), limit: Some(3) };
+        assert_eq!(READ.call(&parameters).path, "/v1/dummies/a%20b?limit=3");
+
+        let document = openapi::describe(&Vec::from_iter(table.declarations()));
+        let document: Json = serde_json::from_str(&document).unwrap();
+        let described = &document["paths"]["/v1/dummies/{name}"]["post"];
+        assert_eq!(described["operationId"], "change_dummy");
+        assert_eq!(described["parameters"][0]["in"], "path");
+        let body = &described["requestBody"]["content"]["application/json"]["schema"]["$ref"];
+        assert_eq!(body, "#/components/schemas/Dummy");
+        for status in ["200", "401", "403", "409", "415"] {
+            assert!(described["responses"][status].is_object(), "{status}");
+        }
+    }
+
+    #[test]
+    fn each_path_and_method_has_one_route() {
+        let table = router::table();
+        for route in table.declarations() {
+            let method: Method = route.method.as_str().parse().unwrap();
+
+            // The first route of a path and method would hide a second one.
+            for path in [Some(route.path), route.alias].into_iter().flatten() {
+                let found = table.resolve(&method, path).route().unwrap();
+                assert_eq!(found.operation, route.operation, "{method} {path}");
+            }
+        }
+    }
+
+    #[test]
+    fn labels_of_metrics_are_few() {
+        let table = router::table();
+        let label =
+            |path: &str| {
+                let label = table.resolve(&Method::GET, path).label();
+                table.labels().iter().copied().find(|text| {
+                    RouteLabel::find_or_add(&mut table.labels().to_vec(), text) == label
+                })
+            };
+        for (path, expected) in [
+            ("/v1/decisions", Some("/v1/decisions")),
+            ("/v1/decisions/payment:batch", Some("/v1/decisions/{key}")),
+            ("/v1/objects/flag/x", Some("/v1/objects")),
+            ("/v1/admin/transfers/x", Some("/v1/admin")),
+            ("/ofrep/v1/evaluate/flags", Some("/ofrep/v1/evaluate/flags")),
+            ("/ofrep/v1/evaluate/flags/", Some("/ofrep/v1/evaluate/flags")),
+            ("/ofrep/v1/evaluate/flags/a", Some("/ofrep/v1/evaluate/flags/{key}")),
+            ("/readyz", Some("/healthz")),
+            ("/v1/nothing", None),
+            ("/", None),
+        ] {
+            assert_eq!(label(path), expected, "{path}");
+        }
+    }
 }

@@ -1,15 +1,14 @@
-//! Sessions of browsers: signing in and out, and the caller of a request with a cookie.
-
-mod cookie;
+//! Sessions of browsers: signing in and out.
 
 use std::sync::atomic::Ordering;
 
-use axum::extract::{Request, State};
-use axum::http::{HeaderMap, HeaderValue, Method, header};
+use axum::extract::State;
+use axum::http::{HeaderValue, header};
 use ring::rand::SystemRandom;
 use verdict_api as api;
 use verdict_config::settings::Role;
 use verdict_config::{Code, TimestampMs};
+use verdict_gateway::http::sessions::{Contents, seal_of, session_of};
 use verdict_people::leader_calls::LeaderCall;
 
 use super::admin::features;
@@ -17,43 +16,12 @@ use super::forwarding::Forwarded;
 use super::keys::{Caller, digest, unknown_key};
 use super::problem::{HandlerResult, Problem};
 use super::{Handled, Incoming, Services, SharedServices, body, caller, json, leader, now};
-use cookie::{Contents, Seal};
 
 const SESSION_SECONDS: i64 = 12 * 3_600;
 /// Browsers keep cookies of at most 4,096 bytes.
 const KEY_BYTES_MAX: usize = 1_024;
 const PATH_BYTES_MAX: usize = 256;
 const BODY_BYTES_MAX: usize = 8 << 10;
-
-fn seal_of(services: &Services) -> Option<Seal> {
-    Seal::new(&services.runtime.log().unit_key()?)
-}
-
-/// Returns the session of a request. A key in a header goes before it.
-fn session_of(services: &Services, headers: &HeaderMap) -> Option<Contents> {
-    let has_key =
-        || headers.contains_key(header::AUTHORIZATION) || headers.contains_key("x-api-key");
-    if !headers.contains_key(header::COOKIE) || has_key() {
-        return None;
-    }
-    seal_of(services)?.open(headers, now())
-}
-
-/// Returns the caller of a request with a session, or `None` for any other request.
-pub(super) fn authenticate(
-    services: &Services,
-    request: &Request,
-) -> Option<HandlerResult<Caller>> {
-    let session = session_of(services, request.headers())?;
-    let token = request.headers().get("x-csrf-token").and_then(|token| token.to_str().ok());
-    // Equal digests show equal tokens, and the time of their comparison reveals neither.
-    let has_token = token.is_some_and(|token| digest(token) == digest(&session.csrf_token));
-    if !has_token && !matches!(*request.method(), Method::GET | Method::HEAD) {
-        let detail = "With a cookie, send the `csrf_token` of GET /v1/session as X-CSRF-Token.";
-        return Some(Err(Problem::new(Code::Forbidden, detail)));
-    }
-    Some(services.keys.caller(&session.key).ok_or_else(unknown_key))
-}
 
 fn describe(services: &Services, caller: &Caller, csrf_token: Option<String>) -> api::Session {
     let generated = services.console.get().and_then(|console| console.generated_percent.as_ref());

@@ -1,25 +1,29 @@
-//! The view of a unit, and the routes `/v1/holds`.
+//! The view and the erasure of a unit, and the routes `/v1/holds`.
 
 use axum::extract::State;
+use axum::http::StatusCode;
 use verdict_actors::Proposal;
 use verdict_actors::aliases::UNIT;
 use verdict_api as api;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::holds;
 use verdict_consensus::ChangeSet;
-use verdict_records::units;
+use verdict_records::{ErasureResult, units};
 
 use super::admin::records;
 use super::changes::{propose, require_reason};
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
-use super::{Handled, Incoming, Services, SharedServices, body, caller, json, json_with_revision};
+use super::{
+    Handled, Incoming, Services, SharedServices, body, caller, json, json_with_revision,
+    json_with_status, problem_of,
+};
 
 const RECORDS_DEFAULT: u64 = 100;
 const BODY_BYTES_MAX: usize = 16 << 10;
 
 /// Returns the unit that a parameter names by itself or by its alias.
-pub(super) fn read_unit(services: &Services, parameter: &str, text: &str) -> HandlerResult<String> {
+fn read_unit(services: &Services, parameter: &str, text: &str) -> HandlerResult<String> {
     let unit = services.runtime.records().aliases().resolve(UNIT, text);
     let unit = unit.map_err(|cause| Problem::parameter(parameter, cause))?;
     if unit.is_empty() || unit.chars().count() > 256 {
@@ -108,4 +112,27 @@ async fn apply(
 ) -> Handled<api::Applied> {
     let applied = propose(services, Proposal { change_set, author: caller.author() }).await?;
     json_with_revision(&applied, applied.revision)
+}
+
+/// Erases a unit by destroying its key, which makes its encrypted data unreadable.
+pub(super) async fn delete_unit(
+    State(services): SharedServices,
+    request: Incoming<api::UnitParameters>,
+) -> Handled<api::ErasedUnit> {
+    let caller = caller(&request)?;
+    let key = request.parameters()?.key;
+    let unit = read_unit(&services, "key", &key)?;
+    let erased = match records(&services) {
+        Some(cluster) => cluster.erase_unit(&services.runtime, &caller, &unit).await?,
+        None => {
+            verdict_cluster::holds::check_erasure(&services.runtime, &unit).await?;
+            let erasing = services.runtime.outcomes().erase_unit(&unit).await;
+            let found = erasing.map_err(|error| problem_of(&error))?;
+            ErasureResult { found, pending: Vec::new() }
+        }
+    };
+    let everywhere = erased.pending.is_empty();
+    let status = if everywhere { StatusCode::OK } else { StatusCode::ACCEPTED };
+    let (found, pending) = (erased.found, erased.pending);
+    json_with_status(status, &api::ErasedUnit { unit: key, erased: everywhere, found, pending })
 }

@@ -44,7 +44,7 @@ fn the_runbook_has_a_section_for_each_alert_and_for_no_other() {
     for package in packages() {
         let is_of_node =
             |folder: &str| package.folder.ancestors().any(|path| path.ends_with(folder));
-        if is_of_node("actors") || is_of_node("node/server") {
+        if is_of_node("actors") || is_of_node("node/gateway") || is_of_node("node/server") {
             add_alerts(&package.folder.join("src"), &mut alerts);
         }
     }

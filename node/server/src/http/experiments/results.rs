@@ -15,10 +15,6 @@ use crate::http::{
     Handled, Incoming, REVISION_HEADER, Reply, Services, SharedServices, caller, json,
 };
 
-/// Maximum results that a node computes at once. Each one costs work on every member.
-pub const CONCURRENT_MAX: usize = 4;
-/// Maximum requests for results, with those that wait. Decisions need the gateway's other permits.
-pub const REQUESTS_MAX: usize = 64;
 /// A page shows texts that editors wrote, so a browser must run and load nothing for it.
 const CONTENT_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; sandbox";
 

@@ -15,7 +15,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs work that needs a majority. If the node has none, the work does not start, and the request
 /// fails after an election timeout. If the node loses it meanwhile, the request fails with `lost`.
-pub(super) async fn require<T>(
+pub async fn require<T>(
     services: &Services,
     lost: Code,
     work: impl Future<Output = T>,

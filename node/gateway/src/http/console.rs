@@ -28,8 +28,10 @@ pub struct SignInOffer {
 /// The console of a node.
 pub struct Console {
     files: Vec<File>,
-    pub(super) sign_in: Mutex<Option<SignInOffer>>,
-    pub(super) generated_percent: Option<Arc<AtomicU8>>,
+    /// The token that signs in once, until it is used.
+    pub sign_in: Mutex<Option<SignInOffer>>,
+    /// The progress of the history that the demo generates.
+    pub generated_percent: Option<Arc<AtomicU8>>,
 }
 
 struct File {

@@ -60,7 +60,7 @@ pub(super) fn token_of(uri: &Uri) -> Option<&str> {
 /// Reports changes of flags as server-sent events.
 ///
 /// Each event is `event: message` with `data: {"type":"refetchEvaluation",...}`.
-pub(super) async fn get(
+pub async fn get(
     State(services): SharedServices,
     request: Incoming<api::FlagEventParameters>,
 ) -> Handled {

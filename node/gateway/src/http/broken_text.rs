@@ -21,17 +21,17 @@ const REPAIRED_HEADER: &str = "x-verdict-repaired";
 
 /// The operations whose bodies are repaired.
 const REPAIRING: [&str; 11] = [
-    "add_note",
-    "comment_draft",
-    "escalate_case",
-    "evaluate_flag",
-    "evaluate_flags",
-    "import_events",
-    "infer",
-    "openai_embeddings",
-    "report_outcomes",
-    "resolve_case",
-    "tensor_infer",
+    verdict_api::ADD_NOTE.route.operation,
+    verdict_api::COMMENT_DRAFT.route.operation,
+    verdict_api::ESCALATE_CASE.route.operation,
+    verdict_api::EVALUATE_FLAG.route.operation,
+    verdict_api::EVALUATE_FLAGS.route.operation,
+    verdict_api::IMPORT_EVENTS.route.operation,
+    verdict_api::INFER.route.operation,
+    verdict_api::OPENAI_EMBEDDINGS.route.operation,
+    verdict_api::REPORT_OUTCOMES.route.operation,
+    verdict_api::RESOLVE_CASE.route.operation,
+    verdict_api::TENSOR_INFER.route.operation,
 ];
 
 /// Starts the handler of a request, with the repaired body if its route repairs. A body that is too
@@ -65,17 +65,4 @@ async fn repair_and_handle(
     let mut response = endpoint.handle(services, request).await?;
     response.headers_mut().insert(REPAIRED_HEADER, HeaderValue::from(repaired.places));
     Ok(response)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_repaired_operation_exists() {
-        let routes = crate::http::declarations();
-        for operation in REPAIRING {
-            assert!(routes.iter().any(|route| route.operation == operation), "{operation}");
-        }
-    }
 }

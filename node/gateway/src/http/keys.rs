@@ -37,7 +37,7 @@ pub(super) fn authenticate_after(
 }
 
 /// Returns the problem of a request without an accepted key.
-pub(super) fn unknown_key() -> Problem {
+pub fn unknown_key() -> Problem {
     Problem::new(Code::Unauthenticated, "The API key is not known here.")
 }
 

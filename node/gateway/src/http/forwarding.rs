@@ -16,10 +16,12 @@ pub struct PeerAddress(pub IpAddr);
 
 /// The address that the client used, stored as an extension of the request.
 #[derive(Debug, Clone)]
-pub(super) struct Forwarded {
+pub struct Forwarded {
+    /// The host that the client called.
     pub host: Option<String>,
     /// The part of the path that the proxy removed, without a slash at its end.
     pub prefix: String,
+    /// Whether the client used HTTPS.
     pub is_https: bool,
 }
 

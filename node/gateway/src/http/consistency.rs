@@ -57,7 +57,7 @@ fn split_consistency(query: &str) -> Option<(String, String)> {
 }
 
 /// Parses the revision in a header.
-pub(super) fn parse_revision(header: &'static str, value: &HeaderValue) -> HandlerResult<u64> {
+pub fn parse_revision(header: &'static str, value: &HeaderValue) -> HandlerResult<u64> {
     let text = String::from_utf8_lossy(value.as_bytes());
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     text.parse().ok().filter(|_| digits).ok_or_else(|| {

@@ -1,24 +1,21 @@
-//! Outcomes of decisions, and erasure of units.
+//! Outcomes of decisions.
 
 use axum::extract::State;
-use axum::http::StatusCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use verdict_actors::{NewOutcomeInput, OUTCOMES_MAX, OwnId, too_many_outcomes};
 use verdict_api::{self as api, OutcomeResult, ReportedOutcome};
 use verdict_config::Code;
-use verdict_records::ErasureResult;
 use verdict_records::outcomes::{
     OutcomeReceipt, ReceiptState, record_all, record_each, resolve_ids,
 };
 use verdict_supervision::spawn;
 
-use super::admin::records;
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
 use super::runtime_errors::problem_of;
-use super::{Handled, Incoming, Services, SharedServices, body, caller, json, json_with_status};
+use super::{Handled, Incoming, Services, SharedServices, body, caller, json, records};
 
 /// Maximum size of a body whose outcomes are checked on a thread that also decides.
 const INLINE_BYTES_MAX: usize = 16 << 10;
@@ -164,27 +161,4 @@ fn describe_recorded(
     unread.dedup();
     let outcomes = recorded.into_iter().map(|(_, receipt)| outcome_result(receipt)).collect();
     api::OutcomesResponse { outcomes, unread, refused: None }
-}
-
-/// Erases a unit by destroying its key, which makes its encrypted data unreadable.
-pub(super) async fn delete_unit(
-    State(services): SharedServices,
-    request: Incoming<api::UnitParameters>,
-) -> Handled<api::ErasedUnit> {
-    let caller = caller(&request)?;
-    let key = request.parameters()?.key;
-    let unit = super::units::read_unit(&services, "key", &key)?;
-    let erased = match records(&services) {
-        Some(cluster) => cluster.erase_unit(&services.runtime, &caller, &unit).await?,
-        None => {
-            verdict_cluster::holds::check_erasure(&services.runtime, &unit).await?;
-            let erasing = services.runtime.outcomes().erase_unit(&unit).await;
-            let found = erasing.map_err(|error| problem_of(&error))?;
-            ErasureResult { found, pending: Vec::new() }
-        }
-    };
-    let everywhere = erased.pending.is_empty();
-    let status = if everywhere { StatusCode::OK } else { StatusCode::ACCEPTED };
-    let (found, pending) = (erased.found, erased.pending);
-    json_with_status(status, &api::ErasedUnit { unit: key, erased: everywhere, found, pending })
 }

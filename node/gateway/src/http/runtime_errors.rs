@@ -47,7 +47,8 @@ fn proposal_problem(error: &ProposeError) -> Problem {
     }
 }
 
-pub(super) fn rejection_problem(refused: &ChangeRejected) -> Problem {
+/// Returns the problem for a rejected change.
+pub fn rejection_problem(refused: &ChangeRejected) -> Problem {
     let problem = Problem::new(refused.code(), refused.to_string());
     match refused {
         ChangeRejected::Invalid(faults) => problem.with_faults(faults.clone()),

@@ -41,7 +41,7 @@ fn describe(services: &Services, id: &str) -> Json {
 }
 
 /// Describes one embedding model.
-pub(super) async fn model(
+pub async fn model(
     State(services): SharedServices,
     request: Incoming<OpenAiModelParameters>,
 ) -> Handled<Map<String, Json>> {
@@ -56,7 +56,7 @@ pub(super) async fn model(
 }
 
 /// Lists the embedding models.
-pub(super) async fn models(
+pub async fn models(
     State(services): SharedServices,
     request: Incoming,
 ) -> Handled<Map<String, Json>> {

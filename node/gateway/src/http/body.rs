@@ -257,9 +257,7 @@ pub fn parse<T: DeserializeOwned>(bytes: &[u8], depth_max: usize) -> HandlerResu
 }
 
 /// Returns [`parse`] for the type of a request's body, for a handler that reads the bytes itself.
-pub(super) fn parser<P, T: DeserializeOwned>(
-    _: &Incoming<P, T>,
-) -> fn(&[u8], usize) -> HandlerResult<T> {
+pub fn parser<P, T: DeserializeOwned>(_: &Incoming<P, T>) -> fn(&[u8], usize) -> HandlerResult<T> {
     parse
 }
 
@@ -267,7 +265,7 @@ pub(super) fn parser<P, T: DeserializeOwned>(
 ///
 /// # Errors
 /// Those of [`require_declared_json`], [`read`] and [`parse`].
-pub(super) async fn json<P, T: DeserializeOwned>(
+pub async fn json<P, T: DeserializeOwned>(
     request: Incoming<P, T>,
     bytes_max: usize,
     http: &HttpSettings,
@@ -282,7 +280,7 @@ pub(super) async fn json<P, T: DeserializeOwned>(
 ///
 /// # Errors
 /// Those of [`json`].
-pub(super) async fn json_or_default<P, T: DeserializeOwned + Default>(
+pub async fn json_or_default<P, T: DeserializeOwned + Default>(
     request: Incoming<P, T>,
     bytes_max: usize,
     http: &HttpSettings,

@@ -24,14 +24,14 @@ pub(super) struct RequestContext {
 }
 
 /// Returns the sender of a request. The gateway has checked its access.
-pub(crate) fn caller(request: &Request<Body>) -> HandlerResult<Caller> {
+pub fn caller(request: &Request<Body>) -> HandlerResult<Caller> {
     let context = request.extensions().get::<RequestContext>();
     let caller = context.and_then(|context| context.caller.clone());
     caller.ok_or_else(|| Problem::of(Code::Unauthenticated))
 }
 
 /// Checks the role and the scope that a route declares.
-pub(super) fn check_access(
+pub fn check_access(
     route: &Route,
     caller: Option<&Caller>,
     request: &Request<Body>,

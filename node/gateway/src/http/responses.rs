@@ -11,35 +11,37 @@ use verdict_config::Code;
 
 use super::problem::{HandlerResult, Problem};
 
-pub(super) const REVISION_HEADER: HeaderName = HeaderName::from_static("x-verdict-revision");
+/// Header with the revision that a response comes from.
+pub const REVISION_HEADER: HeaderName = HeaderName::from_static("x-verdict-revision");
 
 /// The result of the handler of a route whose response is an `R`.
-pub(super) type Handled<R = ()> = HandlerResult<Reply<R>>;
+pub type Handled<R = ()> = HandlerResult<Reply<R>>;
 
 /// A response whose JSON is an `R`.
-pub(super) struct Reply<R> {
+pub struct Reply<R> {
     response: Response<Body>,
     body_type: PhantomData<fn() -> R>,
 }
 
 impl<R> Reply<R> {
     /// Takes a response that was not written from an `R`. The compiler cannot check its body.
-    pub(super) const fn unchecked(response: Response<Body>) -> Self {
+    pub const fn unchecked(response: Response<Body>) -> Self {
         Self { response, body_type: PhantomData }
     }
 
     /// Returns a body in a media type, unchecked.
-    pub(super) fn media(media_type: &'static str, body: Body) -> Self {
+    pub fn media(media_type: &'static str, body: Body) -> Self {
         Self::unchecked(media_response(media_type, body))
     }
 
     /// Returns JSON that another node or the runtime wrote, unchecked. Parsing it would cost time,
     /// and would drop the fields of a newer node.
-    pub(super) fn written(json: Body) -> Self {
+    pub fn written(json: Body) -> Self {
         Self::media("application/json", json)
     }
 
-    pub(super) fn into_response(self) -> Response<Body> {
+    /// Returns the response without the type of its body.
+    pub fn into_response(self) -> Response<Body> {
         self.response
     }
 }
@@ -59,14 +61,14 @@ impl<R> DerefMut for Reply<R> {
 }
 
 /// Returns JSON for a revision that may differ from the one served when the response is sent.
-pub(super) fn json_with_revision<R: Serialize>(value: &R, revision: u64) -> Handled<R> {
+pub fn json_with_revision<R: Serialize>(value: &R, revision: u64) -> Handled<R> {
     let mut response = json(value)?;
     response.headers_mut().insert(REVISION_HEADER, revision.into());
     Ok(response)
 }
 
 /// Returns a JSON response with status 200.
-pub(super) fn json<R: Serialize>(value: &R) -> Handled<R> {
+pub fn json<R: Serialize>(value: &R) -> Handled<R> {
     json_with_status(StatusCode::OK, value)
 }
 
@@ -76,7 +78,7 @@ pub(super) fn json_object(object: &Json) -> Handled<Map<String, Json>> {
 }
 
 /// Returns a JSON response with the given status.
-pub(super) fn json_with_status<R: Serialize>(status: StatusCode, value: &R) -> Handled<R> {
+pub fn json_with_status<R: Serialize>(status: StatusCode, value: &R) -> Handled<R> {
     json_response(status, serde_json::to_vec(value)).map(Reply::unchecked)
 }
 

@@ -21,13 +21,13 @@ use verdict_config::Code;
 /// Maximum number of transfers at one time.
 const TRANSFERS_MAX: usize = 4;
 /// Maximum number of uploads in one request at one time. Each takes a thread and disk space.
-pub(crate) const UPLOADS_MAX: usize = 8;
+pub const UPLOADS_MAX: usize = 8;
 /// Idle time after which a transfer may be dropped.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Purpose of a transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub enum Purpose {
     /// Upload of a model's folder.
     Model,
     /// Download of a backup.
@@ -36,7 +36,7 @@ pub(crate) enum Purpose {
 
 /// Progress of a transfer.
 #[derive(Debug, Clone)]
-pub(crate) enum Stage {
+pub enum Stage {
     /// The node is receiving pieces.
     Receiving,
     /// The node is processing the file.
@@ -49,34 +49,42 @@ pub(crate) enum Stage {
 
 /// A file transfer.
 #[derive(Debug, Clone)]
-pub(crate) struct Transfer {
+pub struct Transfer {
+    /// The name of the operator.
     pub owner: String,
+    /// The purpose.
     pub purpose: Purpose,
+    /// The file with the pieces.
     pub file: Arc<File>,
     /// Total size in bytes. For a backup it is known once the backup is done.
     pub bytes: u64,
     /// Bytes received so far.
     pub received: u64,
+    /// The progress.
     pub stage: Stage,
     touched: Instant,
 }
 
 /// Reason that a transfer cannot continue.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum TransferError {
+pub enum TransferError {
+    /// The operator has no transfer with this id.
     #[error("this node knows no such transfer of yours: it was ended, or idle for {} s, or begun at another node", IDLE_TIMEOUT.as_secs())]
     Unknown,
+    /// Too many transfers are open.
     #[error("{TRANSFERS_MAX} transfers are under way here")]
     TooMany,
+    /// The request does not fit the transfer.
     #[error("{0}")]
     Invalid(String),
+    /// The disk failed.
     #[error("the node's disk: {0}")]
     Io(#[from] io::Error),
 }
 
 impl TransferError {
     /// Returns the stable error code.
-    pub(crate) const fn code(&self) -> Code {
+    pub const fn code(&self) -> Code {
         match self {
             Self::Unknown => Code::ObjectNotFound,
             Self::TooMany => Code::Overloaded,
@@ -88,7 +96,7 @@ impl TransferError {
 
 /// The open transfers of a node.
 #[derive(Debug)]
-pub(crate) struct Transfers {
+pub struct Transfers {
     folder: PathBuf,
     open: Mutex<BTreeMap<String, Transfer>>,
     /// Permits for uploads in one request.
@@ -97,7 +105,7 @@ pub(crate) struct Transfers {
 
 impl Transfers {
     /// Creates the set of transfers. Their files go into `folder`, which is created when needed.
-    pub(crate) fn new(folder: PathBuf) -> Self {
+    pub fn new(folder: PathBuf) -> Self {
         Self { folder, open: Mutex::default(), uploads: Semaphore::new(UPLOADS_MAX) }
     }
 
@@ -105,7 +113,7 @@ impl Transfers {
     ///
     /// # Errors
     /// Too many transfers are open, or a disk error.
-    pub(crate) fn begin(
+    pub fn begin(
         &self,
         owner: &str,
         purpose: Purpose,
@@ -140,7 +148,7 @@ impl Transfers {
     ///
     /// # Errors
     /// The transfer is unknown or belongs to another owner.
-    pub(crate) fn get(&self, owner: &str, id: &str) -> Result<Transfer, TransferError> {
+    pub fn get(&self, owner: &str, id: &str) -> Result<Transfer, TransferError> {
         let mut open = self.open.lock();
         let transfer = open.get_mut(id).filter(|transfer| transfer.owner == owner);
         let transfer = transfer.ok_or(TransferError::Unknown)?;
@@ -153,7 +161,7 @@ impl Transfers {
     /// # Errors
     /// The piece leaves a gap or exceeds the announced size, the transfer accepts no pieces, or a
     /// disk error.
-    pub(crate) fn write(
+    pub fn write(
         &self,
         owner: &str,
         id: &str,
@@ -184,7 +192,7 @@ impl Transfers {
     ///
     /// # Errors
     /// The file is not ready, or a disk error.
-    pub(crate) fn read(
+    pub fn read(
         &self,
         owner: &str,
         id: &str,
@@ -206,11 +214,7 @@ impl Transfers {
     ///
     /// # Errors
     /// Pieces are missing, or the transfer is already being processed.
-    pub(crate) fn start_processing(
-        &self,
-        owner: &str,
-        id: &str,
-    ) -> Result<Transfer, TransferError> {
+    pub fn start_processing(&self, owner: &str, id: &str) -> Result<Transfer, TransferError> {
         let mut open = self.open.lock();
         let transfer = open.get_mut(id).filter(|transfer| transfer.owner == owner);
         let transfer = transfer.ok_or(TransferError::Unknown)?;
@@ -226,7 +230,7 @@ impl Transfers {
     }
 
     /// Records the result of a transfer and its size in bytes.
-    pub(crate) fn finish(&self, id: &str, bytes: u64, stage: Stage) {
+    pub fn finish(&self, id: &str, bytes: u64, stage: Stage) {
         if let Some(transfer) = self.open.lock().get_mut(id) {
             (transfer.stage, transfer.bytes, transfer.touched) = (stage, bytes, Instant::now());
         }
@@ -236,7 +240,7 @@ impl Transfers {
     ///
     /// # Errors
     /// The transfer is unknown or belongs to another owner.
-    pub(crate) fn end(&self, owner: &str, id: &str) -> Result<(), TransferError> {
+    pub fn end(&self, owner: &str, id: &str) -> Result<(), TransferError> {
         self.get(owner, id)?;
         self.open.lock().remove(id);
         Ok(())

@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::HeaderMap;
+use futures::future::BoxFuture;
 use verdict_actors::serving::ServingState;
 use verdict_actors::{DecideOptions, DecisionResponse as Decided, ParsedRequest, RuntimeError};
 use verdict_api as api;
@@ -21,7 +22,12 @@ use super::{
     Handled, Incoming, REVISION_HEADER, Reply, Services, SharedServices, body, last_segment,
 };
 
-type DecideCall = Incoming<api::DecideParameters, api::DecideRequest>;
+/// A request of this route.
+pub type DecideCall = Incoming<api::DecideParameters, api::DecideRequest>;
+
+/// The handler of `{id}:replay`. Its last argument is the id.
+pub type Replay =
+    for<'a> fn(&'a Services, DecideCall, &'a str) -> BoxFuture<'a, Handled<api::DecideResponse>>;
 
 /// Makes one decision, a batch, or a replay.
 ///
@@ -29,13 +35,14 @@ type DecideCall = Incoming<api::DecideParameters, api::DecideRequest>;
 pub(super) async fn post(
     State(services): SharedServices,
     request: DecideCall,
+    replay: Replay,
 ) -> Handled<api::DecideResponse> {
     let key = last_segment(request.uri())?;
     match key.split_once(':') {
         None => decide_one(&services, request, &key).await,
         // The boxes keep the future of one decision small.
         Some((flow, "batch")) => Box::pin(decide_batch(&services, request, flow)).await,
-        Some((id, "replay")) => Box::pin(super::records::replay(&services, request, id)).await,
+        Some((id, "replay")) => replay(&services, request, id).await,
         Some((_, verb)) => {
             let detail = format!("{verb:?} is no verb here; there are :batch and :replay.");
             Err(Problem::new(Code::RouteNotFound, detail))

@@ -15,7 +15,7 @@ use verdict_config::{Code, Fault, Faults, ObjectKind};
 
 use super::problem::{HandlerResult, Problem};
 use forms::Form;
-pub(super) use forms::{absence_message, parse_number};
+pub use forms::{absence_message, parse_number};
 
 /// The values of parameters, by their names.
 type Values = Vec<(String, Json)>;
@@ -38,14 +38,16 @@ struct Segment {
 
 /// The reader of one route's parameters. The node prepares it once, from their schema.
 #[derive(Debug)]
-pub(super) struct ParameterReader {
+pub struct ParameterReader {
+    /// The declaration.
     pub route: &'static Route,
     in_path: Vec<Segment>,
     in_query: Vec<Parameter>,
 }
 
 impl ParameterReader {
-    pub(super) fn new(route: &'static Route) -> Self {
+    /// Prepares the reader of a route.
+    pub fn new(route: &'static Route) -> Self {
         let mut reader = Self { route, in_path: Vec::new(), in_query: Vec::new() };
         let Some(schema_of) = route.parameters else { return reader };
         let mut generator = SchemaGenerator::default();
@@ -74,19 +76,19 @@ impl ParameterReader {
     ///
     /// # Errors
     /// The path cannot be read, or a required parameter has no value.
-    pub(super) fn read<P: DeserializeOwned>(&self, uri: &Uri) -> HandlerResult<(P, QueryFaults)> {
+    pub fn read<P: DeserializeOwned>(&self, uri: &Uri) -> HandlerResult<(P, QueryFaults)> {
         let (values, faults) = self.values(uri)?;
         let parameters = P::deserialize(MapDeserializer::new(values.into_iter()));
         Ok((parameters.map_err(misfit_problem)?, faults))
     }
 
     /// Checks a query whose values the handler does not need.
-    pub(super) fn check_query(&self, uri: &Uri) -> HandlerResult<()> {
+    pub fn check_query(&self, uri: &Uri) -> HandlerResult<()> {
         self.read_query(uri, &mut Values::new()).finish()
     }
 
     /// Returns the text of the first parameter in the path, or an empty one if there is none.
-    pub(super) fn key(&self, uri: &Uri) -> HandlerResult<String> {
+    pub fn key(&self, uri: &Uri) -> HandlerResult<String> {
         self.in_path.first().map_or(Ok(String::new()), |segment| segment.text(uri))
     }
 
@@ -182,11 +184,11 @@ fn misfit_problem(error: serde_json::Error) -> Problem {
 /// The faults of a query. A handler can add its own, so that a client gets all at once.
 #[derive(Debug, Default)]
 #[must_use = "a faulty parameter would be ignored"]
-pub(super) struct QueryFaults(Faults);
+pub struct QueryFaults(Faults);
 
 impl QueryFaults {
     /// Records a fault of a parameter.
-    pub(super) fn add(&mut self, name: &str, message: impl Into<String>) {
+    pub fn add(&mut self, name: &str, message: impl Into<String>) {
         self.0.push(Fault::new(Code::RequestInvalid, name, message));
     }
 
@@ -194,7 +196,7 @@ impl QueryFaults {
     ///
     /// # Errors
     /// [`Code::RequestInvalid`] with all faults.
-    pub(super) fn finish(self) -> HandlerResult<()> {
+    pub fn finish(self) -> HandlerResult<()> {
         if self.0.is_empty() {
             return Ok(());
         }
@@ -211,12 +213,12 @@ fn pairs(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// Returns the names in a query, in its order.
-pub(super) fn names_in(uri: &Uri) -> impl Iterator<Item = String> {
+pub fn names_in(uri: &Uri) -> impl Iterator<Item = String> {
     pairs(uri).filter_map(|(name, _)| decode(name))
 }
 
 /// Returns the last segment of a path, decoded.
-pub(super) fn last_segment(uri: &Uri) -> HandlerResult<String> {
+pub fn last_segment(uri: &Uri) -> HandlerResult<String> {
     read_segment(uri.path().rsplit('/').next().unwrap_or_default())
 }
 

@@ -15,6 +15,7 @@ use verdict_api as api;
 use verdict_config::Code;
 use verdict_decisions::ModelInterface;
 
+use super::health::{healthz, readyz};
 use super::infer::{self, ROWS_MAX};
 use super::problem::{HandlerResult, Problem};
 use super::query::read_segment;
@@ -22,14 +23,13 @@ use super::responses::json_object;
 use super::runtime_errors::problem_of;
 use super::{
     Handled, Incoming, Reply, Services, SharedServices, body, caller, json, json_with_status,
-    operations,
 };
 
 /// The header with the length of the JSON, if binary tensors follow it.
 pub(super) const JSON_LENGTH_HEADER: &str = "inference-header-content-length";
 
 /// Names the server.
-pub(super) async fn server(_: SharedServices, request: Incoming) -> Handled<Map<String, Json>> {
+pub async fn server(_: SharedServices, request: Incoming) -> Handled<Map<String, Json>> {
     request.check_query()?;
     let extensions = ["binary_tensor_data", "classification", "model_configuration"];
     json_object(
@@ -38,19 +38,13 @@ pub(super) async fn server(_: SharedServices, request: Incoming) -> Handled<Map<
 }
 
 /// Returns whether the node is alive.
-pub(super) async fn live(
-    services: SharedServices,
-    request: Incoming,
-) -> Handled<Map<String, Json>> {
-    health("live", operations::healthz(services, request).await?.status())
+pub async fn live(services: SharedServices, request: Incoming) -> Handled<Map<String, Json>> {
+    health("live", healthz(services, request).await?.status())
 }
 
 /// Returns whether the node accepts requests.
-pub(super) async fn ready(
-    services: SharedServices,
-    request: Incoming,
-) -> Handled<Map<String, Json>> {
-    health("ready", operations::readyz(services, request).await?.status())
+pub async fn ready(services: SharedServices, request: Incoming) -> Handled<Map<String, Json>> {
+    health("ready", readyz(services, request).await?.status())
 }
 
 fn health(field: &str, status: StatusCode) -> Handled<Map<String, Json>> {
@@ -63,7 +57,7 @@ fn health(field: &str, status: StatusCode) -> Handled<Map<String, Json>> {
 }
 
 /// Names the models.
-pub(super) async fn names(
+pub async fn names(
     State(services): SharedServices,
     request: Incoming,
 ) -> Handled<Map<String, Json>> {
@@ -72,7 +66,7 @@ pub(super) async fn names(
 }
 
 /// Lists the models with their states.
-pub(super) async fn index(
+pub async fn index(
     State(services): SharedServices,
     request: Incoming,
 ) -> Handled<Vec<api::IndexedModel>> {
@@ -122,7 +116,7 @@ async fn describe(
 }
 
 /// Describes a model.
-pub(super) async fn model(
+pub async fn model(
     State(services): SharedServices,
     request: Incoming<api::TensorModelParameters>,
 ) -> Handled<api::TensorModel> {
@@ -130,7 +124,7 @@ pub(super) async fn model(
 }
 
 /// Succeeds if a model can be loaded.
-pub(super) async fn model_ready(
+pub async fn model_ready(
     State(services): SharedServices,
     request: Incoming<api::TensorModelParameters>,
 ) -> Handled<Map<String, Json>> {
@@ -138,7 +132,7 @@ pub(super) async fn model_ready(
 }
 
 /// Describes a model in Triton's form, whose dimensions leave out the rows.
-pub(super) async fn config(
+pub async fn config(
     State(services): SharedServices,
     request: Incoming<api::TensorModelParameters>,
 ) -> Handled<Map<String, Json>> {

@@ -21,7 +21,7 @@ type HandlerFuture = Pin<Box<dyn Future<Output = HandlerResult<Response<Body>>> 
 type Handler = Box<dyn Fn(Arc<Services>, Request) -> HandlerFuture + Send + Sync>;
 
 /// A route with its handler.
-pub(super) struct Endpoint {
+pub struct Endpoint {
     /// The declaration.
     pub route: &'static Route,
     /// The reader of the parameters in path and query.
@@ -30,6 +30,22 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
+    pub(super) fn new<P, B, R, H, F>(typed: &'static Typed<P, B, R>, handler: H) -> Self
+    where
+        H: Fn(SharedServices, Incoming<P, B>) -> F + Send + Sync + Copy + 'static,
+        F: Future<Output = Handled<R>> + Send + 'static,
+    {
+        let handler: Handler = Box::new(move |services, request| {
+            // An async block would hold the handler's future twice.
+            Box::pin(handler(State(services), Incoming::new(request)).map_ok(Reply::into_response))
+        });
+        Self::from_boxed(typed, handler)
+    }
+
+    fn from_boxed(route: &'static Route, handler: Handler) -> Self {
+        Self { route, reader: Arc::new(ParameterReader::new(route)), handler }
+    }
+
     /// Starts the handler. The caller checks access before.
     pub(super) fn handle(&self, services: Arc<Services>, request: Request) -> HandlerFuture {
         (self.handler)(services, request)
@@ -45,7 +61,7 @@ struct PathRoutes {
 
 /// All routes of the node.
 #[derive(Default)]
-pub(super) struct RouteTable {
+pub struct RouteTable {
     paths: matchit::Router<usize>,
     /// The paths that end with `{key}:action`, by [`action_path`].
     actions: matchit::Router<usize>,
@@ -55,21 +71,18 @@ pub(super) struct RouteTable {
 
 impl RouteTable {
     /// Adds a route. The handler must have the types of the declaration.
-    pub(super) fn add<P, B, R, H, F>(self, typed: &'static Typed<P, B, R>, handler: H) -> Self
+    pub fn add<P, B, R, H, F>(self, typed: &'static Typed<P, B, R>, handler: H) -> Self
     where
         H: Fn(SharedServices, Incoming<P, B>) -> F + Send + Sync + Copy + 'static,
         F: Future<Output = Handled<R>> + Send + 'static,
     {
-        let handler: Handler = Box::new(move |services, request| {
-            // An async block would hold the handler's future twice.
-            Box::pin(handler(State(services), Incoming::new(request)).map_ok(Reply::into_response))
-        });
-        self.add_endpoint(typed, handler)
+        self.add_endpoint(Endpoint::new(typed, handler))
     }
 
-    fn add_endpoint(mut self, route: &'static Route, handler: Handler) -> Self {
-        let reader = Arc::new(ParameterReader::new(route));
-        let endpoint = Arc::new(Endpoint { route, reader, handler });
+    /// Adds a route that has its handler already.
+    pub fn add_endpoint(mut self, endpoint: Endpoint) -> Self {
+        let route = endpoint.route;
+        let endpoint = Arc::new(endpoint);
         for path in [Some(route.path), route.alias].into_iter().flatten() {
             self.add_path(path, &endpoint);
         }
@@ -94,7 +107,7 @@ impl RouteTable {
     }
 
     /// Returns the declarations, in the order of the table.
-    pub(super) fn declarations(&self) -> impl Iterator<Item = &'static Route> {
+    pub fn declarations(&self) -> impl Iterator<Item = &'static Route> {
         let mut seen = Vec::new();
         let endpoints = self.routes.iter().flat_map(|routes| &routes.endpoints);
         endpoints.map(|endpoint| endpoint.route).filter(move |route| {
@@ -105,12 +118,12 @@ impl RouteTable {
     }
 
     /// Returns the values of the label `route`, without the one for unknown paths.
-    pub(super) fn labels(&self) -> &[&'static str] {
+    pub fn labels(&self) -> &[&'static str] {
         &self.labels
     }
 
     /// Finds the route of a request.
-    pub(super) fn resolve(&self, method: &Method, path: &str) -> Resolution<'_> {
+    pub fn resolve(&self, method: &Method, path: &str) -> Resolution<'_> {
         let of_action =
             action_path(path).and_then(|path| Some(*self.actions.at(&path).ok()?.value));
         let Some(position) = of_action.or_else(|| Some(*self.paths.at(path).ok()?.value)) else {
@@ -156,7 +169,7 @@ impl PathRoutes {
 
 /// The route of a request, as far as there is one.
 #[derive(Clone, Copy)]
-pub(super) struct Resolution<'table> {
+pub struct Resolution<'table> {
     routes: Option<&'table PathRoutes>,
     endpoint: Option<&'table Arc<Endpoint>>,
     is_guarded: bool,
@@ -164,22 +177,22 @@ pub(super) struct Resolution<'table> {
 
 impl<'table> Resolution<'table> {
     /// Returns the label for metrics.
-    pub(super) fn label(&self) -> RouteLabel {
+    pub fn label(&self) -> RouteLabel {
         self.routes.map_or(RouteLabel::OTHER, |routes| routes.label)
     }
 
     /// Returns the declaration, if path and method have one.
-    pub(super) fn route(&self) -> Option<&'static Route> {
+    pub fn route(&self) -> Option<&'static Route> {
         self.endpoint.map(|endpoint| endpoint.route)
     }
 
     /// Returns whether the request needs a key.
-    pub(super) const fn is_guarded(&self) -> bool {
+    pub const fn is_guarded(&self) -> bool {
         self.is_guarded
     }
 
     /// Returns whether web pages of any origin may use the path.
-    pub(super) fn is_public(&self) -> bool {
+    pub fn is_public(&self) -> bool {
         self.routes.is_some_and(|routes| routes.any(|route| route.is_public))
     }
 
@@ -197,7 +210,7 @@ impl<'table> Resolution<'table> {
     ///
     /// # Errors
     /// [`Code::RouteNotFound`], or [`Code::MethodNotAllowed`] with the allowed methods.
-    pub(super) fn endpoint(&self, request: &Request) -> HandlerResult<&'table Arc<Endpoint>> {
+    pub fn endpoint(&self, request: &Request) -> HandlerResult<&'table Arc<Endpoint>> {
         if let Some(endpoint) = self.endpoint {
             return Ok(endpoint);
         }
@@ -210,142 +223,5 @@ impl<'table> Resolution<'table> {
         let detail = format!("{path} takes {allowed}, not {}.", request.method());
         let allow = HeaderValue::from_str(&allowed).ok();
         Err(Problem::new(Code::MethodNotAllowed, detail).with_allow(allow))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use axum::response::IntoResponse;
-    use schemars::JsonSchema;
-    use serde::{Deserialize, Serialize};
-    use serde_json::Value as Json;
-    use verdict_api::{Deadline, Role};
-
-    use super::super::access::check_access;
-    use super::super::{openapi, router};
-    use super::*;
-
-    /// Parameters of a route that only exists here.
-    #[derive(Serialize, Deserialize, JsonSchema)]
-    struct DummyParameters {
-        /// The name.
-        name: String,
-        /// Maximum number of things.
-        limit: Option<u64>,
-    }
-
-    /// Request and response of a route that only exists here.
-    #[derive(Serialize, Deserialize, JsonSchema)]
-    struct Dummy {
-        /// The reason.
-        why: String,
-    }
-
-    const READ: Typed<DummyParameters, (), Dummy> =
-        Route::get("/v1/dummies/{name}", "read_dummy", "Returns a dummy.")
-            .role(Role::Viewer)
-            .parameters()
-            .returns("The dummy.");
-    const CHANGE: Typed<DummyParameters, Dummy, Dummy> =
-        Route::post("/v1/dummies/{name}", "change_dummy", "Changes a dummy.")
-            .whole_scope(Role::Operator)
-            .deadline(Deadline::Activation)
-            .parameters()
-            .body()
-            .returns("The dummy.")
-            .refuses(&[409]);
-
-    async fn handle<B>(_: SharedServices, request: Incoming<DummyParameters, B>) -> Handled<Dummy> {
-        crate::http::json(&Dummy { why: request.parameters()?.name })
-    }
-
-    fn table() -> RouteTable {
-        router::table().add(&READ, handle).add(&CHANGE, handle)
-    }
-
-    fn request(method: &str, path: &str) -> Request {
-        Request::builder().method(method).uri(path).body(Body::empty()).unwrap()
-    }
-
-    /// Everything about a new route follows from its declaration.
-    #[test]
-    fn a_declaration_is_all_that_a_route_needs() {
-        let table = table();
-        let operation = |method: &str, path: &str| {
-            let found = table.resolve(&method.parse().unwrap(), path);
-            found.route().map(|route| route.operation)
-        };
-        assert_eq!(operation("GET", "/v1/dummies/a"), Some("read_dummy"));
-        assert_eq!(operation("HEAD", "/v1/dummies/a"), Some("read_dummy"));
-        assert_eq!(operation("POST", "/v1/dummies/a"), Some("change_dummy"));
-
-        let found = table.resolve(&Method::PUT, "/v1/dummies/a");
-        let problem = found.endpoint(&request("PUT", "/v1/dummies/a")).err().unwrap();
-        let refused = problem.into_response();
-        assert_eq!(refused.status(), 405);
-        assert_eq!(refused.headers()["allow"], "GET, HEAD, POST");
-        assert!(found.is_guarded() && !found.is_public());
-        assert!(table.labels().contains(&"/v1/dummies/{name}"));
-
-        let found = table.resolve(&Method::GET, "/v1/dummies/a");
-        let endpoint = found.endpoint(&request("GET", "/v1/dummies/a")).ok().unwrap();
-        let address = "/v1/dummies/a%20b?limit=3".parse().unwrap();
-        let (read, faults) = endpoint.reader.read::<DummyParameters>(&address).unwrap();
-        assert_eq!((read.name.as_str(), read.limit, faults.finish()), ("a b", Some(3), Ok(())));
-        let denied = check_access(&READ, None, &request("GET", "/v1/dummies/a")).unwrap_err();
-        assert_eq!(denied.code(), Code::Unauthenticated);
-
-        let parameters = DummyParameters { name: "a b".to_owned(), limit: Some(3) };
-        assert_eq!(READ.call(&parameters).path, "/v1/dummies/a%20b?limit=3");
-
-        let document = openapi::describe(&Vec::from_iter(table.declarations()));
-        let document: Json = serde_json::from_str(&document).unwrap();
-        let described = &document["paths"]["/v1/dummies/{name}"]["post"];
-        assert_eq!(described["operationId"], "change_dummy");
-        assert_eq!(described["parameters"][0]["in"], "path");
-        let body = &described["requestBody"]["content"]["application/json"]["schema"]["$ref"];
-        assert_eq!(body, "#/components/schemas/Dummy");
-        for status in ["200", "401", "403", "409", "415"] {
-            assert!(described["responses"][status].is_object(), "{status}");
-        }
-    }
-
-    #[test]
-    fn each_path_and_method_has_one_route() {
-        let table = router::table();
-        for routes in &table.routes {
-            let mut methods: Vec<_> =
-                routes.endpoints.iter().map(|endpoint| endpoint.route.method).collect();
-            methods.sort_unstable();
-            methods.dedup();
-            assert_eq!(methods.len(), routes.endpoints.len(), "{}", routes.path);
-            assert_eq!(table.resolve(&Method::GET, routes.path).routes.unwrap().path, routes.path);
-        }
-    }
-
-    #[test]
-    fn labels_of_metrics_are_few() {
-        let table = router::table();
-        let label =
-            |path: &str| {
-                let label = table.resolve(&Method::GET, path).label();
-                table.labels().iter().copied().find(|text| {
-                    RouteLabel::find_or_add(&mut table.labels().to_vec(), text) == label
-                })
-            };
-        for (path, expected) in [
-            ("/v1/decisions", Some("/v1/decisions")),
-            ("/v1/decisions/payment:batch", Some("/v1/decisions/{key}")),
-            ("/v1/objects/flag/x", Some("/v1/objects")),
-            ("/v1/admin/transfers/x", Some("/v1/admin")),
-            ("/ofrep/v1/evaluate/flags", Some("/ofrep/v1/evaluate/flags")),
-            ("/ofrep/v1/evaluate/flags/", Some("/ofrep/v1/evaluate/flags")),
-            ("/ofrep/v1/evaluate/flags/a", Some("/ofrep/v1/evaluate/flags/{key}")),
-            ("/readyz", Some("/healthz")),
-            ("/v1/nothing", None),
-            ("/", None),
-        ] {
-            assert_eq!(label(path), expected, "{path}");
-        }
     }
 }

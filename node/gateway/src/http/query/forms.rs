@@ -81,7 +81,7 @@ fn words_of(schema: &Json) -> Vec<String> {
 }
 
 /// Parses a number within bounds; only digits are allowed.
-pub(in crate::http) fn parse_number(text: &str, least: u64, most: u64) -> Result<u64, String> {
+pub fn parse_number(text: &str, least: u64, most: u64) -> Result<u64, String> {
     let has_only_digits = text.bytes().all(|byte| byte.is_ascii_digit());
     let number = text.parse().ok().filter(|_| has_only_digits);
     let number = number.filter(|number| (least..=most).contains(number));
@@ -89,7 +89,7 @@ pub(in crate::http) fn parse_number(text: &str, least: u64, most: u64) -> Result
 }
 
 /// Returns the message for a required parameter that is absent.
-pub(in crate::http) fn absence_message(name: &str) -> &'static str {
+pub fn absence_message(name: &str) -> &'static str {
     match name {
         "from" => "name the older revision",
         "unit" => "name the key of a unit",

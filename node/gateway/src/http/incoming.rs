@@ -15,7 +15,7 @@ use super::query::{ParameterReader, QueryFaults};
 
 /// A request with the parameters `P` and the body `B`. The handler reads both when it needs them,
 /// so that it can check a permission first, and can choose the limit of the body.
-pub(super) struct Incoming<P = (), B = ()> {
+pub struct Incoming<P = (), B = ()> {
     request: Request,
     types: PhantomData<fn() -> (P, B)>,
 }
@@ -26,29 +26,30 @@ impl<P, B> Incoming<P, B> {
     }
 
     /// Rejects the faults of a query whose values the handler does not need.
-    pub(super) fn check_query(&self) -> HandlerResult<()> {
+    pub fn check_query(&self) -> HandlerResult<()> {
         reader_of(self)?.check_query(self.uri())
     }
 
-    pub(super) fn into_parts(self) -> (Parts, Body) {
+    /// Returns the head and the body.
+    pub fn into_parts(self) -> (Parts, Body) {
         self.request.into_parts()
     }
 }
 
 impl<P: DeserializeOwned, B> Incoming<P, B> {
     /// Returns the parameters, or all faults of the query.
-    pub(super) fn parameters(&self) -> HandlerResult<P> {
+    pub fn parameters(&self) -> HandlerResult<P> {
         let (parameters, faults) = self.parameters_and_faults()?;
         faults.finish().map(|()| parameters)
     }
 
     /// Returns the parameters, for a handler that adds faults or checks something else first.
-    pub(super) fn parameters_and_faults(&self) -> HandlerResult<(P, QueryFaults)> {
+    pub fn parameters_and_faults(&self) -> HandlerResult<(P, QueryFaults)> {
         reader_of(self)?.read(self.uri())
     }
 
     /// Returns the parameters of a route that accepts any query, because clients may rely on that.
-    pub(super) fn lenient_parameters(&self) -> HandlerResult<P> {
+    pub fn lenient_parameters(&self) -> HandlerResult<P> {
         Ok(self.parameters_and_faults()?.0)
     }
 }
@@ -62,7 +63,7 @@ impl<P, B> Deref for Incoming<P, B> {
 }
 
 /// Returns the reader of the request's route.
-pub(super) fn reader_of(request: &Request) -> HandlerResult<&ParameterReader> {
+pub fn reader_of(request: &Request) -> HandlerResult<&ParameterReader> {
     let context = request.extensions().get::<RequestContext>();
     Ok(&context.ok_or_else(|| Problem::of(Code::Internal))?.reader)
 }

@@ -111,7 +111,8 @@ async fn read<P>(
     body::read(&parts.headers, content, services.http.body_bytes_max).await
 }
 
-pub(super) fn context_of(
+/// Parses the evaluation context in a body.
+pub fn context_of(
     services: &Services,
     state: &ServingState,
     bytes: &[u8],

@@ -13,22 +13,26 @@ use verdict_config::TimestampMs;
 
 /// What a cookie holds. It has no `Debug`, because the key is a secret.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Contents {
+pub struct Contents {
+    /// The API key.
     pub key: String,
+    /// The token that a request must repeat in a header to change something.
     pub csrf_token: String,
     /// The cookie's path, which its removal must repeat.
     pub path: String,
+    /// The end of the session.
     pub until: TimestampMs,
 }
 
 /// The name and the cipher of a cluster's cookies.
-pub(super) struct Seal {
+pub struct Seal {
     /// Browsers share cookies between the ports of a host, so each cluster has its own name.
     pub name: String,
     cipher: LessSafeKey,
 }
 
 impl Seal {
+    /// Derives the name and the cipher from the cluster's secret.
     pub fn new(secret: &[u8; 16]) -> Option<Self> {
         let derive = |purpose| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), purpose);
         let key = UnboundKey::new(&CHACHA20_POLY1305, derive(b"verdict session 1").as_ref());
