@@ -1,9 +1,10 @@
 //! The limits that ordinary growth reaches. Each has a metric, an alert and a line in `doctor`.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use verdict_time::CalendarInstant;
 
 /// The share of a limit in percent from which its alert fires.
 const NEAR_PERCENT: u64 = 80;
@@ -59,7 +60,7 @@ pub struct LimitUse {
     pub used: u64,
     /// The whole amount.
     pub max: u64,
-    measured: Instant,
+    measured: CalendarInstant,
 }
 
 impl LimitUse {
@@ -81,9 +82,9 @@ impl LimitUse {
 pub struct Limits {
     uses: Mutex<BTreeMap<Limit, LimitUse>>,
     /// The time at which the runtime last measured its own limits.
-    pub(crate) measured: Mutex<Option<Instant>>,
+    pub(crate) measured: Mutex<Option<CalendarInstant>>,
     /// The number of evicted series, and the time at which it last rose.
-    pub(crate) evictions: Mutex<(u64, Option<Instant>)>,
+    pub(crate) evictions: Mutex<(u64, Option<CalendarInstant>)>,
 }
 
 impl Limits {
@@ -91,7 +92,9 @@ impl Limits {
     pub fn record(&self, limit: Limit, used: u64, max: u64) {
         metrics::gauge!("verdict_limit_used", "limit" => limit.name).set(used as f64);
         metrics::gauge!("verdict_limit_max", "limit" => limit.name).set(max as f64);
-        self.uses.lock().insert(limit, LimitUse { limit, used, max, measured: Instant::now() });
+        self.uses
+            .lock()
+            .insert(limit, LimitUse { limit, used, max, measured: CalendarInstant::now() });
     }
 
     /// Records the measurement of one of several things, unless a higher one still counts.

@@ -2,5 +2,6 @@
 
 pub mod counts;
 pub(crate) mod descriptions;
+pub(crate) mod duties;
 pub(crate) mod metrics_reporter;
 pub mod monitor;

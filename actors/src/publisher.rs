@@ -34,6 +34,7 @@ use verdict_inference::Inference;
 use verdict_rules::RuleLimits;
 use verdict_supervision::spawn::{self, TaskError, catch_panic};
 use verdict_supervision::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
+use verdict_time::CalendarInstant;
 
 use crate::readiness::Staging;
 use crate::recording::Recording;
@@ -138,6 +139,7 @@ impl Publisher {
         garbage.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut again = tokio::time::interval(RETRY_INTERVAL);
         again.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut steps = verdict_time::watch_steps();
         let mut retry = false;
         let mut swapped: Option<tokio::time::Instant> = None;
         loop {
@@ -168,6 +170,7 @@ impl Publisher {
                 }
                 // A model that blocked the newest catalogue may be available now.
                 _ = again.tick() => retry = !self.serving.status().faults.is_empty(),
+                Ok(()) = steps.changed() => garbage.reset_immediately(),
                 _ = garbage.tick() => {
                     let (publisher, newest) = (self.clone(), Arc::clone(&self.catalogue.borrow()));
                     self.blocking("garbage", move || {
@@ -302,7 +305,7 @@ impl Publisher {
         referenced.extend(catalogue.blob_hashes().map(|hash| hash.to_hex()));
         let LogStatus { purged_index, last_index, .. } = self.log.status();
         let span = LogSpan { purged_index, last_index };
-        match self.blobs.collect_garbage(&referenced, span, Instant::now()) {
+        match self.blobs.collect_garbage(&referenced, span, CalendarInstant::now()) {
             Ok(removed) => {
                 for hash in removed {
                     tracing::info!(hash, "blob removed: no retained revision names it");

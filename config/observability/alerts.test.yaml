@@ -80,6 +80,25 @@ tests:
     alert_rule_test:
       - { alertname: VerdictBackupOld, eval_time: 1h, exp_alerts: [] }
 
+  - name: DutyFailing fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_duties_failing{job="verdict",instance="a"}', values: 0x58 1x1 }
+    alert_rule_test:
+      - alertname: VerdictDutyFailing
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a }
+            exp_annotations:
+              summary: Background work of a node keeps failing or hangs. Run `verdict doctor` at that node.
+              runbook: docs/runbook.md#verdictdutyfailing
+  - name: DutyFailing does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_duties_failing{job="verdict",instance="a"}', values: 1x58 0x1 }
+    alert_rule_test:
+      - { alertname: VerdictDutyFailing, eval_time: 1h, exp_alerts: [] }
+
   - name: StorageFailed fires
     interval: 1m
     input_series:

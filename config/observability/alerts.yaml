@@ -24,6 +24,12 @@ groups:
         annotations:
           summary: No backup was completed for two intervals. Run `verdict backup` to see why.
           runbook: docs/runbook.md#verdictbackupold
+      - alert: VerdictDutyFailing
+        expr: verdict_duties_failing > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Background work of a node keeps failing or hangs. Run `verdict doctor` at that node.
+          runbook: docs/runbook.md#verdictdutyfailing
       - alert: VerdictStorageFailed
         expr: verdict_journal_failed == 1 or verdict_log_failed == 1
         labels: { severity: critical }

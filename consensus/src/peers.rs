@@ -45,7 +45,7 @@ pub use server::{
     JoiningNode, PeerListener, PeerServerOptions, PeerService, ServiceFuture, set_socket_options,
 };
 pub use tls::{
-    JoiningTls, PeerIdentity, PeerIdentityError, SharedPeerIdentity,
+    JoiningTls, PeerIdentity, PeerIdentityError, SharedPeerIdentity, TlsClock,
     is_for as is_certificate_of_node, names_of_certificate, node_name as name_of_node,
     node_of_certificate,
 };

@@ -42,6 +42,8 @@ mod bugs;
 mod catalogue_folder;
 #[path = "it/chaos.rs"]
 mod chaos;
+#[path = "it/ci.rs"]
+mod ci;
 #[path = "it/cluster.rs"]
 mod cluster;
 #[path = "it/cluster_blobs.rs"]
@@ -58,6 +60,8 @@ mod copies;
 mod dependencies;
 #[path = "it/durability.rs"]
 mod durability;
+#[path = "it/duties.rs"]
+mod duties;
 #[path = "it/experiments.rs"]
 mod experiments;
 #[path = "it/fixture.rs"]

@@ -4,7 +4,7 @@
 //! If a node may have executed a request, the client repeats it only under the same `request_id`,
 //! so that the log applies it once.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use rustls_pki_types::ServerName;
 use tokio::net::TcpStream;
@@ -395,8 +395,7 @@ fn is_retryable_elsewhere(refusal: &Refusal) -> bool {
     )
 }
 
-#[allow(clippy::disallowed_methods, reason = "the clock of the client, not of a node")]
 fn now() -> TimestampMs {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    let since = verdict_time::system_time().duration_since(UNIX_EPOCH);
     TimestampMs(since.map_or(0, |since| i64::try_from(since.as_millis()).unwrap_or(i64::MAX)))
 }

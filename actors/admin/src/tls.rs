@@ -26,7 +26,7 @@ use tokio_rustls::rustls::{
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use verdict_config::TimestampMs;
 use verdict_config::model::sha256_hex;
-use verdict_consensus::peers::node_of_certificate;
+use verdict_consensus::peers::{TlsClock, node_of_certificate};
 
 use crate::envelope::{NodeSigner, Trust};
 
@@ -112,7 +112,7 @@ impl AdminIdentity {
             current: certified(chain)?,
             previous: if previous.is_empty() { None } else { Some(certified(previous)?) },
         };
-        let server = ServerConfig::builder_with_provider(provider)
+        let server = ServerConfig::builder_with_details(provider, Arc::new(TlsClock))
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
             .with_client_cert_verifier(Arc::new(enrolled::EnrolledVerifier {
@@ -129,7 +129,7 @@ impl AdminIdentity {
     /// Checks whether a trusted CA has signed a client's chain.
     fn trusts(&self, chain: &[CertificateDer<'_>]) -> bool {
         chain.split_first().is_some_and(|(leaf, intermediates)| {
-            self.verifier.verify_client_cert(leaf, intermediates, UnixTime::now()).is_ok()
+            self.verifier.verify_client_cert(leaf, intermediates, TlsClock::now()).is_ok()
         })
     }
 }
@@ -223,7 +223,7 @@ pub(crate) fn build_connector(
         authorities: authorities.map(<[_]>::to_vec),
         provider: Arc::clone(&provider),
     };
-    let client = ClientConfig::builder_with_provider(provider)
+    let client = ClientConfig::builder_with_details(provider, Arc::new(TlsClock))
         .with_protocol_versions(&[&TLS13])
         .map_err(unusable)?
         .dangerous()

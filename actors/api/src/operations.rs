@@ -22,7 +22,7 @@ pub struct Health {
 pub struct Actor {
     /// Its name, unique among its siblings.
     pub name: String,
-    /// `supervisor`, `worker`, `compute` or `service`.
+    /// `supervisor`, `worker`, `compute`, `service` or `duty`.
     pub kind: String,
     /// Its state.
     pub state: ActorState,
@@ -34,8 +34,46 @@ pub struct Actor {
     pub queue_depth: Option<u64>,
     /// Maximum number of jobs in its queue.
     pub queue_limit: Option<u64>,
+    /// Its health, if it is a duty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub duty: Option<DutyStatus>,
     /// Members below it, in order of start.
     pub children: Vec<Actor>,
+}
+
+/// Health of a duty, which is work that a node repeats in the background.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DutyStatus {
+    /// Whether further runs are due on this node. That is false for a duty of the leader on a
+    /// follower, and for a duty whose run has no time limit.
+    pub scheduled: bool,
+    /// Start of the last run that succeeded.
+    pub last_success_at: Option<TimestampMs>,
+    /// The last error, also after a recovery.
+    pub last_error: Option<DutyError>,
+    /// The reason that the duty needs a person, if it does.
+    pub problem: Option<DutyProblem>,
+}
+
+/// Error of one run of a duty.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DutyError {
+    /// Start of the run.
+    pub at: TimestampMs,
+    /// The stable code.
+    pub code: String,
+    /// Description of the error.
+    pub detail: String,
+}
+
+/// Reason that a duty needs a person.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum DutyProblem {
+    /// Its runs have failed for a minute.
+    Failing,
+    /// Its present run has exceeded its time limit.
+    Hanging,
 }
 
 /// State of a member of the supervision tree.

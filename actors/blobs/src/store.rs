@@ -7,10 +7,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
 
 use parking_lot::Mutex;
 use verdict_config::model::{ModelFile, content_hash};
+use verdict_time::CalendarInstant;
 
 use super::corruption::{Corruption, PlaceProbe, PlaceStep};
 use super::fetch::Fetches;
@@ -38,7 +38,7 @@ pub(super) struct StoreState {
     pub fetches: Fetches,
     pub corruption: Corruption,
     pub probe: OnceLock<PlaceProbe>,
-    unreferenced_since: Mutex<HashMap<PathBuf, (Instant, u64)>>,
+    unreferenced_since: Mutex<HashMap<PathBuf, (CalendarInstant, u64)>>,
 }
 
 impl std::fmt::Debug for StoreState {
@@ -265,7 +265,7 @@ impl BlobStore {
         &self,
         referenced: &BTreeSet<String>,
         log: LogSpan,
-        now: Instant,
+        now: CalendarInstant,
     ) -> Result<Vec<String>, BlobError> {
         let mut removed = Vec::new();
         let mut since = self.shared.unreferenced_since.lock();

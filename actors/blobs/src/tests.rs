@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use verdict_config::Code;
+use verdict_time::CalendarInstant;
 
 use super::*;
 
@@ -64,7 +65,7 @@ fn folders_are_removed_an_hour_after_the_last_reference() {
     let folder = tempfile::tempdir().unwrap();
     let store = BlobStore::open(folder.path()).unwrap();
     let hash = store.stage(&files()).unwrap().hash;
-    let start = Instant::now();
+    let start = CalendarInstant::now();
     let collect = |named: bool, minutes: u64| {
         let referenced = named.then(|| hash.clone()).into_iter().collect();
         let now = start + Duration::from_secs(60 * minutes);
@@ -310,8 +311,8 @@ fn objects_and_parts_are_collected_like_folders() {
     let unnamed = store.put_object(b"unnamed").unwrap();
     let part = "ab".repeat(32);
     fs::create_dir(folder.path().join(format!(".partial-{part}"))).unwrap();
-    let (start, referenced) = (Instant::now(), [named.clone()].into());
-    let collect = |purged_index: u64, last_index: u64, now: Instant| {
+    let (start, referenced) = (CalendarInstant::now(), [named.clone()].into());
+    let collect = |purged_index: u64, last_index: u64, now: CalendarInstant| {
         let span = LogSpan { purged_index, last_index };
         store.collect_garbage(&referenced, span, now).unwrap()
     };

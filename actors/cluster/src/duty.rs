@@ -9,22 +9,32 @@
 //! A duty that fails does not delay the others, and is tried again after its period. A duty of the
 //! leader is fenced by the term: it ends with the term, and what it has proposed by then is not
 //! applied under another leader. So two leaders never act on the same observation.
+//!
+//! The runner records every run. A duty that keeps failing or hangs raises `duty_failing`, so a duty
+//! only has to return its errors.
+
+mod monitor;
 
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 use verdict_actors::Handle;
 use verdict_consensus::{Catalogue, ClusterStatus, Log};
 use verdict_supervision::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
+use verdict_time::CalendarInstant;
 
+use self::monitor::Monitor;
 use crate::{Cluster, ClusterError, Feature};
 
 /// The longest time between two runs of a duty that waits for a change.
 const IDLE_MAX: Duration = Duration::from_secs(10);
+/// The time after which a run hangs, unless its row allows more.
+const RUN_MAX: Duration = Duration::from_secs(60);
 
 /// Time until a duty runs again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,13 +143,47 @@ impl<F> Agent<F> {
 /// A row of a table of duties.
 pub struct DutyRow<F> {
     pub(crate) name: &'static str,
-    child: fn(&Agent<F>, Arc<TreeEntry>) -> ChildSpec,
+    run_max: Option<Duration>,
+    repeat: fn(Agent<F>, Monitor) -> BoxFuture<'static, ()>,
 }
 
-impl<F> DutyRow<F> {
+impl<F: Feature> DutyRow<F> {
+    /// Marks a duty whose runs grow with the data. Such a run hangs only after this many hours.
+    #[must_use]
+    pub const fn lasting_hours(self, hours: u64) -> Self {
+        Self { run_max: Some(Duration::from_hours(hours)), ..self }
+    }
+
+    /// Marks a duty whose run lasts for a whole term or job. It must report its own delays.
+    #[must_use]
+    pub const fn endless(self) -> Self {
+        Self { run_max: None, ..self }
+    }
+
     /// Returns the duty as a child of the supervision tree.
     pub(crate) fn child(&self, agent: &Agent<F>) -> ChildSpec {
-        (self.child)(agent, TreeEntry::new(self.name, "duty"))
+        let entry = TreeEntry::new(self.name, "duty");
+        let monitor =
+            Monitor { name: self.name, run_max: self.run_max, health: entry.track_duty() };
+        let agent = agent.clone();
+        let repeat = self.repeat;
+
+        ChildSpec::task(entry, RestartPolicy::branch(), move |stop| {
+            let leave = agent.leave.clone();
+            let monitor = monitor.clone();
+            let work = repeat(agent.clone(), monitor.clone());
+
+            async move {
+                tokio::select! {
+                    () = stop.cancelled() => {}
+                    () = leave.cancelled() => {}
+                    () = work => {}
+                }
+
+                monitor.stand_by();
+                LoopResult::Ok(())
+            }
+        })
     }
 }
 
@@ -147,7 +191,8 @@ impl<F> DutyRow<F> {
 pub const fn always<D: Duty>() -> DutyRow<D::Feature> {
     DutyRow {
         name: D::NAME,
-        child: |agent, entry| supervise(agent, entry, |agent| repeat_always::<D>(agent)),
+        run_max: Some(RUN_MAX),
+        repeat: |agent, monitor| Box::pin(repeat_always::<D>(agent, monitor)),
     }
 }
 
@@ -155,36 +200,17 @@ pub const fn always<D: Duty>() -> DutyRow<D::Feature> {
 pub const fn leading<D: LeaderDuty>() -> DutyRow<D::Feature> {
     DutyRow {
         name: D::NAME,
-        child: |agent, entry| supervise(agent, entry, |agent| repeat_while_leading::<D>(agent)),
+        run_max: Some(RUN_MAX),
+        repeat: |agent, monitor| Box::pin(repeat_while_leading::<D>(agent, monitor)),
     }
-}
-
-fn supervise<F: Feature, T>(
-    agent: &Agent<F>,
-    entry: Arc<TreeEntry>,
-    repeat: fn(Agent<F>) -> T,
-) -> ChildSpec
-where
-    T: Future<Output = ()> + Send + 'static,
-{
-    let agent = agent.clone();
-    ChildSpec::task(entry, RestartPolicy::branch(), move |stop| {
-        let (leave, work) = (agent.leave.clone(), repeat(agent.clone()));
-        async move {
-            tokio::select! {
-                () = stop.cancelled() => {}
-                () = leave.cancelled() => {}
-                () = work => {}
-            }
-            LoopResult::Ok(())
-        }
-    })
 }
 
 /// The events that end [`Next::Change`].
 struct Changes {
     applied: watch::Receiver<u64>,
     served: watch::Receiver<u64>,
+    /// Steps of the calendar, which end every kind of wait.
+    steps: watch::Receiver<()>,
 }
 
 impl Changes {
@@ -194,11 +220,19 @@ impl Changes {
         let mut served = agent.runtime.watch_revision();
         applied.mark_unchanged();
         served.mark_unchanged();
-        Self { applied, served }
+        Self { applied, served, steps: verdict_time::watch_steps() }
     }
 
     /// Waits until a duty is due.
-    async fn wait(mut self, next: Next, period: Duration) {
+    async fn wait(self, next: Next, period: Duration) {
+        let mut steps = self.steps.clone();
+        tokio::select! {
+            () = self.wait_in_real_time(next, period) => {}
+            Ok(()) = steps.changed() => {}
+        }
+    }
+
+    async fn wait_in_real_time(mut self, next: Next, period: Duration) {
         match next {
             Next::Period => sleep(period).await,
             Next::After(pause) => sleep(pause).await,
@@ -219,12 +253,16 @@ impl Changes {
     }
 }
 
-async fn repeat_always<D: Duty>(agent: Agent<D::Feature>) {
+async fn repeat_always<D: Duty>(agent: Agent<D::Feature>, monitor: Monitor) {
     let mut duty = D::new(&agent);
     loop {
         let changes = Changes::from_now(&agent);
+
+        let run = monitor.begin();
         (agent.before_run)(D::NAME);
-        let next = count_run(D::NAME, duty.run(&agent).await);
+        let result = duty.run(&agent).await;
+        let next = run.end(result);
+
         tokio::select! {
             () = changes.wait(next, D::PERIOD) => {}
             () = duty.woken(&agent) => {}
@@ -232,42 +270,39 @@ async fn repeat_always<D: Duty>(agent: Agent<D::Feature>) {
     }
 }
 
-async fn repeat_while_leading<D: LeaderDuty>(agent: Agent<D::Feature>) {
+async fn repeat_while_leading<D: LeaderDuty>(agent: Agent<D::Feature>, monitor: Monitor) {
     let mut duty = D::new(&agent);
-    let mut leading: Option<(u64, Instant)> = None;
+    let mut leading: Option<(u64, CalendarInstant)> = None;
     loop {
         let changes = Changes::from_now(&agent);
         let log = agent.cluster.cluster().log();
         let term = log.leading_term();
         leading = term.map(|term| match leading {
             Some((known, since)) if known == term => (term, since),
-            _ => (term, Instant::now()),
+            _ => (term, CalendarInstant::now()),
         });
+
         // A new leader applies an entry of its own term, so a follower can wait for a change.
         let is_follower = log.leader().is_some_and(|leader| leader != log.node_id());
         let mut next = if is_follower { Next::Change } else { Next::Period };
         if let (Some((term, since)), Some(status)) = (leading, log.cluster()) {
             let cluster = agent.cluster.in_term(term);
-            let (since, catalogue) = (since.elapsed(), log.catalogue());
-            let leader = Leader { cluster, term, since, catalogue, status };
+            let catalogue = log.catalogue();
+            let leader = Leader { cluster, term, since: since.elapsed(), catalogue, status };
+
+            let run = monitor.begin();
             (agent.before_run)(D::NAME);
             tokio::select! {
-                result = duty.run(&leader) => next = count_run(D::NAME, result),
+                result = duty.run(&leader) => next = run.end(result),
                 () = log.term_ended(term) => {
                     tracing::debug!(duty = D::NAME, term, "a duty ends with the term");
+                    monitor.stand_by();
                 }
             }
+        } else {
+            monitor.stand_by();
         }
+
         changes.wait(next, D::PERIOD).await;
     }
-}
-
-/// Counts a run, and returns when the next one is due.
-fn count_run(name: &'static str, result: DutyResult) -> Next {
-    let outcome = if result.is_ok() { "done" } else { "failed" };
-    metrics::counter!("verdict_duty_runs_total", "duty" => name, "result" => outcome).increment(1);
-    result.unwrap_or_else(|error| {
-        tracing::debug!(duty = name, code = %error.code, %error, "a duty is tried again");
-        Next::Period
-    })
 }

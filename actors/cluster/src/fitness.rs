@@ -13,7 +13,7 @@ mod alerts;
 mod judgement;
 mod watch;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -22,6 +22,7 @@ use verdict_actors::{Cause, Handle, Unfit};
 use verdict_config::TimestampMs;
 use verdict_consensus::{Log, MemberCommand, NAMED_LOSSES_SINCE, PeerChannel};
 use verdict_supervision::clock::{self, CheckedTime};
+use verdict_time::CalendarInstant;
 
 use crate::journals::has_windows;
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
@@ -118,7 +119,7 @@ impl Cluster {
     /// Asks other voters for their time and their health.
     async fn ask_voters(&self, runtime: &Handle, voters: &[u64]) -> Vec<judgement::Witness> {
         let ask = |node_id: u64| async move {
-            let sent = Instant::now();
+            let sent = CalendarInstant::now();
             let TimestampMs(sent_ms) = clock::now();
             let report = self.request_fitness(runtime, node_id, FitnessRequest::Report).await?;
             // After a pause of this process, a late response can come before its timeout.

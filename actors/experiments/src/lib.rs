@@ -18,10 +18,10 @@ pub use handle::Experiments;
 /// The duties and topics of this feature.
 pub const TABLES: Tables<Experiments> = Tables {
     duties: &[
-        always::<homes::DeliverEvents>(),
+        always::<homes::DeliverEvents>().endless(),
         always::<homes::SaveLedger>(),
-        always::<homes::MoveShards>(),
-        always::<homes::MaintainRows>(),
+        always::<homes::MoveShards>().lasting_hours(1),
+        always::<homes::MaintainRows>().lasting_hours(1),
         leading::<duties::checkpoints::WriteCheckpoints>(),
         leading::<duties::allocation::OpenSlices>(),
     ],

@@ -46,6 +46,11 @@ impl Journal {
         self.core().retention().policy.keep_days(flow, self.core().options.days_max)
     }
 
+    /// Applies the policy now, in the background, and not at the next periodic check.
+    pub fn wake_maintenance(&self) {
+        self.core().maintenance.wake();
+    }
+
     /// Sets the policy. Blocking if it has changed.
     ///
     /// # Errors

@@ -1,8 +1,9 @@
 //! The writing of window checkpoints: when one is due, and what must be durable before it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use verdict_config::time::DAY_MS;
+use verdict_time::CalendarInstant;
 use verdict_windows::Scope;
 
 use super::columns::Columns;
@@ -46,7 +47,7 @@ impl JournalCore {
 
     /// Drops ended series, whose values may be of erased units. Returns whether there were any.
     pub fn forget_ended_windows(&self) -> bool {
-        *self.windows.searched.lock() = Instant::now();
+        *self.windows.searched.lock() = CalendarInstant::now();
         let retention = self.retention();
         let in_use = retention.served.iter().filter(|flow| !self.is_quiet(flow));
         let served: Vec<Scope> = in_use.map(|flow| Scope::of_flow(flow)).collect();
@@ -75,7 +76,7 @@ impl JournalCore {
         self.write_checkpoint(&mut self.windows.written.lock())
     }
 
-    fn write_checkpoint(&self, written: &mut (Instant, u64)) -> Result<(), JournalError> {
+    fn write_checkpoint(&self, written: &mut (CalendarInstant, u64)) -> Result<(), JournalError> {
         let Some(snapshot) = self.windows.store.finish_snapshot() else { return Ok(()) };
         let Some(header) = self.windows.pending.lock().take() else { return Ok(()) };
         if self.role != JournalRole::Own {
@@ -97,7 +98,7 @@ impl JournalCore {
         evicted.extend(crc32fast::hash(&evicted).to_le_bytes());
         // Without an intact file, the next start only marks more decisions.
         drop(files::replace_file(&self.folder, EVICTED_FILE, &evicted));
-        *written = (Instant::now(), header.received);
+        *written = (CalendarInstant::now(), header.received);
         let rest =
             Duration::from_secs((bytes.len() / BYTES_PER_REST_S) as u64).min(RECEIVED_INTERVAL);
         *self.windows.rests_until.lock() = (bytes.len() >= LARGE_BYTES).then(|| written.0 + rest);

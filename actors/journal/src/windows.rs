@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use verdict_config::TimestampMs;
+use verdict_time::CalendarInstant;
 use verdict_windows::{Change, Request, Scope, UnitTag, WindowStore};
 
 pub use checkpoint::Loaded;
@@ -51,9 +52,9 @@ pub struct Windows {
     /// The checkpoint that has begun.
     pub pending: Mutex<Option<checkpoint::Header>>,
     /// Time and received batches of the last checkpoint. Locked while one is written.
-    pub written: Mutex<(Instant, u64)>,
+    pub written: Mutex<(CalendarInstant, u64)>,
     /// Time of the last search for ended series.
-    pub searched: Mutex<Instant>,
+    pub searched: Mutex<CalendarInstant>,
     /// Lock for frames of events without a decision, so that each id is stored once.
     pub frame_turn: Mutex<()>,
 }

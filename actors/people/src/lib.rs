@@ -22,10 +22,10 @@ pub const TABLES: Tables<People> = Tables {
     duties: &[
         leading::<cases::intake::KeepCases>(),
         leading::<cases::upkeep::TidyCases>(),
-        leading::<cases::delivery::DeliverResolutions>(),
-        leading::<cases::screening::monitoring::MonitorUnits>(),
+        leading::<cases::delivery::DeliverResolutions>().endless(),
+        leading::<cases::screening::monitoring::MonitorUnits>().lasting_hours(1),
         leading::<cases::screening::alerts::WatchLists>(),
-        leading::<drafts::publication::PublishDrafts>(),
+        leading::<drafts::publication::PublishDrafts>().lasting_hours(1),
     ],
     topics: &[
         row::<cases::events::facts::FactsRequest>(),

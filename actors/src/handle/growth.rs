@@ -1,11 +1,12 @@
 //! The measurement of the runtime's own limits, and the warnings about limits and stores of windows.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use verdict_config::definition::allows_region;
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::ListSize;
 use verdict_supervision::clock;
+use verdict_time::CalendarInstant;
 
 use crate::core::RuntimeCore;
 use crate::limits::{Limit, LimitUse};
@@ -25,7 +26,7 @@ pub(super) fn measure(core: &RuntimeCore) {
     if core.limits.measured.lock().is_some_and(|at| at.elapsed() < MEASURING_INTERVAL) {
         return;
     }
-    *core.limits.measured.lock() = Some(Instant::now());
+    *core.limits.measured.lock() = Some(CalendarInstant::now());
     let record =
         |limit, used: usize, max: usize| core.limits.record(limit, used as u64, max as u64);
     let now = clock::now();
@@ -59,7 +60,7 @@ fn evictions(core: &RuntimeCore) -> Option<String> {
     let text = "windows were evicted before their end, so limits count too little: raise journal.window_keys_max \
             and journal.window_bytes_max, or move a flow to Valkey";
     if has_risen {
-        *risen = Some(Instant::now());
+        *risen = Some(CalendarInstant::now());
     }
     if has_risen && !was_recent {
         tracing::warn!(evicted, "{text}");

@@ -68,7 +68,14 @@ pub(crate) fn retention_child(core: &Arc<RuntimeCore>) -> ChildSpec {
 }
 
 async fn follow_policy(core: Weak<RuntimeCore>) {
+    let mut steps = verdict_time::watch_steps();
+    let mut has_stepped = false;
+
     while let Some(core) = core.upgrade() {
+        if has_stepped {
+            core.journals.owned().iter().for_each(Journal::wake_maintenance);
+        }
+
         let (spawner, mut revision) = (core.spawner.clone(), core.serving.watch_revision());
         revision.mark_unchanged();
         let follow = move || {
@@ -79,7 +86,10 @@ async fn follow_policy(core: Weak<RuntimeCore>) {
         let _ = spawner.spawn_blocking("retention", follow).await;
         // A burst of changes costs one pass.
         tokio::time::sleep(POLICY_INTERVAL / 10).await;
-        drop(tokio::time::timeout(POLICY_INTERVAL, revision.changed()).await);
+        has_stepped = tokio::select! {
+            Ok(()) = steps.changed() => true,
+            _ = tokio::time::timeout(POLICY_INTERVAL, revision.changed()) => false,
+        };
     }
 }
 
@@ -163,11 +173,13 @@ impl Journals<'_> {
             cut.or_else(|| self.core.journals.short_share(&status)),
         );
         let of_growth = super::growth::troubles(self.core);
+        let of_duties = crate::monitoring::duties::troubles(&self.core.tree);
         let troubles = self.core.journals.troubles.lock();
         troubles
             .iter()
             .map(|(alert, text)| ((*alert).to_owned(), text.clone()))
             .chain(of_growth)
+            .chain(of_duties)
             .collect()
     }
 }

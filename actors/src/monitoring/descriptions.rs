@@ -88,6 +88,7 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_log_failed", Unit::Count, "1 once the disk refused a write to the log."),
     ("verdict_node_unfit", Unit::Count, "By cause: 1 while decisions are marked, 2 refused."),
     ("verdict_log_waiting", Unit::Count, "Change sets that wait for the log."),
+    ("verdict_duties_failing", Unit::Count, "Duties that keep failing or hang."),
     ("verdict_member_running", Unit::Count, "1 while a supervised member runs."),
     ("verdict_model_resident_bytes", Unit::Bytes, "Memory of the models that are loaded."),
     ("verdict_publisher_faults", Unit::Count, "Faults of the newest catalogue; 0 when it serves."),

@@ -1,15 +1,16 @@
 //! The supervised task that writes gauges once a second: queues, restarts, journal lag.
 //!
-//! It only reads shared memory and owns nothing that other tasks need.
+//! It also reviews the health of duties. It owns nothing that other tasks need.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use metrics::gauge;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use verdict_consensus::Log;
 use verdict_journal::{Journal, JournalStatus};
 use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry, TreeNode};
+use verdict_time::CalendarInstant;
 
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between warnings about records that are dropped early.
@@ -22,7 +23,7 @@ pub(crate) struct MetricsReporter {
     pub log: Arc<dyn Log>,
     pub tree: Arc<TreeEntry>,
     /// Time of the last warning about records that are dropped early.
-    pub warned: Option<Instant>,
+    pub warned: Option<CalendarInstant>,
 }
 
 impl MetricsReporter {
@@ -38,7 +39,7 @@ impl MetricsReporter {
     fn warn(&mut self, journal: &JournalStatus) {
         let due = self.warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL);
         if let Some(advice) = journal.short_retention().filter(|_| due) {
-            self.warned = Some(Instant::now());
+            self.warned = Some(CalendarInstant::now());
             tracing::warn!(
                 days_held = journal.days_held,
                 retention_days = journal.retention_days,
@@ -49,6 +50,8 @@ impl MetricsReporter {
 
     #[expect(clippy::cast_precision_loss, reason = "gauges are floats")]
     fn write(&mut self) {
+        super::duties::review(&self.tree);
+
         let journal = self.journal.status();
         gauge!("verdict_journal_bytes").set(journal.bytes as f64);
         gauge!("verdict_journal_unsynced_bytes").set(journal.unsynced_bytes as f64);

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use verdict_config::definition::allows_region;
 use verdict_journal::{CompactedSegment, FileKind, Journal, JournalError, JournalFile, is_intact};
+use verdict_time::CalendarInstant;
 
 use crate::journals::{journal_object, stored_files};
 use crate::sweep::Sweep;
@@ -32,7 +33,7 @@ pub struct ArchiveProgress {
 
 /// What the store has of the journal.
 struct Known {
-    listed_at: Instant,
+    listed_at: CalendarInstant,
     files: BTreeMap<String, u64>,
     tables: TableFiles,
     /// The error of each index whose segment gives no tables.
@@ -90,7 +91,7 @@ impl Archiver {
         let mut known = match self.known.take().filter(|it| it.listed_at.elapsed() < LISTING_LIFE) {
             Some(known) => known,
             None => Known {
-                listed_at: Instant::now(),
+                listed_at: CalendarInstant::now(),
                 files: stored_files(&self.store, id)?,
                 tables: TableFiles::load(&self.store, id)?,
                 unreadable: BTreeMap::new(),

@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use verdict_journal::{JournalError, files};
 use verdict_supervision::clock::now;
+use verdict_time::CalendarInstant;
 
 /// The file in the journal's folder, so that a restart does not start the wait again.
 const FILE_NAME: &str = "archive.due";
@@ -22,8 +23,8 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(300);
 pub(crate) struct Sweep {
     /// The objects that the journal listed at the last look.
     listed: BTreeSet<String>,
-    due: BTreeMap<String, Instant>,
-    written: Instant,
+    due: BTreeMap<String, CalendarInstant>,
+    written: CalendarInstant,
 }
 
 impl Sweep {
@@ -32,7 +33,7 @@ impl Sweep {
         let bytes = files::read_if_present(folder, FILE_NAME).ok().flatten().unwrap_or_default();
         let mut due_ms: BTreeMap<String, i64> = serde_json::from_slice(&bytes).unwrap_or_default();
         let written_ms = due_ms.remove(WRITTEN_AT).unwrap_or_else(|| now().0);
-        let written = Instant::now();
+        let written = CalendarInstant::now();
         let with_instant = |(name, at_ms): (String, i64)| {
             let left_ms = at_ms.saturating_sub(written_ms).max(0).unsigned_abs();
             (name, written + Duration::from_millis(left_ms).min(UNKNOWN_WAIT))
@@ -49,14 +50,14 @@ impl Sweep {
         listed: BTreeSet<String>,
         grace: Duration,
     ) -> Result<Vec<String>, JournalError> {
-        let instant = Instant::now();
+        let instant = CalendarInstant::now();
         let with_time = |name: String| {
             let wait = if self.listed.contains(&name) { grace } else { UNKNOWN_WAIT };
             let due = self.due.get(&name).copied().unwrap_or(instant + wait);
             (name, due)
         };
         let unlisted = stored.into_iter().filter(|name| !listed.contains(name));
-        let due: BTreeMap<String, Instant> = unlisted.map(with_time).collect();
+        let due: BTreeMap<String, CalendarInstant> = unlisted.map(with_time).collect();
         let has_waited = due.values().any(|at| *at > self.written);
         if due != self.due || (has_waited && self.written.elapsed() > WRITE_INTERVAL) {
             let now_ms = now().0;

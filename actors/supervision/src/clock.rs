@@ -8,10 +8,12 @@
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use verdict_config::TimestampMs;
+use verdict_time::CalendarInstant;
+pub use verdict_time::system_time;
 
 type Clock = Box<dyn Fn() -> TimestampMs + Send + Sync>;
 
@@ -33,7 +35,7 @@ const READING_MAX: Duration = Duration::from_millis(10);
 #[derive(Debug, Clone, Copy)]
 struct Reading {
     shown: TimestampMs,
-    at: Instant,
+    at: CalendarInstant,
 }
 
 impl Reading {
@@ -41,7 +43,7 @@ impl Reading {
     fn take() -> Self {
         let mut attempts_left = 100;
         loop {
-            let at = Instant::now();
+            let at = CalendarInstant::now();
             let shown = shown();
             attempts_left -= 1;
             if at.elapsed() <= READING_MAX || attempts_left == 0 {
@@ -124,13 +126,6 @@ pub fn system_now() -> TimestampMs {
     TimestampMs(i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX))
 }
 
-/// Returns the system's time with all its digits, for spans that are shorter than a millisecond.
-#[must_use]
-#[allow(clippy::disallowed_methods, reason = "the one place that reads the system's clock")]
-pub fn system_time() -> SystemTime {
-    SystemTime::now()
-}
-
 /// Makes [`now`] read another clock in the whole process. Test programs call it before anything
 /// else runs. Only the first call has an effect; the result is whether this was the first.
 pub fn set_clock(clock: impl Fn() -> TimestampMs + Send + Sync + 'static) -> bool {
@@ -143,7 +138,7 @@ mod tests {
 
     #[test]
     fn a_jump_is_what_the_monotonic_clock_does_not_explain() {
-        let earlier = Reading { shown: TimestampMs(1_000_000), at: Instant::now() };
+        let earlier = Reading { shown: TimestampMs(1_000_000), at: CalendarInstant::now() };
         let jump_ms = |elapsed_s: u64, shown_s: i64| {
             let at = earlier.at + Duration::from_secs(elapsed_s);
             Reading { shown: TimestampMs(1_000_000 + shown_s * 1_000), at }.jump_ms(earlier, 30_000)

@@ -16,6 +16,7 @@
 //! **The supervisor knows nothing of its children's work**, and no actor has a global name, so one
 //! process can run several runtimes.
 
+mod duty_health;
 mod restart;
 mod supervised_loop;
 mod tree;
@@ -30,6 +31,7 @@ use ractor::{
     Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, RpcReplyPort, SupervisionEvent,
 };
 
+pub use duty_health::{DutyError, DutyHealth, DutyProblem, DutyStatus};
 pub use restart::{ExhaustedPolicy, RestartDecision, RestartPolicy, RestartWindow};
 pub use supervised_loop::LoopResult;
 pub use tree::{Gauge, NodeState, TreeEntry, TreeNode};

@@ -2,6 +2,7 @@
 //! trusts.
 
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use tokio::sync::watch;
@@ -9,10 +10,30 @@ use tokio_rustls::rustls::client::verify_server_name;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use tokio_rustls::rustls::time_provider::TimeProvider;
 use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use verdict_config::Code;
+
+/// The clock that checks the cluster's certificates. It is also the one that dates them.
+#[derive(Debug)]
+pub struct TlsClock;
+
+impl TlsClock {
+    /// Returns the present time.
+    #[must_use]
+    pub fn now() -> UnixTime {
+        let elapsed = verdict_time::system_time().duration_since(UNIX_EPOCH);
+        UnixTime::since_unix_epoch(elapsed.unwrap_or_default())
+    }
+}
+
+impl TimeProvider for TlsClock {
+    fn current_time(&self) -> Option<UnixTime> {
+        Some(Self::now())
+    }
+}
 
 /// Returns the name that a node's certificate is valid for.
 #[must_use]
@@ -115,13 +136,13 @@ impl PeerIdentity {
         .allow_unauthenticated()
         .build()
         .map_err(unusable)?;
-        let server = ServerConfig::builder_with_provider(Arc::clone(&provider))
+        let server = ServerConfig::builder_with_details(Arc::clone(&provider), Arc::new(TlsClock))
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
             .with_client_cert_verifier(Arc::clone(&verifier))
             .with_single_cert(chain.clone(), key.clone_key())
             .map_err(unusable)?;
-        let client = ClientConfig::builder_with_provider(provider)
+        let client = ClientConfig::builder_with_details(provider, Arc::new(TlsClock))
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
             .with_root_certificates(trusted)
@@ -139,7 +160,7 @@ impl PeerIdentity {
     /// Returns whether a client with this certificate chain would be accepted now.
     pub(super) fn trusts(&self, chain: &[CertificateDer<'_>]) -> bool {
         chain.split_first().is_some_and(|(leaf, between)| {
-            self.verifier.verify_client_cert(leaf, between, UnixTime::now()).is_ok()
+            self.verifier.verify_client_cert(leaf, between, TlsClock::now()).is_ok()
         })
     }
 
@@ -203,7 +224,8 @@ impl JoiningTls {
     /// # Errors
     /// The bytes are not a certificate.
     pub fn trusting(authorities: &[Vec<u8>]) -> Result<Self, PeerIdentityError> {
-        let client = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let provider = Arc::new(ring::default_provider());
+        let client = ClientConfig::builder_with_details(provider, Arc::new(TlsClock))
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
             .with_root_certificates(roots(authorities)?)

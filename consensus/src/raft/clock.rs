@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use verdict_config::definition::TimeReset;
 use verdict_config::{Code, Fault, FromText, ObjectType, TimestampMs};
+use verdict_time::CalendarInstant;
 
 use super::admission::TRUST_VERSION;
 use super::core::RaftCore;
@@ -101,7 +102,7 @@ enum Trust {
 /// itself may decide at the same time.
 struct ClockDecision {
     /// The monotonic time and the clock's time when the clock became trusted.
-    anchor: (Instant, TimestampMs),
+    anchor: (CalendarInstant, TimestampMs),
     trust: Trust,
     /// The time of the last change of trust.
     since: Instant,
@@ -138,8 +139,11 @@ impl LeaderClock {
         let last_run = options.last_run.filter(|_| version < TRUST_VERSION).map(|at| (at, 0));
         let noted = noted.or(last_run);
         let since = Instant::now();
-        let decision =
-            ClockDecision { anchor: (since, (options.clock)()), trust: Trust::Doubted, since };
+        let decision = ClockDecision {
+            anchor: (CalendarInstant::now(), (options.clock)()),
+            trust: Trust::Doubted,
+            since,
+        };
         Self {
             decision: Mutex::new(decision),
             previous_run: noted,
@@ -295,7 +299,7 @@ impl RaftCore {
         }
         decision.trust = trust;
         if trust != Trust::Doubted {
-            decision.anchor = (now, self.clock.shown(&self.options));
+            decision.anchor = (CalendarInstant::now(), self.clock.shown(&self.options));
         }
         // A former leader leads again at its start. If its clock is in doubt, it sends no
         // heartbeats, so that the others elect another leader.
@@ -406,14 +410,16 @@ impl RaftCore {
 
 /// Checks the clock until it is trusted, and then writes the time to disk at intervals.
 pub(super) async fn monitor(core: Arc<RaftCore>) {
-    let (mut noted, mut logged): (Option<Instant>, Option<Instant>) = (None, None);
+    let mut noted: Option<CalendarInstant> = None;
+    let mut logged: Option<Instant> = None;
+
     while !core.draining.load(Ordering::SeqCst) {
         core.follow_time_reset(&core.shared.applied_catalogue().0);
         core.recheck_clock();
         if core.clock.is_trusted() {
             let due = noted.is_none_or(|at| at.elapsed() >= WRITE_INTERVAL);
             if due && core.clock.decision.lock().trust == Trust::Evident {
-                noted = Some(Instant::now());
+                noted = Some(CalendarInstant::now());
                 let core = Arc::clone(&core);
                 // The log detects a failed disk.
                 drop(tokio::task::spawn_blocking(move || core.write_clock_time()).await);

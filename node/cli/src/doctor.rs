@@ -3,6 +3,7 @@
 //! A finding quotes no text that a person or a request has supplied, because bundles of `admin debug`
 //! have the findings.
 
+mod duties;
 mod machine;
 
 use serde::Serialize;
@@ -150,6 +151,7 @@ pub fn check_node(client: &mut dyn Client) -> Report {
         }
     };
     check_status(&status, &mut report);
+    duties::check_duties(&status.runtime.tree, &mut report);
     let asked_at = now();
     // An older program rejects the parameter.
     let members = call_route(client, MEMBERS.call(&MembersParameters { machine: Some(true) }))

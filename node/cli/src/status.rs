@@ -124,11 +124,14 @@ fn collect_actors<'a>(actor: &'a Actor, path: String, actors: &mut Vec<(String, 
     }
 }
 
-/// Returns a line about an actor that does not run, has restarted, or has a full queue.
+/// Returns a line about an actor that does not run, keeps failing, has restarted, or has a full queue.
 fn describe_problem(path: &str, actor: &Actor) -> Option<String> {
     let mut facts = Vec::new();
     if actor.state != ActorState::Running {
         facts.push(as_text(&actor.state));
+    }
+    if let Some(problem) = actor.duty.as_ref().and_then(|duty| duty.problem) {
+        facts.push(as_text(&problem));
     }
     if actor.restarts > 0 {
         facts.push(format!("restarts {}", actor.restarts));
@@ -152,6 +155,7 @@ mod tests {
             state: ActorState::Running,
             restarts: 0,
             last_panic: None,
+            duty: None,
             queue_depth: Some(1),
             queue_limit: Some(8),
             children,

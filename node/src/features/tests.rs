@@ -56,6 +56,8 @@ async fn a_panic_in_any_duty_is_counted_and_restarts_this_duty_alone() {
     for (duty, name) in branch.children.iter().zip(names) {
         let found = (&*duty.name, duty.restarts, duty.last_panic.as_deref(), duty.state);
         assert_eq!(found, (*name, 1, Some("deliberate"), NodeState::Running));
+        let health = duty.duty.as_ref().unwrap();
+        assert!(health.last_error.is_some(), "the runner has no error of {name}");
         let labels = format!("supervisor=\"cluster\",child=\"{name}\"");
         let samples = recorder.render();
         assert!(samples.contains(&format!("verdict_restarts_total{{{labels}}} 1\n")), "{samples}");

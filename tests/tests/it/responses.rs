@@ -43,7 +43,8 @@ impl Normaliser {
         let numbers = Regex::new(r"([:\[,])-?\d+(\.\d+)?").unwrap();
         let actor = concat!(
             r#"\{"name":"[^"]+","kind":"[a-z]+","state":"[a-z_]+","restarts":N,"last_panic":null,"#,
-            r#""queue_depth":(N|null),"queue_limit":(N|null),"children":\[(ACTOR,?)*\]\}"#,
+            r#""queue_depth":(N|null),"queue_limit":(N|null),"#,
+            r#"("duty":\{"scheduled":.*?,"problem":null\},)?"children":\[(ACTOR,?)*\]\}"#,
         );
         let actor = Regex::new(actor).unwrap();
         Self { replacements: replacements.into(), numbers, actor }

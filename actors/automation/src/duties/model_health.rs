@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::Instant;
 use verdict_actors::Handle;
 use verdict_alerts::{Alert, AlertSeverity};
 use verdict_cluster::ClusterError;
@@ -19,6 +18,7 @@ use verdict_experiments::result::RecommendedAction;
 use verdict_monitoring::ReportScope;
 use verdict_monitoring::report::{LossMeasure, ModelMonitoring, Retraining};
 use verdict_monitoring::triggers::{Situation, TriggerState};
+use verdict_time::CalendarInstant;
 
 use crate::handle::{Agent, Leader};
 use crate::learning::triggers::{self, PREFIX};
@@ -35,7 +35,7 @@ const AVERAGE_PRECISION_SINCE: u16 = 11;
 pub(crate) struct JudgeModels {
     runtime: Handle,
     /// The end and the occasion of the last round.
-    last: Option<(Instant, Occasion)>,
+    last: Option<(CalendarInstant, Occasion)>,
 }
 
 /// The term, the freeze and the triggers. A change of these begins a round at once.
@@ -62,7 +62,7 @@ impl LeaderDuty for JudgeModels {
         if self.last.as_ref().is_none_or(|(at, last)| at.elapsed() >= interval || *last != occasion)
         {
             self.judge_all(leader, &occasion.2).await?;
-            self.last = Some((Instant::now(), occasion));
+            self.last = Some((CalendarInstant::now(), occasion));
         }
         Ok(Next::Period)
     }

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::Instant;
 use verdict_config::TimestampMs;
 use verdict_consensus::audit::{AUDIT_SINCE, AuditCommand, Chain};
 use verdict_consensus::{Limits, Log, ProposeError};
 use verdict_supervision::clock;
+use verdict_time::CalendarInstant;
 
 use super::files::{CHECKED_MAX, complete, entries_before, members};
 use super::{AuditRequest, AuditResponse, REPORT_ACCESSES_MAX, disk_error, on_disk};
@@ -55,8 +55,8 @@ impl Duty for ReportAccesses {
 
 /// Writes, fetches and checks this node's files. On the leader it also maintains the chain.
 pub(crate) struct KeepAudit {
-    expiry_due: Instant,
-    check_due: Instant,
+    expiry_due: CalendarInstant,
+    check_due: CalendarInstant,
     /// The position from which the running check goes on.
     checked: u64,
 }
@@ -67,7 +67,7 @@ impl Duty for KeepAudit {
     const PERIOD: Duration = Duration::from_secs(1);
 
     fn new(_: &Agent) -> Self {
-        Self { expiry_due: Instant::now(), check_due: Instant::now(), checked: 0 }
+        Self { expiry_due: CalendarInstant::now(), check_due: CalendarInstant::now(), checked: 0 }
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
@@ -83,13 +83,13 @@ impl Duty for KeepAudit {
             return Ok(Next::After(Self::PERIOD / 20));
         };
         let written = complete(cluster, &chain, 0..chain.end).await;
-        if Instant::now() >= self.check_due {
+        if CalendarInstant::now() >= self.check_due {
             self.check_page(agent, chain.clone()).await?;
         }
         if leads {
             drop_stored(cluster, &chain).await?;
-            if Instant::now() >= self.expiry_due && chain.first < chain.stored() {
-                self.expiry_due = Instant::now() + MINUTE;
+            if CalendarInstant::now() >= self.expiry_due && chain.first < chain.stored() {
+                self.expiry_due = CalendarInstant::now() + MINUTE;
                 expire(cluster, &chain).await?;
             }
         }
@@ -109,7 +109,7 @@ impl KeepAudit {
         self.checked = to;
         if is_last || fault.is_some() {
             let pause = if fault.is_some() { MINUTE } else { CHECK_INTERVAL };
-            (self.checked, self.check_due) = (0, Instant::now() + pause);
+            (self.checked, self.check_due) = (0, CalendarInstant::now() + pause);
             let advice = "run `verdict admin log --verify`";
             let text = fault.map(|fault| format!("{}: {}; {advice}", fault.file, fault.problem));
             agent.runtime.journals().set_trouble("audit_corrupted", text);

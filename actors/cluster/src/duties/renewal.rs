@@ -1,6 +1,8 @@
 //! Duty of every member: to renew its certificate.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use verdict_time::CalendarInstant;
 
 use crate::duty::{Agent, Duty, DutyResult, Next};
 
@@ -10,7 +12,7 @@ const PAUSE: Duration = Duration::from_secs(3_600);
 /// Renews the certificate that the cluster's own CA has signed.
 #[derive(Default)]
 pub(super) struct RenewCertificate {
-    renewed_at: Option<Instant>,
+    renewed_at: Option<CalendarInstant>,
 }
 
 impl Duty for RenewCertificate {
@@ -26,7 +28,7 @@ impl Duty for RenewCertificate {
         let cluster = &agent.cluster;
         let is_paused = self.renewed_at.is_some_and(|at| at.elapsed() < PAUSE);
         if !cluster.has_provided_certificates() && cluster.renew_if_due(is_paused).await? {
-            self.renewed_at = Some(Instant::now());
+            self.renewed_at = Some(CalendarInstant::now());
         }
         Ok(Next::Period)
     }

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::Instant;
 use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
@@ -21,6 +20,7 @@ use verdict_experiments::design::Design;
 use verdict_experiments::result::ExperimentResult;
 use verdict_experiments::thompson::next_slice;
 use verdict_supervision::clock;
+use verdict_time::CalendarInstant;
 
 use crate::checkpoint::{RunCheckpoint, Stage, name_of};
 use crate::handle::{Agent, Leader};
@@ -33,7 +33,7 @@ const AUTHOR: &str = "duty:allocation";
 pub(crate) struct OpenSlices {
     runtime: Handle,
     /// The last attempt for each experiment.
-    attempts: BTreeMap<String, Instant>,
+    attempts: BTreeMap<String, CalendarInstant>,
 }
 
 impl LeaderDuty for OpenSlices {
@@ -62,7 +62,7 @@ impl LeaderDuty for OpenSlices {
             if self.attempts.get(key).is_some_and(|last| last.elapsed() < pause) {
                 continue;
             }
-            self.attempts.insert(key.clone(), Instant::now());
+            self.attempts.insert(key.clone(), CalendarInstant::now());
             if let Err(error) = self.update(leader, design, every).await {
                 tracing::warn!(experiment = key, code = %error.code, %error, "a slice was not opened");
                 result = Err(error);

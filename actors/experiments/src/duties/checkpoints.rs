@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::Instant;
 use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
@@ -21,6 +20,7 @@ use verdict_consensus::{Checkpoints, Log};
 use verdict_experiments::coverage::{Coverage, LossKind};
 use verdict_experiments::design::Design;
 use verdict_supervision::clock;
+use verdict_time::CalendarInstant;
 
 use crate::checkpoint::{PREFIX, RunCheckpoint, Stage, keeps_rows, name_of};
 use crate::handle::{Agent, Leader};
@@ -47,9 +47,9 @@ struct Schedule {
     /// Time at which this node first saw the design as the leader.
     seen_at: TimestampMs,
     /// The last attempt.
-    probed: Option<Instant>,
+    probed: Option<CalendarInstant>,
     /// The last regular attempt that succeeded with the data of all members.
-    completed: Option<Instant>,
+    completed: Option<CalendarInstant>,
 }
 
 impl LeaderDuty for WriteCheckpoints {
@@ -123,7 +123,7 @@ impl WriteCheckpoints {
     }
 }
 
-fn has_passed(since: Option<Instant>, time: Duration) -> bool {
+fn has_passed(since: Option<CalendarInstant>, time: Duration) -> bool {
     since.is_none_or(|since| since.elapsed() >= time)
 }
 
@@ -156,7 +156,7 @@ impl Schedule {
             Ok::<_, ClusterError>(is_complete)
         };
         let written = writing.await;
-        self.probed = Some(Instant::now());
+        self.probed = Some(CalendarInstant::now());
         match &written {
             Ok(true) if is_regular => self.completed = self.probed,
             Err(error) if !error.retryable => {

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use verdict_config::error_messages::{plain_io_error, plain_library_error};
+use verdict_time::CalendarInstant;
 use verdict_windows::{OwnSeries, Snapshot, StoreOptions, WindowStore};
 
 use super::{Position, Windows};
@@ -93,7 +94,7 @@ impl Windows {
         let (store, from, _) =
             kept.unwrap_or_else(|| (WindowStore::new(options, epochs.current), (0, 0), None));
         store.set_shared(key.is_some_and(|key| key.is_shared));
-        let (pending, written) = (Mutex::new(None), Mutex::new((Instant::now(), 0)));
+        let (pending, written) = (Mutex::new(None), Mutex::new((CalendarInstant::now(), 0)));
         let (checkpointed, frame_turn) = (from.0.into(), Mutex::new(()));
         let windows = Self {
             store,
@@ -103,7 +104,7 @@ impl Windows {
             counted_from: 0,
             pending,
             written,
-            searched: Mutex::new(Instant::now()),
+            searched: Mutex::new(CalendarInstant::now()),
             frame_turn,
         };
         Ok(Loaded { windows, from, damage })

@@ -17,6 +17,7 @@ use verdict_config::time::HOUR_MS;
 use verdict_experiments::event::UnitId;
 use verdict_journal::{DecisionId, Journal};
 use verdict_supervision::clock;
+use verdict_time::CalendarInstant;
 
 use super::intake::{OPEN_BYTES_MAX, check_room, look_up};
 use super::{compute, events};
@@ -49,8 +50,8 @@ pub(crate) struct TidyCases {
     runtime: Handle,
     /// The term, the number of erasures and the number of journals that the book has followed.
     erased: Option<(u64, u64, usize)>,
-    alert_at: Instant,
-    expire_at: Instant,
+    alert_at: CalendarInstant,
+    expire_at: CalendarInstant,
     /// The old cases that still had a record in this pass, as under a hold.
     kept: usize,
 }
@@ -61,7 +62,7 @@ impl LeaderDuty for TidyCases {
     const PERIOD: Duration = Duration::from_millis(500);
 
     fn new(agent: &Agent) -> Self {
-        let (runtime, now) = (agent.runtime.clone(), Instant::now());
+        let (runtime, now) = (agent.runtime.clone(), CalendarInstant::now());
         Self { runtime, erased: None, alert_at: now, expire_at: now, kept: 0 }
     }
 
@@ -80,11 +81,11 @@ impl LeaderDuty for TidyCases {
         if bytes > KEPT_BYTES_MAX {
             cluster.change_book(drop_oldest).await?;
         }
-        if self.alert_at <= Instant::now() {
+        if self.alert_at <= CalendarInstant::now() {
             set_alerts(cluster).await?;
-            self.alert_at = Instant::now() + ALERT_INTERVAL;
+            self.alert_at = CalendarInstant::now() + ALERT_INTERVAL;
         }
-        if self.expire_at <= Instant::now() {
+        if self.expire_at <= CalendarInstant::now() {
             self.expire(cluster).await?;
         }
         Ok(Next::Period)
@@ -165,7 +166,7 @@ impl TidyCases {
         });
         let (mut expiring, spent) = finding.await?;
         let is_last = expiring.len() < EXPIRING_MAX;
-        self.expire_at = Instant::now() + EXPIRY_INTERVAL.max(spent * EXPIRY_PAUSE_FACTOR);
+        self.expire_at = CalendarInstant::now() + EXPIRY_INTERVAL.max(spent * EXPIRY_PAUSE_FACTOR);
         self.kept = 0;
         if expiring.is_empty() {
             return Ok(());
@@ -185,7 +186,7 @@ impl TidyCases {
             );
         }
         if !is_last {
-            (self.kept, self.expire_at) = (kept + count - expiring.len(), Instant::now());
+            (self.kept, self.expire_at) = (kept + count - expiring.len(), CalendarInstant::now());
         }
         Ok(())
     }

@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
 use verdict_actors::Handle;
 use verdict_actors::journals::JOURNALS_SINCE;
 use verdict_api::{BackupCheck, BackupJob, BackupList, BackupRequest, StoredBackup};
@@ -15,6 +14,7 @@ use verdict_cluster::topic::{OlderForm, Senders, Topic};
 use verdict_config::Code;
 use verdict_consensus::Log;
 use verdict_supervision::clock::now;
+use verdict_time::CalendarInstant;
 
 use super::making::{look, make};
 use super::newest::{Found, age_at};
@@ -161,9 +161,9 @@ fn is_verification_due(cluster: &Records) -> bool {
 pub(crate) struct RunBackups {
     runtime: Handle,
     /// When it last tried a scheduled backup, and a scheduled verification.
-    tried: [Option<Instant>; 2],
+    tried: [Option<CalendarInstant>; 2],
     /// When its last job ended.
-    ended: Option<Instant>,
+    ended: Option<CalendarInstant>,
 }
 
 impl RunBackups {
@@ -190,7 +190,7 @@ impl RunBackups {
             if tried.is_some_and(|at| at.elapsed() < pause) || !is_due() {
                 continue;
             }
-            *tried = Some(Instant::now());
+            *tried = Some(CalendarInstant::now());
             // With a store that fails, the job fails too and says why.
             let _ = look(cluster).await;
             if is_due() {
@@ -290,7 +290,7 @@ impl LeaderDuty for RunBackups {
                 ending.1.error = Some(error.to_string());
             }
         }
-        self.ended = Some(Instant::now());
+        self.ended = Some(CalendarInstant::now());
         Ok(Next::Period)
     }
 }
@@ -306,16 +306,16 @@ impl Drop for Ending<'_> {
 
 /// Duty of every member: the metric of the last backup's age. The leader also raises the alerts.
 pub(crate) struct WatchBackups {
-    started: Instant,
-    looked: Option<Instant>,
+    started: CalendarInstant,
+    looked: Option<CalendarInstant>,
     /// Since when a verification has been due.
-    due_since: Option<Instant>,
+    due_since: Option<CalendarInstant>,
 }
 
 impl WatchBackups {
     /// Describes a verification that has failed, or is late by another interval.
     fn verification_trouble(&mut self, cluster: &Records, found: &Found) -> Option<String> {
-        let since = self.due_since.unwrap_or_else(Instant::now);
+        let since = self.due_since.unwrap_or_else(CalendarInstant::now);
         self.due_since = is_verification_due(cluster).then_some(since);
         if let Some(Verification { backup, fault: Some(fault), .. }) = &found.verification {
             let advice = "run `verdict backup`, and then `verdict backup --verify`";
@@ -335,7 +335,7 @@ impl Duty for WatchBackups {
     const PERIOD: Duration = Duration::from_secs(1);
 
     fn new(_: &Agent) -> Self {
-        Self { started: Instant::now(), looked: None, due_since: None }
+        Self { started: CalendarInstant::now(), looked: None, due_since: None }
     }
 
     async fn run(&mut self, Agent { cluster, runtime, .. }: &Agent) -> DutyResult {
@@ -345,7 +345,7 @@ impl Duty for WatchBackups {
         let interval = Duration::from_secs(seconds);
         let pause = if interval.is_zero() { LOOK_INTERVAL } else { interval.min(LOOK_INTERVAL) };
         if has_store && self.looked.is_none_or(|at| at.elapsed() >= pause) {
-            self.looked = Some(Instant::now());
+            self.looked = Some(CalendarInstant::now());
             // Without the store, the known backup goes on ageing.
             let _ = look(cluster).await;
         }

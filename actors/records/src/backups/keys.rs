@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::time::Instant;
 use verdict_actors::Handle;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_journal::{ErasureNote, erase_in_folder};
 use verdict_supervision::clock::now;
+use verdict_time::CalendarInstant;
 
 use super::newest::age_at;
 use super::notes::{FOLDER, StoredNote};
@@ -34,8 +34,8 @@ struct Applied {
 pub(crate) struct EraseKeys {
     runtime: Handle,
     applied: Applied,
-    woken: Option<Instant>,
-    looked: Option<Instant>,
+    woken: Option<CalendarInstant>,
+    looked: Option<CalendarInstant>,
 }
 
 impl LeaderDuty for EraseKeys {
@@ -55,15 +55,16 @@ impl LeaderDuty for EraseKeys {
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let (cluster, backups) = (leader.cluster.clone(), &leader.cluster.backups);
         if backups.must_erase.swap(false, Ordering::SeqCst) {
-            self.woken = Some(Instant::now());
+            self.woken = Some(CalendarInstant::now());
         }
-        let is_recent = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < LOOK_INTERVAL);
+        let is_recent =
+            |at: Option<CalendarInstant>| at.is_some_and(|at| at.elapsed() < LOOK_INTERVAL);
         if backups.places.is_none() || (is_recent(self.looked) && !is_recent(self.woken)) {
             return Ok(Next::Period);
         }
         let before = std::mem::take(&mut self.applied);
         let applied = blocking(move || apply_notes(&cluster.backups, before)).await;
-        self.looked = Some(Instant::now());
+        self.looked = Some(CalendarInstant::now());
         let failure = applied.map(|applied| self.applied = applied).err();
         let text = failure.map(|error| format!("backups may have keys of erased units: {error}"));
         self.runtime.journals().set_trouble("backup_keys_unerased", text);

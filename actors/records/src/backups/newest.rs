@@ -3,10 +3,11 @@
 //! A date may come from a wrong clock, and so may the present. So the node also counts the age of a
 //! backup on the monotonic clock.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use verdict_config::TimestampMs;
 use verdict_supervision::clock::now;
+use verdict_time::CalendarInstant;
 
 use super::places::time_of;
 use super::verified::Verification;
@@ -25,14 +26,14 @@ pub(crate) fn age_at(date: TimestampMs, present: TimestampMs) -> Option<Duration
 pub(crate) struct Newest {
     pub id: String,
     /// When this node first saw it.
-    pub seen: Instant,
+    pub seen: CalendarInstant,
     age_when_seen: Option<Duration>,
 }
 
 impl Newest {
     pub fn new(id: &str, present: TimestampMs) -> Self {
         let age_when_seen = time_of(id).and_then(|date| age_at(date, present));
-        Self { id: id.to_owned(), seen: Instant::now(), age_when_seen }
+        Self { id: id.to_owned(), seen: CalendarInstant::now(), age_when_seen }
     }
 
     /// Returns its age. It is unknown if this node has only seen its date in the future.

@@ -1,12 +1,13 @@
 //! The duty that compares every file of this node's journals and copies with its checksums, slowly.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use verdict_actors::RuntimeError;
 use verdict_actors::journals::{Copies, CopyInfo};
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_journal::{CopyFolder, Journal, JournalId, JournalPart};
+use verdict_time::CalendarInstant;
 
 use super::blocking;
 use crate::handle::Agent;
@@ -31,7 +32,7 @@ struct Round {
     tasks: Vec<Task>,
     bytes: u64,
     /// The earliest start of the next round.
-    next_at: Instant,
+    next_at: CalendarInstant,
 }
 
 pub(crate) struct Scrub {
@@ -54,7 +55,7 @@ impl Duty for Scrub {
         let step = blocking(move || {
             let (mut kept, mut bytes) = (BTreeMap::new(), 0);
             let mut advance = |key: (JournalId, bool), list: &dyn Fn() -> Vec<Task>| {
-                let new = || Round { tasks: Vec::new(), bytes: 0, next_at: Instant::now() };
+                let new = || Round { tasks: Vec::new(), bytes: 0, next_at: CalendarInstant::now() };
                 let mut round = rounds.remove(&key).unwrap_or_else(new);
                 bytes += round.advance(&copies, list);
                 kept.insert(key, round);
@@ -83,7 +84,7 @@ fn tasks_of(copies: &Copies, copy: &CopyInfo) -> Vec<Task> {
 impl Round {
     /// Does the next check, if one is due. Returns the bytes that it counts for. Blocking.
     fn advance(&mut self, copies: &Copies, list: &dyn Fn() -> Vec<Task>) -> u64 {
-        if self.tasks.is_empty() && self.next_at <= Instant::now() {
+        if self.tasks.is_empty() && self.next_at <= CalendarInstant::now() {
             (self.tasks, self.bytes) = (list(), 0);
         }
         let checked = match self.tasks.pop() {
@@ -97,7 +98,7 @@ impl Round {
         });
         self.bytes += bytes;
         let rest = Duration::from_secs(self.bytes / BYTES_PER_SECOND_OF_REST);
-        self.next_at = Instant::now() + rest.clamp(REST_MIN, REST_MAX);
+        self.next_at = CalendarInstant::now() + rest.clamp(REST_MIN, REST_MAX);
         metrics::counter!("verdict_journal_scrubbed_bytes_total").increment(bytes);
         bytes.max(FILE_BYTES_MIN)
     }

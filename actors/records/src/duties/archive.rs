@@ -9,6 +9,7 @@ use verdict_config::Code;
 use verdict_journal::JournalId;
 use verdict_store::{ArchiveProgress, Archiver, StoreError};
 use verdict_supervision::spawn;
+use verdict_time::CalendarInstant;
 
 use crate::backups::shared::blocking;
 use crate::followers::ARCHIVE;
@@ -27,7 +28,7 @@ const FAILURES_ALERTED: u32 = 3;
 struct Archived {
     archiver: Archiver,
     /// The version of the journal's files at the last pass that succeeded, and its time.
-    passed: Option<(u64, Instant)>,
+    passed: Option<(u64, CalendarInstant)>,
     progress: ArchiveProgress,
 }
 
@@ -45,7 +46,7 @@ impl Archived {
         if !is_current || self.progress.has_more {
             self.passed = None;
             self.progress = self.archiver.run_pass(region)?;
-            self.passed = Some((version, Instant::now()));
+            self.passed = Some((version, CalendarInstant::now()));
         }
         Ok(())
     }

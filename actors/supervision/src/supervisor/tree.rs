@@ -3,11 +3,13 @@
 //! Entries are shared memory that actors write. Listing the tree sends no message, and works while
 //! an actor hangs.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use serde::Serialize;
+
+use super::duty_health::{DutyHealth, DutyStatus};
 
 /// State of a member of the tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -60,6 +62,8 @@ pub struct TreeNode {
     pub queue_depth: Option<u64>,
     /// Maximum jobs in its queue.
     pub queue_limit: Option<u64>,
+    /// Its health, if it is a duty.
+    pub duty: Option<DutyStatus>,
     /// Members below it, in order of start.
     pub children: Vec<TreeNode>,
 }
@@ -142,6 +146,7 @@ pub struct TreeEntry {
     restarts: AtomicU64,
     last_panic: Mutex<Option<String>>,
     gauge: Option<Arc<dyn Gauge>>,
+    duty: OnceLock<Arc<Mutex<DutyHealth>>>,
     children: Mutex<Vec<Arc<TreeEntry>>>,
 }
 
@@ -172,6 +177,7 @@ impl TreeEntry {
             restarts: AtomicU64::new(0),
             last_panic: Mutex::new(None),
             gauge,
+            duty: OnceLock::new(),
             children: Mutex::new(Vec::new()),
         })
     }
@@ -207,6 +213,23 @@ impl TreeEntry {
         *self.last_panic.lock() = Some(text.chars().take(512).collect());
     }
 
+    /// Makes the member a duty, and returns its health. The health outlasts restarts.
+    #[must_use]
+    pub fn track_duty(&self) -> Arc<Mutex<DutyHealth>> {
+        Arc::clone(self.duty.get_or_init(Arc::default))
+    }
+
+    /// Visits the name and the health of each duty in this part of the tree.
+    pub fn for_each_duty(&self, visit: &mut dyn FnMut(&str, &mut DutyHealth)) {
+        if let Some(health) = self.duty.get() {
+            visit(&self.name, &mut health.lock());
+        }
+
+        for child in self.children.lock().iter() {
+            child.for_each_duty(visit);
+        }
+    }
+
     /// Counts a restart.
     pub fn record_restart(&self) {
         self.restarts.fetch_add(1, Ordering::Relaxed);
@@ -223,6 +246,7 @@ impl TreeEntry {
             state: NodeState::from_number(self.state.load(Ordering::Relaxed)),
             restarts: self.restarts.load(Ordering::Relaxed),
             last_panic: self.last_panic.lock().clone(),
+            duty: self.duty.get().map(|health| health.lock().status().clone()),
             queue_depth: gauge.map(|(depth, _)| depth),
             queue_limit: gauge.map(|(_, limit)| limit),
             children: children.iter().map(|child| child.snapshot()).collect(),

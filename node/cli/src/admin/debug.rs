@@ -28,7 +28,7 @@ Example: verdict admin debug --config node.toml --out debug.tar";
 const LEFT_OUT: &str = "(left out)";
 
 /// The fields whose texts stay, by their names. A text of any other field is left out.
-const PLAIN_FIELDS: [&str; 40] = [
+const PLAIN_FIELDS: [&str; 42] = [
     "address",
     "admin_address",
     "at",
@@ -46,6 +46,7 @@ const PLAIN_FIELDS: [&str; 40] = [
     "id",
     "issues",
     "kind",
+    "last_success_at",
     "level",
     "model",
     "models",
@@ -58,6 +59,7 @@ const PLAIN_FIELDS: [&str; 40] = [
     "peer_address",
     "peer_advertise",
     "peers",
+    "problem",
     "region",
     "resolved_at",
     "role",

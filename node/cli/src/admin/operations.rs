@@ -2,8 +2,8 @@
 
 use verdict_admin::{Request, ResetTimeRequest};
 use verdict_api::{
-    Actor, ActorState, BlobDistribution, ClockStatus, DrainDryRun, LogLevelDryRun, NodeStatus,
-    RejectionReport, TimeResetResponse,
+    Actor, ActorState, BlobDistribution, ClockStatus, DrainDryRun, DutyStatus, LogLevelDryRun,
+    NodeStatus, RejectionReport, TimeResetResponse,
 };
 
 use super::changes;
@@ -218,12 +218,29 @@ fn draw_tree(actor: &Actor, lead: &str, below: &str, output: &Output) {
         None => String::new(),
     };
     let (name, state) = (&actor.name, output.styled(style, &as_text(&actor.state)));
-    output.print(format!("{lead}{name} {state}{queue}{restarts}{panic}"));
+    let duty = actor.duty.as_ref().map(|duty| describe_duty(duty, output)).unwrap_or_default();
+    output.print(format!("{lead}{name} {state}{queue}{restarts}{panic}{duty}"));
     for (position, child) in actor.children.iter().enumerate() {
         let last = position + 1 == actor.children.len();
         let (branch, trunk) = if last { ("└─ ", "   ") } else { ("├─ ", "│  ") };
         draw_tree(child, &format!("{below}{branch}"), &format!("{below}{trunk}"), output);
     }
+}
+
+fn describe_duty(duty: &DutyStatus, output: &Output) -> String {
+    let mut text = String::new();
+
+    if let Some(problem) = duty.problem {
+        text += &output.styled(BAD, &format!("  {}", as_text(&problem)));
+    }
+    if let Some(at) = duty.last_success_at {
+        text += &format!("  last success {at}");
+    }
+    if let Some(error) = &duty.last_error {
+        text += &format!("  last error {}: {} {}", error.at, error.code, error.detail);
+    }
+
+    text
 }
 
 /// Shows the rejected admin requests.

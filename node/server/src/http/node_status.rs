@@ -17,7 +17,7 @@ use verdict_consensus::{
 };
 use verdict_inference::InferenceStatus;
 use verdict_journal::JournalStatus;
-use verdict_supervision::supervisor::{NodeState, TreeNode};
+use verdict_supervision::supervisor::{DutyProblem, DutyStatus, NodeState, TreeNode};
 
 use super::Services;
 
@@ -167,8 +167,17 @@ fn runtime_status(status: RuntimeStatus) -> api::RuntimeStatus {
 
 /// Returns a part of the supervision tree.
 pub(super) fn actor(node: TreeNode) -> api::Actor {
-    let TreeNode { name, kind, state, restarts, last_panic, queue_depth, queue_limit, children } =
-        node;
+    let TreeNode {
+        name,
+        kind,
+        state,
+        restarts,
+        last_panic,
+        queue_depth,
+        queue_limit,
+        duty,
+        children,
+    } = node;
     api::Actor {
         name,
         kind: kind.to_owned(),
@@ -182,7 +191,24 @@ pub(super) fn actor(node: TreeNode) -> api::Actor {
         last_panic,
         queue_depth,
         queue_limit,
+        duty: duty.map(duty_status),
         children: children.into_iter().map(actor).collect(),
+    }
+}
+
+fn duty_status(status: DutyStatus) -> api::DutyStatus {
+    api::DutyStatus {
+        scheduled: status.scheduled,
+        last_success_at: status.last_success_at,
+        last_error: status.last_error.map(|error| api::DutyError {
+            at: error.at,
+            code: error.code.to_string(),
+            detail: error.detail,
+        }),
+        problem: status.problem.map(|problem| match problem {
+            DutyProblem::Failing => api::DutyProblem::Failing,
+            DutyProblem::Hanging => api::DutyProblem::Hanging,
+        }),
     }
 }
 

@@ -1,0 +1,68 @@
+//! The health of duties, as an operator sees it.
+
+use std::time::{Duration, Instant};
+
+use serde_json::Value as Json;
+use verdict_test_support::{TIMEOUT, until_blocking};
+
+use crate::cluster::harness::Cluster;
+
+/// Returns the subjects of the alerts with a name.
+fn subjects(alerts: &Json, name: &str) -> Vec<String> {
+    let named = alerts.as_array().unwrap().iter().filter(|alert| alert["name"] == name);
+    named.map(|alert| alert["subject"].as_str().unwrap().to_owned()).collect()
+}
+
+fn run(cluster: &Cluster, node: usize, words: &[&str]) -> String {
+    let mut command = cluster.program.command();
+    command.args(words).env("VERDICT_URL", &cluster.nodes[node].http);
+    let output = command.env("VERDICT_API_KEY", &cluster.key).output().unwrap();
+
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn a_failing_duty_raises_one_alert_and_a_lost_leader_raises_none() {
+    let cluster = Cluster::up(3, &[]);
+    let leader = cluster.leader(0);
+    let place = (leader + 1) % 3;
+    let node = &cluster.nodes[place];
+    let alerts = || cluster.get(place, "/v1/alerts", 0).unwrap().body;
+    cluster.nodes[leader].kill();
+
+    // A file in place of the folder makes writes fail, also for root.
+    let audit = node.dir.join("data/audit");
+    let aside = node.dir.join("audit-aside");
+    until_blocking("the audit's folder", || audit.is_dir());
+    until_blocking("the audit's first success", || {
+        let actors = run(&cluster, place, &["admin", "actors"]);
+        actors.contains(" audit running  last success")
+    });
+    std::fs::rename(&audit, &aside).unwrap();
+    std::fs::write(&audit, "").unwrap();
+    cluster.set_flag(place, "after-the-damage", "on");
+
+    // The product itself waits for a minute.
+    let deadline = Instant::now() + 3 * TIMEOUT;
+    while ["duty_failing", "voter_down"]
+        .iter()
+        .any(|name| subjects(&alerts()["alerts"], name).is_empty())
+    {
+        assert!(Instant::now() < deadline, "{}", run(&cluster, place, &["admin", "actors"]));
+        std::thread::sleep(Duration::from_millis(500));
+    }
+
+    let expected = [format!("node/{}/audit", node.id)];
+    assert_eq!(subjects(&alerts()["alerts"], "duty_failing"), expected);
+    let doctor = run(&cluster, place, &["doctor", "--json"]);
+    assert!(doctor.contains("; it last succeeded at"), "{doctor}");
+    let actors = run(&cluster, place, &["admin", "actors"]);
+    assert!(actors.contains(" audit running  failing"), "{actors}");
+
+    std::fs::remove_file(&audit).unwrap();
+    std::fs::rename(&aside, &audit).unwrap();
+    until_blocking("the recovery", || subjects(&alerts()["alerts"], "duty_failing").is_empty());
+
+    assert_eq!(subjects(&alerts()["resolved"], "duty_failing"), expected);
+    assert_eq!(node.log().matches("a duty keeps failing").count(), 1);
+}
