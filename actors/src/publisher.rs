@@ -39,6 +39,7 @@ use verdict_time::CalendarInstant;
 use crate::readiness::Staging;
 use crate::recording::Recording;
 use crate::serving::{FINDINGS_MAX, PublisherStatus, Serving, ServingState};
+use crate::windows::exact::ExactWindows;
 use crate::windows::filling::Filling;
 
 /// Interval between garbage collections of the blob store.
@@ -67,6 +68,8 @@ pub struct Publisher {
     pub staging: Staging,
     /// The filling of new windows.
     pub(crate) filling: Arc<Filling>,
+    /// The homes of exact windows.
+    pub(crate) exact: Arc<ExactWindows>,
     /// The journal, which stores each flow before it is served.
     pub(crate) recording: Recording,
     /// The log. Its range limits garbage collection.
@@ -257,6 +260,7 @@ impl Publisher {
         self.filling.observe(&state);
         // A change of flags alone stores nothing and has no findings.
         if !Arc::ptr_eq(&state.flows, &before.flows) {
+            self.activate_exact_windows(&state, &before, &status);
             self.recording.store_flows(&state);
             let findings = first_findings(&state);
             log_findings(&findings, &status.findings);
@@ -278,6 +282,27 @@ impl Publisher {
             "a catalogue is served"
         );
         self.serving.set_status(status);
+    }
+
+    /// Waits for the homes, if a state has the first exact window.
+    fn activate_exact_windows(
+        &self,
+        state: &ServingState,
+        before: &ServingState,
+        status: &PublisherStatus,
+    ) {
+        let mut windows = state.flows.values().flat_map(|served| served.flow.windows());
+        if !windows.any(|read| read.exact) {
+            return;
+        }
+
+        // The node is ready while it waits.
+        self.serving.set_status(PublisherStatus { faults: Vec::new(), ..status.clone() });
+        let waiting = Instant::now();
+        self.exact.activate(|| {
+            let newest = Arc::clone(&self.catalogue.borrow());
+            is_urgent(&newest, before.revision, waiting.elapsed())
+        });
     }
 
     /// Records a panic as a fault, so that the same catalogue is not retried at once.

@@ -238,6 +238,10 @@ impl Runtime {
             workers: workers_or_cores(options.rules_workers),
             jobs_max: options.rules_queue_max.max(1),
         });
+        let is_alone = options.log.members().members.len() <= 1;
+        let exact =
+            ExactWindows::new(options.node_id.into(), is_alone, &options.windows, spawner.clone());
+        let exact = Arc::new(exact);
         let staging = Staging::default();
         let publisher = Publisher {
             staging: staging.clone(),
@@ -246,6 +250,7 @@ impl Runtime {
             inference: inference.clone(),
             blobs: blobs.clone(),
             filling: Arc::clone(&filling),
+            exact: Arc::clone(&exact),
             recording: Recording { journal: journal.clone() },
             node_id: options.node_id.into(),
             region: options.region.clone().unwrap_or_default(),
@@ -271,9 +276,6 @@ impl Runtime {
         children.extend(valkey.as_ref().map(|valkey| valkey.child()));
         let root =
             Supervisor::start_root(Arc::clone(&tree), children).await.map_err(StartError::Tree)?;
-        let is_alone = options.log.members().members.len() <= 1;
-        let exact =
-            ExactWindows::new(options.node_id.into(), is_alone, &options.windows, spawner.clone());
         let shared = SharedCore {
             sources,
             changed_entries: Default::default(),
@@ -282,7 +284,7 @@ impl Runtime {
             journals,
             copying: Copying::new(options.copy, options.wait_for_copy),
             is_misplaced: false.into(),
-            exact: Arc::new(exact),
+            exact,
             options: CoreOptions {
                 node_id: options.node_id,
                 region: options.region,

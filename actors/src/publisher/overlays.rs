@@ -84,6 +84,9 @@ impl Publisher {
             let warmed = self.inference.warm(hash);
             warmed.map_err(|error| format!("model {hash} cannot be loaded: {error}"))?;
         }
+        if served.flow.windows().iter().any(|read| read.exact) {
+            self.exact.activate(|| false);
+        }
         // No revision of the history has this flow, so only the journal can replay its decisions.
         self.recording.store_flows(&overlay.state);
         served.lease.get().ok_or("the journal cannot store its flow: check the disk")?;

@@ -3,6 +3,7 @@
 //! The protocol is pure, and [`verdict_windows::exact`] describes it. This module adds the locks, the
 //! clock and the journal. The cluster carries the messages.
 
+mod activation;
 mod home;
 mod messages;
 mod tickets;
@@ -73,6 +74,7 @@ pub struct ExactWindows {
     /// The time at which this node becomes a home again, if a removal was announced and fails.
     vacant_until: Mutex<Option<Instant>>,
     transport: OnceLock<Arc<dyn HomeTransport>>,
+    activation: activation::Activation,
     requests: Arc<Semaphore>,
     spawner: Spawner,
     runtime: tokio::runtime::Handle,
@@ -108,6 +110,7 @@ impl ExactWindows {
             home: Mutex::new(home),
             vacant_until: Mutex::new(None),
             transport: OnceLock::new(),
+            activation: activation::Activation::default(),
             requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
             spawner,
             runtime: tokio::runtime::Handle::current(),
@@ -180,6 +183,11 @@ impl ExactWindows {
     /// Returns whether no move of homes and no confirmation by a live member is in progress.
     pub fn is_steady(&self) -> bool {
         self.router.lock().is_steady(self.now_ms())
+    }
+
+    /// Returns whether a new choice of homes waits for another round of claims.
+    pub fn has_proposal(&self) -> bool {
+        self.router.lock().has_proposal()
     }
 
     /// Returns whether this node has moved its homes: it is steady, and no live member reserves here.

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use verdict_compiler::ServingState;
@@ -29,6 +30,8 @@ use departures::DepartureFile;
 
 /// The longest wait of a removal for the member's last counts.
 const LAST_COUNTS_WAIT_MAX: Duration = Duration::from_secs(2);
+/// The time after the last activity for which heartbeats keep their full rate.
+const ACTIVE_TIME: Duration = Duration::from_secs(5);
 
 /// Another member.
 #[derive(Debug, Clone)]
@@ -96,6 +99,8 @@ pub struct WindowPeers {
     /// Whether there is no other member, and no removed one.
     is_alone: AtomicBool,
     recorded: Notify,
+    /// The time of [`Self::now`] from which the exchange is idle.
+    active_until: Mutex<Duration>,
     first_decisions: OnceLock<Arc<dyn FirstDecisions>>,
     /// The window values that the newest decisions of all members have read.
     pub readings: Readings,
@@ -119,6 +124,7 @@ impl WindowPeers {
             is_alone: AtomicBool::new(departures.list.load().is_empty()),
             departures,
             recorded: Notify::new(),
+            active_until: Mutex::default(),
             first_decisions: OnceLock::new(),
             readings: Readings::default(),
         }
@@ -225,6 +231,22 @@ impl WindowPeers {
         if !self.is_alone() {
             self.recorded.notify_waiters();
         }
+    }
+
+    /// Records that members need a low lag now, and wakes their requests if the exchange was idle.
+    pub fn note_activity(&self) {
+        let now = self.now();
+        let idle_since = std::mem::replace(&mut *self.active_until.lock(), now + ACTIVE_TIME);
+
+        if idle_since <= now {
+            self.recorded.notify_waiters();
+        }
+    }
+
+    /// Returns whether the last activity is so old that this node may send heartbeats slowly.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        *self.active_until.lock() <= self.now()
     }
 
     /// Sets the way to other members. Only the first call has an effect.

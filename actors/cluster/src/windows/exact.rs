@@ -158,7 +158,7 @@ impl HomeTransport for ClusterHomes {
 }
 
 /// Sends claims to the members of this node's region, and chooses the homes among those that respond.
-/// It also runs while no flow has an exact window, so that the first one is exact at once.
+/// While no flow has an exact window, it only keeps its choice current, and lets its claims expire.
 pub(crate) struct ChooseHomes {
     /// Rounds since the homes were last steady.
     unsteady_rounds: u32,
@@ -193,11 +193,28 @@ impl Duty for ChooseHomes {
         }))
         .await;
         exact.end_round();
+
+        let is_needed = exact.is_activating() || agent.runtime.windows().has_exact_window();
+        exact.set_claims_paused(!is_needed);
+        if !is_needed {
+            self.unsteady_rounds = 0;
+            return Ok(if exact.has_proposal() { Next::Period } else { Next::Change });
+        }
+
         self.unsteady_rounds =
             if exact.is_steady() { 0 } else { self.unsteady_rounds.saturating_add(1) };
         let is_moving = (1..=MOVE_ROUNDS_MAX).contains(&self.unsteady_rounds);
+        if is_moving {
+            // A home confirms a claim only with a later batch of this node.
+            agent.runtime.windows().window_peers().note_activity();
+        }
+
         let interval = if is_moving { MOVE_INTERVAL } else { Self::PERIOD };
         Ok(Next::After(interval.min(exact.lease() / 5)))
+    }
+
+    async fn woken(&mut self, agent: &Agent) {
+        agent.runtime.windows().exact_windows().wait_for_activation().await;
     }
 }
 
@@ -216,7 +233,10 @@ impl Cluster {
     }
 
     pub(crate) fn home_status(&self, runtime: &Handle) -> HomeStatus {
-        let (slots, slots_exact) = runtime.windows().exact_windows().own_slots();
+        let (slots, confirmed) = runtime.windows().exact_windows().own_slots();
+
+        // Without an exact window, expired claims make no decision inexact.
+        let slots_exact = if runtime.windows().has_exact_window() { confirmed } else { slots };
         HomeStatus { last_index: self.log().status().last_index, slots, slots_exact }
     }
 }

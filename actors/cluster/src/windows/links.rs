@@ -64,6 +64,8 @@ pub(crate) struct Exchange {
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Link {
     pub(crate) pace: verdict_windows::link::Pace,
+    /// Whether `pace` has the slow heartbeat of an idle origin.
+    pub(crate) has_idle_pace: bool,
     /// The flows that the member may get.
     pub(crate) flows: Arc<RegionFlows>,
     /// Whether the member has got a complete batch since this node's start.

@@ -186,6 +186,12 @@ impl Router {
         }
     }
 
+    /// Returns whether a new choice of homes waits for another round of claims.
+    #[must_use]
+    pub const fn has_proposal(&self) -> bool {
+        self.proposed.is_some()
+    }
+
     /// Returns whether nothing is in progress: one choice is in use, and every live member has
     /// confirmed a claim with that choice and with this node's stage.
     #[must_use]

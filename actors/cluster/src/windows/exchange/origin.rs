@@ -9,7 +9,6 @@ use verdict_actors::Handle;
 use verdict_actors::windows::peers::WindowPeers;
 use verdict_actors::windows::readings::BatchReadings;
 use verdict_config::Code;
-use verdict_config::settings::WindowsSettings;
 use verdict_windows::lag::Departure;
 use verdict_windows::link::{Pace, Pacing};
 use verdict_windows::{Batch, Cursor, Scope};
@@ -21,8 +20,8 @@ use crate::{Cluster, ClusterError};
 
 /// The longest time that a request waits here. It is well below the timeout of requests.
 const HOLD_MAX: Duration = Duration::from_secs(2);
-/// Heartbeats within `windows.partial_after_ms` while no flow needs a low lag.
-const QUIET_HEARTBEATS: u32 = 4;
+/// Heartbeats of an idle origin within the lowest lag at which a member counts as silent.
+const IDLE_HEARTBEATS: u32 = 4;
 
 /// A member's request for everything after its cursor.
 #[derive(Serialize, Deserialize)]
@@ -51,13 +50,14 @@ pub(crate) struct BatchResponse {
     pub(super) departures: Vec<Departure>,
 }
 
-fn pacing(settings: &WindowsSettings, is_near: bool, has_windows: bool) -> Pacing {
+fn pacing(peers: &WindowPeers, is_near: bool, is_idle: bool) -> Pacing {
+    let settings = peers.settings();
     let remote = Duration::from_millis(settings.remote_batch_interval_ms);
     let interval = if is_near { Duration::from_millis(settings.batch_interval_ms) } else { remote };
+
     let mut pacing = Pacing::new(interval, remote, settings.bytes_per_second_max);
-    if !has_windows {
-        let quiet = Duration::from_millis(settings.partial_after_ms) / QUIET_HEARTBEATS;
-        pacing.heartbeat = pacing.heartbeat.max(quiet);
+    if is_idle {
+        pacing.heartbeat = pacing.heartbeat.max(peers.last_counts_wait() / IDLE_HEARTBEATS);
     }
     pacing
 }
@@ -80,12 +80,21 @@ pub(super) async fn respond(
     if !has_key() || !exchange.is_sharing.load(Ordering::Acquire) {
         return Err(not_yet("the node does not have this window key yet"));
     }
-    let pace = exchange.link(from, |link| {
+
+    let link = exchange.link(from, |link| {
         link.is_served |= request.is_current;
-        link.pace
+        link.clone()
     });
-    let has_changes = || journal.windows().sequence() != request.cursor.sequence();
-    let is_due = wait_for_turn(peers, pace, arrived + HOLD_MAX, has_changes).await;
+    // Such a member's decisions may be partial until its next batch.
+    if !request.is_current && link.flows.has_windows {
+        peers.note_activity();
+    }
+
+    let has_news = || {
+        let has_changes = journal.windows().sequence() != request.cursor.sequence();
+        has_changes || (link.has_idle_pace && !peers.is_idle())
+    };
+    let is_due = wait_for_turn(peers, link.pace, arrived + HOLD_MAX, has_news).await;
 
     // The regions are read after the wait, so that a batch obeys the newest revision.
     let (roster, state) = (peers.roster(), runtime.serving());
@@ -96,7 +105,8 @@ pub(super) async fn respond(
         Arc::clone(&link.flows)
     });
     let is_near = runtime.regions().region_in(&state).unwrap_or_default() == peer.region;
-    let pacing = pacing(peers.settings(), is_near, flows.has_windows);
+    let is_idle = peers.is_idle();
+    let pacing = pacing(peers, is_near, is_idle);
     let (now, known) = (peers.now(), peers.departures());
     let is_known = departures::digest(&known) == request.departures_seen;
     let mut response = BatchResponse {
@@ -112,25 +122,32 @@ pub(super) async fn respond(
         let batch = journal.windows().batch(&request.cursor, &allows, pacing.page_bytes());
         readings = peers.readings.of_batch(&batch);
         let bytes = batch.size() + readings.size();
-        exchange.link(from, |link| link.pace.record(&pacing, now, bytes, batch.is_end));
+        exchange.link(from, |link| {
+            link.pace.record(&pacing, now, bytes, batch.is_end);
+            link.has_idle_pace = is_idle;
+        });
+
+        if flows.has_windows && !batch.is_empty() {
+            peers.note_activity();
+        }
         response.batch = Some(batch);
     }
     Ok((response, readings))
 }
 
-/// Waits for the interval, and then for a change or the heartbeat. Returns whether a batch may leave.
+/// Waits for the interval, and then for news or the heartbeat. Returns whether a batch may leave.
 async fn wait_for_turn(
     peers: &WindowPeers,
     pace: Pace,
     deadline: Duration,
-    has_changes: impl Fn() -> bool,
+    has_news: impl Fn() -> bool,
 ) -> bool {
     let time_until = |at: Duration| at.min(deadline).saturating_sub(peers.now());
     if pace.earliest() > peers.now() {
         tokio::time::sleep(time_until(pace.earliest())).await;
     }
     let next_record = peers.next_record();
-    if !has_changes() && pace.heartbeat() > peers.now() {
+    if !has_news() && pace.heartbeat() > peers.now() {
         let _ = tokio::time::timeout(time_until(pace.heartbeat()), next_record).await;
     }
     pace.earliest() <= deadline

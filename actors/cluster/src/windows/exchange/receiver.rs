@@ -24,6 +24,8 @@ use crate::windows::links::RegionFlows;
 /// The first and the longest pause after a failed request.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
+/// The time between two runs of the duty while the exchange is idle.
+const IDLE_PERIOD: Duration = Duration::from_secs(1);
 
 /// The duty that keeps one task for each other member.
 pub(crate) struct ExchangeWindows {
@@ -66,10 +68,12 @@ impl Duty for ExchangeWindows {
             let unknown = Duration::from_millis(lag::LAG_UNKNOWN_MS);
             set_lag_metric(*node_id, peers.lag_of(*node_id).unwrap_or(unknown));
         }
-        if !self.pulling.is_empty() {
-            take_out_doubles(agent).await?;
+        if self.pulling.is_empty() {
+            return Ok(Next::Change);
         }
-        Ok(Next::Period)
+
+        take_out_doubles(agent).await?;
+        Ok(if peers.is_idle() { Next::After(IDLE_PERIOD) } else { Next::Period })
     }
 
     async fn woken(&mut self, agent: &Agent) {
@@ -136,6 +140,11 @@ impl ExchangeWindows {
         let flows = RegionFlows::renew(&self.flows, &state, region);
         if self.flows.withheld.iter().any(|scope| flows.served.contains(scope)) {
             runtime.windows().window_peers().reset_lags();
+        }
+
+        // A new revision may have made the lags of other members unknown, too.
+        if flows.has_windows && !Arc::ptr_eq(&self.flows, &flows) {
+            runtime.windows().window_peers().note_activity();
         }
         self.flows = flows;
     }
@@ -225,6 +234,12 @@ impl Receiver {
         }
         self.merge_departures(departures).await?;
         let Some(batch) = batch else { return Ok(()) };
+
+        // The origin decides, so it needs a low lag behind this node.
+        if self.flows.has_windows && !batch.is_empty() {
+            peers.note_activity();
+        }
+
         let is_end = self.apply(batch).await?;
         // An origin at an older revision may withhold a flow that this region already serves.
         let state = runtime.serving();
