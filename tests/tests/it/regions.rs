@@ -10,6 +10,8 @@ mod exchange;
 mod features;
 #[path = "regions/fill.rs"]
 mod fill;
+#[path = "regions/idle.rs"]
+mod idle;
 #[path = "regions/language.rs"]
 mod language;
 #[path = "regions/long_memory.rs"]

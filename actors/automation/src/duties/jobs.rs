@@ -38,7 +38,9 @@ impl Duty for RunJobs {
         let (board, catalogue) = (&agent.cluster.jobs, agent.cluster.log().catalogue());
         let (revision, is_frozen) = (catalogue.revision(), is_frozen(&catalogue));
         if self.idle_at == Some(revision) {
-            return Ok(Next::After(board.interval));
+            // The interval of the settings may be shorter than the period.
+            let is_learning_used = catalogue.of_kind(ObjectKind::Learning).next().is_some();
+            return Ok(if is_learning_used { Next::After(board.interval) } else { Next::Change });
         }
         let (node, may_learn, folder) =
             (agent.cluster.node_id(), board.may_learn, board.folder.clone());

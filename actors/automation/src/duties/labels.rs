@@ -41,7 +41,7 @@ impl Duty for CopyOutcomes {
         self.report_retention(agent);
         let names = runtime.rollouts().label_outcome_names();
         if names.is_empty() || cluster.log().command_version() < ROLLOUTS_SINCE {
-            return Ok(Next::Period);
+            return Ok(Next::Change);
         }
         if self.saved.is_none() {
             self.progress = runtime.rollouts().copy_progress().await?;

@@ -81,7 +81,7 @@ impl LeaderDuty for ControlJobs {
         let kinds = [ObjectKind::Learning, ObjectKind::LearningJob, ObjectKind::Validation];
         let is_unused = kinds.into_iter().all(|kind| catalogue.of_kind(kind).next().is_none());
         if is_unused && leader.cluster.firing_alerts(Self::NAME).is_empty() {
-            return next;
+            return Ok(Next::Change);
         }
         if self.view.revision != catalogue.revision() {
             let read = move || View {

@@ -25,6 +25,8 @@ use crate::learning::triggers::{self, PREFIX};
 
 /// The longest time between two rounds. Each asks every member about every model.
 const INTERVAL_MAX: Duration = Duration::from_secs(300);
+/// From this interval on, the rare runs of a duty that waits for a change are punctual enough.
+const POLLED_INTERVAL_MAX: Duration = Duration::from_secs(60);
 const REVISION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most columns that an alert names.
 const NAMED_MAX: usize = 8;
@@ -64,7 +66,8 @@ impl LeaderDuty for JudgeModels {
             self.judge_all(leader, &occasion.2).await?;
             self.last = Some((CalendarInstant::now(), occasion));
         }
-        Ok(Next::Period)
+
+        Ok(if interval < POLLED_INTERVAL_MAX { Next::Period } else { Next::Change })
     }
 }
 

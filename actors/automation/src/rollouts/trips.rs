@@ -67,7 +67,7 @@ impl Duty for ReportTrips {
             Some(leader) => cluster.request(leader, &ControllerRequest::Tripped).await?,
             None => {}
         }
-        Ok(Next::Period)
+        Ok(Next::Change)
     }
 
     async fn woken(&mut self, _: &Agent) {

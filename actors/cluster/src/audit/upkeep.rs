@@ -93,7 +93,10 @@ impl Duty for KeepAudit {
                 expire(cluster, &chain).await?;
             }
         }
-        written.map(|()| Next::Period)
+
+        // Voters store their files, and a check goes on, without a change of the log.
+        let has_work = self.checked > 0 || (leads && droppable_end(&chain) > chain.stored());
+        written.map(|()| if has_work { Next::Period } else { Next::Change })
     }
 }
 
@@ -145,10 +148,15 @@ async fn status(cluster: &Cluster, member: u64) -> Option<(u64, u64)> {
     }
 }
 
-/// Drops the entries from the state that most voters have in files. Those of one file stay, so that
-/// members at different positions can compare their heads.
+/// Returns the end of the entries that may leave the state. Those of one file stay, so that members
+/// at different positions can compare their heads.
+fn droppable_end(chain: &Chain) -> u64 {
+    file_start(chain.end).saturating_sub(FILE_ENTRIES)
+}
+
+/// Drops the entries from the state that most voters have in files.
 async fn drop_stored(cluster: &Cluster, chain: &Chain) -> Result<(), ProposeError> {
-    let most = file_start(chain.end).saturating_sub(FILE_ENTRIES);
+    let most = droppable_end(chain);
     if most <= chain.stored() {
         return Ok(());
     }

@@ -26,6 +26,6 @@ impl LeaderDuty for CorrectAudit {
             *self = Self { term: leader.term, mismatches: AuditMismatches::default() };
         }
         leader.cluster.correct_audit(&mut self.mismatches, DISAGREEMENT_TIME_MAX).await?;
-        Ok(Next::Period)
+        Ok(if self.mismatches.is_empty() { Next::Change } else { Next::Period })
     }
 }

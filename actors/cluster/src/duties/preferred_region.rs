@@ -32,8 +32,8 @@ impl LeaderDuty for PreferRegion {
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
-        if is_frozen(&leader.catalogue) {
-            return Ok(Next::Period);
+        if is_frozen(&leader.catalogue) || leader.status.peers.len() <= 1 {
+            return Ok(Next::Change);
         }
         let (status, measured) = (&leader.status, leader.cluster.log().link_status());
         let round_trip_of = |node_id| match node_id == status.node_id {

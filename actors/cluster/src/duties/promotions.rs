@@ -31,7 +31,10 @@ impl LeaderDuty for PromoteLearners {
                 tracing::debug!(node_id, %error, "not a voter yet");
             }
         }
-        Ok(Next::Period)
+
+        // A learner catches up without a change of the leader's log.
+        let has_learner = leader.status.peers.iter().any(|peer| !peer.member.voter);
+        Ok(if has_learner { Next::Period } else { Next::Change })
     }
 }
 

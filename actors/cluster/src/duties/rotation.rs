@@ -21,6 +21,10 @@ impl LeaderDuty for AdvanceRotation {
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
+        if leader.cluster.pending_rotation(&leader.catalogue).is_none() {
+            return Ok(Next::Change);
+        }
+
         leader.cluster.advance_rotation(&leader.catalogue, &mut self.seen).await?;
         Ok(Next::Period)
     }

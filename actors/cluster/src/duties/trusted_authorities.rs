@@ -26,7 +26,7 @@ impl Duty for FollowAuthorities {
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         agent.cluster.follow_authority(&mut self.applied).await?;
-        Ok(Next::Period)
+        Ok(Next::Change)
     }
 
     async fn woken(&mut self, _: &Agent) {

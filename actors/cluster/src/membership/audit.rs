@@ -105,6 +105,11 @@ fn find_mismatches(
 pub struct AuditMismatches(BTreeMap<(u64, u64), Instant>);
 
 impl AuditMismatches {
+    /// Returns whether the last check found every entry correct.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Returns the entries to correct now: those of another cluster, and those incorrect for at
     /// least `grace`.
     fn due(

@@ -131,6 +131,9 @@ impl Duty for MaintainRows {
             }
             result?;
         }
-        Ok(Next::Period)
+
+        let has_designs = !runtime.serving().experiments.designs.is_empty();
+        let has_rows = cluster.all_homes().iter().any(|one| one.home().store.usage().rows > 0);
+        Ok(if has_designs || has_rows { Next::Period } else { Next::Change })
     }
 }

@@ -259,7 +259,7 @@ impl LeaderDuty for RunBackups {
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let (cluster, backups) = (&leader.cluster, &leader.cluster.backups);
         if backups.places.is_none() {
-            return Ok(Next::After(Duration::from_secs(5)));
+            return Ok(Next::Change);
         }
         let mut job = backups.job.lock().clone().filter(|job| !job.done);
         let scheduled = if job.is_none() { self.scheduled_job(leader).await } else { None };
@@ -369,6 +369,6 @@ impl Duty for WatchBackups {
         if !is_leader {
             runtime.journals().set_trouble("backup_keys_unerased", None);
         }
-        Ok(Next::Period)
+        Ok(if has_store { Next::Period } else { Next::Change })
     }
 }

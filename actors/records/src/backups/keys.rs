@@ -54,12 +54,16 @@ impl LeaderDuty for EraseKeys {
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let (cluster, backups) = (leader.cluster.clone(), &leader.cluster.backups);
+        if backups.places.is_none() {
+            return Ok(Next::Change);
+        }
+
         if backups.must_erase.swap(false, Ordering::SeqCst) {
             self.woken = Some(CalendarInstant::now());
         }
         let is_recent =
             |at: Option<CalendarInstant>| at.is_some_and(|at| at.elapsed() < LOOK_INTERVAL);
-        if backups.places.is_none() || (is_recent(self.looked) && !is_recent(self.woken)) {
+        if is_recent(self.looked) && !is_recent(self.woken) {
             return Ok(Next::Period);
         }
         let before = std::mem::take(&mut self.applied);

@@ -27,8 +27,13 @@ impl LeaderDuty for CompleteReplacements {
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
+        let pending = replacements(&leader.catalogue, &leader.status);
+        if pending.is_empty() {
+            return Ok(Next::Change);
+        }
+
         let mut last = Ok(Next::Period);
-        for replacement in replacements(&leader.catalogue, &leader.status) {
+        for replacement in pending {
             // A member that cannot be replaced yet must not delay the others.
             if let Err(error) = complete(leader, &self.runtime, replacement).await {
                 last = Err(error);

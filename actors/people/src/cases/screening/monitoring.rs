@@ -113,7 +113,7 @@ impl LeaderDuty for MonitorUnits {
             passed.insert(name.clone(), Passed { key, next });
         }
         self.passed = passed;
-        Ok(Next::Period)
+        Ok(if self.passed.is_empty() { Next::Change } else { Next::Period })
     }
 }
 
