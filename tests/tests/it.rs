@@ -122,6 +122,8 @@ mod rotation;
 mod search;
 #[path = "it/source_paths.rs"]
 mod source_paths;
+#[path = "it/test_targets.rs"]
+mod test_targets;
 #[path = "it/units.rs"]
 mod units;
 #[path = "it/upgrade.rs"]

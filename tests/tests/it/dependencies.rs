@@ -155,6 +155,8 @@ pub struct Package {
     pub name: String,
     /// The folder of its manifest.
     pub folder: PathBuf,
+    /// Its library, programs and tests, as cargo describes them.
+    pub targets: Vec<Json>,
     dependencies: Vec<Dependency>,
 }
 
@@ -188,6 +190,7 @@ pub fn packages() -> Vec<Package> {
     let package = |value: &Json| Package {
         name: text(&value["name"]),
         folder: Path::new(&text(&value["manifest_path"])).parent().expect("a folder").to_owned(),
+        targets: value["targets"].as_array().expect("a list").clone(),
         dependencies: value["dependencies"]
             .as_array()
             .expect("a list")
