@@ -8,19 +8,20 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::env::{CompleteEnv, Shells};
 use verdict_cli::connect::OverHttp;
 use verdict_cli::output::{Colour, Output};
 use verdict_cli::{
-    CommandResult, EXIT_FAILED, EXIT_FAULTS, EXIT_OK, Failure, admin, cases, check, client, data,
-    drafts, drift, explanation, export_decisions, import, login, model, objects, recovery,
-    screening, stats, train,
+    CommandResult, EXIT_FAILED, EXIT_FAULTS, EXIT_OK, Failure, admin, cases, check, client, drafts,
+    drift, explanation, export_decisions, import, login, model, objects, recovery, screening,
+    stats, train,
 };
 use verdict_config::Fault;
 
 mod cluster;
 mod decide;
+mod demo_data;
 mod doctor;
 mod groups;
 mod node;
@@ -171,7 +172,7 @@ enum Command {
     Status(client::AdminTarget),
     /// Write the generated training data of the demo's models, and print the training commands.
     #[command(after_help = "Example: verdict demo-data ./demo-data")]
-    DemoData(Folder),
+    DemoData(demo_data::DemoDataArgs),
     /// Print a shell's completions for commands and for names of the cluster's objects.
     #[command(after_help = "Example: verdict completions bash > /etc/bash_completion.d/verdict")]
     Completions {
@@ -210,14 +211,6 @@ enum Audience {
 fn share_target(argument: clap::Arg) -> clap::Arg {
     let is_target = matches!(argument.get_id().as_str(), "url" | "key" | "api_key" | "ca");
     argument.global(is_target)
-}
-
-/// A folder as the only argument.
-#[derive(Debug, Args)]
-pub struct Folder {
-    /// The folder.
-    #[arg(value_name = "DIR")]
-    pub dir: PathBuf,
 }
 
 /// Runs the program with its arguments. The first one is the program's name.
@@ -368,7 +361,7 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
         Command::Cluster(command) => cluster::run(&command, output),
         Command::Admin(arguments) => admin::run(&arguments, output),
         Command::Status(target) => admin::status(&target, output),
-        Command::DemoData(folder) => demo_data(&folder, output),
+        Command::DemoData(arguments) => demo_data::run(&arguments, output),
         Command::Completions { shell } => {
             let script = completions(&shell.to_string())?;
             if output.is_json() {
@@ -401,45 +394,6 @@ fn completions(shell: &str) -> Result<String, Failure> {
     let written = found.write_registration(COMPLETE, "verdict", "verdict", "verdict", &mut bytes);
     written.map_err(anyhow::Error::from)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
-}
-
-/// Writes each demo model's training data, and prints the command that trains the model.
-fn demo_data(folder: &Folder, output: &Output) -> CommandResult {
-    use crate::demo::generate::{ACTIVITIES, MODELS, SEED, history_files, training_set};
-
-    let failed = |error: std::io::Error| Failure::new(data::unwritable(&folder.dir, &error));
-    std::fs::create_dir_all(&folder.dir).map_err(failed)?;
-    let mut sets = Vec::new();
-    for set in MODELS.iter().filter_map(|model| training_set(model, SEED)) {
-        let data = folder.dir.join(format!("{}.csv", set.model));
-        std::fs::write(&data, &set.csv).map_err(failed)?;
-        let text: String = set.text.iter().map(|column| format!(" --text {column}")).collect();
-        let features = match set.features {
-            [] => String::new(),
-            columns => format!(" --features {}", columns.join(",")),
-        };
-        let command = format!(
-            "verdict train --data {data} --label {label}{text}{features} --network {network} \
-             --seed {SEED} --name {model} --out {out}",
-            data = data.display(),
-            label = set.label,
-            network = set.network,
-            model = set.model,
-            out = folder.dir.join(set.model).display(),
-        );
-        output.print(&command);
-        sets.push(serde_json::json!({ "model": set.model, "data": data, "train": command }));
-    }
-    for (name, text) in history_files(SEED) {
-        std::fs::write(folder.dir.join(name), text).map_err(failed)?;
-    }
-    std::fs::write(folder.dir.join("activities.csv"), ACTIVITIES).map_err(failed)?;
-    output.note("activities.csv has phrases for `verdict train --from-titles`.");
-    output.note("payments.csv and chargebacks.csv are a history for `verdict init`.");
-    if output.is_json() {
-        output.json(&sets);
-    }
-    Ok(EXIT_OK)
 }
 
 fn man(out: Option<PathBuf>, output: &Output) -> CommandResult {

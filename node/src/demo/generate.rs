@@ -15,11 +15,15 @@ mod history;
 mod industry;
 mod messages;
 mod payments;
+mod scenario;
 mod seeded;
 mod traffic;
 
+use verdict_config::time::DAY_MS;
+
+pub use scenario::{Fraud, Scenario};
 use seeded::Seeded;
-pub use traffic::Traffic;
+pub use traffic::{GeneratedPayment, Traffic};
 
 /// Names of the demo's models, each of which has a training set.
 pub const MODELS: [&str; 4] = ["industry", "payment-risk", "message-fraud", "payment-anomaly"];
@@ -96,6 +100,21 @@ pub fn training_set(model: &str, seed: u64) -> Option<TrainingSet> {
 pub fn history_files(seed: u64) -> [(&'static str, String); 2] {
     let [payments, chargebacks] = history::csv(&mut Seeded::new(seed ^ 4));
     [("payments.csv", payments), ("chargebacks.csv", chargebacks)]
+}
+
+/// Returns the payments of a small firm over some days from 2026-01-01, in the order of time.
+pub fn firm_payments(days: u16, seed: u64) -> impl Iterator<Item = GeneratedPayment> {
+    const REGULAR_SHARE: f64 = 0.8;
+
+    let start_ms = history::START_MS.cast_signed();
+    let period_ms = start_ms..start_ms + i64::from(days) * DAY_MS;
+    let mut traffic = Traffic::new(Scenario::firm(&period_ms), seed);
+    let mut at_ms = start_ms;
+
+    std::iter::from_fn(move || {
+        at_ms = traffic.next_time(at_ms);
+        period_ms.contains(&at_ms).then(|| traffic.payment(at_ms, REGULAR_SHARE))
+    })
 }
 
 #[cfg(test)]

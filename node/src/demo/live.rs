@@ -22,11 +22,9 @@ use verdict_records::outcomes::record_here;
 use verdict_supervision::clock::now;
 use verdict_supervision::supervisor::ChildSpec;
 
-use super::generate::Traffic;
+use super::generate::{GeneratedPayment, Scenario, Traffic};
 
 const HISTORY_MS: i64 = 60 * DAY_MS;
-/// The mean time between two payments of the history.
-const GAP_MS: f64 = 300_000.0;
 const LIVE_INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The file that marks a state as generated. It has the time that the history has reached.
@@ -68,7 +66,7 @@ impl LiveDemo {
     }
 
     async fn run(self, runtime: Handle) {
-        let traffic = Traffic::new(now().0.cast_unsigned());
+        let traffic = Traffic::new(Scenario::demo(), now().0.cast_unsigned());
         let mut shop = Shop { runtime, traffic, waiting: Vec::new() };
         let reached = std::fs::read_to_string(&self.mark).unwrap_or_default();
         if reached != COMPLETE {
@@ -99,12 +97,7 @@ impl LiveDemo {
             while at < day_end.min(now().0) {
                 let delay_ms = (1.0 + 12.0 * shop.traffic.draw()) * DAY_MS as f64;
                 shop.pay(at, 0.9, (at + delay_ms as i64).min(now().0)).await;
-                // Shops are busy in the afternoon, and some days are better than others.
-                let turn =
-                    |length: i64| std::f64::consts::TAU * (at % length) as f64 / length as f64;
-                let pace =
-                    (1.0 - 0.7 * (turn(DAY_MS) - 0.8).cos()) * (1.0 + 0.2 * turn(7 * DAY_MS).sin());
-                at += 1 + (2.0 * shop.traffic.draw() * GAP_MS / pace) as i64;
+                at = shop.traffic.next_time(at);
             }
             shop.onboard(now().0).await;
             shop.report(now().0).await;
@@ -148,9 +141,10 @@ impl Shop {
     }
 
     async fn pay(&mut self, at: i64, regulars: f64, reported_at: i64) {
-        let (input, is_fraud) = self.traffic.payment(regulars);
+        let GeneratedPayment { input, fraud, .. } = self.traffic.payment(at, regulars);
         let amount = input.get("amount").and_then(|it| it.as_str()?.parse::<f64>().ok());
-        let Some(decided) = self.decide("payment", input, at).await.filter(|_| is_fraud) else {
+        let Some(decided) = self.decide("payment", input, at).await.filter(|_| fraud.is_some())
+        else {
             return;
         };
         let is_stopped = matches!(decided.outcome, Outcome::Decline | Outcome::Block);

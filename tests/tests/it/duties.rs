@@ -40,7 +40,7 @@ fn a_failing_duty_raises_one_alert_and_a_lost_leader_raises_none() {
     });
     std::fs::rename(&audit, &aside).unwrap();
     std::fs::write(&audit, "").unwrap();
-    cluster.set_flag(place, "after-the-damage", "on");
+    cluster.set_flag(place, "after-the-damage", "a");
 
     // The product itself waits for a minute.
     let deadline = Instant::now() + 3 * TIMEOUT;

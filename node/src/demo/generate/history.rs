@@ -8,7 +8,7 @@ use verdict_config::TimestampMs;
 use super::seeded::{Seeded, push_line};
 
 /// 2026-01-01T00:00:00Z.
-const START_MS: u64 = 1_767_225_600_000;
+pub const START_MS: u64 = 1_767_225_600_000;
 const DAY_MS: u64 = 86_400_000;
 const DAYS: u64 = 75;
 const PAYMENTS_A_DAY: u64 = 120;

@@ -114,3 +114,31 @@ fn texts_rarely_repeat() {
         rows.iter().map(|row| (row["name"].as_str(), row["description"].as_str())).collect();
     assert!(texts.len() > ROWS * 95 / 100, "{}", texts.len());
 }
+
+#[test]
+fn the_firm_has_rare_fraud_late_chargebacks_and_new_attacks() {
+    let payments: Vec<_> = firm_payments(100, SEED).collect();
+    assert!((48_000..52_000).contains(&payments.len()), "{}", payments.len());
+    assert!(firm_payments(100, SEED).take(100).eq(payments[..100].iter().cloned()));
+    assert_ne!(firm_payments(100, SEED + 1).next().as_ref(), payments.first());
+
+    let mut delays: Vec<_> = payments
+        .iter()
+        .filter_map(|payment| Some((payment.chargeback_at?.0 - payment.at.0) / DAY_MS))
+        .collect();
+    delays.sort_unstable();
+    assert!((250..500).contains(&delays.len()), "{}", delays.len());
+    assert!((22..28).contains(&delays[delays.len() / 2]), "{delays:?}");
+    assert!((70..=90).contains(&delays[delays.len() - 1]), "{delays:?}");
+
+    let first_day = |fraud| {
+        let first = payments.iter().find(|payment| payment.fraud == Some(fraud)).unwrap();
+        (first.at.0 - history::START_MS.cast_signed()) / DAY_MS
+    };
+    assert!((25..75).contains(&first_day(Fraud::Carousel)));
+    assert!(first_day(Fraud::PhoneOrder) >= 75);
+
+    assert!(payments.iter().any(|payment| !payment.input.contains_key("account_id")));
+    assert!(payments.iter().any(|payment| payment.reviewer_rejects && payment.fraud.is_none()));
+    assert!(payments.iter().any(|payment| !payment.reviewer_rejects && payment.fraud.is_some()));
+}

@@ -1,0 +1,1 @@
+"""The simulated year. README.md describes it."""

@@ -1,0 +1,5 @@
+label: fraud
+outcomes:
+  - { outcome: chargeback, means: positive }
+# Shorter than the retention, so that the ledger sees silence turn into labels.
+mature_after: 60d

@@ -1,0 +1,54 @@
+"""Times, comparisons and waits that all parts of the simulated year share."""
+
+import time
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+from typing import Any, TypeVar
+
+Json = Any
+T = TypeVar("T")
+
+# All times are milliseconds.
+HOUR = 3_600_000
+DAY = 24 * HOUR
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+
+WAIT_SECONDS_MAX = 120
+
+
+class Mismatch(Exception):
+    """A difference between the product and the ledger, or a request that failed."""
+
+
+def to_text(at: int) -> str:
+    return (EPOCH + timedelta(milliseconds=at)).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def from_text(text: str) -> int:
+    return (datetime.fromisoformat(text) - EPOCH) // timedelta(milliseconds=1)
+
+
+def expect(what: str, found: object, expected: object) -> None:
+    """Fails unless both values are equal. Of two dictionaries it names the first entry that differs."""
+    if found == expected:
+        return
+
+    if isinstance(found, dict) and isinstance(expected, dict):
+        for key in [*expected, *found]:
+            expect(f"{what}, {key}", found.get(key), expected.get(key))
+
+    raise Mismatch(f"{what}: the product has {found}, and the ledger expects {expected}")
+
+
+def eventually(check: Callable[[], T]) -> T:
+    """Repeats a check until it passes, for results that the product promises only after background work."""
+    started = time.monotonic()
+
+    while True:
+        try:
+            return check()
+        except Mismatch:
+            waited = time.monotonic() - started
+            if waited > WAIT_SECONDS_MAX:
+                raise
+            time.sleep(min(0.02 + waited / 4, 1))

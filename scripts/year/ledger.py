@@ -1,0 +1,187 @@
+"""The ledger: what really happened, and what the manual says must follow. It reads nothing from the product."""
+
+import json
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from decimal import Decimal
+from pathlib import Path
+
+from .common import DAY, HOUR, Json, from_text
+
+# The default of journal.retention_days.
+RETENTION = 90 * DAY
+MATURE_AFTER = 60 * DAY
+WINDOW_BUCKETS = 60
+GENERATED_START = from_text("2026-01-01T00:00:00Z")
+
+Windows = dict[str, Decimal | None]
+
+
+@dataclass
+class Payment:
+    # From the generator.
+    request_id: str
+    at: int
+    input: dict[str, Json]
+    fraud: str | None
+    chargeback_at: int | None
+    reviewer_rejects: bool
+
+    # From the course of the year.
+    decision_id: str = ""
+    sent_at: int = 0
+    answered_at: int = 0
+    windows: Windows = field(default_factory=dict)
+    outcome: str = ""
+    resolution: str | None = None
+    has_chargeback: bool = False
+    is_erased: bool = False
+
+    @property
+    def amount(self) -> Decimal:
+        return Decimal(self.input["amount"])
+
+    @property
+    def account(self) -> str | None:
+        return self.input.get("account_id")
+
+    @property
+    def is_stopped(self) -> bool:
+        return self.outcome in ("decline", "block") or self.resolution == "fraud"
+
+    def label(self, now: int) -> str:
+        if self.has_chargeback or self.resolution == "fraud":
+            return "positive"
+        if self.resolution == "legitimate":
+            return "negative"
+
+        is_mature = now >= self.sent_at + MATURE_AFTER
+        return "negative" if is_mature and not self.is_stopped and not self.is_erased else "unknown"
+
+
+def read_traffic(file: Path, start: int) -> Iterator[Payment]:
+    """Reads the generator's payments, and moves their first day to `start`."""
+    shift = start - GENERATED_START
+
+    with file.open() as lines:
+        for number, line in enumerate(lines):
+            row = json.loads(line)
+            yield Payment(
+                request_id=f"order-{number}",
+                at=from_text(row["at"]) + shift,
+                input=row["input"],
+                fraud=row["fraud"],
+                chargeback_at=row["chargeback_at"] and from_text(row["chargeback_at"]) + shift,
+                reviewer_rejects=row["reviewer_rejects"],
+            )
+
+
+class Window:
+    """A sum by key, over a plain list of events."""
+
+    def __init__(self, length: int) -> None:
+        self.bucket = length // WINDOW_BUCKETS
+        self.events: dict[str, list[tuple[int, Decimal | int]]] = defaultdict(list)
+
+    def add(self, key: str | None, at: int, value: Decimal | int = 1) -> None:
+        if key is not None:
+            self.events[key].append((at, value))
+
+    def read(self, key: str | None, now: int) -> Decimal | None:
+        if key is None:
+            return None
+
+        # docs/rules.md: a window is 60 whole buckets, and ends with the bucket of the request.
+        end = (now // self.bucket + 1) * self.bucket
+        start = end - WINDOW_BUCKETS * self.bucket
+        return Decimal(sum(value for at, value in self.events[key] if start <= at < end))
+
+
+class Ledger:
+    def __init__(self) -> None:
+        self.by_day: dict[int, list[Payment]] = defaultdict(list)
+        self.awaiting_review: list[Payment] = []
+        self.awaiting_chargeback: list[Payment] = []
+
+        self.device_payments = Window(HOUR)
+        self.account_spend = Window(DAY)
+        self.card_payments = Window(30 * DAY)
+        self.card_frauds = Window(90 * DAY)
+
+        # The policy, as the firm's people last set it.
+        self.spend_limit = 900
+        self.new_device_limit = 250
+        self.sanctioned: list[str] = []
+        self.blocked_until: dict[str, int] = {}
+
+    def decide(self, payment: Payment) -> None:
+        """Gives a payment its windows and its outcome, and counts it."""
+        card = payment.input["card_id"]
+        device = payment.input["device_id"]
+
+        payment.windows = {
+            "device_payments_1h": self.device_payments.read(device, payment.at),
+            "account_spend_24h": self.account_spend.read(payment.account, payment.at),
+            "card_payments_30d": self.card_payments.read(card, payment.at),
+            "card_frauds_90d": self.card_frauds.read(card, payment.at),
+        }
+        payment.outcome = self.apply_policy(payment)
+
+        self.device_payments.add(device, payment.at)
+        self.account_spend.add(payment.account, payment.at, payment.amount)
+        self.card_payments.add(card, payment.at)
+
+        self.by_day[payment.sent_at // DAY * DAY].append(payment)
+        if payment.outcome == "review":
+            self.awaiting_review.append(payment)
+        if payment.fraud:
+            self.awaiting_chargeback.append(payment)
+
+    def apply_policy(self, payment: Payment) -> str:
+        windows = {name: value or 0 for name, value in payment.windows.items()}
+
+        if payment.input.get("beneficiary_name") in self.sanctioned:
+            return "block"
+        if payment.at < self.blocked_until.get(payment.input["device_id"], 0):
+            return "block"
+
+        if windows["device_payments_1h"] >= 4:
+            return "decline"
+        if windows["card_frauds_90d"] >= 1 and payment.amount > 100:
+            return "decline"
+
+        if payment.account and windows["account_spend_24h"] + payment.amount > self.spend_limit:
+            return "review"
+        if payment.input["device_age_days"] < 7 and payment.amount > self.new_device_limit:
+            return "review"
+
+        if windows["card_payments_30d"] == 0 and payment.amount > 300:
+            return "challenge"
+        return "approve"
+
+    def take_open_cases(self) -> list[list[Payment]]:
+        """Returns the payments of each open case: one case for an account, and one for each guest payment."""
+        cases = defaultdict(list)
+        for payment in self.awaiting_review:
+            cases[payment.account or payment.request_id].append(payment)
+
+        self.awaiting_review = []
+        return list(cases.values())
+
+    def take_due_chargebacks(self, now: int) -> list[Payment]:
+        due = []
+        waiting = []
+
+        for payment in self.awaiting_chargeback:
+            assert payment.chargeback_at
+            if payment.chargeback_at > now:
+                waiting.append(payment)
+            elif not payment.is_stopped:
+                due.append(payment)
+
+        self.awaiting_chargeback = waiting
+        return due
+
+    def payments_since(self, since: int) -> list[Payment]:
+        return [payment for day, payments in self.by_day.items() if day >= since for payment in payments]

@@ -1,0 +1,123 @@
+"""The table by month: traffic, alerts, degraded decisions and the use of resources."""
+
+import contextlib
+import os
+from collections import Counter
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from .cluster import Cluster
+from .common import Json, expect
+from .ledger import Payment
+
+HEADINGS = (
+    "    days",
+    "payments",
+    "frauds",
+    "stopped",
+    "cases",
+    "chargebacks",
+    "degraded",
+    "alerts",
+    "µs/decision",
+    "memory MB",
+    "disk MB",
+    "store MB",
+)
+
+
+@dataclass
+class Month:
+    first_day: int
+    last_day: int = 0
+    payments: int = 0
+    frauds: int = 0
+    stopped: int = 0
+    cases: int = 0
+    chargebacks: int = 0
+    degraded: int = 0
+    degraded_by: Counter[str] = field(default_factory=Counter)
+    alerts: Counter[str] = field(default_factory=Counter)
+    deciding_seconds: float = 0
+    memory_bytes: int = 0
+    disk_bytes: int = 0
+    store_bytes: int = 0
+
+
+class Report:
+    def __init__(self, prints_table: bool) -> None:
+        self.prints_table = prints_table
+        self.months: list[Month] = []
+        self.month = Month(first_day=1)
+        self.events: Counter[str] = Counter()
+        self.seen_alerts: set[tuple[str, str, str]] = set()
+
+    def count_payment(self, payment: Payment, degraded: list[str]) -> None:
+        self.month.payments += 1
+        self.month.frauds += payment.fraud is not None
+        self.month.stopped += payment.is_stopped
+        self.month.degraded += bool(degraded)
+        self.month.degraded_by.update(degraded)
+
+    def observe(self, cluster: Cluster) -> None:
+        """Counts the alerts that have begun since the last look, and notes the peak of memory."""
+        self.month.memory_bytes = max(self.month.memory_bytes, *(node.memory_bytes() for node in cluster.nodes))
+
+        response = cluster.nodes[0].get("/v1/alerts")
+        alerts = response["alerts"] + response["resolved"]
+        expect("the failing duties", [alert["summary"] for alert in alerts if alert["name"] == "duty_failing"], [])
+
+        for alert in alerts:
+            identity = (alert["name"], alert["subject"], alert["since"])
+            if identity not in self.seen_alerts:
+                self.seen_alerts.add(identity)
+                self.month.alerts[alert["name"]] += 1
+
+    def close_month(self, cluster: Cluster, last_day: int) -> None:
+        month = self.month
+        month.last_day = last_day
+        month.disk_bytes = max(folder_bytes(node.folder / "data") for node in cluster.nodes)
+        month.store_bytes = folder_bytes(cluster.store)
+
+        if self.prints_table:
+            if not self.months:
+                print("  ".join(HEADINGS))
+            print(format_month(month), flush=True)
+
+        self.months.append(month)
+        self.month = Month(first_day=last_day + 1)
+
+    def to_json(self) -> Json:
+        return {"months": [vars(month) for month in self.months], "events": self.events}
+
+
+def format_month(month: Month) -> str:
+    cells = [
+        f"{month.first_day}-{month.last_day}",
+        month.payments,
+        month.frauds,
+        month.stopped,
+        month.cases,
+        month.chargebacks,
+        month.degraded,
+        month.alerts.total(),
+        round(month.deciding_seconds * 1e6 / month.payments) if month.payments else "-",
+        *(f"{size / 1e6:.1f}" for size in (month.memory_bytes, month.disk_bytes, month.store_bytes)),
+    ]
+    row = "  ".join(str(cell).rjust(len(heading)) for cell, heading in zip(cells, HEADINGS, strict=True))
+
+    return f"{row}  {format_counts(month.degraded_by + month.alerts)}".rstrip()
+
+
+def format_counts(counts: Counter[str]) -> str:
+    return ", ".join(f"{name} {count}" for name, count in counts.most_common())
+
+
+def folder_bytes(folder: Path) -> int:
+    total = 0
+    for parent, _, names in os.walk(folder):
+        for name in names:
+            # The node deletes files meanwhile.
+            with contextlib.suppress(FileNotFoundError):
+                total += Path(parent, name).stat().st_size
+    return total

@@ -1,0 +1,118 @@
+"""The calendar of the simulated year. A shorter calendar has the same kinds of events, closer together."""
+
+import sys
+import time
+from collections import deque
+from collections.abc import Callable, Iterable
+
+from . import checks, events
+from .common import DAY, HOUR
+from .firm import Firm
+from .ledger import RETENTION, Payment
+
+DAYS_MIN = 14
+# Duties catch up at these hours. Six hours is the time after which a segment of the journal closes.
+HOURS = (6, 12, 18, 24)
+# Without payments the clock takes longer steps, which stay within the sanctions list's max_age.
+QUIET_STEP_DAYS = 5
+PROGRESS_SECONDS = 30
+
+Event = Callable[[Firm], None]
+
+
+def events_at(day: int, hour: int, days: int) -> list[Event]:
+    """Returns the events at an hour of a day. The first day is 1."""
+
+    def is_after(share: float) -> bool:
+        return day == round(days * share)
+
+    month = min(30, days // 2)
+    calendar: list[tuple[int, bool, Event]] = [
+        (6, True, Firm.review_cases),
+        (6, True, Firm.report_chargebacks),
+        (6, True, events.import_sanctions),
+        (6, day % month == month // 2, events.restart_nodes),
+        (12, day % 7 == 2, events.apply_folder),
+        (12, day % 10 == 4, events.edit_rules),
+        (12, is_after(0.35), events.publish_mistake),
+        (18, is_after(0.35), events.roll_back),
+        (18, True, Firm.review_cases),
+        (18, day % 3 == 0, events.block_devices),
+        (24, is_after(0.45), Firm.review_cases),
+        (24, is_after(0.45), events.erase_account),
+        (24, is_after(0.6), events.replace_volume),
+        (24, is_after(0.85), events.drill_restore),
+    ]
+    return [event for event_hour, is_due, event in calendar if is_due and event_hour == hour]
+
+
+class Year:
+    def __init__(self, firm: Firm, start: int, days: int) -> None:
+        self.firm = firm
+        self.cluster = firm.cluster
+        self.start = start
+        self.days = days
+        self.day = 0
+        self.progress_at = time.monotonic()
+
+    def run(self, payments: Iterable[Payment]) -> None:
+        waiting = deque(payments)
+        events.set_up(self.firm)
+
+        months = max(1, round(self.days * 12 / 365))
+        for month in range(1, months + 1):
+            while self.day < self.days * month // months:
+                self.run_day(waiting)
+            self.firm.report.close_month(self.cluster, self.day)
+
+        self.run_out()
+
+    def run_day(self, waiting: deque[Payment]) -> None:
+        firm = self.firm
+        midnight = self.start + self.day * DAY
+        self.advance(1)
+
+        for hour in HOURS:
+            until = midnight + hour * HOUR
+
+            processor_seconds = self.cluster.processor_seconds()
+            while waiting and waiting[0].at < until:
+                firm.pay(waiting.popleft())
+            firm.report.month.deciding_seconds += self.cluster.processor_seconds() - processor_seconds
+
+            self.cluster.catch_up(until)
+            if until == midnight + DAY:
+                checks.check_records(firm.any_node(), firm.ledger, midnight)
+
+            for event in events_at(self.day, hour, self.days):
+                event(firm)
+                firm.report.events[event.__name__] += 1
+            firm.report.observe(self.cluster)
+
+        if self.day % 7 == 0 or self.day == self.days:
+            checks.check_counts(firm.any_node(), firm.ledger)
+            checks.check_erased(firm.any_node(), firm.ledger)
+            checks.check_backups(firm.any_node())
+
+    def run_out(self) -> None:
+        """Goes on without payments, until the last chargeback has come and the last record has expired."""
+        firm = self.firm
+        firm.review_cases()
+
+        while (self.day - self.days - 1) * DAY < RETENTION + checks.EXPIRY_SLACK:
+            self.advance(QUIET_STEP_DAYS)
+            self.cluster.catch_up(self.start + self.day * DAY)
+
+            firm.report_chargebacks()
+            events.import_sanctions(firm)
+            checks.check_counts(firm.any_node(), firm.ledger)
+            firm.report.observe(self.cluster)
+
+        firm.report.close_month(self.cluster, self.day)
+
+    def advance(self, days: int) -> None:
+        self.day += days
+
+        if time.monotonic() - self.progress_at > PROGRESS_SECONDS:
+            self.progress_at = time.monotonic()
+            print(f"day {self.day}", file=sys.stderr, flush=True)
