@@ -58,7 +58,7 @@ pub struct DutyStatus {
 /// Error of one run of a duty.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DutyError {
-    /// Start of the run.
+    /// Time of the error.
     pub at: TimestampMs,
     /// The stable code.
     pub code: String,

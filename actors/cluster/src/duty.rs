@@ -11,7 +11,7 @@
 //! applied under another leader. So two leaders never act on the same observation.
 //!
 //! The runner records every run. A duty that keeps failing or hangs raises `duty_failing`, so a duty
-//! only has to return its errors.
+//! only has to return its errors, or pass them to [`report_failed_step`].
 
 mod monitor;
 
@@ -28,7 +28,8 @@ use verdict_consensus::{Catalogue, ClusterStatus, Log};
 use verdict_supervision::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
 use verdict_time::CalendarInstant;
 
-use self::monitor::Monitor;
+pub use self::monitor::report_failed_step;
+use self::monitor::{CURRENT, Monitor};
 use crate::{Cluster, ClusterError, Feature};
 
 /// The longest time between two runs of a duty that waits for a change.
@@ -171,7 +172,7 @@ impl<F: Feature> DutyRow<F> {
         ChildSpec::task(entry, RestartPolicy::branch(), move |stop| {
             let leave = agent.leave.clone();
             let monitor = monitor.clone();
-            let work = repeat(agent.clone(), monitor.clone());
+            let work = CURRENT.scope(monitor.clone(), repeat(agent.clone(), monitor.clone()));
 
             async move {
                 tokio::select! {

@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
-use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
+use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, report_failed_step};
 use verdict_config::ObjectKind;
 use verdict_config::definition::RolloutDefinition;
 use verdict_consensus::rollouts::{Rollout, begin, is_frozen, read};
@@ -195,7 +195,7 @@ impl Context {
             let alerts =
                 self.conditions.alerts(rollouts.borrow_and_update().values(), clock::now());
             if let Err(error) = self.cluster.set_alerts(SCOPE, alerts).await {
-                tracing::debug!(%error, "the alerts of rollouts were not written");
+                report_failed_step("writing the alerts of rollouts", &error);
             }
             let _ = timeout(RETRY_PAUSE, rollouts.changed()).await;
         }

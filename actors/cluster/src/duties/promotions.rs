@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use verdict_consensus::{Catalogue, ClusterStatus};
 
-use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
+use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next, report_failed_step};
 use crate::membership::audit::origin_from_token;
 use crate::membership::observation::{is_up_to_date, tokens};
 use crate::membership::token::StoredToken;
@@ -28,7 +28,7 @@ impl LeaderDuty for PromoteLearners {
             let origin = origin_from_token(&leader.catalogue, node_id, &what);
             // An unreachable node must not delay the others.
             if let Err(error) = leader.cluster.promote(node_id, &origin).await {
-                tracing::debug!(node_id, %error, "not a voter yet");
+                report_failed_step(&format!("the promotion of node {node_id}"), &error);
             }
         }
 

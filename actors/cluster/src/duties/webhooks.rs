@@ -10,7 +10,7 @@ use verdict_alerts::{Cursor, DeliveryError, Webhook};
 use verdict_outbound::RetryPauses;
 
 use crate::Cluster;
-use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
+use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next, report_failed_step};
 
 /// The most deliveries between two writes of the cursor. A new leader may repeat as many.
 const BATCH_MAX: usize = 16;
@@ -39,7 +39,7 @@ impl LeaderDuty for DeliverAlerts {
 async fn follow_silences(cluster: &Cluster) {
     loop {
         if let Err(error) = cluster.alerts().update(cluster.log(), cluster.term, |_| {}).await {
-            tracing::debug!(%error, "the state of alerts was not written");
+            report_failed_step("writing the state of alerts", &error);
         }
         sleep(Duration::from_secs(1)).await;
     }

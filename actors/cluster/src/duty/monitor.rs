@@ -9,6 +9,22 @@ use verdict_supervision::clock;
 use verdict_supervision::supervisor::{DutyError, DutyHealth};
 
 use super::{DutyResult, Next};
+use crate::ClusterError;
+
+tokio::task_local! {
+    /// The monitor of the duty that this task runs.
+    pub(super) static CURRENT: Monitor;
+}
+
+/// Reports the error of one step of the calling duty, whose run goes on with other work.
+pub fn report_failed_step(step: &str, error: &ClusterError) {
+    tracing::debug!(step, code = %error.code, %error, "a step of a duty is tried again");
+
+    let error =
+        DutyError { at: clock::now(), code: error.code, detail: format!("{step}: {error}") };
+    // Outside a duty there is no health to record it in.
+    let _ = CURRENT.try_with(|monitor| monitor.health.lock().fail_step(error, Instant::now()));
+}
 
 /// The writer of one duty's health and metrics.
 #[derive(Clone)]
@@ -57,7 +73,7 @@ impl Run<'_> {
         self.count("failed");
         tracing::debug!(duty = self.monitor.name, %code, error = detail, "a duty is tried again");
 
-        let error = DutyError { at: self.started_at, code, detail };
+        let error = DutyError { at: clock::now(), code, detail };
         self.monitor.health.lock().fail(error, Instant::now());
     }
 

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep};
 use verdict_cluster::ClusterError;
-use verdict_cluster::duty::{Duty, DutyResult, Next};
+use verdict_cluster::duty::{Duty, DutyResult, Next, report_failed_step};
 use verdict_consensus::NodeId;
 use verdict_journal::{EventBatch, EventCursor};
 
@@ -119,7 +119,10 @@ impl Delivery {
             self.progress.fails = delivered.is_err();
             home.progress.send_modify(|all| all.extend([(self.node_id, self.progress)]));
             match delivered {
-                Err(_) => sleep(RETRY_INTERVAL).await,
+                Err(error) => {
+                    report_failed_step(&format!("the delivery to node {}", self.node_id), &error);
+                    sleep(RETRY_INTERVAL).await;
+                }
                 Ok(None) => {}
                 Ok(Some(cursor)) => {
                     sleep(BATCH_INTERVAL).await;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use verdict_cluster::ClusterError;
-use verdict_cluster::duty::{Duty, DutyResult, Next};
+use verdict_cluster::duty::{Duty, DutyResult, Next, report_failed_step};
 use verdict_consensus::NodeId;
 use verdict_experiments::event::SHARDS;
 
@@ -71,7 +71,7 @@ async fn move_shards(agent: &Agent) -> Result<Moves, ClusterError> {
         moving += 1;
         let source = if let Step::Merge { from, .. } = step { Some(from) } else { None };
         if let Err(error) = take_step(agent, shard, step).await {
-            tracing::debug!(shard, %error, "a shard moves later");
+            report_failed_step(&format!("moving shard {shard}"), &error);
             // One timeout is enough; other shards use other sources.
             ledgers.retain(|node_id, _| Some(*node_id) != source);
         }

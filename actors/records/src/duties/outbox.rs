@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::Instant;
 use verdict_backoff::BackOff;
-use verdict_cluster::duty::{Duty, DutyResult, Next};
+use verdict_cluster::duty::{Duty, DutyResult, Next, report_failed_step};
 
 use crate::handle::Agent;
 use crate::outbox::deliver_to;
@@ -47,7 +47,7 @@ impl Duty for DeliverOutbox {
             match delivered {
                 Ok(()) => drop(self.unreached.remove(&node_id)),
                 Err(error) => {
-                    tracing::debug!(node_id, %error, "what waits for the node goes on waiting");
+                    report_failed_step(&format!("the delivery to node {node_id}"), &error);
                     let before = self.unreached.get(&node_id).map(|next| next.pauses);
                     let mut pauses = before.unwrap_or(BackOff::new(PAUSE_MIN, PAUSE_MAX));
                     let at = Instant::now() + pauses.next_pause();

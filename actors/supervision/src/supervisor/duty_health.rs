@@ -28,7 +28,7 @@ pub enum DutyProblem {
 /// The error of one run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct DutyError {
-    /// The start of the run.
+    /// The time of the error.
     pub at: TimestampMs,
     /// The stable code.
     pub code: Code,
@@ -92,12 +92,20 @@ impl DutyHealth {
     }
 
     /// Records a failed run.
-    pub fn fail(&mut self, mut error: DutyError, now: Instant) {
+    pub fn fail(&mut self, error: DutyError, now: Instant) {
         self.end_without_failure();
+        self.record_error(error, now, true);
+    }
 
+    /// Records the error of one step in a run that goes on.
+    pub fn fail_step(&mut self, error: DutyError, now: Instant) {
+        self.record_error(error, now, false);
+    }
+
+    fn record_error(&mut self, mut error: DutyError, now: Instant, ends_run: bool) {
         if !has_own_alert(error.code) {
             let first = self.streak.map_or(now, |streak| streak.first);
-            self.streak = Some(Streak { first, last: now, includes_last_run: true });
+            self.streak = Some(Streak { first, last: now, includes_last_run: ends_run });
         }
 
         error.detail = error.detail.chars().take(ERROR_CHARS_MAX).collect();
@@ -197,6 +205,20 @@ mod tests {
     #[test]
     fn runs_without_work_do_not_hide_a_failing_step() {
         assert_eq!(changes(|second| (second % 10 == 0).then_some(Code::StorageFailed)), [60]);
+    }
+
+    #[test]
+    fn failing_steps_of_an_endless_run_are_a_problem_while_they_last() {
+        let start = Instant::now();
+        let mut health = DutyHealth::default();
+        health.begin(None);
+
+        health.fail_step(error(Code::StorageFailed), start);
+        health.fail_step(error(Code::StorageFailed), start + FAILING_MAX);
+        assert!(health.review(start + FAILING_MAX));
+        assert_eq!(health.status().problem, Some(DutyProblem::Failing));
+
+        assert!(health.review(start + FAILING_MAX + RECOVERY_TIME));
     }
 
     #[test]

@@ -15,7 +15,7 @@ use verdict_windows::{Relay, RelayCursor, Scope};
 
 use super::key::{self, Fingerprint};
 use super::{WindowRequest, WindowResponse, departures};
-use crate::duty::{Agent, Duty, DutyResult, Next};
+use crate::duty::{Agent, Duty, DutyResult, Next, report_failed_step};
 use crate::{Cluster, ClusterError};
 
 const PAGE_BYTES: usize = 64 << 10;
@@ -101,7 +101,7 @@ impl Duty for FetchRemovedWindows {
                 match fetch(agent, source.node_id, departure, &wanted).await {
                     Ok(fetched) => wanted.retain(|flow| !fetched.contains_key(flow)),
                     Err(error) => {
-                        tracing::debug!(%error, "the windows of a removed member do not arrive");
+                        report_failed_step("fetching the windows of a removed member", &error);
                     }
                 }
             }
