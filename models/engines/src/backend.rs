@@ -3,6 +3,7 @@
 //! A process opens a GPU once, so the selection is made once, before any model is loaded. Without a
 //! GPU, training runs on burn's flex backend and encoders run on the packed engine.
 
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -10,19 +11,38 @@ use std::sync::{Arc, OnceLock};
 use burn::tensor::Device;
 use verdict_config::model::DeviceChoice;
 
+/// Number of padded tokens in the call that a single short text pays for.
+pub(crate) const SMALL_CALL_TOKENS: usize = 512;
+
 static SELECTED_GPU: OnceLock<Backend> = OnceLock::new();
+
+/// Options of a backend.
+#[derive(Debug, Clone, Copy)]
+pub struct BackendOptions {
+    /// Maximum number of padded tokens in one call of the device, unless a single window has more.
+    pub call_tokens_max: usize,
+    /// Receiver of the reason why the CPU computes in place of the device.
+    pub report_fallback: fn(&str),
+}
+
+impl Default for BackendOptions {
+    fn default() -> Self {
+        Self { call_tokens_max: SMALL_CALL_TOKENS, report_fallback: |_| () }
+    }
+}
 
 /// A burn backend with its device. Clones share the device and its loss.
 #[derive(Debug, Clone)]
 pub struct Backend {
     name: &'static str,
     device: Device,
+    pub(crate) options: BackendOptions,
     is_lost: Arc<AtomicBool>,
 }
 
 impl Backend {
     fn new(name: &'static str, device: Device) -> Self {
-        Self { name, device, is_lost: Arc::default() }
+        Self { name, device, options: BackendOptions::default(), is_lost: Arc::default() }
     }
 
     /// Returns burn's CPU backend, which is the reference of all engines.
@@ -44,11 +64,17 @@ impl Backend {
     ///
     /// # Errors
     /// A sentence with advice, if `gpu:N` names a GPU that the program or the machine does not have.
-    pub fn select(choice: DeviceChoice) -> Result<(), String> {
-        if SELECTED_GPU.get().is_none()
-            && let Some(device) = open_gpu(choice)?
-        {
-            SELECTED_GPU.get_or_init(|| Self::new("wgpu", device));
+    pub fn select(choice: DeviceChoice, options: BackendOptions) -> Result<(), String> {
+        if SELECTED_GPU.get().is_some() {
+            return Ok(());
+        }
+
+        if let Some(device) = open_gpu(choice)? {
+            SELECTED_GPU.get_or_init(|| Self { options, ..Self::new("wgpu", device) });
+        } else if cfg!(feature = "gpu") && matches!(choice, DeviceChoice::Auto) {
+            (options.report_fallback)(
+                "no GPU was found: install its driver and the Vulkan loader, or choose `cpu`",
+            );
         }
         Ok(())
     }
@@ -67,17 +93,33 @@ impl Backend {
 
     /// Runs work on the device. If it fails, the device counts as lost and gets no more work. Drivers
     /// report a loss by a panic as well as by an error.
-    pub(crate) fn attempt<T>(&self, work: impl FnOnce(&Device) -> Option<T>) -> Option<T> {
+    pub(crate) fn attempt<T>(&self, work: impl FnOnce(&Device) -> Result<T, String>) -> Option<T> {
         if self.is_lost() {
             return None;
         }
-        let result = catch_unwind(AssertUnwindSafe(|| work(&self.device))).ok().flatten();
-        self.is_lost.fetch_or(result.is_none(), Ordering::Relaxed);
-        result
+
+        let reason = match catch_unwind(AssertUnwindSafe(|| work(&self.device))) {
+            Ok(Ok(value)) => return Some(value),
+            Ok(Err(reason)) => reason,
+            Err(panic) => panic_message(&*panic).to_owned(),
+        };
+
+        let was_lost = self.is_lost.swap(true, Ordering::Relaxed);
+        if !was_lost {
+            (self.options.report_fallback)(&format!("the device failed: {reason}"));
+        }
+        None
     }
 
     pub(crate) fn is_lost(&self) -> bool {
         self.is_lost.load(Ordering::Relaxed)
+    }
+}
+
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    match panic.downcast_ref::<String>() {
+        Some(message) => message,
+        None => panic.downcast_ref::<&str>().copied().unwrap_or("the driver gave no reason"),
     }
 }
 

@@ -325,13 +325,39 @@ mod tests {
     }
 
     #[test]
+    fn calls_of_several_sizes_equal_the_cpu() {
+        let mut backend = Backend::flex();
+        backend.options.call_tokens_max = 1024;
+        let on_cpu = TextEncoder::from_files(&fixture()).unwrap();
+        let on_device = on_cpu.clone().on(backend);
+
+        let texts: Vec<Tokens> = (0..70)
+            .map(|number| on_cpu.tokenize(&"win ".repeat(number % 5), None).unwrap())
+            .collect();
+        let texts: Vec<&Tokens> = texts.iter().collect();
+        let found = on_device.embed(&texts).unwrap().concat();
+        let expected = on_cpu.embed(&texts).unwrap().concat();
+
+        assert_eq!(on_device.engine(), "flex");
+        assert_eq!(found.len(), expected.len());
+        assert!(
+            found.iter().zip(expected).all(|(found, expected)| (found - expected).abs() < 1e-5)
+        );
+    }
+
+    #[test]
     fn the_cpu_answers_after_a_device_is_lost() {
-        let (on_cpu, backend) = (TextEncoder::from_files(&fixture()).unwrap(), Backend::flex());
+        static REASONS: std::sync::Mutex<Vec<String>> = std::sync::Mutex::new(Vec::new());
+        let mut backend = Backend::flex();
+        backend.options.report_fallback = |reason| REASONS.lock().unwrap().push(reason.to_owned());
+
+        let on_cpu = TextEncoder::from_files(&fixture()).unwrap();
         let on_device = on_cpu.clone().on(backend.clone());
         assert_eq!(on_device.engine(), "flex");
         assert_eq!(backend.attempt::<()>(|_| panic!("the driver lost the device")), None);
         let tokens = on_cpu.tokenize("win cash", None).unwrap();
         assert_eq!(on_device.embed(&[&tokens]).unwrap(), on_cpu.embed(&[&tokens]).unwrap());
         assert!(on_device.engine().ends_with(verdict_config::model::FALLBACK_KERNEL_SUFFIX));
+        assert_eq!(*REASONS.lock().unwrap(), ["the device failed: the driver lost the device"]);
     }
 }

@@ -3,9 +3,14 @@
 use clap::Args;
 use verdict_config::Code;
 use verdict_config::model::DeviceChoice;
-use verdict_engines::Backend;
+use verdict_engines::backend::{Backend, BackendOptions};
 
 use super::Failure;
+use crate::output::{Colour, Output};
+
+/// Maximum number of padded tokens in a call of the GPU. It is below a node's default, because every
+/// run of a command waits for the warm-up.
+const CALL_TOKENS_MAX: usize = 4096;
 
 /// The device of a command.
 #[derive(Debug, Args)]
@@ -19,7 +24,9 @@ pub struct DeviceArgs {
 impl DeviceArgs {
     /// Opens the device. Models that are loaded afterwards use it.
     pub fn select(&self) -> Result<(), Failure> {
-        Backend::select(self.device.unwrap_or_default())
+        let options = BackendOptions { call_tokens_max: CALL_TOKENS_MAX, report_fallback };
+
+        Backend::select(self.device.unwrap_or_default(), options)
             .map_err(|reason| Failure::new(format!("{} --device: {reason}", Code::InvalidValue)))
     }
 
@@ -33,4 +40,8 @@ impl DeviceArgs {
         let device = self.device.map(|device| format!("inference.device={device}"));
         assignments.iter().cloned().chain(device).collect()
     }
+}
+
+fn report_fallback(reason: &str) {
+    Output::new(false, Colour::Never).warn(format!("encoders run on the CPU, because {reason}"));
 }

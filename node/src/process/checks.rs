@@ -6,6 +6,7 @@ use std::sync::Arc;
 use verdict_cluster::start::HasBackups;
 use verdict_config::settings::Settings;
 use verdict_config::{Code, Fault, Faults};
+use verdict_engines::backend::{Backend, BackendOptions};
 use verdict_server::listener::tls::HttpCertificate;
 use verdict_server::logging;
 use verdict_server::telemetry::Telemetry;
@@ -19,7 +20,12 @@ fn invalid(path: &str, error: impl ToString) -> Fault {
 
 /// Selects the device of inference for this process.
 pub(super) fn select_device(settings: &Settings) -> Result<(), Fault> {
-    let selected = verdict_engines::Backend::select(settings.inference.device);
+    let options = BackendOptions {
+        call_tokens_max: settings.inference.gpu_batch_tokens_max as usize,
+        report_fallback: |reason| tracing::warn!(reason, "encoders fall back to the CPU"),
+    };
+
+    let selected = Backend::select(settings.inference.device, options);
     selected.map_err(|reason| invalid("inference.device", reason))
 }
 

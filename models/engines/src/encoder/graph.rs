@@ -2,10 +2,11 @@
 //! engine.
 
 use burn::module::{Module, Param};
-use burn::tensor::{Device, Int, Tensor, TensorData, activation, module};
+use burn::tensor::{Device, Tensor, TensorData, activation, module};
 use verdict_kernels::{Activation, PROJECTIONS};
 
 use super::config::{Config, DISTANCES, distance_bucket};
+use super::packed::Packed;
 use super::tokens::TokenRows;
 use super::weights::Weights;
 use crate::network::tensor_values;
@@ -30,33 +31,49 @@ struct Norm {
 }
 
 /// The weights of an encoder on one device. Pooling and heads are small, and run on the CPU.
+///
+/// The embedding tables stay in main memory. A multilingual one has 384 MB, and some drivers bind only
+/// 128 MiB. They are not trained either, so a word that the training rows lack stays near its synonyms.
 #[derive(Module, Debug)]
 pub struct Graph {
-    /// The tables of embeddings, and then that of distances if the family has one.
-    tables: Vec<Param<Tensor<2>>>,
+    /// The attention bias for each distance between two tokens, if the family has one.
+    distances: Option<Param<Tensor<2>>>,
     dense: Vec<Dense>,
     norms: Vec<Norm>,
 }
 
 /// Windows that are padded to one shape.
 pub struct Batch {
-    /// `[windows, length]` for each table.
-    rows: [Tensor<2, Int>; 3],
+    /// `[windows * length, width]`, with zeros for padding.
+    embeddings: Tensor<2>,
     /// `[windows, length]`: 1 for a token and 0 for padding.
     pub mask: Tensor<2>,
 }
 
 impl Batch {
-    /// Pads windows to `[count, length]`, which none of them exceeds.
-    pub fn new(windows: &[&[TokenRows]], shape: [usize; 2], device: &Device) -> Self {
+    /// Looks the tokens up on the CPU, and pads the windows to `[count, length]`, which none exceeds.
+    pub fn new(
+        packed: &Packed,
+        windows: &[&[TokenRows]],
+        shape: [usize; 2],
+        device: &Device,
+    ) -> Self {
         let [count, length] = shape;
-        let tokens = || (0..count * length).map(|at| windows.get(at / length)?.get(at % length));
-        let rows = [0, 1, 2].map(|table| {
-            let rows = tokens().map(|token| token.map_or(0, |rows| rows[table].cast_signed()));
-            Tensor::from_data(TensorData::new(rows.collect::<Vec<i32>>(), shape), device)
-        });
-        let mask: Vec<f32> = tokens().map(|token| f32::from(token.is_some())).collect();
-        Self { rows, mask: Tensor::from_data(TensorData::new(mask, shape), device) }
+        let width = packed.config.width;
+
+        let mut embeddings = vec![0.0_f32; count * length * width];
+        let mut mask = vec![0.0_f32; count * length];
+        for (number, window) in windows.iter().enumerate() {
+            let start = number * length;
+            packed.add_embeddings(window, &mut embeddings[start * width..]);
+            mask[start..start + window.len()].fill(1.0);
+        }
+
+        let embeddings = TensorData::new(embeddings, [count * length, width]);
+        Self {
+            embeddings: Tensor::from_data(embeddings, device),
+            mask: Tensor::from_data(TensorData::new(mask, shape), device),
+        }
     }
 }
 
@@ -79,11 +96,10 @@ impl Graph {
             let scale = load(weights, &format!("{name}.weight"), device)?;
             Some(Norm { scale, shift: load(weights, &format!("{name}.bias"), device)? })
         });
-        let tables = config.tables().map(|(name, _)| name).chain([DISTANCES]);
-        let tables = tables.filter_map(|name| load(weights, name, device));
-        // The tables are not trained: a word that the training rows lack stays near its synonyms.
-        let tables = tables.map(|table| table.set_require_grad(false));
-        Self { tables: tables.collect(), dense: dense.collect(), norms: norms.collect() }
+        let distances =
+            load::<2>(weights, DISTANCES, device).map(|table| table.set_require_grad(false));
+
+        Self { distances, dense: dense.collect(), norms: norms.collect() }
     }
 
     /// Copies the weights of the layers back from the device.
@@ -112,13 +128,11 @@ impl Graph {
             let Norm { scale, shift } = &self.norms[number];
             module::layer_norm(states, scale.val(), Some(shift.val()), config.epsilon.into())
         };
-        let look_up = |at: usize| module::embedding(self.tables[at].val(), batch.rows[at].clone());
-        let embeddings = config.tables().count();
-        let embedded = (1..embeddings).fold(look_up(0), |sum, at| sum + look_up(at));
-        let mut states = normalise(0, embedded.reshape([count * length, width]));
+
+        let mut states = normalise(0, batch.embeddings.clone());
         let mut mask =
             batch.mask.clone().sub_scalar(1.0).mul_scalar(1e30).reshape([count, 1, 1, length]);
-        if let Some(table) = self.tables.get(embeddings) {
+        if let Some(table) = &self.distances {
             let distance = |at: usize| (at % length).cast_signed() - (at / length).cast_signed();
             let buckets = (0..length * length).map(|at| distance_bucket(distance(at)) as i32);
             let buckets = TensorData::new(buckets.collect::<Vec<i32>>(), [length, length]);

@@ -107,17 +107,22 @@ impl Packed {
     ) -> Result<Vec<f32>, NeuralError> {
         let lengths: Vec<usize> = windows.iter().map(|window| window.len()).collect();
         let mut states = vec![0.0; lengths.iter().sum::<usize>() * self.config.width];
+        self.add_embeddings(&windows.concat(), &mut states);
+
+        stack.run(InstructionSet::best(), &mut states, &lengths, observe).map_err(unfit)?;
+        Ok(states)
+    }
+
+    /// Adds the embeddings of each token's word, position and segment to its row of `states`.
+    pub(super) fn add_embeddings(&self, tokens: &[TokenRows], states: &mut [f32]) {
         let tables = self.config.tables().filter_map(|(name, _)| self.rest.0.get(name));
         for (at, table) in tables.enumerate() {
-            let tokens = windows.iter().copied().flatten();
             for (state, rows) in states.chunks_exact_mut(self.config.width).zip(tokens) {
                 for (sum, value) in state.iter_mut().zip(table.row(rows[at] as usize)) {
                     *sum += value;
                 }
             }
         }
-        stack.run(InstructionSet::best(), &mut states, &lengths, observe).map_err(unfit)?;
-        Ok(states)
     }
 
     /// Returns the logits of the classification head for the pooled vector of a window.

@@ -4,12 +4,15 @@
 //! layers of the encoder. That layer starts at zero, so the first steps leave the pretrained features
 //! alone. Only the rows for training take part, and the head is calibrated on the others.
 
+use std::sync::Arc;
+
 use burn::module::{Module, Param};
 use burn::tensor::{Device, Tensor};
 use sha2::{Digest, Sha256};
 use verdict_engines::dropout::Dropout;
 use verdict_engines::encoder::config::Config;
 use verdict_engines::encoder::graph::{Batch, Graph};
+use verdict_engines::encoder::packed::Packed;
 use verdict_engines::encoder::settings::Settings;
 use verdict_engines::encoder::tokens::TokenRows;
 use verdict_engines::engine::head::texts_of;
@@ -32,7 +35,7 @@ struct Network {
 }
 
 struct Texts {
-    config: Config,
+    packed: Arc<Packed>,
     dropout: f32,
     /// The first window of each text of each row.
     rows: Vec<Vec<Vec<TokenRows>>>,
@@ -56,15 +59,17 @@ impl Learner for Texts {
         dropout: &mut Dropout,
         device: &Device,
     ) -> Tensor<2> {
-        let Config { width, layers, .. } = self.config;
+        let Config { width, layers, .. } = self.packed.config;
         let mean_of_column = |column: usize| {
             let windows: Vec<_> =
                 rows.iter().map(|row| self.rows[*row][column].as_slice()).collect();
             let length = windows.iter().map(|window| window.len()).max().unwrap_or(1);
-            let batch = Batch::new(&windows, [rows.len(), length], device);
+            let batch = Batch::new(&self.packed, &windows, [rows.len(), length], device);
             let mut thin_out = |states| dropout.apply(states, self.dropout);
-            let states =
-                network.graph.forward(&self.config, &batch, &mut thin_out).remove(layers - 1);
+            let states = network
+                .graph
+                .forward(&self.packed.config, &batch, &mut thin_out)
+                .remove(layers - 1);
             let shares =
                 (batch.mask.clone() / batch.mask.sum_dim(1)).reshape([rows.len(), 1, length]);
             shares.matmul(states.reshape([rows.len(), length, width])).reshape([rows.len(), width])
@@ -110,14 +115,14 @@ fn fit(
     let rows =
         dataset.rows.iter().map(|row| texts_of(&dataset.columns, row).map(first_window).collect());
     let texts = Texts {
-        config: encoder.packed.config,
+        packed: Arc::clone(&encoder.packed),
         dropout: options.dropout.unwrap_or(DEFAULT_DROPOUT),
         rows: rows.collect::<Result<_, NeuralError>>()?,
     };
     let (split, device) = (Split::new(dataset, options)?, backend::training_device());
     let shape = [texts.rows[0].len() * encoder.width(), dataset.label_names.len()];
     let network = Network {
-        graph: Graph::new(&texts.config, &encoder.packed.weights(), &device),
+        graph: Graph::new(&encoder.packed.config, &encoder.packed.weights(), &device),
         output: Param::from_tensor(Tensor::zeros(shape, &device)),
     };
     let examples = Examples {

@@ -79,7 +79,9 @@ fn backends() -> Vec<Backend> {
         #[cfg(feature = "ndarray")]
         Backend::ndarray(),
         #[cfg(feature = "gpu")]
-        Backend::select("gpu:0".parse().unwrap()).map(|()| Backend::gpu().unwrap()).unwrap(),
+        Backend::select("gpu:0".parse().unwrap(), Default::default())
+            .map(|()| Backend::gpu().unwrap())
+            .unwrap(),
     ]
 }
 
