@@ -11,7 +11,14 @@ use {bumpalo as _, chrono as _, ciborium as _};
 
 /// Maximum wait for a condition. It is generous, because only a failing test waits this long.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
+
+/// Returns a tenth of the wait so far. Most checks are requests, and at a fixed short interval they
+/// would take the processor from the nodes whose work they wait for.
+fn poll_interval(waited: Duration) -> Duration {
+    (waited / 10).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
+}
 
 /// Waits until a condition holds.
 ///
@@ -26,13 +33,13 @@ pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
 /// # Panics
 /// It finds nothing within [`TIMEOUT`].
 pub async fn until_some<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let limit = Instant::now() + TIMEOUT;
+    let started = Instant::now();
     loop {
         if let Some(found) = look().await {
             return found;
         }
-        assert!(Instant::now() < limit, "never: {what}");
-        tokio::time::sleep(POLL_INTERVAL).await;
+        assert!(started.elapsed() < TIMEOUT, "never: {what}");
+        tokio::time::sleep(poll_interval(started.elapsed())).await;
     }
 }
 
@@ -52,14 +59,14 @@ pub fn eventually<T: std::fmt::Debug>(
     mut look: impl FnMut() -> T,
     holds: impl Fn(&T) -> bool,
 ) -> T {
-    let limit = Instant::now() + TIMEOUT;
+    let started = Instant::now();
     loop {
         let seen = look();
         if holds(&seen) {
             return seen;
         }
-        assert!(Instant::now() < limit, "never held; last seen: {seen:?}");
-        std::thread::sleep(POLL_INTERVAL);
+        assert!(started.elapsed() < TIMEOUT, "never held; last seen: {seen:?}");
+        std::thread::sleep(poll_interval(started.elapsed()));
     }
 }
 

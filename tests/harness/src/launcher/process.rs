@@ -72,7 +72,7 @@ pub(super) fn holds_in_time(mut holds: impl FnMut() -> bool) -> bool {
         if Instant::now() >= deadline {
             return false;
         }
-        std::thread::sleep(POLL_INTERVAL / 5);
+        std::thread::sleep(POLL_INTERVAL);
     }
     true
 }
