@@ -18,13 +18,20 @@ concurrency:
 jobs:
   run:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        # Once a week and on request, the parts of the long run go beside the short run. One job would time out.
+        arguments: >-
+          ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[""]' || '["",
+          "--long lints tests year faults", "--long clients console deploy imports drift learning spark",
+          "--long kernels gpu", "--long upgrade", "--long release speed", "--long bugs"]') }}
     # The checks install Debian's packages, and make namespaces.
     container:
       image: rust:1.95-bookworm
       options: --privileged --init
     env:
-      # Both scripts share one build.
       CARGO_TARGET_DIR: /tmp/verdict-ci-target
       CARGO_INCREMENTAL: "0"
     steps:
@@ -40,10 +47,7 @@ jobs:
           git config --global --add safe.directory "$PWD"
           rustup component add --toolchain "$RUST_VERSION" rustfmt clippy
           echo "RUSTUP_TOOLCHAIN=$RUST_VERSION" >>"$GITHUB_ENV"
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.arguments }}
         env:
           # The repository does not have the outside data.
           VERDICT_ALLOW_MISSING_DATA: "1"
-      # It builds the last releases too, so it runs only once a week and on request.
-      - run: scripts/verify-upgrade
-        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -1,4 +1,4 @@
-//! The runs of the simulation. `VERDICT_SEEDS=100..200` selects other seeds than the first 20.
+//! The runs of the simulation. `VERDICT_SEEDS=100..200` selects other seeds than the first four.
 
 #![allow(clippy::print_stdout, clippy::unwrap_used, reason = "a test panics and prints")]
 
@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use verdict_simulation::{Bug, Check, Fault, Report, run};
 
-const DEFAULT_SEEDS: Range<u64> = 0..20;
+/// One seed for each kind of fault.
+const DEFAULT_SEEDS: Range<u64> = 0..4;
+/// The seeds of the long run, which together meet every rare case.
+const SWEEP_SEEDS: Range<u64> = 0..20;
 
 fn seeds() -> Range<u64> {
     let Ok(text) = std::env::var("VERDICT_SEEDS") else { return DEFAULT_SEEDS };
@@ -80,7 +83,7 @@ fn fifty_nodes_converge_and_fail_over() {
     ];
     for (case, count) in cases {
         println!("{case}: {count}");
-        assert!(count > 0 || seeds() != DEFAULT_SEEDS, "no run has {case}");
+        assert!(count > 0 || seeds() != SWEEP_SEEDS, "no run has {case}");
     }
 
     let (seed, first) = &results[0];

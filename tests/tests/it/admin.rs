@@ -267,6 +267,7 @@ fn a_model_and_a_backup_go_through_admin_calls() {
 }
 
 #[test]
+#[ignore = "long: a wide sweep"]
 fn every_role_is_tried_against_every_command() {
     let operator = Operator::new(1);
     let address = operator.admin_address(0);

@@ -73,6 +73,7 @@ fn side(plan: &Json) -> (Vec<String>, u64, u64) {
 }
 
 #[test]
+#[ignore = "long: makes each change twice"]
 fn every_change_of_the_members_is_shown_before_and_in_every_log_after() {
     let mut operator = Operator::new(3);
     let first = operator.revision();

@@ -187,6 +187,7 @@ fn nodes_wait_with_the_cause_until_all_expected_peers_have_the_secret() {
 }
 
 #[test]
+#[ignore = "long: many changes of members"]
 fn each_node_in_turn_loses_its_volume_and_a_fourth_joins() {
     let root = tempfile::tempdir().unwrap();
     let all: [Machine; 4] = machines(root.path());

@@ -66,6 +66,7 @@ async fn a_rollback_is_planned_on_the_committed_state_and_rejected_on_a_disconne
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: runs alone"]
 async fn a_write_succeeds_although_connections_to_the_leader_drop_bytes() {
     const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
     run_alone();
@@ -173,21 +174,25 @@ async fn check_episode(seed: u64, only: &[Fault]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: runs alone"]
 async fn every_invariant_holds_in_a_short_run_of_faults() {
     check_episode(7, &[Fault::KillLeader, Fault::IsolateLeader]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: runs alone"]
 async fn every_invariant_holds_with_clock_jumps() {
     check_episode(11, &[Fault::ClockLeader, Fault::ClockFollower]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: runs alone"]
 async fn every_invariant_holds_with_corrupted_or_full_disks() {
     check_episode(13, &[Fault::DamagedBlob, Fault::DiskFull]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: runs alone"]
 async fn every_invariant_holds_with_connections_that_drop_bytes() {
     check_episode(17, &[Fault::Swallow, Fault::LongerRecord]).await;
 }

@@ -201,6 +201,7 @@ fn every_node_uses_a_model_uploaded_to_one() {
 }
 
 #[test]
+#[ignore = "long: waits for timeouts"]
 fn a_disconnected_node_responds_from_its_state_and_marks_it_stale() {
     let cluster = Cluster::up(3, &["--empty"]);
     let flow = json!({ "request_id": "flow", "why": "a test", "changes": [

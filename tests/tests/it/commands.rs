@@ -113,6 +113,7 @@ fn check_reports_suspicious_flags_with_their_place() {
 }
 
 #[test]
+#[ignore = "long: runs alone"]
 fn a_refused_upload_says_why_it_is_refused() {
     // The large list must be checked within the deadline of a request.
     run_alone();

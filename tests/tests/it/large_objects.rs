@@ -101,6 +101,7 @@ fn cut_the_end(path: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: waits for timeouts"]
 async fn a_blob_is_fetched_despite_a_peer_with_corrupt_short_or_stalled_data() {
     let folder = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(Path::new(VERDICT), folder.path(), 3, seed()).await;

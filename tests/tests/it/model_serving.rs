@@ -108,6 +108,7 @@ fn number_after(text: &str, prefix: &str) -> u64 {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "long: 200 swaps of a model"]
 fn equal_models_are_shared_and_200_swaps_leave_the_resident_set_flat() {
     let node = Node::start(&[]);
     let demo = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/demo/models/payment-risk");

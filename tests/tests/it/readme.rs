@@ -289,7 +289,7 @@ fn the_first_request_is_answered_as_it_is_printed() {
 }
 
 #[test]
-#[ignore = "needs the pretrained encoder in TEST_ENCODER"]
+#[ignore = "long: trains on 3,000 rows, and needs the pretrained encoder in TEST_ENCODER"]
 fn two_printed_lines_put_an_encoder_into_the_running_demo() {
     let encoder = verdict_test_support::pretrained_encoder();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");

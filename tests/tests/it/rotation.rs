@@ -243,6 +243,7 @@ fn the_ca_is_rotated_under_writes_and_restarts() {
 }
 
 #[test]
+#[ignore = "long: several rotations"]
 fn an_enrolled_key_file_follows_rotations_that_it_missed() {
     let operator = Operator::new(1);
     let [away, revoked] =

@@ -91,6 +91,7 @@ async fn check_found(cluster: &Cluster, node: u64, [lost, second, third]: [&[Pai
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: loses a node under load"]
 async fn the_others_find_explain_and_replay_the_decisions_of_a_destroyed_node() {
     let folder = tempfile::tempdir().unwrap();
     let setup = Setup { network: "lan", sections: "[journal]\nsegment_seconds = 1\n", ..setup(1) };

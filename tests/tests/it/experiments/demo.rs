@@ -12,6 +12,7 @@ use crate::admin::Operator;
 use crate::process::VERDICT;
 
 #[test]
+#[ignore = "long: thousands of decisions"]
 fn the_demo_holds_and_leaves_only_its_report() {
     let (folder, ports) = (tempfile::tempdir().unwrap(), PortBlock::claim().unwrap());
     let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/demo-experiment"))

@@ -181,6 +181,7 @@ fn is_settled(result: &Json) -> bool {
 }
 
 #[test]
+#[ignore = "long: thousands of decisions"]
 fn no_outcome_is_lost_or_counted_twice_when_nodes_die() {
     let decisions =
         std::env::var("EXPERIMENT_DECISIONS").map_or(6_000, |text| text.parse().unwrap());

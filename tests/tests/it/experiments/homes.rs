@@ -107,6 +107,7 @@ fn nodes_without_experiments_send_no_message_about_rows() {
 }
 
 #[test]
+#[ignore = "long: many changes of members"]
 fn rows_follow_joins_a_corruption_and_drains_until_the_archive_deletes_them() {
     let (mut cluster, revision) = running(1, CHECKPOINTS);
     assert_receipts(&cluster, 0, &expose(&cluster, 0, 0..100, revision)[..40], "recorded");
@@ -183,6 +184,7 @@ fn an_outcome_survives_its_receiver_while_the_other_holder_is_away() {
 }
 
 #[test]
+#[ignore = "long: many changes of members"]
 fn the_loss_of_both_holders_is_counted_and_outlives_a_restart() {
     let (mut cluster, revision) = running(3, CHECKPOINTS);
     expose(&cluster, 1, 0..100, revision);

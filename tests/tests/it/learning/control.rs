@@ -132,6 +132,7 @@ fn only_an_operator_releases_and_only_an_approver_approves() {
 }
 
 #[test]
+#[ignore = "long: runs alone"]
 fn a_quarantine_stops_a_challenger_and_takes_the_labels_out_of_the_next_set() {
     run_alone();
     let mut cluster = up(3, &[]);
@@ -169,6 +170,7 @@ fn a_quarantine_stops_a_challenger_and_takes_the_labels_out_of_the_next_set() {
 }
 
 #[test]
+#[ignore = "long: runs alone"]
 fn a_trigger_does_not_repeat_a_version_that_was_rolled_back() {
     run_alone();
     let cluster = up(1, &[]);

@@ -8,6 +8,7 @@ use crate::experiments::support::{change, put, send};
 use crate::process::run_alone;
 
 #[test]
+#[ignore = "long: runs alone"]
 fn a_job_moves_when_its_node_dies_and_its_set_reads_the_copy() {
     run_alone();
     let mut cluster = up(3, &[("VERDICT_LEARNING_MOVE_AFTER_MS", "6000")]);
@@ -40,6 +41,7 @@ fn a_job_moves_when_its_node_dies_and_its_set_reads_the_copy() {
 }
 
 #[test]
+#[ignore = "long: runs alone"]
 fn a_job_beyond_its_memory_fails_with_the_key_to_raise() {
     run_alone();
     let cluster = up(1, &[]);
@@ -52,6 +54,7 @@ fn a_job_beyond_its_memory_fails_with_the_key_to_raise() {
 }
 
 #[test]
+#[ignore = "long: runs alone"]
 fn a_challenger_that_fails_the_models_suite_never_decides() {
     run_alone();
     let cluster = up(1, &[]);

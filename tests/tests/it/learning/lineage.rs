@@ -12,6 +12,7 @@ use crate::process::run_alone;
 use crate::rollouts::support::run;
 
 #[test]
+#[ignore = "long: runs alone"]
 fn each_version_of_a_model_without_an_alias_names_its_origin_and_is_rebuilt() {
     run_alone();
     let cluster = up(1, &[]);

@@ -190,6 +190,7 @@ async fn the_only_copy_of_records_is_set_aside_after_a_start_from_an_old_image()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: waits for timeouts"]
 async fn a_stalled_holder_is_passed_over_and_the_lag_of_a_stalled_owner_shows() {
     let folder = tempfile::tempdir().unwrap();
     // The nodes stay in service, so that only the copies react.

@@ -224,6 +224,7 @@ fn a_replacement_is_ready_only_when_each_journal_has_two_copies() {
 }
 
 #[test]
+#[ignore = "long: many changes of members"]
 fn only_a_node_that_may_have_gone_on_deciding_leaves_a_loss() {
     let site = Site::form("");
     let mut ids = site.decide_on_all();
@@ -269,6 +270,7 @@ fn the_last_decision_of_an_idle_node_is_kept_or_named() {
 }
 
 #[test]
+#[ignore = "long: many changes of members"]
 fn an_erasure_outlasts_an_old_volume_and_a_recovery_of_a_node_that_missed_it() {
     let site = Site::form("");
     let [rolled_back, missed] = ["rolled-back", "missed"].map(|card| site.decide(0, card));
@@ -398,6 +400,7 @@ fn a_stream_passes_over_no_corrupted_frame_of_a_copy() {
 }
 
 #[test]
+#[ignore = "long: many changes of members"]
 fn a_replacement_begins_no_second_store_and_a_waiting_erasure_keeps_its_node() {
     let site = Site::form("");
     site.decide_on_all();

@@ -107,6 +107,7 @@ async fn assert_replays(cluster: &Cluster, node: u64, decision: &Json) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: waits for timeouts"]
 async fn a_node_with_a_stalled_disk_leaves_only_beside_a_healthy_majority() {
     let folder = tempfile::tempdir().unwrap();
     let layout = voters(3).with("VERDICT_CLUSTER_DISK_STALL_S", "2");

@@ -63,7 +63,7 @@ fn a_record_waits_for_the_end_of_a_freeze_and_outlives_the_leader() {
 }
 
 #[test]
-#[ignore = "needs bank_marketing in VERDICT_TESTDATA"]
+#[ignore = "long: thousands of decisions; needs bank_marketing in VERDICT_TESTDATA"]
 fn the_calls_of_a_bank_drift_and_lead_to_a_retraining_but_no_rollback() {
     let data = test_data("bank_marketing/calls_by_date.csv");
     let (folder, ports) = (tempfile::tempdir().unwrap(), PortBlock::claim().unwrap());

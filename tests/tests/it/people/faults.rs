@@ -39,6 +39,7 @@ impl Drop for Stop<'_> {
 }
 
 #[test]
+#[ignore = "long: hundreds of cases"]
 fn no_case_is_lost_or_resolved_twice_and_the_receiver_gets_each() {
     let total: usize = std::env::var("TEST_CASES").map_or(600, |text| text.parse().unwrap());
     let receiver = Remote::start(&["503 Busy", "200 OK", "400 Bad"]);

@@ -196,6 +196,7 @@ fn a_silent_member_leaves_a_gap_for_one_window(cluster: &Regions, silent: u64) {
 }
 
 #[test]
+#[ignore = "long: restarts every node"]
 fn older_members_are_partial_and_count_together_after_the_upgrade() {
     let layout = Layout::near(&PLACES[..1]).with("UNDER_TEST_VERSION", "9");
     let cluster = Regions::start(layout);

@@ -230,6 +230,7 @@ fn erase_while_a_region_is_away(cluster: &Regions) {
 }
 
 #[test]
+#[ignore = "long: many nodes behind slow links"]
 fn models_rollouts_and_jobs_wait_for_the_regions_of_their_flow_only() {
     let places = [Place::voter("eu", "a"), Place::learner("us", "a"), Place::learner("ap", "a")];
     let layout = Layout::near(&places)

@@ -45,6 +45,7 @@ fn the_settings_files_of_each_topology_are_valid_and_describe_it() {
 }
 
 #[test]
+#[ignore = "long: many nodes behind slow links"]
 fn the_story_of_one_card_in_three_regions_holds() {
     let ports = PortBlock::claim().unwrap();
     let output = Command::new(Path::new(ROOT).join("scripts/demo-regions"))
@@ -125,6 +126,7 @@ fn start_older() -> Regions {
 }
 
 #[test]
+#[ignore = "long: many nodes behind slow links"]
 fn a_rolling_upgrade_of_two_regions_fails_no_request_and_loses_no_count() {
     let cluster = start_older();
     let version = |id| cluster.get(id, "/v1/status").body["cluster"]["version"].as_u64().unwrap();

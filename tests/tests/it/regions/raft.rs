@@ -47,6 +47,7 @@ fn read_at_least(cluster: &Regions, id: u64, revision: u64) -> Result<u64, u16> 
 }
 
 #[test]
+#[ignore = "long: many nodes behind slow links"]
 fn leadership_and_reads_follow_the_links() {
     let layout = Layout::near(&PLACES).with("VERDICT_CLUSTER_STALE_AFTER_MS", "1500");
     let cluster = Regions::start(layout.clone());

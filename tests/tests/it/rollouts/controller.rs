@@ -20,6 +20,7 @@ fn fires(name: &str) -> impl Fn(&Json) -> bool {
 }
 
 #[test]
+#[ignore = "long: thousands of decisions"]
 fn a_harmful_rule_set_list_table_threshold_or_flag_is_withdrawn() {
     let mut shop = Shop::open(&["eu"], "");
     for (key, challenger) in [
@@ -79,6 +80,7 @@ fn several_objects_are_promoted_together_and_return_while_a_node_is_silent() {
 }
 
 #[test]
+#[ignore = "long: thousands of decisions"]
 fn regions_follow_each_other_and_a_silent_node_holds_the_step() {
     let mut shop = Shop::open(&["eu", "us", "local"], "");
     let first = json!({ "share": 50, "regions": ["eu"], "samples_min": 5, "duration_min": "0s" });
@@ -160,6 +162,7 @@ fn a_model_whose_labels_never_come_fails_and_its_forced_step_names_the_ready_nod
 }
 
 #[test]
+#[ignore = "long: thousands of decisions"]
 fn a_ramp_raises_the_allocation_until_a_guardrail_of_the_experiment_is_harmed() {
     let shop = Shop::open(&["eu"], "");
     let metric = |name| {
@@ -217,6 +220,7 @@ fn rollouts_of_flags_without_a_flow_complete_side_by_side() {
 }
 
 #[test]
+#[ignore = "long: thousands of decisions"]
 fn a_trained_classifier_is_judged_by_outcomes_that_name_no_class() {
     let shop = Shop::open(&["eu"], "");
     let cluster = &shop.cluster;

@@ -6,6 +6,7 @@ use crate::process::{VERDICT, run_alone};
 
 #[tokio::test(flavor = "multi_thread")]
 #[expect(clippy::print_stdout, reason = "a failed test shows the story so far")]
+#[ignore = "long: runs alone"]
 async fn the_story_holds_and_its_oracle_finds_forgeries() {
     // The guardrails judge the latency of good models too.
     run_alone();

@@ -76,6 +76,7 @@ fn is_accepted(node: &Node, catalogue: &Json, case: &str) -> bool {
 }
 
 #[test]
+#[ignore = "long: a wide sweep"]
 fn check_and_node_refuse_the_same_catalogues() {
     let node = Node::start(&[]);
     let whole: Json = serde_json::from_str(CATALOGUE).unwrap();

@@ -1,0 +1,37 @@
+//! Tests that no check is left out of both runs of CI.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+/// Returns the words of the steps in `.ci/run`. Comments and the help text run nothing.
+fn words_of_steps(script: &str) -> BTreeSet<String> {
+    script
+        .replace("\\\n", " ")
+        .lines()
+        .filter_map(|line| line.split('#').next()?.split_once("step \""))
+        .flat_map(|(_, step)| step.split_whitespace().map(str::to_owned))
+        .collect()
+}
+
+#[test]
+fn every_verify_script_is_in_the_short_or_the_long_run() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let words = words_of_steps(&std::fs::read_to_string(root.join(".ci/run")).unwrap());
+
+    let mut scripts: Vec<String> = std::fs::read_dir(root.join("scripts"))
+        .unwrap()
+        .map(|entry| format!("scripts/{}", entry.unwrap().file_name().display()))
+        .filter(|script| script.starts_with("scripts/verify-"))
+        .collect();
+    assert!(!scripts.is_empty());
+
+    scripts.retain(|script| !words.contains(script));
+    assert_eq!(scripts, [""; 0], "give each of these scripts a step in .ci/run");
+}
+
+#[test]
+fn only_a_step_counts_as_a_run() {
+    let words = words_of_steps("# step \"old\" first\necho second\nA=1 step \"new\" \\\n third");
+
+    assert_eq!(["first", "second", "third"].map(|word| words.contains(word)), [false, false, true]);
+}
