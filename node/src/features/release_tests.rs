@@ -30,8 +30,10 @@ async fn check_recorded(recorded: &str) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_of_every_topic_of_an_older_release_are_encoded_unchanged() {
-    let recorded = include_str!("../../../tests/fixtures/39e9d03b/topics.txt");
-    assert_eq!(check_recorded(recorded).await, 20);
-    let recorded = include_str!("../../../tests/fixtures/c3f7ba82/topics.txt");
-    assert_eq!(check_recorded(recorded).await, 32);
+    for (release, topics) in [("39e9d03b", 20), ("c3f7ba82", 32), ("38e8aa1b", 40)] {
+        let path = format!("{}/../tests/fixtures/{release}/topics.txt", env!("CARGO_MANIFEST_DIR"));
+        let recorded = std::fs::read_to_string(path).unwrap();
+
+        assert_eq!(check_recorded(&recorded).await, topics, "{release}");
+    }
 }

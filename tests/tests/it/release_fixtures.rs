@@ -8,10 +8,16 @@ mod cluster;
 mod compacted;
 #[path = "release_fixtures/interface.rs"]
 mod interface;
+#[path = "release_fixtures/learning.rs"]
+mod learning;
+#[path = "release_fixtures/onboarding.rs"]
+mod onboarding;
 #[path = "release_fixtures/stored.rs"]
 mod stored;
 #[path = "release_fixtures/support.rs"]
 mod support;
+#[path = "release_fixtures/valkey.rs"]
+mod valkey;
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -25,6 +31,7 @@ use crate::process::{Node, eventually};
 const RELEASE_E23B5C5: Release = Release { commit: "e23b5c5", evaluation: 1 };
 const RELEASE_39E9D03B: Release = Release { commit: "39e9d03b", evaluation: 2 };
 const RELEASE_C3F7BA82: Release = Release { commit: "c3f7ba82", evaluation: 3 };
+const RELEASE_38E8AA1B: Release = Release { commit: "38e8aa1b", evaluation: 4 };
 /// Maximum size of the fixtures of e23b5c5, in bytes.
 const FIXTURE_BYTES_MAX: u64 = 1 << 20;
 

@@ -1,4 +1,4 @@
-//! Tests that a member's state folder and the archive of a cluster of c3f7ba82 open whole, and that
+//! Tests that a member's state folder and the archive of a released cluster open whole, and that
 //! people can go on with their work. The other member is gone, so only its copy has its records.
 
 use std::path::{Path, PathBuf};
@@ -6,18 +6,27 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
-use super::RELEASE_C3F7BA82 as RELEASE;
-use super::support::{check_replay, decide, read_json, wait_for_response};
+use super::support::{
+    Release, check_replay, decide, read_json, test_later_releases, wait_for_response,
+};
 use crate::process::{Node, eventually, reserve_addresses};
 
 const PERSON: &str = "ann@example.com";
 /// The unit that a resolution has put on a list.
 const LISTED_CARD: &str = "card-5";
 
+test_later_releases!(of_c3f7ba82 = RELEASE_C3F7BA82:
+    the_state_folder_has_the_work_of_people_and_the_records_of_both_members
+    the_backup_in_the_archive_restores_the_same
+);
+test_later_releases!(of_38e8aa1b = RELEASE_38E8AA1B:
+    the_state_folder_has_the_work_of_people_and_the_records_of_both_members
+    the_backup_in_the_archive_restores_the_same
+);
+
 /// Unpacks the fixture. Returns its folder, and the settings that a node needs there.
-fn unpack(temporary: &TempDir) -> (PathBuf, String) {
-    RELEASE.unpack("cluster.tar.gz", temporary.path());
-    let folder = temporary.path().join("cluster");
+fn unpack(release: &Release, temporary: &TempDir) -> (PathBuf, String) {
+    let folder = release.unpack_folder("cluster", temporary.path());
     // Another program may listen at the address that the other member had.
     let [nobody, ..] = reserve_addresses();
     let archive = folder.join("archive");
@@ -33,14 +42,14 @@ fn send_as_person(node: &Node, recorded: &Json, path: &str, body: &Json) -> Json
     response.json()
 }
 
-fn check_records(node: &Node, recorded: &Json) {
+fn check_records(release: &Release, node: &Node, recorded: &Json) {
     let responses = recorded["responses"].as_object().unwrap();
     assert_eq!(responses.len(), 28);
     for (path, response) in responses {
         wait_for_response(node, path, response);
     }
     for decision in recorded["decisions"].as_array().unwrap() {
-        check_replay(node, decision["decision_id"].as_str().unwrap(), RELEASE.evaluation);
+        check_replay(node, decision["decision_id"].as_str().unwrap(), release.evaluation);
     }
     assert_eq!(node.delete("/v1/units/card-1").status, 409, "the unit has a hold");
 }
@@ -86,31 +95,29 @@ fn check_drafts(node: &Node, recorded: &Json) {
     }
 }
 
-fn check_all(node: &Node, folder: &Path) {
+fn check_all(release: &Release, node: &Node, folder: &Path) {
     let recorded = read_json(&folder.join("recorded.json"));
-    check_records(node, &recorded);
+    check_records(release, node, &recorded);
     check_cases(node, &recorded);
     check_list(node);
     check_drafts(node, &recorded);
 }
 
-#[test]
-fn the_state_folder_has_the_work_of_people_and_the_records_of_both_members() {
+fn the_state_folder_has_the_work_of_people_and_the_records_of_both_members(release: &Release) {
     let temporary = TempDir::new().unwrap();
-    let (folder, settings) = unpack(&temporary);
-    check_all(&RELEASE.start_unpacked(&folder, &settings), &folder);
+    let (folder, settings) = unpack(release, &temporary);
+    check_all(release, &release.start_unpacked(&folder, &settings), &folder);
 }
 
-#[test]
-fn the_backup_in_the_archive_restores_the_same() {
+fn the_backup_in_the_archive_restores_the_same(release: &Release) {
     let temporary = TempDir::new().unwrap();
-    let (folder, settings) = unpack(&temporary);
+    let (folder, settings) = unpack(release, &temporary);
     std::fs::remove_dir_all(folder.join("state")).unwrap();
-    let node = RELEASE.restore_unpacked(&folder, 0, &settings, None);
+    let node = release.restore_unpacked(&folder, 0, &settings, None);
     // Responses name both old members as missing, until an operator accepts that.
     let losses = node.get("/v1/admin/losses").json()["losses"].take();
     assert_eq!([&losses[0]["node_id"], &losses[1]["node_id"]], [1, 2], "{losses}");
     let ids = json!({ "ids": [losses[0]["id"], losses[1]["id"]] });
     eventually(|| node.post("/v1/admin/losses/accept", &ids), |response| response.status == 200);
-    check_all(&node, &folder);
+    check_all(release, &node, &folder);
 }

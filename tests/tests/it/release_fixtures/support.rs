@@ -17,6 +17,7 @@ macro_rules! test_later_releases {
     ($($test:ident),* $(,)?) => {
         test_later_releases!(of_39e9d03b = RELEASE_39E9D03B: $($test)*);
         test_later_releases!(of_c3f7ba82 = RELEASE_C3F7BA82: $($test)*);
+        test_later_releases!(of_38e8aa1b = RELEASE_38E8AA1B: $($test)*);
     };
     ($module:ident = $release:ident: $($test:ident)*) => {
         mod $module {$(
@@ -60,6 +61,12 @@ impl Release {
         let mut tar = Command::new("tar");
         tar.arg("-xzf").arg(self.fixture(archive)).arg("-C").arg(folder);
         assert!(tar.status().unwrap().success(), "{archive}");
+    }
+
+    /// Unpacks the archive of one folder, and returns that folder.
+    pub fn unpack_folder(&self, name: &str, parent: &Path) -> PathBuf {
+        self.unpack(&format!("{name}.tar.gz"), parent);
+        parent.join(name)
     }
 
     /// Writes the file that sets a program's clock to this many days after the fixtures were made.
@@ -167,6 +174,16 @@ pub fn differences(path: &str, recorded: &Json, found: &Json) -> Vec<String> {
 /// Waits until a response has every recorded value.
 pub fn wait_for_response(node: &Node, path: &str, recorded: &Json) {
     eventually(|| differences(path, recorded, &node.get(path).json()), Vec::is_empty);
+}
+
+/// Waits for each response of an object whose fields are paths.
+pub fn wait_for_responses(node: &Node, recorded: &Json) {
+    let responses = recorded.as_object().unwrap();
+    assert!(!responses.is_empty());
+
+    for (path, response) in responses {
+        wait_for_response(node, path, response);
+    }
 }
 
 pub fn decide(node: &Node, flow: &str, input: &Json) -> Json {

@@ -1,0 +1,85 @@
+//! Tests that the sanctions list, dismissal, monitored merchants and patched list of 38e8aa1b still work.
+
+use serde_json::{Value as Json, json};
+use tempfile::TempDir;
+
+use super::RELEASE_38E8AA1B as RELEASE;
+use super::support::{check_replay, differences, read_json, wait_for_responses};
+use crate::process::{Node, eventually};
+
+const SCREENINGS: &str = "/v1/screenings/onboarding";
+
+fn check_units(node: &Node, recorded: &Json) {
+    for unit in ["dismissed", "ended", "found"] {
+        let notes = || node.post(&format!("{SCREENINGS}/unit"), &json!({ "unit": unit })).json();
+        eventually(|| differences(unit, &recorded["units"][unit], &notes()), Vec::is_empty);
+    }
+}
+
+fn check_applications(node: &Node) {
+    for (merchant, owner, iban, expected) in [
+        ("dismissed", "Orlan Vestrakov", "DE99", "approve"),
+        ("new", "Orlan Vestrakov", "DE99", "review"),
+        ("new", "Nobody Known", "DE01", "decline"),
+        // A patch has removed one account and added one, and a resolution has added the last.
+        ("new", "Nobody Known", "DE02", "approve"),
+        ("new", "Nobody Known", "DE03", "decline"),
+        ("new", "Nobody Known", "de 04", "decline"),
+    ] {
+        let parties = json!([{ "name": owner, "type": "person" }]);
+        let input = json!({ "merchant": merchant, "parties": parties, "iban": iban });
+        let request = json!({ "input": input, "test": true });
+
+        let decision = node.post("/v1/decisions/onboarding", &request).json();
+        assert_eq!(decision["outcome"], expected, "{input}: {decision}");
+    }
+}
+
+/// Lists the owner of two merchants. Only one of them is still monitored.
+fn check_monitoring(node: &Node) {
+    let patch = json!({ "add": [{ "value": "Adaro Quenby", "qualifiers": { "id": "103" } }] });
+    let change = json!({ "kind": "list", "name": "sanctions", "op": "patch", "body": patch });
+    let changed = node
+        .post("/v1/changes", &json!({ "request_id": "new", "why": "test", "changes": [change] }));
+    assert_eq!(changed.status, 200, "{changed:?}");
+
+    let screening = eventually(
+        || node.get(SCREENINGS).json()["screenings"][0].take(),
+        |newest| newest["lists"][0]["entries"] == 3 && newest["finished_at"].is_string(),
+    );
+    assert_eq!(differences("hits", &json!([{ "entry_id": "103" }]), &screening["hits"]), [""; 0]);
+
+    let open_cases = || node.get("/v1/cases").json()["cases"].as_array().map(Vec::len);
+    eventually(open_cases, |count| *count == Some(2));
+}
+
+#[test]
+fn merchants_keep_their_dismissals_and_stay_monitored() {
+    let temporary = TempDir::new().unwrap();
+    let folder = RELEASE.unpack_folder("onboarding", temporary.path());
+    let recorded = read_json(&folder.join("recorded.json"));
+    let node = RELEASE.start_unpacked(&folder, "");
+
+    wait_for_responses(&node, &recorded["responses"]);
+    for decision in recorded["decisions"].as_array().unwrap() {
+        check_replay(&node, decision["decision_id"].as_str().unwrap(), RELEASE.evaluation);
+    }
+    assert_eq!(node.delete("/v1/units/monitored").status, 409, "the flow has `legal_days`");
+
+    check_units(&node, &recorded);
+    check_applications(&node);
+    check_monitoring(&node);
+}
+
+#[test]
+fn the_backup_restores_dismissals_and_lists() {
+    let temporary = TempDir::new().unwrap();
+    let folder = RELEASE.unpack_folder("onboarding", temporary.path());
+    std::fs::remove_dir_all(folder.join("state")).unwrap();
+
+    let settings = format!("[archive]\nurl = {:?}\n", folder.join("archive"));
+    let node = RELEASE.restore_unpacked(&folder, 0, &settings, None);
+
+    check_units(&node, &read_json(&folder.join("recorded.json")));
+    check_applications(&node);
+}
