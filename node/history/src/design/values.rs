@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use rayon::prelude::*;
 use serde_json::{Map, Value as Json, json};
-use verdict_config::definition::LabelValue;
+use verdict_config::definition::{FlowDefinition, LabelDefinition, LabelValue};
 use verdict_config::flags::FlagSet;
-use verdict_config::{Code, Fault, FieldType, TimestampMs};
+use verdict_config::{Code, Fault, FieldType, FromText, TimestampMs};
 use verdict_decisions::{CompiledFlow, FlowDependencies};
 use verdict_history::{Knowledge, PastDecision, Timeline};
 use verdict_rules::RuleLimits;
@@ -132,8 +132,13 @@ impl Design {
         let bug = |detail: String| {
             Fault::new(Code::Internal, "", format!("a proposed flow is invalid: {detail}"))
         };
-        let (flow, label) =
-            serde_json::from_value(json!([flow, label])).map_err(|error| bug(error.to_string()))?;
+
+        // `serde_json::from_value` would compile both parsers again, in this optimised crate.
+        let flow = FlowDefinition::from_text(flow.to_string().as_bytes())
+            .map_err(|error| bug(error.to_string()))?;
+        let label = LabelDefinition::from_text(label.to_string().as_bytes())
+            .map_err(|error| bug(error.to_string()))?;
+
         let dependencies = FlowDependencies {
             rule_sets: &BTreeMap::new(),
             lists: &BTreeMap::new(),
