@@ -6,6 +6,7 @@ use std::time::Duration;
 use verdict_actors::Handle;
 use verdict_alerts::{Alert, AlertSeverity};
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
+use verdict_config::ObjectKind;
 use verdict_supervision::clock;
 
 use crate::People;
@@ -59,6 +60,9 @@ impl LeaderDuty for WatchLists {
         if !alerts.is_empty() || !leader.cluster.firing_alerts(SCOPE).is_empty() {
             leader.cluster.set_alerts(SCOPE, alerts).await?;
         }
-        Ok(Next::Period)
+
+        // Only a list becomes stale without a change of the log.
+        let has_list = leader.catalogue.of_kind(ObjectKind::List).next().is_some();
+        Ok(if has_list { Next::Period } else { Next::Change })
     }
 }
