@@ -7,16 +7,6 @@ use verdict_config::{Code, Fault};
 /// The deepest nesting of a value.
 pub const DEPTH_MAX: usize = 64;
 
-/// Checks that a text is JSON with at most `DEPTH_MAX` levels, and removes the space between
-/// tokens. Keys keep their order and numbers their digits. Different versions of a JSON library
-/// therefore cannot change the bytes or their hash.
-///
-/// # Errors
-/// The fault, without a path.
-pub fn compact_json(text: &[u8]) -> Result<Vec<u8>, Fault> {
-    compacted(text).map(Cow::into_owned)
-}
-
 /// Makes a value compact in its place.
 pub(crate) fn make_compact(text: &mut Vec<u8>) -> Result<(), Fault> {
     if let Cow::Owned(compact) = compacted(text)? {
@@ -25,7 +15,12 @@ pub(crate) fn make_compact(text: &mut Vec<u8>) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Works like [`compact_json`], but copies no text that is compact already.
+/// Checks that a text is JSON with at most `DEPTH_MAX` levels, and removes the space between
+/// tokens. Keys keep their order and numbers their digits. Different versions of a JSON library
+/// therefore cannot change the bytes or their hash. A compact text is not copied.
+///
+/// # Errors
+/// The fault, without a path.
 pub(crate) fn compacted(text: &[u8]) -> Result<Cow<'_, [u8]>, Fault> {
     let mut compact = Vec::new();
     let mut copied = 0;
@@ -75,7 +70,7 @@ mod tests {
     fn strips_space_and_keeps_order_and_digits() {
         let check = |text: &str, expected: &str| {
             assert_eq!(
-                compact_json(text.as_bytes()).map(String::from_utf8),
+                compacted(text.as_bytes()).map(Cow::into_owned).map(String::from_utf8),
                 Ok(Ok(expected.into()))
             );
         };
@@ -87,7 +82,7 @@ mod tests {
     #[test]
     fn invalid_json_is_rejected() {
         let check = |text: &[u8], expected: Code| {
-            assert_eq!(compact_json(text).map_err(|fault| fault.code), Err(expected));
+            assert_eq!(compacted(text).map_err(|fault| fault.code), Err(expected));
         };
         check(b"1 2", Code::InvalidSyntax);
         check(b"{", Code::InvalidSyntax);

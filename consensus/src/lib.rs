@@ -70,7 +70,6 @@ pub use digest::ContentHash;
 pub use durable::{EngineBatch, EngineOpener, LogEngine, open_sled};
 pub use error::{ChangeRejected, Conflict, LogError, ProposeError, ReadError, disk_failure};
 pub use fault_paths::split_fault_path;
-pub use json::compact_json;
 pub use log::{Log, LogFuture, NO_CONTACT};
 pub use members::{Member, MemberCommand, Members, NodeAttributes, NodeId};
 pub use memory_log::MemoryLog;

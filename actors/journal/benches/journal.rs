@@ -155,7 +155,13 @@ fn reads(criterion: &mut Criterion) {
     });
     let key = Value::Text("card-7".into());
     group.bench_function("read a window", |bencher| {
-        bencher.iter(|| journal.read_window("payment", &windows[1], &key, ids[0].at()));
+        bencher.iter(|| {
+            journal.read_series(
+                journal.series("payment", &windows[1], &key),
+                &windows[1],
+                ids[0].at(),
+            )
+        });
     });
     group.bench_function("search: first 50", |bencher| {
         bencher.iter(|| journal.search(&SearchQuery::default()).unwrap());

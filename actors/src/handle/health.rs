@@ -171,14 +171,6 @@ impl<'a> Health<'a> {
         (journal.unsynced_bytes > 0 && journal.failed.is_none()).then_some(journal.syncs)
     }
 
-    /// Returns whether duties must not store this node's time or act on it: the clock differs from
-    /// those of its peers or from the log, or has jumped.
-    #[must_use]
-    pub fn is_clock_in_doubt(self) -> bool {
-        let differs = self.causes().iter().any(|unfit| unfit.cause == Cause::WrongClock);
-        differs || verdict_supervision::clock::has_jumped() || !self.core.log.trusts_clock()
-    }
-
     /// Returns why the log or the journal accepts no writes until the next restart, if so.
     #[must_use]
     pub fn storage_failure(self) -> Option<String> {

@@ -25,7 +25,7 @@ mod worker;
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -98,7 +98,6 @@ struct PoolState<S> {
     jobs: Mutex<Jobs<S>>,
     wake: Notify,
     in_flight: AtomicUsize,
-    shed: AtomicU64,
 }
 
 impl<S> PoolState<S> {
@@ -185,8 +184,9 @@ impl<S: Default + Send + 'static> Pool<S> {
             waiting: VecDeque::new(),
             scratches: (0..options.workers()).map(|_| S::default()).collect(),
         });
-        let (wake, in_flight, shed) = (Notify::new(), AtomicUsize::new(0), AtomicU64::new(0));
-        Self { shared: Arc::new(PoolState { options, jobs, wake, in_flight, shed }) }
+        let wake = Notify::new();
+        let in_flight = AtomicUsize::new(0);
+        Self { shared: Arc::new(PoolState { options, jobs, wake, in_flight }) }
     }
 
     /// Returns the branch of the supervision tree that runs this pool.
@@ -203,12 +203,6 @@ impl<S: Default + Send + 'static> Pool<S> {
             })
         });
         ChildSpec::branch(entry, RestartPolicy::branch(), workers.collect())
-    }
-
-    /// Returns the number of jobs that were shed since the start.
-    #[must_use]
-    pub fn shed_total(&self) -> u64 {
-        self.shared.shed.load(Ordering::Relaxed)
     }
 
     /// Runs `work` with a scratch. A job is skipped if its caller stops waiting before it begins.
@@ -234,7 +228,6 @@ impl<S: Default + Send + 'static> Pool<S> {
         if permit.position < self.shared.options.jobs_max {
             return Ok(permit);
         }
-        self.shared.shed.fetch_add(1, Ordering::Relaxed);
         let name = self.shared.options.name;
         metrics::counter!("verdict_shed_total", "stage" => name).increment(1);
         Err(PoolError::Overloaded(name))

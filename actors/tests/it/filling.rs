@@ -118,7 +118,8 @@ impl Node {
     fn value(&self, window: &str, card: &str) -> f64 {
         let (state, journal) = (self.handle.serving(), self.handle.windows().window_journal());
         let read = state.flows["payment"].flow.find_window(window).unwrap();
-        let reading = journal.read_window("payment", read, &Value::Text(card.into()), now());
+        let series = journal.series("payment", read, &Value::Text(card.into()));
+        let reading = journal.read_series(series, read, now());
         reading.unwrap().value.unwrap().as_f64().unwrap()
     }
 

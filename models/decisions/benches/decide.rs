@@ -94,7 +94,7 @@ fn flow() -> (Arc<CompiledFlow>, FlagSet) {
     };
     match CompiledFlow::compile(&from_json(definition), &parts) {
         Ok(flow) => (Arc::new(flow), flags),
-        Err(error) => panic!("{:?}", error.into_faults()),
+        Err(error) => panic!("{:?}", error.objects),
     }
 }
 

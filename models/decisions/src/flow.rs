@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use verdict_config::definition::{FlowDefinition, LevelThresholds, RecordMode};
-use verdict_config::{ChangeRejection, Code, EvaluationVersion, Fault, Faults, ObjectKind, Schema};
+use verdict_config::{ChangeRejection, Code, EvaluationVersion, Faults, ObjectKind, Schema};
 use verdict_rules::{CompiledRuleSet, FeatureSet, WindowCounter, WindowRead};
 
 use crate::decision::{CodePairs, shown_probability};
@@ -193,17 +193,6 @@ impl FlowError {
     #[must_use]
     pub const fn code(&self) -> Code {
         Code::ChangeInvalid
-    }
-
-    /// Returns every fault, with the object before its path: `rule_set/NAME.rules[3].when`.
-    #[must_use]
-    pub fn into_faults(self) -> Faults {
-        let mut faults = Faults::new();
-        for object in self.objects {
-            let prefix = format!("{}/{}", object.kind, object.name);
-            faults.extend(object.faults.into_iter().map(|fault: Fault| fault.under(&prefix)));
-        }
-        faults
     }
 }
 

@@ -93,13 +93,6 @@ impl Model {
         self
     }
 
-    /// Returns the model with the content hash of the version that it was derived from.
-    #[must_use]
-    pub fn with_parent(mut self, content_hash: String) -> Self {
-        self.manifest.parent = Some(content_hash);
-        self
-    }
-
     /// Returns the model with another reference profile in its manifest.
     #[must_use]
     pub fn with_reference_profile(mut self, profile: serde_json::Value) -> Self {

@@ -30,10 +30,4 @@ impl LearningError {
             Self::Champion(error) | Self::Training(error) => error.code(),
         }
     }
-
-    /// Returns whether the host stopped the work, so that it may resume.
-    #[must_use]
-    pub const fn is_interrupted(&self) -> bool {
-        matches!(self, Self::Training(NeuralError::Interrupted))
-    }
 }

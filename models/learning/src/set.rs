@@ -33,15 +33,6 @@ pub struct SetRow {
     pub backfilled: bool,
 }
 
-impl SetRow {
-    /// Returns whether the row is from a table of `data.files`. Such rows come first in a set and
-    /// have the time 0. They are old rows, however few the others are.
-    #[must_use]
-    pub const fn is_from_file(&self) -> bool {
-        self.at.0 == 0 && self.decision >> 80 == 0
-    }
-}
-
 /// A training set in memory.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TrainingSet {

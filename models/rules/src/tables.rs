@@ -237,12 +237,6 @@ impl DecisionTable {
         self.policy
     }
 
-    /// Returns the number of rows.
-    #[must_use]
-    pub const fn row_count(&self) -> usize {
-        self.rows
-    }
-
     /// Returns every slot that a condition column reads, ascending.
     #[must_use]
     pub fn slots(&self) -> &[u32] {

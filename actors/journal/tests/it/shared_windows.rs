@@ -10,7 +10,7 @@ use verdict_journal::{
 };
 use verdict_rules::{WindowFunction, WindowRead};
 
-use super::support::{Bench, FLOW, RecordValues, count, counted, read};
+use super::support::{Bench, FLOW, RecordValues, count, counted, read, read_window};
 
 const KEY: [u8; 32] = [7; 32];
 
@@ -203,7 +203,7 @@ fn events_without_a_decision_count_once_and_keep_their_last_value() {
     let (journal, _) = bench.open();
     assert!(!append(&journal, 0) && !append(&journal, 59));
     assert_eq!(counted(&journal, "c", bench.at()), 60);
-    let reading = journal.read_window(FLOW, &last, &card, bench.at()).unwrap();
+    let reading = read_window(&journal, &last, &card, bench.at()).unwrap();
     assert_eq!(reading.value, Ok(country.clone()));
     assert_eq!(journal.window_events_once(0).unwrap().map(|series| series.len()), Some(2));
     let segment = std::fs::read(bench.path().join("segment-0000000001.vj")).unwrap();
@@ -217,7 +217,7 @@ fn a_lost_checkpoint_of_dropped_records_makes_windows_incomplete_on_all_nodes() 
     (0..200).for_each(|_| pay(&bench, &journal, "c"));
     drop(journal);
     let reading = |journal: &Journal| {
-        journal.read_window(FLOW, &count("1h"), &Value::Text("c".into()), bench.at()).unwrap()
+        read_window(journal, &count("1h"), &Value::Text("c".into()), bench.at()).unwrap()
     };
     let kept = reading(&bench.open().0);
     assert_eq!((kept.value, kept.complete), (Ok(Value::Int(200)), true));

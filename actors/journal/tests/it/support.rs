@@ -151,7 +151,7 @@ pub fn read(function: WindowFunction, window: &str) -> WindowRead {
 }
 
 pub fn counted(journal: &Journal, key: &str, at: TimestampMs) -> i64 {
-    let reading = journal.read_window(FLOW, &count("1h"), &Value::Text(key.into()), at).unwrap();
+    let reading = read_window(journal, &count("1h"), &Value::Text(key.into()), at).unwrap();
     match reading.value {
         Ok(Value::Int(count)) => count,
         other => panic!("{other:?}"),
@@ -184,4 +184,14 @@ pub fn last_file(folder: &Path, prefix: &str, suffix: &str) -> std::path::PathBu
         .collect();
     names.sort();
     names.pop().unwrap()
+}
+
+/// Reads a window of [`FLOW`] for a key.
+pub fn read_window(
+    journal: &Journal,
+    read: &WindowRead,
+    key: &Value,
+    at: TimestampMs,
+) -> Option<verdict_rules::window::WindowReading> {
+    journal.read_series(journal.series(FLOW, read, key), read, at)
 }

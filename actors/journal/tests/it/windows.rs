@@ -5,7 +5,7 @@ use verdict_config::{TimestampMs, Value};
 use verdict_journal::{FlowPolicy, Journal, NewRecord, NewWindowEvent, Policy};
 use verdict_rules::WindowFunction;
 
-use super::support::{Bench, DAY_MS, FLOW, RecordValues, counted, read};
+use super::support::{Bench, DAY_MS, FLOW, RecordValues, counted, read, read_window};
 
 #[tokio::test]
 async fn counts_by_key_and_window_but_no_tests() {
@@ -92,9 +92,7 @@ fn amounts_and_values_are_restored_exactly() {
         journal.append(record).unwrap();
     }
     let answers = |journal: &Journal| {
-        reads
-            .each_ref()
-            .map(|read| journal.read_window(FLOW, read, &key, bench.at()).unwrap().value)
+        reads.each_ref().map(|read| read_window(journal, read, &key, bench.at()).unwrap().value)
     };
     // Sum and maximum share a series, which counts each event once.
     let expected = [17, 7, 2].map(|number| Ok(Value::Int(number)));
@@ -123,7 +121,7 @@ fn series_are_bounded_and_the_longest_inactive_go() {
     // The window of an evicted series is incomplete, also after a restart and a new event of its key.
     let is_complete = |journal: &Journal, key: &str, at: TimestampMs| {
         let window = super::support::count("1h");
-        journal.read_window(FLOW, &window, &Value::Text(key.into()), at).unwrap().complete
+        read_window(journal, &window, &Value::Text(key.into()), at).unwrap().complete
     };
     let later = TimestampMs(bench.at().0 + 3_660_000);
     let check = |journal: &Journal| {

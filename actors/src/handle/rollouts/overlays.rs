@@ -26,13 +26,6 @@ impl Rollouts<'_> {
         Some(rollout.health.status(rollout.state.run, rollout.state.epoch, is_ready))
     }
 
-    /// Returns the state with a rollout's challenger, or after the promotion with the previous
-    /// champion. Its revision may be older than the served one.
-    #[must_use]
-    pub fn overlay_state(self, key: &str) -> Option<Arc<ServingState>> {
-        self.handle.serving().rollouts.get(key)?.last_compiled.load_full()
-    }
-
     /// Returns a watch channel of the number of trips of all challengers' breakers.
     #[must_use]
     pub fn watch_trips(self) -> tokio::sync::watch::Receiver<u64> {

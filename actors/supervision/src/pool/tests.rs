@@ -103,7 +103,6 @@ async fn a_full_pool_sheds_and_a_caller_that_left_is_skipped() {
     let left = pool.run(Instant::now(), move |_| flag.store(true, Ordering::SeqCst)).await;
     assert_eq!(left, Err(PoolError::DeadlineExceeded));
     assert_eq!(pool.run(soon(), |_| ()).await, Err(PoolError::Overloaded("rules")));
-    assert_eq!(pool.shed_total(), 1);
     release.send(()).unwrap();
     assert_eq!(holding.await.unwrap(), Ok(true));
     while pool.run(soon(), |_| ()).await.is_err() {

@@ -198,11 +198,6 @@ impl TreeEntry {
         }
     }
 
-    /// Removes the member with this name from below this one.
-    pub fn remove_child(&self, name: &str) {
-        self.children.lock().retain(|child| child.name != name);
-    }
-
     /// Sets the member's state.
     pub fn set_state(&self, state: NodeState) {
         self.state.store(state.number(), Ordering::Relaxed);

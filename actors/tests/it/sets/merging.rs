@@ -77,7 +77,8 @@ async fn tables_add_columns_and_old_rows() {
         (json!([5, null, 2]), json!([null, "north", null]))
     );
     assert_eq!((labels(&set), left_out(&set)), (vec!["bad", "good", "good"], json!({"erased": 1})));
-    assert_eq!([set.rows[0].is_from_file(), set.rows[1].is_from_file()], [true, false]);
+    assert_eq!((set.rows[0].at.0, set.rows[0].decision >> 80), (0, 0), "a file's row has no time");
+    assert_ne!(set.rows[1].at.0, 0);
     assert_eq!(set.rows[1].cells.len(), 2);
 
     publish(handle, [shops("south"), history("awful")]).await;

@@ -116,5 +116,5 @@ fn expired_flags_are_reported_and_still_evaluated() {
     let at = TimestampMs::parse("2026-01-01").unwrap();
     assert_eq!(set.expired(at).collect::<Vec<_>>(), ["old"]);
     assert_eq!(set.expired(TimestampMs(at.0 - 1)).count(), 0);
-    assert_eq!(set.resolve_bool("old", &context(json!({})), at), Some(true));
+    assert_eq!(set.evaluate("old", &context(json!({})), at).as_bool(), Some(true));
 }

@@ -234,6 +234,7 @@ fn toggling_a_prerequisite_affects_dependents_without_recompiling_them() {
     };
     objects.flags.insert(change.name.clone(), change.body.clone().unwrap());
     let after = objects.update(&before, &[change]).unwrap();
-    let child = |set: &FlagSet| set.resolve_bool("child", &context(json!({})), TimestampMs(0));
+    let child =
+        |set: &FlagSet| set.evaluate("child", &context(json!({})), TimestampMs(0)).as_bool();
     assert_eq!((child(&before), child(&after)), (Some(true), Some(false)));
 }

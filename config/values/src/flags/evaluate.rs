@@ -67,18 +67,6 @@ impl FlagSet {
         found.unwrap_or_else(|| Resolution::failed(ErrorCode::FlagNotFound, missing()))
     }
 
-    /// Returns the value of a bool flag, or `None` if the flag is missing, disabled, failing or has
-    /// another type.
-    #[must_use]
-    pub fn resolve_bool(
-        &self,
-        key: &str,
-        context: &EvaluationContext<'_>,
-        at: TimestampMs,
-    ) -> Option<bool> {
-        self.evaluate(key, context, at).as_bool()
-    }
-
     pub(super) fn evaluate_flag<'s>(
         &'s self,
         flag: &'s CompiledFlag,

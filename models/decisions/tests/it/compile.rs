@@ -7,7 +7,7 @@ use super::support::{World, fields, flow, rule};
 fn check(world: &World, expected: &[(&str, &str)]) {
     let faults = match world.try_compile() {
         Ok(_) => Vec::new(),
-        Err(error) => error.into_faults(),
+        Err(error) => super::support::faults_of(error),
     };
     let got: Vec<(&str, &str)> =
         faults.iter().map(|fault| (fault.path.as_str(), fault.code.as_str())).collect();

@@ -194,7 +194,7 @@ fn parts_that_do_not_fit_are_faults_of_the_experiment() {
             .model("colours", &["red", "blue"], &[0.5, 0.5])
             .experiment(experiment("e", 50, arm));
         world.assert_fault(text);
-        let faults = world.try_compile().unwrap_err().into_faults();
+        let faults = super::support::faults_of(world.try_compile().unwrap_err());
         assert_eq!(faults[0].path, format!("experiment/e.arms[1].{path}"));
     }
 }

@@ -210,14 +210,14 @@ impl World {
     pub fn compile(&self) -> Arc<CompiledFlow> {
         match self.try_compile() {
             Ok(flow) => Arc::new(flow),
-            Err(error) => panic!("{:#?}", error.into_faults()),
+            Err(error) => panic!("{:#?}", faults_of(error)),
         }
     }
 
     /// Asserts that the flow does not compile, with a fault that contains a text.
     #[track_caller]
     pub fn assert_fault(&self, text: &str) {
-        let faults = self.try_compile().err().map(FlowError::into_faults).unwrap_or_default();
+        let faults = self.try_compile().err().map(faults_of).unwrap_or_default();
         assert!(faults.iter().any(|fault| fault.message.contains(text)), "{text}: {faults:?}");
     }
 
@@ -338,4 +338,14 @@ pub fn flow() -> Json {
 /// Returns a rule that hits if `amount` is at least 1.
 pub fn rule(id: &str, category: &str, then: Json) -> Json {
     json!({"id": id, "category": category, "when": "amount >= 1", "then": then})
+}
+
+/// Returns every fault, with the object before its path: `rule_set/NAME.rules[3].when`.
+pub fn faults_of(error: FlowError) -> verdict_config::Faults {
+    let mut faults = verdict_config::Faults::new();
+    for object in error.objects {
+        let prefix = format!("{}/{}", object.kind, object.name);
+        faults.extend(object.faults.into_iter().map(|fault| fault.under(&prefix)));
+    }
+    faults
 }

@@ -269,7 +269,7 @@ fn rows_inherit_missing_outputs_from_the_rule() {
     };
     assert_eq!(outputs(0), (Some(1), Some("BASE"), Some(3)));
     assert_eq!(outputs(1), (Some(7), Some("OWN"), Some(3)));
-    assert_eq!((table.slots(), table.row_count()), (&[0u32][..], 2));
+    assert_eq!((table.slots(), table.rows), (&[0u32][..], 2));
     assert!(table.effect(2).is_none());
 }
 
