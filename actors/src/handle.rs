@@ -59,7 +59,6 @@ pub use records::replay::{Explained, ModelContributions, ReplayReport, Snapshot}
 pub use records::units::{UnitPage, UnitRecord};
 pub use records::{events, reviews, screening, search};
 pub use regions::HomesOfDecisions;
-pub use rollouts::evidence::CopyProgress;
 pub use windows::exact::WindowParts;
 pub(crate) use windows::filling::filling_child;
 pub use windows::imports::{EventImport, EventMark, ImportResult, KnownEvents, PastEvent};

@@ -37,9 +37,6 @@ pub struct JournalInfo {
     pub is_complete: bool,
 }
 
-/// The file in the state folder with the time at which a member has shown it to be an old snapshot.
-pub const OLD_SNAPSHOT_FILE: &str = "old-snapshot";
-
 /// The journals of this node.
 pub(crate) struct KeptJournals {
     pub own: Journal,

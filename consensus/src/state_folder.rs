@@ -4,7 +4,8 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use verdict_disk::{Access, Durability, write_atomically};
+use verdict_disk::state_files::RAFT_FORMAT;
+use verdict_disk::{Access, Durability, StateError, write_atomically};
 
 use crate::error::LogError;
 
@@ -23,6 +24,15 @@ pub fn io_error(path: &Path, source: std::io::Error) -> LogError {
 
 pub fn corruption(path: &Path, offset: u64, detail: impl Into<String>) -> LogError {
     LogError::Damaged { file: path.display().to_string(), offset, detail: detail.into() }
+}
+
+impl From<StateError> for LogError {
+    fn from(error: StateError) -> Self {
+        match error {
+            StateError::Io { path, source } => io_error(&path, source),
+            StateError::Corrupted { path, detail } => corruption(&path, 0, detail),
+        }
+    }
 }
 
 /// A folder that this process has locked.
@@ -58,7 +68,7 @@ impl Folder {
     /// Marks a new folder as complete. Called last, so that an interrupted creation starts over.
     pub fn finish_new(&self) -> Result<(), LogError> {
         let text = format!("{} {}\n", self.layout.label, self.layout.format);
-        write_whole(&self.path, "format", text.as_bytes())
+        Ok(RAFT_FORMAT.write(&self.path, text.as_bytes())?)
     }
 }
 
@@ -113,16 +123,14 @@ fn lock_soon(lock: &File) -> Result<(), TryLockError> {
 
 /// Checks the format file. Returns `false` if there is none.
 fn check_format(folder: &Path, layout: Layout) -> Result<bool, LogError> {
-    let path = folder.join("format");
-    let text = match fs::read_to_string(&path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(false),
-        Err(source) => return Err(io_error(&path, source)),
+    let parse = |body: &[u8]| {
+        String::from_utf8_lossy(body)
+            .strip_prefix(layout.label)
+            .and_then(|rest| rest.trim().parse::<u32>().ok())
+            .ok_or_else(|| format!("expected \"{} N\"", layout.label))
     };
-    let found = text
-        .strip_prefix(layout.label)
-        .and_then(|rest| rest.trim().parse::<u32>().ok())
-        .ok_or_else(|| corruption(&path, 0, format!("expected \"{} N\"", layout.label)))?;
+    let Some(found) = RAFT_FORMAT.try_read(folder, parse)?.intact() else { return Ok(false) };
+
     if found > layout.format {
         let folder = folder.display().to_string();
         return Err(LogError::Newer { folder, found, known: layout.format });

@@ -35,6 +35,8 @@ use verdict_config::model::{ModelObject, sha256_hex};
 use verdict_config::{Code, Fault, Faults, FromText, ObjectKind};
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
+use verdict_disk::parse_json;
+use verdict_disk::state_files::FOLDER_SYNC;
 use verdict_supervision::spawn;
 
 use contents::{FolderContents, KnownHashes};
@@ -123,8 +125,7 @@ impl FolderSync {
     /// Creates the synchronisation of a folder. The file `memory` stores the last agreed state.
     #[must_use]
     pub fn new(dir: PathBuf, state_file: PathBuf, runtime: Handle) -> Self {
-        let agreed = std::fs::read(&state_file).ok();
-        let agreed = agreed.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let agreed = FOLDER_SYNC.read_at(&state_file, parse_json).intact();
         let (agreed, key) = (agreed.unwrap_or_default(), FolderKey::default());
         Self {
             dir,

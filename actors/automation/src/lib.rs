@@ -30,6 +30,7 @@ pub const TABLES: Tables<Automation> = Tables {
         row::<monitoring::MonitoringRequest>(),
         row::<rollouts::evidence::EvidenceRequest>(),
         row::<rollouts::trips::ControllerRequest>(),
+        row::<rollouts::unit_outcomes::UnitOutcomesRequest>(),
     ],
     older: None,
 };

@@ -9,6 +9,7 @@ pub(crate) mod facts;
 mod ramp;
 pub mod report;
 pub(crate) mod trips;
+pub(crate) mod unit_outcomes;
 
 use verdict_cluster::ClusterError;
 use verdict_config::Code;

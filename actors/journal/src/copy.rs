@@ -17,6 +17,7 @@ mod witness;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use verdict_disk::{Replication, state_files};
 
 pub(crate) use folder::COMPLETE_FILE;
 pub use folder::CopyFolder;
@@ -25,7 +26,7 @@ pub use witness::{Likeness, Witness};
 
 use super::checks::segment_of;
 use super::frame::{FILE_HEAD_BYTES, Frames, HEADER_BYTES, Step};
-use super::{FileKind, JournalError, files, loss, policy};
+use super::{FileKind, JournalError, files};
 
 /// The most bytes of one piece.
 const PIECE_BYTES: u64 = 1 << 20;
@@ -151,11 +152,16 @@ pub fn is_copied(name: &str) -> bool {
 fn kind_of(name: &str) -> Option<FileKind> {
     match name {
         "keys/windows" | "keys/units" => return Some(FileKind::Key),
-        "format" | "tombstones" | policy::FILE_NAME | loss::FILE_NAME => {
-            return Some(FileKind::State);
-        }
+        "tombstones" => return Some(FileKind::State),
         _ => {}
     }
+    if state_files::ALL
+        .iter()
+        .any(|file| file.name == name && file.replication != Replication::Local)
+    {
+        return Some(FileKind::State);
+    }
+
     let (stem, ending) = name.split_once('.').filter(|_| name.len() <= NAME_BYTES_MAX)?;
     let (hashes, kind) = match ending {
         "chunk" | "flow" => (stem.strip_prefix("flows/")?, FileKind::Fixed),

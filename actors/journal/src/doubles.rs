@@ -11,7 +11,7 @@ use super::core::JournalCore;
 use super::head::{WindowEventsHead, read_head, window_events_key};
 use super::index::WINDOW_EVENTS_BODY;
 use super::places::PlacePage;
-use super::{DecisionId, Journal, JournalError, OutcomeTarget, Place};
+use super::{Cursor, DecisionId, Items, Journal, JournalError, OutcomeTarget, Place, Progress};
 
 /// A double, and its first decision if the frame names that.
 type Double = (DecisionId, Option<DecisionId>);
@@ -90,11 +90,23 @@ impl Journal {
         Ok(())
     }
 
-    /// Returns the first page of the doubles that the frames of a range mark. Blocking.
+    /// Returns a page of the doubles that the frames after a cursor mark. Blocking.
     ///
     /// # Errors
     /// An index or a frame cannot be read.
-    pub fn doubles_in(&self, range: &Range<Place>) -> Result<PlacePage<Double>, JournalError> {
+    pub fn doubles_after(&self, from: Cursor) -> Result<(Vec<Double>, Progress), JournalError> {
+        let (items, progress) = self.follow_page(Items::WindowEvents, from)?;
+
+        let mut doubles = Vec::new();
+        for item in items {
+            doubles.extend(self.double_at(item.place)?);
+        }
+
+        Ok((doubles, progress))
+    }
+
+    /// Returns the first page of the doubles that the frames of a range mark.
+    fn doubles_in(&self, range: &Range<Place>) -> Result<PlacePage<Double>, JournalError> {
         let page = self.outcome_rows(range)?;
         let mut rows = Vec::new();
         for (place, _) in page.rows.into_iter().filter(|(_, row)| row.body == WINDOW_EVENTS_BODY) {

@@ -4,11 +4,9 @@ use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
 use rand::Rng;
+use verdict_disk::parse_text;
+use verdict_disk::state_files::WINDOWS_EPOCH;
 
-use super::files::{self, read_number};
-
-/// The file with the epoch of the folder's last run.
-const EPOCH_FILE: &str = "windows.epoch";
 /// Maximum distance between an epoch and that of a later run. A random epoch of an older program is
 /// this near with a chance of 2^-20.
 const LATER_EPOCHS: u64 = 1 << 44;
@@ -25,9 +23,11 @@ pub struct Epochs {
 impl Epochs {
     /// Chooses and stores the epoch of this run.
     pub fn begin(folder: &Path) -> Self {
-        let (last, random) = (read_number::<u64>(folder, EPOCH_FILE), rand::rng().next_u64());
+        let last = WINDOWS_EPOCH.read(folder, parse_text::<u64>).intact();
+        let random = rand::rng().next_u64();
         let next = last.map_or(random, |last| last.wrapping_add(1 + (random >> 32)));
-        let stored = files::replace_file(folder, EPOCH_FILE, next.to_string().as_bytes());
+
+        let stored = WINDOWS_EPOCH.write(folder, next.to_string().as_bytes());
         // The next start would take an epoch that is not stored for that of a lost run.
         let current = if stored.is_ok() { next } else { random };
         Self { last, current, has_seen_later_run: AtomicBool::new(false) }
@@ -48,7 +48,8 @@ mod tests {
     fn only_a_run_after_the_copy_counts_as_lost() {
         let [folder, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let before = [(); 2].map(|()| Epochs::begin(folder.path()).current);
-        std::fs::copy(folder.path().join(EPOCH_FILE), copy.path().join(EPOCH_FILE)).unwrap();
+        std::fs::copy(folder.path().join(WINDOWS_EPOCH.name), copy.path().join(WINDOWS_EPOCH.name))
+            .unwrap();
         let after = [(); 2].map(|()| Epochs::begin(folder.path()).current);
 
         let [whole, old] = [&folder, &copy].map(|it| Epochs::begin(it.path()));

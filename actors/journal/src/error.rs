@@ -1,6 +1,7 @@
 //! Errors of the journal.
 
 use verdict_config::Code;
+use verdict_disk::StateError;
 
 /// Error of the journal.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -101,5 +102,14 @@ impl JournalError {
     /// Creates the error for bytes that cannot be read.
     pub fn corrupted(path: &std::path::Path, offset: u64, detail: impl Into<String>) -> Self {
         Self::Corrupted { file: path.display().to_string(), offset, detail: detail.into() }
+    }
+}
+
+impl From<StateError> for JournalError {
+    fn from(error: StateError) -> Self {
+        match error {
+            StateError::Io { path, source } => Self::io(&path, &source),
+            StateError::Corrupted { path, detail } => Self::corrupted(&path, 0, detail),
+        }
     }
 }

@@ -5,12 +5,13 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::Duration;
 
+use verdict_disk::state_files::JOURNAL_FORMAT;
 use verdict_disk::{Access, Durability, write_atomically};
 
 use super::JournalError;
 
 /// The newest format of the folder. It has compacted segments, and a folder has 1 until its first.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = JOURNAL_FORMAT.version;
 
 fn io(path: &Path) -> impl Fn(std::io::Error) -> JournalError {
     move |error| JournalError::io(path, &error)
@@ -46,19 +47,18 @@ fn retry_lock(lock: &File) -> Result<(), TryLockError> {
     lock.try_lock()
 }
 
-fn check_format(folder: &Path) -> Result<(), JournalError> {
-    let path = folder.join("format");
-    let text = match fs::read_to_string(&path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            return replace_file(folder, "format", b"verdict journal 1\n");
-        }
-        Err(error) => return Err(JournalError::io(&path, &error)),
-    };
-    let found = text
+fn parse_format(body: &[u8]) -> Result<u32, String> {
+    String::from_utf8_lossy(body)
         .strip_prefix("verdict journal ")
-        .and_then(|rest| rest.trim_end().parse::<u32>().ok())
-        .ok_or_else(|| JournalError::corrupted(&path, 0, "expected \"verdict journal N\""))?;
+        .and_then(|rest| rest.trim_end().parse().ok())
+        .ok_or_else(|| "expected \"verdict journal N\"".to_owned())
+}
+
+fn check_format(folder: &Path) -> Result<(), JournalError> {
+    let Some(found) = JOURNAL_FORMAT.try_read(folder, parse_format)?.intact() else {
+        return Ok(JOURNAL_FORMAT.write(folder, b"verdict journal 1\n")?);
+    };
+
     if found > FORMAT {
         let folder = folder.display().to_string();
         return Err(JournalError::Newer { folder, found, known: FORMAT });
@@ -68,12 +68,12 @@ fn check_format(folder: &Path) -> Result<(), JournalError> {
 
 /// Makes older programs refuse the folder, because they would not see its compacted segments.
 pub fn allow_packs(folder: &Path) -> Result<(), JournalError> {
-    ensure_file(folder, "format", format!("verdict journal {FORMAT}\n").as_bytes())
+    ensure_file(folder, JOURNAL_FORMAT.name, format!("verdict journal {FORMAT}\n").as_bytes())
 }
 
 /// Returns whether the folder may have compacted segments.
 pub fn has_packs(folder: &Path) -> bool {
-    !fs::read(folder.join("format")).is_ok_and(|text| text == b"verdict journal 1\n")
+    !JOURNAL_FORMAT.try_read(folder, parse_format).is_ok_and(|stored| stored.intact() == Some(1))
 }
 
 /// Reads a range of a file.
@@ -160,9 +160,4 @@ pub fn numbered(folder: &Path, prefix: &str, suffix: &str) -> Result<Vec<u64>, J
     let mut found: Vec<u64> = names(folder)?.iter().filter_map(number_of).collect();
     found.sort_unstable();
     Ok(found)
-}
-
-/// Reads a file that holds one number; `None` if it is absent or holds something else.
-pub(crate) fn read_number<T: std::str::FromStr>(folder: &Path, name: &str) -> Option<T> {
-    std::fs::read_to_string(folder.join(name)).ok()?.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! The reading of a journal from a [`Cursor`], for cases and streams.
+//! The reading of a journal from a [`Cursor`], for cases, streams, labels and duplicates.
 //!
 //! The same cursor works in the journal, in its copy, and after an inheritance or a restore. If the
 //! journal no longer has the row that the cursor names, the read begins before the first frame that
@@ -12,22 +12,24 @@ use verdict_config::time::DAY_MS;
 use super::columns::{Columns, Row};
 use super::event_part::Parts;
 use super::frame::FILE_HEAD_BYTES;
-use super::index::OutcomeRow;
+use super::index::{OutcomeRow, WINDOW_EVENTS_BODY};
 use super::label_outcomes::is_reported;
 use super::places::{PAGE_ROWS_MAX, PlacePage};
 use super::segment::Segment;
-use super::{Cursor, Journal, JournalError, JournalRole, Place, StoredOutcome};
+use super::{CheckedEnd, Cursor, Journal, JournalError, JournalRole, Place, StoredOutcome};
 
 /// The rows after which a read returns to its caller.
 const ROWS_MAX: usize = 32 * PAGE_ROWS_MAX;
 
-/// The items that a follower reads. A cursor is valid for one of the two kinds.
+/// The items that a follower reads. A cursor is valid for one kind.
 #[derive(Debug, Clone, Copy)]
 pub enum Items<'a> {
     /// The records of some flows, without tests.
     Records(&'a [&'a str]),
     /// The outcomes that clients sent.
     Outcomes,
+    /// The frames that change windows without a record. Some of them mark a duplicate decision.
+    WindowEvents,
 }
 
 /// An item, as the index has it.
@@ -35,7 +37,7 @@ pub enum Items<'a> {
 pub struct FollowedItem {
     /// The place of its frame.
     pub place: Place,
-    /// The id of a record.
+    /// The id of a record, or the target of an outcome.
     pub id: u128,
     /// The time of a record.
     pub at_ms: i64,
@@ -100,6 +102,46 @@ impl Journal {
         Ok(progress)
     }
 
+    /// Like [`Self::follow`], but returns a page of at most [`PAGE_ROWS_MAX`] items.
+    pub(super) fn follow_page(
+        &self,
+        items: Items<'_>,
+        from: Cursor,
+    ) -> Result<(Vec<FollowedItem>, Progress), JournalError> {
+        let mut page = Vec::new();
+        let mut take = |item: FollowedItem| -> Result<bool, JournalError> {
+            let has_room = page.len() < PAGE_ROWS_MAX;
+            page.extend(has_room.then_some(item));
+            Ok(has_room)
+        };
+
+        let progress = self.follow(items, (from, self.places().end), &mut take)?;
+        Ok((page, progress))
+    }
+
+    /// Returns the value that [`Self::is_unchanged_before`] needs for a place. Blocking.
+    ///
+    /// # Errors
+    /// An index cannot be read.
+    pub fn checked_end(&self, end: Place) -> Result<CheckedEnd, JournalError> {
+        let reading = Reading { journal: self, items: Items::Outcomes, end };
+        Ok(CheckedEnd { end, last_row: reading.cursor_at(end)? })
+    }
+
+    /// Returns whether the journal still has the same outcomes and samples before an end, apart from
+    /// retention. An unreadable index counts as a change. Blocking.
+    #[must_use]
+    pub fn is_unchanged_before(&self, checked: CheckedEnd) -> bool {
+        let CheckedEnd { end, last_row } = checked;
+        let reading = Reading { journal: self, items: Items::Outcomes, end: self.places().end };
+        if end > reading.end || reading.continues(last_row) != Ok(true) {
+            return false;
+        }
+
+        // If only records were lost, new rows may lie between the last row and the end.
+        reading.cursor_at(end).is_ok_and(|found| found.mark == 0 || found.place <= last_row.place)
+    }
+
     /// Reads an outcome that [`Self::follow`] has found; `None` if its unit is erased.
     ///
     /// # Errors
@@ -134,9 +176,14 @@ impl Reading<'_> {
     /// Returns the first page of the follower's index in a range.
     fn entries(&self, range: &Range<Place>) -> Result<PlacePage<Entry>, JournalError> {
         let Items::Records(flows) = self.items else {
+            let is_wanted = |row: &OutcomeRow| match self.items {
+                Items::WindowEvents => row.body == WINDOW_EVENTS_BODY,
+                _ => is_reported(row),
+            };
             let entry = |row: OutcomeRow| Entry {
                 mark: row.id.wrapping_add(row.body) as u32 | 1,
-                item: is_reported(&row).then(FollowedItem::default),
+                item: is_wanted(&row)
+                    .then(|| FollowedItem { id: row.target, ..FollowedItem::default() }),
             };
             return Ok(self.journal.outcome_rows(range)?.select(|row| Some(entry(row))));
         };

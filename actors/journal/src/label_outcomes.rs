@@ -16,7 +16,7 @@ use super::frame::{KIND_OUTCOME_COPY, WITH_EVENTS};
 use super::head::{CopyHead, read_head};
 use super::index::{COPY_BODY, OutcomeRow};
 use super::places::PlacePage;
-use super::{DecisionId, Journal, JournalError, Place, Sender};
+use super::{Cursor, DecisionId, FollowedItem, Items, Journal, JournalError, Place, Sender};
 
 /// The most outcomes of one decision or unit that count. The oldest ones do.
 const TARGET_OUTCOMES_MAX: usize = 10_000;
@@ -67,11 +67,10 @@ pub struct UnitOutcomePage {
     /// At most 4,096 outcomes.
     pub outcomes: Vec<UnitOutcome>,
     /// The start of the next page.
-    pub next: Place,
+    pub next: Cursor,
     /// Whether the node had no further outcomes.
     pub is_end: bool,
-    /// The sender of each outcome. Older programs read the page, so it travels beside it.
-    #[serde(skip)]
+    /// The sender of each outcome.
     pub senders: Vec<Sender>,
 }
 
@@ -159,16 +158,21 @@ impl Journal {
     /// Returns the outcomes of units with one of these names that clients sent to this node.
     pub fn unit_outcomes(
         &self,
-        from: Place,
+        from: Cursor,
         names: &BTreeSet<TextHash>,
     ) -> Result<UnitOutcomePage, JournalError> {
-        let (core, end) = (self.core(), self.places().end);
-        // A place beyond the end is from before this node lost its journal.
-        let from = if from > end { Place::default() } else { from };
-        let PlacePage { rows, next } = self.outcome_rows(&(from..end))?;
-        let (mut outcomes, mut senders) = (Vec::new(), Vec::new());
-        for (place, row) in rows.into_iter().filter(|(_, row)| is_reported(row)) {
-            let id = DecisionId(row.target);
+        // An older program's place beyond the end does not show how much of the journal is lost.
+        let is_lost = from == Cursor::at(from.place) && from.place > self.places().end;
+        let from = if is_lost { Cursor::default() } else { from };
+
+        let waits_for_repair = self.first_lacking(from.place).is_some();
+        let (items, progress) = self.follow_page(Items::Outcomes, from)?;
+
+        let core = self.core();
+        let mut outcomes = Vec::new();
+        let mut senders = Vec::new();
+        for FollowedItem { place, id, .. } in items {
+            let id = DecisionId(id);
             if id.node() == core.node && self.contains(id)? {
                 continue;
             }
@@ -184,7 +188,9 @@ impl Journal {
             outcomes.extend(found.filter(|outcome| names.contains(&outcome.event.name)));
             senders.resize(outcomes.len(), parts.map(|parts| parts.sender()).unwrap_or_default());
         }
-        Ok(UnitOutcomePage { outcomes, next, is_end: next == end, senders })
+
+        let is_end = !progress.more && !waits_for_repair;
+        Ok(UnitOutcomePage { outcomes, next: progress.next, is_end, senders })
     }
 
     /// Stores the copy of an outcome, unless the journal has it or its unit is erased.

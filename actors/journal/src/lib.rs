@@ -81,6 +81,7 @@ mod series_names;
 mod share;
 mod sidecar;
 mod space;
+mod starts;
 mod sync;
 mod synced_length;
 mod tail;
@@ -132,7 +133,7 @@ pub use pack::outline::OUTLINES_SINCE;
 pub use past::{Counted, PastEvents};
 pub use places::PAGE_ROWS_MAX;
 pub use policy::{FlowPolicy, Policy};
-pub use position::{Cursor, EventCursor, Place};
+pub use position::{CheckedEnd, Cursor, EventCursor, Place};
 pub use query::IMPORT_PREFIX;
 pub use query::{FLAG_PREFIX, Hit, Page, Rank, SearchQuery};
 pub use record::{
@@ -249,6 +250,7 @@ impl Journal {
             windows: recovered.windows,
             valkey: ValkeyOutbox::open(
                 folder,
+                role,
                 Place::new(writer.segment.number, writer.offset as u32),
                 clock(),
             ),
@@ -456,19 +458,6 @@ impl Journal {
             OutcomeTarget::Unit(unit) => self.core().keys.unit_hash(unit),
         };
         self.core().outcomes_of(target)
-    }
-
-    /// Returns the value of a flow's window for a key at a time; `None` if the window's length is
-    /// invalid.
-    #[must_use]
-    pub fn read_window(
-        &self,
-        flow: &str,
-        read: &WindowRead,
-        key: &Value,
-        as_of: TimestampMs,
-    ) -> Option<WindowReading> {
-        self.read_series(self.series(flow, read, key), read, as_of)
     }
 
     /// Returns the series of a key in all windows that it selects, in the order of the flow. For a

@@ -3,9 +3,10 @@
 use std::sync::atomic::Ordering;
 
 use serde::{Deserialize, Serialize};
+use verdict_disk::{Replication, state_files};
 
 use super::core::JournalCore;
-use super::{Journal, JournalError, JournalId, Place, files, policy, segment};
+use super::{Journal, JournalError, JournalId, Place, files, segment};
 
 /// How a file of a journal changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,7 +92,12 @@ impl Journal {
         let mut flows: Vec<_> = flows.map(|it| (format!("flows/{it}"), FileKind::Fixed)).collect();
         flows.sort_by_key(|(name, _)| name.ends_with(".flow"));
         let keys = ["keys/master", "keys/windows", "keys/units"].map(|it| (it, FileKind::Key));
-        let state = ["format", policy::FILE_NAME, "tombstones"].map(|it| (it, FileKind::State));
+        let state = state_files::ALL
+            .iter()
+            .filter(|file| file.replication == Replication::CopyAndBackup)
+            .map(|file| file.name)
+            .chain(["tombstones"])
+            .map(|name| (name, FileKind::State));
         let small = keys.into_iter().chain(state).map(|(name, kind)| (name.to_owned(), kind));
         let found = |(name, kind): (String, FileKind)| {
             Some(JournalFile { bytes: folder.join(&name).metadata().ok()?.len(), name, kind })

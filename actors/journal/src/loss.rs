@@ -8,12 +8,14 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
+use verdict_disk::parse_text;
+use verdict_disk::state_files::DROPPED;
+
 use super::core::JournalCore;
 use super::pack::Pack;
 use super::tombstones;
-use super::{CorruptedRange, Journal, JournalError, JournalPart, JournalRole, files, segment};
+use super::{CorruptedRange, Journal, JournalError, JournalPart, JournalRole, segment};
 
-pub const FILE_NAME: &str = "dropped";
 /// The most lost segments that a start lists.
 const LOST_MAX: usize = 1 << 17;
 
@@ -26,16 +28,21 @@ fn find_gaps(numbers: impl Iterator<Item = u64>) -> Vec<RangeInclusive<u64>> {
     numbers.map(gap_before).filter(|gap| !gap.is_empty()).collect()
 }
 
+fn parse_ranges(body: &[u8]) -> Result<Vec<RangeInclusive<u64>>, String> {
+    let mut ranges = Vec::new();
+    for line in String::from_utf8_lossy(body).lines() {
+        let (first, last) = line.split_once(' ').ok_or("expected two numbers in a line")?;
+        ranges.push(parse_text(first.as_bytes())?..=parse_text(last.as_bytes())?);
+    }
+
+    Ok(ranges)
+}
+
 /// Returns the numbers of the segments that a folder has lost. `numbers` are those that it has, and
 /// `synced` is the newest one that was durable.
 pub fn find_lost(folder: &Path, numbers: &[u64], synced: u64) -> Vec<u64> {
-    let read_range = |line: &str| {
-        let (first, last) = line.split_once(' ')?;
-        Some(first.parse::<u64>().ok()?..=last.parse().ok()?)
-    };
-    let text = std::fs::read_to_string(folder.join(FILE_NAME)).ok();
-    let dropped = text.and_then(|text| text.lines().map(read_range).collect::<Option<Vec<_>>>());
-    let Some(dropped) = dropped else { return Vec::new() };
+    let Some(dropped) = DROPPED.read(folder, parse_ranges).intact() else { return Vec::new() };
+
     let end = numbers.iter().copied().fold(synced, u64::max).saturating_add(1);
     let mut lost = Vec::new();
     for gap in find_gaps(numbers.iter().copied().chain([end])) {
@@ -51,7 +58,7 @@ pub fn find_lost(folder: &Path, numbers: &[u64], synced: u64) -> Vec<u64> {
 
 /// Describes the segments that a folder has lost.
 pub fn find_loss(folder: &Path, numbers: &[u64], synced: u64) -> Option<String> {
-    if numbers.is_empty() && folder.join(FILE_NAME).exists() {
+    if numbers.is_empty() && DROPPED.path(folder).exists() {
         return Some("its folder, or every segment in it, is gone".to_owned());
     }
     find_lost(folder, numbers, synced).first().map(|number| format!("segment {number} is gone"))
@@ -59,12 +66,12 @@ pub fn find_loss(folder: &Path, numbers: &[u64], synced: u64) -> Option<String> 
 
 /// Makes the next start report that an empty folder replaces a lost one.
 pub fn note_lost_folder(folder: &Path) -> Result<(), JournalError> {
-    files::replace_file(folder, FILE_NAME, b"")
+    Ok(DROPPED.write(folder, b"")?)
 }
 
 /// Removes the list, so that the next start accepts any gap. It works on a full disk.
 pub fn forget_dropped(folder: &Path) {
-    let _ = std::fs::remove_file(folder.join(FILE_NAME));
+    let _ = std::fs::remove_file(DROPPED.path(folder));
 }
 
 impl JournalCore {
@@ -82,8 +89,7 @@ impl JournalCore {
         }
         let gaps = find_gaps(numbers.into_iter());
         let lines = gaps.iter().map(|gap| format!("{} {}\n", gap.start(), gap.end()));
-        let stored =
-            files::replace_file(&self.folder, FILE_NAME, lines.collect::<String>().as_bytes());
+        let stored = DROPPED.write(&self.folder, lines.collect::<String>().as_bytes());
         if stored.is_err() {
             forget_dropped(&self.folder);
         }
@@ -168,7 +174,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let find = |numbers: &[u64], synced| find_loss(folder.path(), numbers, synced);
         assert_eq!(find(&[7], 0), None);
-        std::fs::write(folder.path().join(FILE_NAME), "1 2\n5 5\n").unwrap();
+        std::fs::write(DROPPED.path(folder.path()), "1 2\n5 5\n").unwrap();
         assert_eq!(find(&[3, 4, 6, 7], 7), None);
         assert_eq!(find(&[2, 3, 4, 6], 0), None);
         assert_eq!(find(&[4, 6], 6).unwrap(), "segment 3 is gone");

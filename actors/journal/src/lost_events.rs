@@ -4,19 +4,22 @@
 //! of that, the windows would be too small and still look complete.
 
 use std::path::Path;
+use std::str::FromStr;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 
 use verdict_config::TimestampMs;
+use verdict_disk::state_files::{WINDOWS_LOST, WINDOWS_ORIGINAL};
+use verdict_disk::{Stored, parse_text};
 use verdict_windows::Cursor;
 
-use super::files::{self, read_number};
-use super::{Journal, JournalError};
+use super::{Journal, JournalError, files};
 
-/// The file with the time until which events are lost. Without a time it means "until this start".
-const LOST_FILE: &str = "windows.lost";
-/// The file that holds its own time of creation. A copy of it has another one.
-const ORIGINAL_FILE: &str = "windows.original";
+/// Parses a time. Both files are empty until their time is known.
+fn parse_time<T: FromStr>(body: &[u8]) -> Result<Option<T>, String> {
+    if body.is_empty() { Ok(None) } else { parse_text(body).map(Some) }
+}
+
 /// Notes in the folder of a closed journal that it lacks events until its next start. If the folder
 /// is absent, that start reports its loss.
 ///
@@ -27,7 +30,7 @@ pub fn note_lost_events(folder: &Path) -> Result<(), JournalError> {
         files::make_folder(folder)?;
         super::loss::note_lost_folder(folder)?;
     }
-    files::replace_file(folder, LOST_FILE, b"")
+    Ok(WINDOWS_LOST.write(folder, b"")?)
 }
 
 /// Notes lost events if a closed journal's files are copies, because the original may have later
@@ -36,10 +39,10 @@ pub fn note_lost_events(folder: &Path) -> Result<(), JournalError> {
 /// # Errors
 /// The disk fails.
 pub fn note_if_copied(folder: &Path) -> Result<(), JournalError> {
-    let path = folder.join(ORIGINAL_FILE);
+    let path = WINDOWS_ORIGINAL.path(folder);
     let created_ns =
         || Some(path.metadata().ok()?.created().ok()?.duration_since(UNIX_EPOCH).ok()?.as_nanos());
-    let stored_ns = read_number::<u128>(folder, ORIGINAL_FILE);
+    let stored_ns = WINDOWS_ORIGINAL.read(folder, parse_time::<u128>).intact().flatten();
     if stored_ns.zip(created_ns()).is_some_and(|(stored, created)| stored != created) {
         tracing::error!(
             "the state folder is a copy and may lack later records: decisions say windows_partial \
@@ -49,10 +52,10 @@ pub fn note_if_copied(folder: &Path) -> Result<(), JournalError> {
     }
     // Each start makes a new file, because a copy over an existing one keeps that one's time.
     // Without the file the next start only detects less.
-    if files::replace_file(folder, ORIGINAL_FILE, b"").is_ok()
+    if WINDOWS_ORIGINAL.write(folder, b"").is_ok()
         && let Some(created) = created_ns()
     {
-        let _ = std::fs::write(&path, created.to_string());
+        let _ = WINDOWS_ORIGINAL.overwrite(folder, created.to_string().as_bytes());
     }
     Ok(())
 }
@@ -69,16 +72,18 @@ impl Journal {
     /// Returns the time until which events are lost, if any are. Blocking.
     #[must_use]
     pub fn lost_until(&self) -> Option<TimestampMs> {
-        let stored = || read_number(self.folder(), LOST_FILE).map(TimestampMs);
-        let is_noted = self.folder().join(LOST_FILE).exists();
-        is_noted.then(|| stored().unwrap_or_else(|| self.record_lost_events()))
+        match WINDOWS_LOST.read(self.folder(), parse_time) {
+            Stored::Absent => None,
+            Stored::Intact(Some(until_ms)) => Some(TimestampMs(until_ms)),
+            Stored::Intact(None) | Stored::Corrupted => Some(self.record_lost_events()),
+        }
     }
 
     /// Records that events until the present are lost, and returns that time. Blocking.
     pub fn record_lost_events(&self) -> TimestampMs {
         let now = self.core().now();
         let text = now.0.to_string();
-        if let Err(error) = files::replace_file(self.folder(), LOST_FILE, text.as_bytes()) {
+        if let Err(error) = WINDOWS_LOST.write(self.folder(), text.as_bytes()) {
             tracing::warn!(%error, "the time of lost events cannot be written: check the disk");
         }
         now

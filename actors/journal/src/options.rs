@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::{Fault, Faults, TimestampMs};
+use verdict_disk::StateFile;
 
 use super::JournalId;
 
@@ -144,6 +145,19 @@ pub struct CorruptedRange {
     pub records: Option<u64>,
     /// Description of the problem.
     pub detail: String,
+}
+
+impl CorruptedRange {
+    /// Describes a corrupted state file, which costs no record.
+    pub(crate) fn of_state_file(file: &StateFile) -> Self {
+        Self {
+            file: file.name.to_owned(),
+            offset: 0,
+            bytes: 0,
+            records: Some(0),
+            detail: file.effect().to_owned(),
+        }
+    }
 }
 
 impl JournalStatus {

@@ -8,12 +8,11 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::allows_region;
+use verdict_disk::state_files::RETENTION;
 use verdict_experiments::event::UnitId;
 
 use super::head::read_head;
-use super::{CorruptedRange, IMPORT_PREFIX, JournalError, content_hash, files};
-
-pub const FILE_NAME: &str = "retention";
+use super::{CorruptedRange, IMPORT_PREFIX, JournalError, content_hash};
 
 /// The policy for the records of one flow.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,7 +118,7 @@ pub struct Retention {
 /// The file of [`Retention`], and its content in memory.
 pub struct RetentionFile {
     pub current: ArcSwap<Retention>,
-    /// The bytes of the file. The lock orders changes.
+    /// The body of the file. The lock orders changes.
     pub stored: Mutex<Vec<u8>>,
 }
 
@@ -128,20 +127,15 @@ impl RetentionFile {
         folder: &std::path::Path,
         damage: &mut Vec<CorruptedRange>,
     ) -> Result<Self, JournalError> {
-        let bytes = files::read_if_present(folder, FILE_NAME)?;
-        let current = bytes.as_deref().map_or(Some(Retention::default()), |bytes| {
-            let (body, checksum) = bytes.split_last_chunk()?;
-            let is_intact = crc32fast::hash(body) == u32::from_le_bytes(*checksum);
-            Some(read_head(body).ok().filter(|_| is_intact)?.0)
-        });
-        damage.extend(current.is_none().then(|| CorruptedRange {
-            file: FILE_NAME.to_owned(),
-            offset: 0,
-            bytes: 0,
-            records: Some(0),
-            detail: "records of deleted flows stay for journal.retention_days".to_owned(),
-        }));
-        let stored = Mutex::new(bytes.unwrap_or_default());
-        Ok(Self { current: ArcSwap::from_pointee(current.unwrap_or_default()), stored })
+        let parse = |body: &[u8]| {
+            read_head::<Retention>(body).map(|(retention, _)| (retention, body.to_vec()))
+        };
+        let stored = RETENTION.try_read(folder, parse)?;
+        if stored.is_corrupted() {
+            damage.push(CorruptedRange::of_state_file(&RETENTION));
+        }
+
+        let (current, body) = stored.intact().unwrap_or_default();
+        Ok(Self { current: ArcSwap::from_pointee(current), stored: Mutex::new(body) })
     }
 }

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use verdict_disk::state_files::RETENTION;
+
 use super::core::JournalCore;
 use super::head::push_head;
-use super::policy::{FILE_NAME, Policy, Retention};
-use super::{Journal, JournalError, JournalRole, files};
+use super::policy::{Policy, Retention};
+use super::{Journal, JournalError, JournalRole};
 
 impl JournalCore {
     pub fn retention(&self) -> Arc<Retention> {
@@ -22,10 +24,9 @@ impl JournalCore {
         change(&mut next);
         let mut bytes = Vec::new();
         push_head(&mut bytes, &next).map_err(JournalError::Failed)?;
-        bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
         self.retention.current.store(Arc::new(next));
         if *stored != bytes && self.role != JournalRole::Copy {
-            files::replace_file(&self.folder, FILE_NAME, &bytes)?;
+            RETENTION.write(&self.folder, &bytes)?;
             *stored = bytes;
             self.note_change();
         }

@@ -86,6 +86,16 @@ impl std::fmt::Display for Cursor {
     }
 }
 
+/// The end of the frames from which a reader has computed a stored result, such as a tally.
+///
+/// The result is valid only while the journal has the same outcomes and samples before that end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckedEnd {
+    pub(super) end: Place,
+    /// The cursor after the last row before `end` in the index of outcomes.
+    pub(super) last_row: Cursor,
+}
+
 /// A position between the events of a journal. The default is the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EventCursor {

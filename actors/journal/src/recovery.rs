@@ -7,6 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use verdict_config::TimestampMs;
+use verdict_disk::parse_text;
+use verdict_disk::state_files::WINDOWS_REFILLED;
 
 use super::checks::segment_of;
 use super::compaction::Packer;
@@ -25,9 +27,6 @@ use super::windows::{Loaded, Position, Windows};
 use super::{
     Clock, JournalError, JournalHost, JournalId, JournalOptions, JournalRole, files, synced_length,
 };
-
-/// The file with the segment before which the windows were filled from records, after a lost checkpoint.
-const REFILLED_FILE: &str = "windows.refilled";
 
 pub struct Recovered {
     pub keys: Keys,
@@ -209,10 +208,17 @@ impl Recovery<'_> {
             // With an older checkpoint, filling would count its events again.
             self.windows.store.clear(self.windows.epochs.current);
             (self.windows_from, self.report.needs_filling) = ((last + 1, 0), true);
-            files::replace_file(self.folder, REFILLED_FILE, (last + 1).to_string().as_bytes())?;
+            WINDOWS_REFILLED.write(self.folder, (last + 1).to_string().as_bytes())?;
         }
-        let refilled = files::read_if_present(self.folder, REFILLED_FILE)?.unwrap_or_default();
-        self.windows.counted_from = String::from_utf8_lossy(&refilled).parse().unwrap_or(0);
+
+        let refilled = WINDOWS_REFILLED.try_read(self.folder, parse_text::<u64>)?;
+        if refilled.is_corrupted() && self.role == JournalRole::Own {
+            // An unfinished backfill would take the compacted records for counted, and skip them.
+            note_lost_events(self.folder)?;
+            WINDOWS_REFILLED.write(self.folder, b"0")?;
+        }
+
+        self.windows.counted_from = refilled.intact().unwrap_or(0);
         Ok(())
     }
 

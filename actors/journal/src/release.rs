@@ -6,10 +6,10 @@
 use std::path::Path;
 
 use parking_lot::Mutex;
+use verdict_disk::parse_numbers;
+use verdict_disk::state_files::RELEASED;
 
 use super::{CorruptedRange, EventCursor, JournalError, files};
-
-const FILE_NAME: &str = "released";
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct State {
@@ -22,19 +22,13 @@ pub struct Release(Mutex<State>);
 
 impl Release {
     pub fn open(folder: &Path, damage: &mut Vec<CorruptedRange>) -> Result<Self, JournalError> {
-        let state = match files::read_if_present(folder, FILE_NAME)? {
-            None => State::default(),
-            Some(bytes) => decode(&bytes).unwrap_or_else(|| {
-                damage.push(CorruptedRange {
-                    file: FILE_NAME.to_owned(),
-                    offset: 0,
-                    bytes: bytes.len() as u64,
-                    records: Some(0),
-                    detail: "the count of dropped events starts at 0 again".to_owned(),
-                });
-                State::default()
-            }),
-        };
+        let stored = RELEASED.try_read(folder, parse_numbers::<3>)?;
+        if stored.is_corrupted() {
+            damage.push(CorruptedRange::of_state_file(&RELEASED));
+        }
+
+        let [segment, offset, dropped] = stored.intact().unwrap_or_default();
+        let state = State { cursor: EventCursor { segment, offset }, dropped };
         Ok(Self(Mutex::new(state)))
     }
 
@@ -67,16 +61,7 @@ impl Release {
             return Ok(());
         }
         let numbers = [state.cursor.segment, state.cursor.offset, state.dropped];
-        let mut bytes = numbers.map(u64::to_le_bytes).concat();
-        bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
-        files::ensure_file(folder, FILE_NAME, &bytes)
+        let bytes = RELEASED.encode(numbers.map(u64::to_le_bytes).as_flattened());
+        files::ensure_file(folder, RELEASED.name, &bytes)
     }
-}
-
-fn decode(bytes: &[u8]) -> Option<State> {
-    let (body, checksum) = bytes.split_last_chunk()?;
-    let numbers: [[u8; 8]; 3] = body.as_chunks().0.try_into().ok()?;
-    let [segment, offset, dropped] = numbers.map(u64::from_le_bytes);
-    let state = State { cursor: EventCursor { segment, offset }, dropped };
-    (crc32fast::hash(body) == u32::from_le_bytes(*checksum)).then_some(state)
 }

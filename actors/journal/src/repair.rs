@@ -9,13 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use verdict_config::TimestampMs;
+use verdict_disk::state_files::REPAIRS;
 
 use super::checks::segment_of;
 use super::core::JournalCore;
 use super::head::push_head;
-use super::repair_list::{FILE_NAME, JournalPart, Repairs};
+use super::repair_list::{JournalPart, Repairs};
 use super::segment::Segment;
-use super::{Journal, JournalError, JournalRole, Place, files};
+use super::{Journal, JournalError, JournalRole, Place};
 pub use restoration::RepairSource;
 
 /// The time after a start for which followers wait for a repair.
@@ -37,12 +38,9 @@ impl JournalCore {
         }
         let mut bytes = Vec::new();
         let encoded = push_head(&mut bytes, &next).map_err(JournalError::Failed);
-        bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
         self.repairs.current.store(Arc::new(next));
         self.note_change();
-        if let Err(error) =
-            encoded.and_then(|()| files::replace_file(&self.folder, FILE_NAME, &bytes))
-        {
+        if let Err(error) = encoded.and_then(|()| Ok(REPAIRS.write(&self.folder, &bytes)?)) {
             tracing::warn!(%error, "the list of corrupted files cannot be written: check the disk");
         }
     }

@@ -9,13 +9,13 @@ use std::time::Instant;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use verdict_disk::state_files::REPAIRS;
 
 use super::checks::segment_of;
-use super::head::{read_head, strip_checksum};
+use super::head::read_head;
 use super::keys::notes::UNITS_FILE;
 use super::tombstones;
 
-pub const FILE_NAME: &str = "repairs";
 pub const MASTER_FILE: &str = "keys/master";
 /// The files that have the same name in a copy.
 const WHOLE_FILES: [&str; 2] = [MASTER_FILE, tombstones::FILE_NAME];
@@ -112,9 +112,9 @@ pub struct RepairsFile {
 
 impl RepairsFile {
     pub fn open(folder: &Path) -> Self {
-        let bytes = std::fs::read(folder.join(FILE_NAME)).unwrap_or_default();
-        let stored = strip_checksum(&bytes).and_then(|body| read_head::<Repairs>(body).ok());
-        let (repairs, _) = stored.unwrap_or_default();
+        let stored = REPAIRS.read(folder, |body| Ok(read_head::<Repairs>(body)?.0));
+        let repairs = stored.intact().unwrap_or_default();
+
         Self {
             current: ArcSwap::from_pointee(repairs),
             writing: Mutex::new(()),

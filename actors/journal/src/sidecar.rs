@@ -488,7 +488,13 @@ impl Sidecar {
         offset: u32,
         limit: usize,
     ) -> Result<Vec<OutcomeRow>, JournalError> {
-        let (_open, count) = (self.hold()?, self.count(OUTCOMES, OUTCOME_BYTES));
+        // At each read, a follower passes all segments after its last row. That must open no file.
+        let count = self.count(OUTCOMES, OUTCOME_BYTES);
+        if count == 0 {
+            return Ok(Vec::new());
+        }
+
+        let _open = self.hold()?;
         let (mut low, mut high) = (0, count);
         while low < high {
             let middle = low.midpoint(high);

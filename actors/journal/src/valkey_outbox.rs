@@ -5,15 +5,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use verdict_config::TimestampMs;
+use verdict_disk::state_files::WINDOWS_VALKEY;
+use verdict_disk::{Stored, parse_text};
 use verdict_windows::valkey::{Entry, Key, Outbox, Placed, Source};
 use verdict_windows::{Event, UnitTag};
 
 use super::head::{RecordHead, WindowEventsHead};
 use super::keys::Keys;
+use super::starts::{self, Start};
 use super::windows::{ERASURE_FLOW, shared_request_hash};
-use super::{JournalError, Place, events, files};
-
-const START_FILE: &str = "windows.valkey";
+use super::{JournalError, JournalRole, Place, events};
 
 /// The point before which a journal has nothing for Valkey.
 #[derive(Debug, Clone, Copy, Default)]
@@ -36,26 +37,50 @@ pub struct ValkeyOutbox {
     /// The number of the active segment. It changes under the writer lock.
     pub(super) segment: AtomicU64,
     start: OnceLock<ValkeyStart>,
+    recent_starts: Vec<Start>,
 }
 
 impl ValkeyOutbox {
-    pub(super) fn open(folder: &Path, end: Place, opened_at: TimestampMs) -> Self {
+    pub(super) fn open(
+        folder: &Path,
+        role: JournalRole,
+        end: Place,
+        opened_at: TimestampMs,
+    ) -> Self {
         let start = OnceLock::new();
-        if folder.join(START_FILE).exists() {
+        let stored = WINDOWS_VALKEY.read(folder, parse_text::<u128>);
+        if stored != Stored::Absent {
             // An unreadable file gives the beginning of the journal.
-            let both = files::read_number::<u128>(folder, START_FILE).unwrap_or(0);
+            let both = stored.intact().unwrap_or(0);
             start.get_or_init(|| ValkeyStart {
                 place: Place((both >> 64) as u64).min(end),
                 at_ms: both as i64,
             });
         }
+
+        let may_send = stored != Stored::Absent || role == JournalRole::Inherited;
+        let recent_starts = if may_send {
+            starts::record(folder, Start { at_ms: opened_at.0, end })
+        } else {
+            Vec::new()
+        };
+
         Self {
             waiting: Outbox::new(end.0),
             opened_end: end,
             opened_at,
             segment: end.segment().into(),
             start,
+            recent_starts,
         }
+    }
+
+    /// Returns the place up to which the journal has the frames that an earlier process had.
+    /// `opened_ms` is the [`Self::opened_at`] of that process.
+    #[must_use]
+    pub fn unchanged_until(&self, opened_ms: i64) -> Place {
+        let later = self.recent_starts.iter().filter(|start| start.at_ms > opened_ms);
+        later.map(|start| start.end).fold(self.opened_end, Place::min)
     }
 
     /// Returns the start; `None` if the node has never had a Valkey, and in an inherited journal.
@@ -73,7 +98,7 @@ impl ValkeyOutbox {
             return Ok(());
         }
         let both = u128::from(start.place.0) << 64 | u128::from(start.at_ms.cast_unsigned());
-        files::replace_file(folder, START_FILE, both.to_string().as_bytes())
+        Ok(WINDOWS_VALKEY.write(folder, both.to_string().as_bytes())?)
     }
 
     /// Adds the entries of a frame. The caller holds the writer lock.

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use verdict_config::time::DAY_MS;
+use verdict_disk::state_files::WINDOWS_EVICTED;
 use verdict_time::CalendarInstant;
 use verdict_windows::Scope;
 
 use super::columns::Columns;
 use super::core::JournalCore;
 use super::segment::Segment;
-use super::windows::checkpoint::{EVICTED_FILE, FILE_NAME, encode};
+use super::windows::checkpoint::{FILE_NAME, encode};
 use super::{IMPORT_PREFIX, JournalError, JournalRole, files};
 
 /// Interval between checkpoints while only batches change the store. An origin that is gone for good
@@ -94,10 +95,9 @@ impl JournalCore {
             })?;
         }
         files::replace_file(&self.folder, FILE_NAME, &bytes)?;
-        let mut evicted = [&bytes[bytes.len() - 4..], &self.windows.store.evicted_names()].concat();
-        evicted.extend(crc32fast::hash(&evicted).to_le_bytes());
+        let evicted = [&bytes[bytes.len() - 4..], &self.windows.store.evicted_names()].concat();
         // Without an intact file, the next start only marks more decisions.
-        drop(files::replace_file(&self.folder, EVICTED_FILE, &evicted));
+        drop(WINDOWS_EVICTED.write(&self.folder, &evicted));
         *written = (CalendarInstant::now(), header.received);
         let rest =
             Duration::from_secs((bytes.len() / BYTES_PER_REST_S) as u64).min(RECEIVED_INTERVAL);

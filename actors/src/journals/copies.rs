@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
+use verdict_disk::state_files::COPY_OWNER;
+use verdict_disk::{Stored, parse_json};
 use verdict_experiments::event::UnitId;
 use verdict_journal::{
     CopyFolder, ErasureNote, Holdings, Journal, JournalError, JournalId, JournalOptions,
@@ -22,8 +24,6 @@ use crate::error::RuntimeError;
 
 /// The folder below the state folder with one copy for each id.
 const FOLDER_NAME: &str = "copies";
-/// The file with the [`CopyOwner`].
-const OWNER_FILE: &str = "owner";
 /// The part of a folder's name that marks a copy with frames that its owner lacks.
 const ASIDE_MARK: &str = ".aside-";
 /// The ending of a folder that is being deleted.
@@ -117,14 +117,15 @@ impl Copies {
 
     fn load(&self, id: JournalId) -> Result<(), RuntimeError> {
         let path = self.path(id);
-        let (folder, owner) =
-            (CopyFolder::open(&path)?, files::read_if_present(&path, OWNER_FILE)?);
-        if owner.is_none() && folder.end() == Place::default() {
+        let folder = CopyFolder::open(&path)?;
+        let owner =
+            COPY_OWNER.try_read(&path, parse_json::<CopyOwner>).map_err(JournalError::from)?;
+        if owner == Stored::Absent && folder.end() == Place::default() {
             // A process has ended while it made the copy.
             return Ok(remove(&path)?);
         }
         // With a corrupted or missing file, the copy belongs to the member that lists the journal.
-        let owner = serde_json::from_slice(&owner.unwrap_or_default()).unwrap_or_default();
+        let owner = owner.intact().unwrap_or_default();
         let held = Held { folder, owner, is_orphan: false, open: None };
         self.held.lock().insert(id, Arc::new(Mutex::new(Some(held))));
         self.change(id, |_| Ok(()))
@@ -201,11 +202,7 @@ impl Copies {
     }
 
     fn write_owner(&self, id: JournalId, owner: &CopyOwner) -> Result<(), JournalError> {
-        files::replace_file(
-            &self.path(id),
-            OWNER_FILE,
-            &serde_json::to_vec(owner).unwrap_or_default(),
-        )
+        Ok(COPY_OWNER.write_json(&self.path(id), owner)?)
     }
 
     /// Begins a link, and creates the copy if there is none or the existing one is to be set aside.
@@ -234,7 +231,7 @@ impl Copies {
             let held = match held {
                 Some(held) => {
                     CopyFolder::prepare(&self.path(id), id, master)?;
-                    if !self.path(id).join(OWNER_FILE).exists() {
+                    if !COPY_OWNER.path(&self.path(id)).exists() {
                         self.write_owner(id, owner)?;
                     }
                     held

@@ -123,7 +123,7 @@ impl Round {
     /// Writes the checkpoints. The journal must be synced, or a power loss could cut it before them.
     pub(crate) fn save(&self, journal: &Journal) {
         for (id, progress) in &self.checkpoints {
-            store::write(journal, &store::checkpoint_name(*id), progress);
+            store::write(journal, &store::checkpoint_name(*id), &progress.to_checkpoint(journal));
         }
     }
 }

@@ -16,12 +16,12 @@ use serde::{Deserialize, Serialize};
 use verdict_compiler::{FlowWindows, ServedFlow, ServingState};
 use verdict_config::{FieldType, TimestampMs};
 use verdict_decisions::CompiledFlow;
-use verdict_journal::{Journal, JournalError, SearchQuery, files};
+use verdict_disk::state_files::WINDOWS_SINCE;
+use verdict_disk::{Stored, parse_json};
+use verdict_journal::{Journal, JournalError, SearchQuery};
 use verdict_rules::WindowRead;
 use verdict_rules::window::WindowMeasure;
 
-const FILE_NAME: &str = "windows.since";
-const VERSION: u32 = 1;
 /// Start time of a window that has counted from the beginning.
 const COMPLETE: i64 = i64::MIN;
 /// Maximum pages of the search for one decision of a flow. Beyond them, the flow counts as one that
@@ -93,18 +93,12 @@ impl WindowAges {
     /// counts as new. Responses then say `windows_partial`; taking a window for complete would be a
     /// silent error.
     pub(crate) fn open(folder: &Path, journal: Journal) -> Self {
-        let known = match read(folder) {
-            Ok(Some(since)) => KnownWindows { since, written: true, ..KnownWindows::default() },
-            Ok(None) => KnownWindows { first: true, ..KnownWindows::default() },
-            Err(detail) => {
-                tracing::warn!(
-                    file = FILE_NAME,
-                    detail,
-                    "the ages of windows are lost: decisions say windows_partial until each \
-                         window is full again"
-                );
-                KnownWindows::default()
+        let known = match WINDOWS_SINCE.read(folder, parse) {
+            Stored::Intact(since) => {
+                KnownWindows { since, written: true, ..KnownWindows::default() }
             }
+            Stored::Absent => KnownWindows { first: true, ..KnownWindows::default() },
+            Stored::Corrupted => KnownWindows::default(),
         };
         Self { folder: folder.to_owned(), journal, known: Mutex::new(known) }
     }
@@ -178,7 +172,7 @@ impl WindowAges {
         if let Err(error) = result {
             tracing::warn!(
                 %error,
-                file = FILE_NAME,
+                file = WINDOWS_SINCE.name,
                 "the ages of windows cannot be written: check the disk"
             );
         }
@@ -221,21 +215,13 @@ impl WindowAges {
     }
 }
 
-fn read(folder: &Path) -> Result<Option<WindowStarts>, String> {
-    let bytes = match std::fs::read(folder.join(FILE_NAME)) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error.to_string()),
-    };
-    let file: FileV1 = serde_json::from_slice(&bytes)
-        .map_err(|error| verdict_config::error_messages::plain_json_error_at(&error))?;
-    if file.version != VERSION {
-        return Err(format!("version {} is not known to this program", file.version));
-    }
+fn parse(body: &[u8]) -> Result<WindowStarts, String> {
+    let file: FileV1 = parse_json(body)?;
+
     let times = |windows: BTreeMap<String, Option<i64>>| {
         windows.into_iter().map(|(series, at)| (series, at.unwrap_or(COMPLETE))).collect()
     };
-    Ok(Some(file.flows.into_iter().map(|(flow, windows)| (flow, times(windows))).collect()))
+    Ok(file.flows.into_iter().map(|(flow, windows)| (flow, times(windows))).collect())
 }
 
 fn write(folder: &Path, since: &WindowStarts) -> Result<(), JournalError> {
@@ -244,6 +230,5 @@ fn write(folder: &Path, since: &WindowStarts) -> Result<(), JournalError> {
         windows.iter().map(|(series, time)| (series.clone(), at(time))).collect()
     };
     let flows = since.iter().map(|(flow, windows)| (flow.clone(), times(windows))).collect();
-    let text = serde_json::to_vec(&FileV1 { version: VERSION, flows }).unwrap_or_default();
-    files::replace_file(folder, FILE_NAME, &text)
+    Ok(WINDOWS_SINCE.write_json(folder, &FileV1 { version: WINDOWS_SINCE.version, flows })?)
 }

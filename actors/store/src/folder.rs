@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use verdict_disk::{Access, Durability, PendingFile, sync_folder, write_atomically};
+use verdict_disk::state_files::ARCHIVE_FOLDER;
+use verdict_disk::{Access, PendingFile, parse_text, sync_folder};
 
 use crate::object::{Backend, Content, Object, Output, StoreError};
 
@@ -18,8 +19,6 @@ const MARKER: &str = ".verdict-store";
 const UNFINISHED: &str = ".unfinished";
 /// Time without a write after which an unfinished file counts as the leftover of a crash.
 const LEFTOVER_AGE: Duration = Duration::from_secs(86_400);
-/// The file in the state folder that names the folder in use.
-const NOTE: &str = "archive.folder";
 
 pub(crate) struct Folder {
     root: PathBuf,
@@ -29,13 +28,13 @@ pub(crate) struct Folder {
 
 impl Folder {
     pub fn open(root: &str, data_dir: Option<&Path>) -> Self {
-        let note = data_dir.map(|folder| folder.join(NOTE));
+        let note = data_dir.map(|folder| ARCHIVE_FOLDER.path(folder));
         Self { root: root.into(), note, has_seen_marker: false.into() }
     }
 
     /// Notes that the folder is in use, unless the state folder has a note already.
     pub fn note_in_use(root: &str, data_dir: &Path) -> io::Result<()> {
-        let note = data_dir.join(NOTE);
+        let note = ARCHIVE_FOLDER.path(data_dir);
         if note.try_exists()? { Ok(()) } else { write_note(&note, Path::new(root)) }
     }
 
@@ -48,8 +47,11 @@ impl Folder {
         let exists = self.root.join(MARKER).try_exists()?;
         let was_seen = self.has_seen_marker.fetch_or(exists, Ordering::Relaxed);
         let is_noted = || {
-            let noted = self.note.as_ref().and_then(|note| fs::read_to_string(note).ok());
-            noted.is_some_and(|noted| Path::new(&noted) == self.root)
+            let noted = self
+                .note
+                .as_ref()
+                .and_then(|note| ARCHIVE_FOLDER.read_at(note, parse_text::<PathBuf>).intact());
+            noted.is_some_and(|noted| noted == self.root)
         };
         if !exists && (was_seen || is_noted()) {
             let advice = "mount its disk, or create that file to begin an empty store";
@@ -115,8 +117,7 @@ impl Folder {
 }
 
 fn write_note(note: &Path, root: &Path) -> io::Result<()> {
-    let (temporary, root) = (note.with_added_extension("tmp"), root.as_os_str().as_encoded_bytes());
-    write_atomically(note, &temporary, root, Access::Owner, Durability::Full)
+    ARCHIVE_FOLDER.write_at(note, root.as_os_str().as_encoded_bytes()).map_err(io::Error::other)
 }
 
 fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {

@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use verdict_journal::{JournalError, files};
+use verdict_disk::parse_json;
+use verdict_disk::state_files::ARCHIVE_DUE;
+use verdict_journal::JournalError;
 use verdict_supervision::clock::now;
 use verdict_time::CalendarInstant;
 
-/// The file in the journal's folder, so that a restart does not start the wait again.
-const FILE_NAME: &str = "archive.due";
-/// The entry of that file with the time at which it was written. The others have their due times.
+/// The entry of the file with the time at which it was written. The others have their due times.
 const WRITTEN_AT: &str = "";
 const UNKNOWN_WAIT: Duration = Duration::from_secs(30 * 86_400);
 /// The most waiting that a restart repeats.
@@ -30,8 +30,8 @@ pub(crate) struct Sweep {
 impl Sweep {
     /// Reads the times. A file that cannot be read only makes objects wait longer.
     pub fn open(folder: &Path) -> Self {
-        let bytes = files::read_if_present(folder, FILE_NAME).ok().flatten().unwrap_or_default();
-        let mut due_ms: BTreeMap<String, i64> = serde_json::from_slice(&bytes).unwrap_or_default();
+        let mut due_ms: BTreeMap<String, i64> =
+            ARCHIVE_DUE.read(folder, parse_json).intact().unwrap_or_default();
         let written_ms = due_ms.remove(WRITTEN_AT).unwrap_or_else(|| now().0);
         let written = CalendarInstant::now();
         let with_instant = |(name, at_ms): (String, i64)| {
@@ -66,8 +66,7 @@ impl Sweep {
                 let left = at.saturating_duration_since(instant);
                 due_ms.insert(name.as_str(), now_ms + left.as_millis() as i64);
             }
-            let bytes = serde_json::to_vec(&due_ms).unwrap_or_default();
-            files::replace_file(folder, FILE_NAME, &bytes)?;
+            ARCHIVE_DUE.write_json(folder, &due_ms)?;
             self.written = instant;
         }
         (self.listed, self.due) = (listed, due);

@@ -9,7 +9,7 @@ use verdict_config::definition::{LabelValue, Outcome};
 use verdict_config::{Code, TimestampMs};
 use verdict_decisions::DecideRequest;
 use verdict_decisions::decision::REDACTED;
-use verdict_journal::{AMOUNT_SCALE, FileKind, Place, Policy, SearchQuery};
+use verdict_journal::{AMOUNT_SCALE, Cursor, FileKind, Policy, SearchQuery};
 
 use crate::sets::fixture::{flow, label, pay, publish, report, review, shop};
 use crate::support::{decide, found, request, until};
@@ -146,7 +146,7 @@ async fn compare_with_recount(interval_ms: i64) {
     let unit = Some("c".into());
     report(handle, NewOutcomeInput { decision_id: None, unit, ..review("", "fraud") }).await;
     let names = handle.rollouts().label_outcome_names();
-    let page = handle.rollouts().unit_outcomes(Place(0), names).await.unwrap();
+    let page = handle.rollouts().unit_outcomes(Cursor::default(), names).await.unwrap();
     handle.rollouts().copy_outcomes(page).await.unwrap();
     // An outcome of a unit does not label its later decisions.
     pay(handle, json!({"card": "c", "amount": 32})).await;

@@ -2,11 +2,21 @@
 //!
 //! The content goes into a temporary file, which then gets the final name. The caller names the
 //! temporary file, because recovery and folder watchers recognise such files by their names.
+//!
+//! [`StateFile`] adds checks for the small files of a node's state, which [`state_files`] lists.
+
+mod state_file;
+pub mod state_files;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+
+pub use state_file::{
+    Check, OnDamage, Replication, StateError, StateFile, Stored, parse_json, parse_numbers,
+    parse_text,
+};
 
 /// The users who may read a file, from its first byte on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,6 +7,8 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use verdict_disk::parse_json;
+use verdict_disk::state_files::IDENTITY;
 
 use verdict_config::TimestampMs;
 
@@ -14,15 +16,12 @@ use super::certificate_authority::{CertificateAuthority, NodeKey};
 use super::tls::PeerIdentity;
 use super::trust;
 use crate::error::LogError;
-use crate::state_folder::{corruption, io_error, write_private};
+use crate::state_folder::{corruption, io_error};
 
-const FILE: &str = "identity.json";
 /// The format of the file outside a CA rotation.
 const FORMAT: u32 = 1;
 /// The format of the file during a CA rotation.
-const FORMAT_ROTATING: u32 = 2;
-/// The longest accepted file in bytes.
-const BYTES_MAX: u64 = 1 << 20;
+const FORMAT_ROTATING: u32 = IDENTITY.version;
 
 /// The private key of a CA that does not sign, either not yet or no longer.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,28 +120,20 @@ impl StoredIdentity {
     /// # Errors
     /// The file cannot be read, is corrupted, or was written by a newer program.
     pub fn load(folder: &Path) -> Result<Option<Self>, LogError> {
-        let path = folder.join(FILE);
-        let bytes = match std::fs::metadata(&path) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(source) => return Err(io_error(&path, source)),
-            Ok(file) if file.len() > BYTES_MAX => {
-                return Err(corruption(&path, 0, "it is too long"));
-            }
-            Ok(_) => std::fs::read(&path).map_err(|source| io_error(&path, source))?,
-        };
         #[derive(Deserialize)]
         struct Format {
             format: u32,
         }
-        let unread = |error: serde_json::Error| {
-            corruption(&path, 0, verdict_config::error_messages::plain_json_error_at(&error))
+
+        let Some(Format { format }) = IDENTITY.try_read(folder, parse_json)?.intact() else {
+            return Ok(None);
         };
-        let Format { format } = serde_json::from_slice(&bytes).map_err(unread)?;
         if format > FORMAT_ROTATING {
             let folder = folder.display().to_string();
             return Err(LogError::Newer { folder, found: format, known: FORMAT_ROTATING });
         }
-        serde_json::from_slice(&bytes).map(Some).map_err(unread)
+
+        Ok(IDENTITY.try_read(folder, parse_json)?.intact())
     }
 
     /// Saves the identity durably.
@@ -155,7 +146,7 @@ impl StoredIdentity {
         let format = if settled { FORMAT } else { FORMAT_ROTATING };
         let text = serde_json::to_vec_pretty(&Self { format, ..self.clone() })
             .map_err(|error| io_error(folder, std::io::Error::other(error.to_string())))?;
-        write_private(folder, FILE, &text)
+        Ok(IDENTITY.write(folder, &text)?)
     }
 
     /// Returns the identity in the form that connections use.
@@ -163,7 +154,7 @@ impl StoredIdentity {
     /// # Errors
     /// The parts do not match.
     pub fn peer_identity(&self, folder: &Path) -> Result<PeerIdentity, LogError> {
-        let unfit = |detail: String| corruption(&folder.join(FILE), 0, detail);
+        let unfit = |detail: String| corruption(&folder.join(IDENTITY.name), 0, detail);
         let key = NodeKey::from_pem(&self.key_pem).map_err(|error| unfit(error.to_string()))?;
         let (cluster, chain) = (&self.cluster_id, &self.chain);
         PeerIdentity::new(cluster, self.node_id, chain, &key.pkcs8(), &self.authorities)
@@ -330,7 +321,7 @@ mod tests {
         assert_eq!(removed.previous_chain, Vec::<Vec<u8>>::new());
         assert_eq!(removed.authority_key_pem, Some(new.key_pem()));
         assert_eq!(save_and_load(&removed), 1);
-        let text = std::fs::read_to_string(folder.path().join(FILE)).unwrap();
+        let text = std::fs::read_to_string(folder.path().join(IDENTITY.name)).unwrap();
         assert!(!text.contains(&hex::encode(&old_der)));
         assert!(!text.contains(old.key_pem().lines().nth(1).unwrap()));
     }

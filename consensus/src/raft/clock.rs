@@ -24,6 +24,8 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use verdict_config::definition::TimeReset;
 use verdict_config::{Code, Fault, FromText, ObjectType, TimestampMs};
+use verdict_disk::parse_text;
+use verdict_disk::state_files::RAFT_CLOCK;
 use verdict_time::CalendarInstant;
 
 use super::admission::TRUST_VERSION;
@@ -34,7 +36,6 @@ use crate::apply::TIME_RESET_SINCE;
 use crate::catalogue::Catalogue;
 use crate::command::ChangeSet;
 use crate::error::{ChangeRejected, LogError};
-use crate::state_folder::write_whole;
 use crate::status::ClockDoubt;
 use crate::transport::{Peer, PeerChannel};
 
@@ -51,8 +52,6 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(600);
 const DOUBT_DELAY: Duration = Duration::from_secs(3);
 /// The interval between log messages about a clock in doubt.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-
-const FILE: &str = "clock";
 
 /// The data for the decision whether to trust a clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,7 +112,16 @@ struct ClockDecision {
 /// # Errors
 /// The disk failed.
 pub fn write_last_time(folder: &Path, at: TimestampMs, revision: u64) -> Result<(), LogError> {
-    write_whole(folder, FILE, format!("{} {revision}", at.0).as_bytes())
+    Ok(RAFT_CLOCK.write(folder, format!("{} {revision}", at.0).as_bytes())?)
+}
+
+/// Parses the time and the revision. Older programs wrote only the time.
+fn parse_last_time(body: &[u8]) -> Result<(TimestampMs, u64), String> {
+    let mut words = body.trim_ascii().split(u8::is_ascii_whitespace);
+    let at_ms = parse_text(words.next().unwrap_or_default())?;
+    let revision = words.next().map_or(Ok(0), parse_text)?;
+
+    Ok((TimestampMs(at_ms), revision))
 }
 
 /// The clock from the options. Once trusted, its time is kept near the monotonic elapsed time.
@@ -130,12 +138,7 @@ pub struct LeaderClock {
 impl LeaderClock {
     /// Creates a clock that is not trusted yet.
     pub fn start(options: &RaftLogOptions, folder: &Path, version: u16) -> Self {
-        let noted = std::fs::read_to_string(folder.join(FILE)).ok();
-        let noted = noted.and_then(|text| {
-            let mut words = text.split_whitespace();
-            let at = words.next()?.parse().ok().map(TimestampMs)?;
-            Some((at, words.next().and_then(|word| word.parse().ok()).unwrap_or(0)))
-        });
+        let noted = RAFT_CLOCK.read(folder, parse_last_time).intact();
         let last_run = options.last_run.filter(|_| version < TRUST_VERSION).map(|at| (at, 0));
         let noted = noted.or(last_run);
         let since = Instant::now();

@@ -21,6 +21,8 @@ use std::path::{Path, PathBuf};
 
 use openraft::Membership;
 use serde::{Deserialize, Serialize};
+use verdict_disk::parse_json;
+use verdict_disk::state_files::{RAFT_FORMAT, RAFT_IDENTITY};
 
 use super::admission::TrustRoot;
 use super::log_store::opening::create_marks;
@@ -33,11 +35,11 @@ use crate::catalogue::Catalogue;
 use crate::checkpoints::Checkpoints;
 use crate::command::EXPERIMENTS_SINCE;
 use crate::error::LogError;
-use crate::state_folder::{Folder, Layout, corruption, io_error, sync_folder, write_whole};
+use crate::state_folder::{Folder, Layout, corruption, io_error, sync_folder};
 use crate::unit_key::UnitKey;
 
 /// The layout of the folder.
-const RAFT: Layout = Layout { label: "verdict raft", format: 1 };
+const RAFT: Layout = Layout { label: "verdict raft", format: RAFT_FORMAT.version };
 
 /// The node and the cluster that a folder belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,17 +57,14 @@ impl FolderIdentity {
     /// # Errors
     /// The disk failed, or the folder has no valid identity.
     pub fn read(folder: &Path) -> Result<Option<Self>, LogError> {
-        let path = folder.join("identity");
         if !folder.exists() {
             return Ok(None);
         }
-        let text = fs::read(&path).map_err(|source| match source.kind() {
-            std::io::ErrorKind::NotFound => corruption(&path, 0, "the file is missing"),
-            _ => io_error(&path, source),
-        })?;
-        serde_json::from_slice(&text).map(Some).map_err(|error| {
-            corruption(&path, 0, verdict_config::error_messages::plain_json_error_at(&error))
-        })
+
+        match RAFT_IDENTITY.try_read(folder, parse_json)?.intact() {
+            Some(identity) => Ok(Some(identity)),
+            None => Err(corruption(&RAFT_IDENTITY.path(folder), 0, "the file is missing")),
+        }
     }
 }
 
@@ -139,9 +138,7 @@ pub fn create_raft_folder(
     fs::create_dir_all(&snapshots).map_err(|source| io_error(&snapshots, source))?;
     restrict_to_owner(&unfinished)?;
     let made = Folder::open(&unfinished, RAFT)?;
-    let text = serde_json::to_vec(identity)
-        .map_err(|error| io_error(&unfinished, std::io::Error::other(error.to_string())))?;
-    write_whole(&unfinished, "identity", &text)?;
+    RAFT_IDENTITY.write_json(&unfinished, identity)?;
     create_marks(&unfinished)?;
     if let FolderStart::JoinTrusting(voters) = &start {
         TrustRoot { voters: voters.clone(), named: None }.save(&unfinished)?;

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use verdict_actors::Handle;
 use verdict_cli::catalogue_dir::FolderError;
 use verdict_config::settings::Settings;
+use verdict_disk::state_files::FOLDER_SYNC;
 use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
 
 use super::events::{EventHandler, NodeEvent};
@@ -38,7 +39,7 @@ impl CatalogueFolder {
     ) -> Option<Self> {
         (!settings.node.catalogue_dir.is_empty()).then(|| Self {
             dir: PathBuf::from(&settings.node.catalogue_dir),
-            memory: Path::new(&settings.node.data_dir).join("catalogue-folder.json"),
+            memory: FOLDER_SYNC.path(Path::new(&settings.node.data_dir)),
             flags_strict: settings.flags.strict,
             runtime: runtime.clone(),
             key,

@@ -34,9 +34,9 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("disk", ""),
     (
         "actors",
-        "backoff blobs compiler config consensus decisions drift engines experiments history \
-         inference journal monitoring outbound rollouts rules store suites supervision training \
-         windows",
+        "backoff blobs compiler config consensus decisions disk drift engines experiments \
+         history inference journal monitoring outbound rollouts rules store suites supervision \
+         training windows",
     ),
     ("admin", "api config consensus disk"),
     ("alerts", "config outbound"),
@@ -44,8 +44,8 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("blobs", "config consensus"),
     (
         "cluster",
-        "actors admin alerts api backoff blobs compiler config consensus decisions experiments \
-         journal outbound rules supervision windows",
+        "actors admin alerts api backoff blobs compiler config consensus decisions disk \
+         experiments journal outbound rules supervision windows",
     ),
     ("compiler", "config consensus decisions experiments inference journal rules"),
     ("inference", "blobs config decisions engines supervision"),
@@ -60,7 +60,10 @@ const DEPENDENCIES: &[(&str, &str)] = &[
         "actors alerts api blobs cluster compiler config consensus experiment-runs experiments \
          jobs journal learning monitoring rollouts sets suites supervision",
     ),
-    ("experiment-runs", "actors api cluster config consensus experiments journal rows supervision"),
+    (
+        "experiment-runs",
+        "actors api cluster config consensus disk experiments journal rows supervision",
+    ),
     (
         "people",
         "actors alerts api cluster config consensus decisions experiments journal outbound records rules \
@@ -68,7 +71,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ),
     (
         "records",
-        "actors alerts api backoff backtests blobs cluster config consensus decisions \
+        "actors alerts api backoff backtests blobs cluster config consensus decisions disk \
          experiment-runs experiments journal rows store supervision windows",
     ),
     (

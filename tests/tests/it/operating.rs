@@ -6,6 +6,8 @@ mod files;
 mod lost_state;
 #[path = "operating/process.rs"]
 mod process;
+#[path = "operating/state_files.rs"]
+mod state_files;
 
 use std::path::Path;
 use std::process::Command;

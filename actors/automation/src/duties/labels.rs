@@ -12,7 +12,7 @@ use verdict_actors::CopyProgress;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_cluster::reading::Part;
 use verdict_consensus::{Log, ROLLOUTS_SINCE};
-use verdict_journal::Place;
+use verdict_journal::Cursor;
 
 use crate::handle::Agent;
 
@@ -57,8 +57,8 @@ impl Duty for CopyOutcomes {
         parts.retain(|part| matches!(part, Part::Other(_)));
         parts.splice(..0, members.iter().copied().map(Part::Member));
         let results = join_all(parts.iter().map(|part| self.copy_from(agent, *part))).await;
-        let places = parts.iter().zip(&results).map(|(part, (next, _))| (part.key(), *next));
-        self.progress.next = places.collect();
+        let cursors = parts.iter().zip(&results).map(|(part, (next, _))| (part.key(), *next));
+        self.progress.next = cursors.collect();
         runtime.rollouts().set_copied(members.into_iter().zip(results.iter().map(|it| it.1)));
         if let Some((at, saved)) = &mut self.saved
             && at.elapsed() >= SAVE_INTERVAL
@@ -72,8 +72,8 @@ impl Duty for CopyOutcomes {
 }
 
 impl CopyOutcomes {
-    /// Returns the next place in a journal, and whether that is its end.
-    async fn copy_from(&self, agent: &Agent, part: Part) -> (Place, bool) {
+    /// Returns the next cursor in a journal, and whether that is its end.
+    async fn copy_from(&self, agent: &Agent, part: Part) -> (Cursor, bool) {
         let from = self.progress.next.get(&part.key()).copied().unwrap_or_default();
         agent.cluster.copy_unit_outcomes(&agent.runtime, part, from, &self.progress.names).await
     }

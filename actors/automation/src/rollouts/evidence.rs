@@ -12,14 +12,13 @@ use verdict_actors::Handle;
 use verdict_actors::placement::PlacedMember;
 use verdict_actors::rollouts::tallies::{NodeTally, Recount};
 use verdict_cluster::ClusterError;
-use verdict_cluster::reading::{AskPart, Part};
 use verdict_cluster::topic::{OlderForm, Senders, Topic};
 use verdict_compiler::rollouts::health::{OverlayStatus, TripCause};
 use verdict_config::Code;
 use verdict_config::definition::RolloutState;
-use verdict_consensus::{LEARNING_SINCE, Log, ROLLOUTS_SINCE};
+use verdict_consensus::{LEARNING_SINCE, ROLLOUTS_SINCE};
 use verdict_experiments::event::TextHash;
-use verdict_journal::{JournalRole, PAGE_ROWS_MAX, Place, Sender, UnitOutcomePage};
+use verdict_journal::{Cursor, JournalRole, Place, Sender, UnitOutcome, UnitOutcomePage};
 use verdict_rollouts::evidence::{NodeEvidence, OpenBreaker, Tally};
 use verdict_rollouts::proof::Proof;
 
@@ -30,9 +29,6 @@ use crate::handle::Incoming;
 const TALLY_TEXTS_MAX: usize = 8_192;
 const MESSAGE_CHARS_MAX: usize = 400;
 const WARNINGS_MAX: usize = 4;
-/// The most pages of outcomes from one member in a call.
-const COPIED_PAGES_MAX: usize = 32;
-const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The reports of the members about one run.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -72,6 +68,7 @@ pub(crate) enum EvidenceRequest {
         proof: Box<Proof>,
         from: Place,
     },
+    /// The form of the topic `unit_outcomes` for programs that keep a place and no cursor.
     UnitOutcomes {
         from: Place,
         names: BTreeSet<TextHash>,
@@ -87,8 +84,27 @@ pub(crate) enum EvidenceRequest {
 pub(crate) enum EvidenceResponse {
     Tally(Box<Reply>),
     Recount(Option<Recount>),
-    UnitOutcomes(UnitOutcomePage),
-    SentUnitOutcomes(UnitOutcomePage, Vec<Sender>),
+    UnitOutcomes(PlacedPage),
+    SentUnitOutcomes(PlacedPage, Vec<Sender>),
+}
+
+/// A page of outcomes for programs that keep a place and no cursor.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct PlacedPage {
+    outcomes: Vec<UnitOutcome>,
+    next: Place,
+    is_end: bool,
+}
+
+impl PlacedPage {
+    fn of(page: UnitOutcomePage) -> Self {
+        Self { outcomes: page.outcomes, next: page.next.to_place(), is_end: page.is_end }
+    }
+
+    pub(super) fn into_page(self, senders: Vec<Sender>) -> UnitOutcomePage {
+        let Self { outcomes, next, is_end } = self;
+        UnitOutcomePage { outcomes, next: Cursor::at(next), is_end, senders }
+    }
 }
 
 /// A report as its node sends it.
@@ -147,18 +163,18 @@ impl Topic for EvidenceRequest {
                 EvidenceResponse::Recount(runtime.rollouts().recount(*proof, from).await?)
             }
             Self::UnitOutcomes { from, names } => {
-                let page = runtime.rollouts().unit_outcomes(from, names).await?;
+                let page = runtime.rollouts().unit_outcomes(Cursor::at(from), names).await?;
                 // A copy without its sender would escape every quarantine.
                 if page.senders.iter().any(|sender| *sender != Sender::default()) {
                     let detail = format!("ask again at version {LEARNING_SINCE} of the cluster");
                     return Err(ClusterError::new(Code::PeerTopicUnknown, detail, true));
                 }
-                EvidenceResponse::UnitOutcomes(page)
+                EvidenceResponse::UnitOutcomes(PlacedPage::of(page))
             }
             Self::SentUnitOutcomes { from, names } => {
-                let mut page = runtime.rollouts().unit_outcomes(from, names).await?;
+                let mut page = runtime.rollouts().unit_outcomes(Cursor::at(from), names).await?;
                 let senders = std::mem::take(&mut page.senders);
-                EvidenceResponse::SentUnitOutcomes(page, senders)
+                EvidenceResponse::SentUnitOutcomes(PlacedPage::of(page), senders)
             }
         })
     }
@@ -269,45 +285,6 @@ impl Automation {
             EvidenceResponse::Recount(page) => Ok(page),
             _ => Err(ClusterError::unexpected_response()),
         }
-    }
-
-    /// Copies a member's outcomes of units into this node's journal. Returns the next place in the
-    /// member's journal, and whether that is its end.
-    pub(crate) async fn copy_unit_outcomes(
-        &self,
-        runtime: &Handle,
-        part: Part,
-        mut from: Place,
-        names: &BTreeSet<TextHash>,
-    ) -> (Place, bool) {
-        for _ in 0..COPIED_PAGES_MAX {
-            let names = names.clone();
-            let request = if self.log().command_version() < LEARNING_SINCE {
-                EvidenceRequest::UnitOutcomes { from, names }
-            } else {
-                EvidenceRequest::SentUnitOutcomes { from, names }
-            };
-            let asking = self.ask_part(runtime, part, request);
-            let page = match tokio::time::timeout(PAGE_TIMEOUT, asking).await {
-                Ok(Ok(EvidenceResponse::UnitOutcomes(page))) => page,
-                Ok(Ok(EvidenceResponse::SentUnitOutcomes(page, senders))) => {
-                    UnitOutcomePage { senders, ..page }
-                }
-                _ => break,
-            };
-            let (next, is_end) = (page.next, page.is_end);
-            if page.outcomes.len() > PAGE_ROWS_MAX
-                || runtime.rollouts().copy_outcomes(page).await.is_err()
-            {
-                break;
-            }
-            from = next;
-            if is_end {
-                return (from, true);
-            }
-        }
-        metrics::counter!("verdict_evidence_missing_total", "reason" => "outcomes").increment(1);
-        (from, false)
     }
 
     /// Sends a request to a member, which may be this node.

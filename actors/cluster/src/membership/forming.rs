@@ -24,8 +24,6 @@ pub use split::{check_for_split, keep_checking_for_split};
 
 /// The pause between two looks at the peers.
 const PAUSE: Duration = Duration::from_millis(250);
-/// The file beside the identity that exists until a node has its place in the cluster.
-const FORMING_FILE: &str = "forming.json";
 /// The cause for an empty node whose cluster can admit nobody.
 const NO_MAJORITY: &str = "the cluster has no leader with a majority: start a majority of its \
     voters. If their state is lost, stop a survivor and run `verdict recover` on it";

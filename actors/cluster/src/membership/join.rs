@@ -15,8 +15,10 @@ use verdict_consensus::peers::{
 use verdict_consensus::permissions::node_author;
 use verdict_consensus::{
     Author, Catalogue, Change, ChangeSet, Log, LogError, MemberCommand, MemberResponse,
-    NodeAttributes, PeerError, TRUST_VERSION, write_whole,
+    NodeAttributes, PeerError, TRUST_VERSION,
 };
+use verdict_disk::parse_json;
+use verdict_disk::state_files::VOTERS;
 
 use crate::membership::member_objects;
 use crate::membership::provided_certificates::ProvidedCertificates;
@@ -284,15 +286,8 @@ pub(crate) async fn join(
     Ok(stored_identity)
 }
 
-/// File next to the identity with the voters that admitted this node.
-const VOTERS_FILE: &str = "voters.json";
-
 fn save_voters(folder: &Path, voters: &BTreeMap<u64, String>) -> Result<(), LogError> {
-    let text = serde_json::to_vec(voters).map_err(|error| LogError::Io {
-        file: folder.join(VOTERS_FILE).display().to_string(),
-        source: std::io::Error::other(error),
-    })?;
-    write_whole(folder, VOTERS_FILE, &text)
+    Ok(VOTERS.write_json(folder, voters)?)
 }
 
 /// Returns the voters that admitted this node, or none if the cluster's version did not send them.
@@ -300,13 +295,7 @@ fn save_voters(folder: &Path, voters: &BTreeMap<u64, String>) -> Result<(), LogE
 /// # Errors
 /// The file cannot be read. Without it, the node would follow any node with a certificate.
 pub fn load_voters(folder: &Path) -> Result<BTreeMap<u64, String>, LogError> {
-    let file = folder.join(VOTERS_FILE);
-    let failed = |source| LogError::Io { file: file.display().to_string(), source };
-    match std::fs::read(&file) {
-        Ok(text) => serde_json::from_slice(&text).map_err(|error| failed(error.into())),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(BTreeMap::new()),
-        Err(error) => Err(failed(error)),
-    }
+    Ok(VOTERS.try_read(folder, parse_json)?.intact().unwrap_or_default())
 }
 
 async fn request_admission(
@@ -387,5 +376,16 @@ mod tests {
         }
         let refused = check_program_version(1, TRUST_VERSION).unwrap_err();
         assert!(!refused.retryable && refused.detail.contains("start the newer program"));
+    }
+
+    #[test]
+    fn corrupted_voters_are_an_error_and_no_empty_list() {
+        let folder = tempfile::tempdir().unwrap();
+        let voters = BTreeMap::from([(1, "node-1:7000".to_owned())]);
+        save_voters(folder.path(), &voters).unwrap();
+        assert_eq!(load_voters(folder.path()).unwrap(), voters);
+
+        std::fs::write(VOTERS.path(folder.path()), "{").unwrap();
+        assert!(matches!(load_voters(folder.path()), Err(LogError::Damaged { .. })));
     }
 }

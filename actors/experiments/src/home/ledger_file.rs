@@ -4,38 +4,30 @@
 
 use std::path::Path;
 
-use sha2::{Digest, Sha256};
 use verdict_cluster::{ClusterError, wire};
 use verdict_config::Code;
+use verdict_consensus::LogError;
+use verdict_disk::state_files::ROWS_LEDGER;
 
 use crate::ledger::Ledger;
 
-const NAME: &str = "ledger";
 const MAGIC: [u8; 4] = *b"VDLG";
 const MAGIC_WITH_HOSTS: [u8; 4] = *b"VDLH";
 
 /// Reads the ledger. An absent or corrupted one is empty: it claims nothing, and the node merges
 /// the other copies again.
 pub(super) fn read(folder: &Path) -> Result<Ledger, ClusterError> {
-    let path = folder.join(NAME);
-    let failed = |reason: &dyn std::fmt::Display| {
-        let detail = format!("{} cannot be read: {reason}", path.display());
-        ClusterError::new(Code::StorageFailed, detail, false)
-    };
-    let bytes = match std::fs::read(&path) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Ledger::default()),
-        Err(error) => return Err(failed(&error)),
-    };
-    match bytes.split_last_chunk::<32>() {
-        Some((body, hash)) if Sha256::digest(body)[..] == hash[..] => {
-            decode(body).map_err(|_| failed(&"a newer program wrote it"))
-        }
-        _ => {
-            tracing::error!(path = %path.display(), "the ledger is corrupted: it is built again");
-            Ok(Ledger::default())
-        }
-    }
+    let failed = |detail: String| ClusterError::new(Code::StorageFailed, detail, false);
+    let stored = ROWS_LEDGER
+        .try_read(folder, |body| Ok(body.to_vec()))
+        .map_err(|error| failed(error.to_string()))?;
+    let Some(body) = stored.intact() else { return Ok(Ledger::default()) };
+
+    // The checksum matches, so a body that cannot be decoded is not corrupted.
+    decode(&body).map_err(|_| {
+        let path = ROWS_LEDGER.path(folder);
+        failed(format!("{} cannot be read: a newer program wrote it", path.display()))
+    })
 }
 
 fn decode(bytes: &[u8]) -> Result<Ledger, ClusterError> {
@@ -48,11 +40,11 @@ fn decode(bytes: &[u8]) -> Result<Ledger, ClusterError> {
 }
 
 pub(super) fn write(folder: &Path, ledger: &Ledger) -> Result<(), ClusterError> {
-    let mut bytes = match &ledger.hosts {
+    let body = match &ledger.hosts {
         None => wire::encode(MAGIC, ledger)?,
         Some(hosts) => wire::encode(MAGIC_WITH_HOSTS, &(ledger, hosts))?,
     };
-    bytes.extend(Sha256::digest(&bytes));
-    let written = verdict_consensus::write_whole(folder, NAME, &bytes);
+
+    let written = ROWS_LEDGER.write(folder, &body).map_err(LogError::from);
     written.map_err(|error| ClusterError::new(error.code(), error.to_string(), true))
 }

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
+use verdict_disk::state_files::DROPPED;
+
 use super::{Holdings, PIECE_BYTES, Piece, Push, Target, kind_of, segment_of};
 use crate::core::JournalCore;
 use crate::keys::SLOT_BYTES;
 use crate::keys::notes::{BLOCK_BYTES, UNITS_FILE, block_checksums};
 use crate::{FileKind, Journal, JournalError, JournalFile, JournalPart, Place};
-use crate::{files, is_intact, loss, segment};
+use crate::{files, is_intact, segment};
 
 /// The bytes after which a push takes no further piece. Older files get one piece of them.
 const PUSH_BYTES: u64 = 4 << 20;
@@ -176,7 +178,7 @@ impl CopyLink {
         self.surplus.extend(abandoned.map(|(name, _)| name));
         self.missing.clear();
         if self.sends_dropped {
-            self.queue_small(journal.core(), loss::FILE_NAME.to_owned())?;
+            self.queue_small(journal.core(), DROPPED.name.to_owned())?;
         }
         for file in listed.into_iter().filter(|file| file.name != UNITS_FILE) {
             if matches!(file.kind, FileKind::Key | FileKind::State) {

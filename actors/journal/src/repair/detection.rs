@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use verdict_disk::state_files::RETENTION;
+
 use crate::checks::is_intact;
 use crate::columns::Facts;
 use crate::core::JournalCore;
@@ -9,7 +11,7 @@ use crate::keys::SLOT_BYTES;
 use crate::pack::Pack;
 use crate::repair_list::{JournalPart, MASTER_FILE};
 use crate::segment::{self, Segment};
-use crate::{Journal, JournalError, JournalRole, files, policy, tombstones};
+use crate::{Journal, JournalError, JournalRole, files, tombstones};
 
 /// The result of reading a part.
 #[derive(Default)]
@@ -152,7 +154,7 @@ impl JournalCore {
         let stored = self.retention.stored.lock();
         match stored.is_empty() {
             true => Ok(()),
-            false => files::ensure_file(&self.folder, policy::FILE_NAME, &stored),
+            false => files::ensure_file(&self.folder, RETENTION.name, &RETENTION.encode(&stored)),
         }
     }
 }

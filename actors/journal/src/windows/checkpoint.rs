@@ -5,12 +5,12 @@
 //! cursors: those have no frames in this journal.
 
 use std::path::Path;
-use std::time::Instant;
 
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use verdict_config::error_messages::{plain_io_error, plain_library_error};
+use verdict_disk::state_files::WINDOWS_EVICTED;
 use verdict_time::CalendarInstant;
 use verdict_windows::{OwnSeries, Snapshot, StoreOptions, WindowStore};
 
@@ -20,8 +20,6 @@ use crate::keys::Keys;
 use crate::{JournalError, JournalOptions};
 
 pub const FILE_NAME: &str = "windows.checkpoint";
-/// The names of evicted series: `[checksum of their checkpoint][names][crc32]`. Older programs ignore it.
-pub const EVICTED_FILE: &str = "windows.evicted";
 const MAGIC: [u8; 8] = *b"VERDICTW";
 const VERSION: u32 = 2;
 
@@ -113,7 +111,7 @@ impl Windows {
     /// Returns whether a checkpoint should wait. Its cost grows with the keys, so one for each segment
     /// would make every decision pay for all keys.
     pub fn is_resting(&self) -> bool {
-        self.rests_until.lock().is_some_and(|until| Instant::now() < until)
+        self.rests_until.lock().is_some_and(|until| CalendarInstant::now() < until)
     }
 
     /// Begins a checkpoint of everything before a position. The caller holds the writer lock. An
@@ -168,10 +166,11 @@ fn read(
         }
         Ok((version, payload)) => {
             let stored = decode(version, payload, options, epoch);
-            let evicted = std::fs::read(path.with_file_name(EVICTED_FILE)).unwrap_or_default();
+            let evicted_path = path.with_file_name(WINDOWS_EVICTED.name);
+            let evicted = WINDOWS_EVICTED.read_at(&evicted_path, |body| Ok(body.to_vec()));
+            let evicted = evicted.intact().unwrap_or_default();
             if let Ok((store, _, Some(_))) = &stored
-                && let Some((of_checkpoint, names)) =
-                    crate::head::strip_checksum(&evicted).and_then(<[u8]>::split_first_chunk::<4>)
+                && let Some((of_checkpoint, names)) = evicted.split_first_chunk::<4>()
                 && bytes.ends_with(of_checkpoint)
             {
                 store.restore_evicted_names(names);

@@ -1,14 +1,17 @@
 //! Tests of cursors, in a journal and in what remains of it.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use verdict_config::Value;
+use verdict_experiments::event::{Event, EventKind, OutcomeEvent, OutcomeValue, TextHash, UnitId};
 use verdict_journal::{
     Cursor, FlowPolicy, FollowedItem, Items, Journal, JournalError, JournalHost, JournalRole,
-    NewOutcome, Policy,
+    NewOutcome, NewWindowEvent, Policy,
 };
 
-use super::support::{Bench, DAY_MS, FLOW, RecordValues};
+use super::support::{Bench, DAY_MS, FLOW, RecordValues, count};
 
 const RECORDS: Items<'static> = Items::Records(&[FLOW]);
 
@@ -191,4 +194,127 @@ fn a_segment_that_is_gone_is_a_gap() {
     assert_eq!((found.last(), gaps), (all.last(), 1));
     let mut from_now = Follower { items: RECORDS, cursor: Cursor::END };
     assert_eq!(from_now.ids(&journal), (vec![], 0));
+}
+
+async fn charge_back(bench: &Bench, journal: &Journal, numbers: std::ops::Range<u64>) {
+    for number in numbers {
+        bench.pass(2_000);
+        let at_ms = bench.at().0;
+        let event = OutcomeEvent {
+            id: TextHash(number),
+            name: TextHash::new("chargeback"),
+            value: OutcomeValue::Number(1.0),
+            decision: None,
+            received_ms: at_ms,
+        };
+        let outcome = NewOutcome {
+            id: format!("{number:04}"),
+            unit: Some("card".to_owned()),
+            body: b"{}".to_vec(),
+            events: vec![Event { unit: UnitId([1; 16]), at_ms, kind: EventKind::Outcome(event) }],
+            ..NewOutcome::default()
+        };
+
+        journal.record_outcomes(vec![outcome]).await.unwrap();
+    }
+}
+
+fn read_chargebacks(journal: &Journal, cursor: &mut Cursor) -> Vec<u64> {
+    let names = BTreeSet::from([TextHash::new("chargeback")]);
+    let page = journal.unit_outcomes(*cursor, &names).unwrap();
+    assert!(page.is_end);
+
+    *cursor = page.next;
+    page.outcomes.iter().map(|outcome| outcome.event.id.0).collect()
+}
+
+#[tokio::test]
+async fn no_label_is_skipped_after_a_journal_has_lost_its_end_and_grown_again() {
+    for (lost, written) in [(1, 1), (2, 5), (60, 3), (60, 90)] {
+        let bench = small_segments();
+        let (journal, _) = bench.open();
+        charge_back(&bench, &journal, 0..3).await;
+        let folder = snapshot(&journal);
+        charge_back(&bench, &journal, 3..3 + lost).await;
+
+        let mut cursor = Cursor::default();
+        assert_eq!(read_chargebacks(&journal, &mut cursor), Vec::from_iter(0..3 + lost));
+        let mut of_older_program = Cursor::at(cursor.to_place());
+        assert!(read_chargebacks(&journal, &mut of_older_program).is_empty());
+
+        let regrown = open_as(&bench, folder.path(), JournalRole::Own);
+        charge_back(&bench, &regrown, 100..100 + written).await;
+
+        let found = read_chargebacks(&regrown, &mut cursor);
+        assert!(found.ends_with(&Vec::from_iter(100..100 + written)), "{lost} lost: {found:?}");
+        assert!(read_chargebacks(&regrown, &mut cursor).is_empty());
+    }
+}
+
+fn mark_double(bench: &Bench, journal: &Journal, id: u128) {
+    let read = count("1h");
+    let series = journal.series(FLOW, &read, &Value::Text("card".into()));
+    let event = NewWindowEvent { read: &read, series, value: None, at: bench.at(), settled: None };
+
+    journal.append_window_events(id, FLOW, &[event]).unwrap();
+    journal.take_out_window_events(id).unwrap();
+}
+
+#[test]
+fn no_double_is_skipped_after_a_journal_has_lost_its_end_and_grown_again() {
+    let bench = small_segments();
+    let (journal, _) = bench.open();
+    journal.install_window_key([1; 32]).unwrap();
+    let folder = snapshot(&journal);
+    mark_double(&bench, &journal, 1);
+    let (doubles, progress) = journal.doubles_after(Cursor::default()).unwrap();
+    assert_eq!(doubles.len(), 1);
+
+    let regrown = open_as(&bench, folder.path(), JournalRole::Own);
+    mark_double(&bench, &regrown, 2);
+    mark_double(&bench, &regrown, 3);
+
+    let (doubles, progress) = regrown.doubles_after(progress.next).unwrap();
+    assert_eq!(doubles.iter().map(|(double, _)| double.0).collect::<Vec<_>>(), [2, 3]);
+    assert!(regrown.doubles_after(progress.next).unwrap().0.is_empty());
+}
+
+#[tokio::test]
+async fn a_checked_end_detects_outcomes_at_the_places_of_lost_records() {
+    let bench = small_segments();
+    let (journal, _) = bench.open();
+    report(&bench, &journal, "kept").await;
+    let folder = snapshot(&journal);
+    write(&bench, &journal, FLOW, 2);
+    let end = journal.checked_end(journal.places().end).unwrap();
+
+    let regrown = open_as(&bench, folder.path(), JournalRole::Own);
+    assert!(!regrown.is_unchanged_before(end));
+
+    for growing in [&journal, &regrown] {
+        report(&bench, growing, "later").await;
+        write(&bench, growing, FLOW, 20);
+    }
+    assert!(journal.is_unchanged_before(end));
+    assert!(!regrown.is_unchanged_before(end));
+}
+
+#[test]
+fn a_cursor_in_valkey_ends_where_the_next_start_found_the_journal() {
+    let bench = small_segments();
+    let (journal, _) = bench.open();
+    write(&bench, &journal, FLOW, 2);
+    let folder = snapshot(&journal);
+    let fork = journal.places().end;
+    write(&bench, &journal, FLOW, 2);
+
+    // The heir writes beyond the owner's end, and restarts before it reaches Valkey.
+    let heir = open_as(&bench, folder.path(), JournalRole::Inherited);
+    let heir_opened_ms = heir.valkey().opened_at.0;
+    write(&bench, &heir, FLOW, 20);
+    drop(heir);
+    let heir = open_as(&bench, folder.path(), JournalRole::Inherited);
+
+    assert_eq!(heir.valkey().unchanged_until(journal.valkey().opened_at.0), fork);
+    assert_eq!(heir.valkey().unchanged_until(heir_opened_ms), heir.places().end);
 }

@@ -14,7 +14,7 @@ use verdict_cluster::reading::{AskPart, Part};
 use verdict_cluster::topic::{OlderForm, Senders, Topic};
 use verdict_config::time::DAY_MS;
 use verdict_consensus::{APPLICATIONS_SINCE, Log};
-use verdict_journal::{DecisionId, Journal, JournalId, Place};
+use verdict_journal::{Cursor, DecisionId, Journal, JournalId, Place};
 use verdict_supervision::clock;
 
 use crate::Records;
@@ -51,7 +51,7 @@ impl Topic for FingerprintRequest {
 
 #[derive(Default)]
 pub(crate) struct FollowDoubles {
-    places: BTreeMap<JournalId, Place>,
+    cursors: BTreeMap<JournalId, Cursor>,
     /// The own doubles with their first decisions.
     uncompared: BTreeSet<(DecisionId, DecisionId)>,
     /// The newest double that differs from its first decision, with the text of the alert.
@@ -90,15 +90,15 @@ impl FollowDoubles {
         runtime: &Handle,
         journal: Journal,
     ) -> Result<(), ClusterError> {
-        let (id, end) = (journal.id(), journal.places().end);
-        // A node that was down for long has its last frames in the segment before the active one.
-        let last = Place::new(end.segment().saturating_sub(1), 0);
-        let start = || journal.place_before(clock::now().0 - DAY_MS).min(last);
-        let place = self.places.entry(id).or_insert_with(start);
-        while *place < end {
-            let (range, journal) = (*place..end, journal.clone());
-            let page = blocking(move || Ok(journal.doubles_in(&range)?)).await?;
-            let pairs = page.rows.into_iter().filter_map(|(_, (id, first))| Some((id, first?)));
+        let id = journal.id();
+        let cursor = self.cursors.entry(id).or_insert_with(|| first_cursor(&journal));
+
+        loop {
+            let from = *cursor;
+            let source = journal.clone();
+            let (page, progress) = blocking(move || Ok(source.doubles_after(from)?)).await?;
+
+            let pairs = page.into_iter().filter_map(|(double, first)| Some((double, first?)));
             let pairs: Vec<(DecisionId, DecisionId)> = pairs.collect();
             if !pairs.is_empty() {
                 let doubles = pairs.iter().map(|(double, _)| *double).collect();
@@ -108,9 +108,12 @@ impl FollowDoubles {
             while self.uncompared.len() > UNCOMPARED_MAX {
                 self.uncompared.pop_first();
             }
-            *place = page.next;
+
+            *cursor = progress.next;
+            if !progress.more {
+                return Ok(());
+            }
         }
-        Ok(())
     }
 
     /// Compares the doubles whose first nodes respond. The others wait for the next run.
@@ -142,6 +145,14 @@ impl FollowDoubles {
         }
         Ok(())
     }
+}
+
+/// Returns the cursor before the last day of a journal.
+fn first_cursor(journal: &Journal) -> Cursor {
+    // A node that was down for long has its last frames in the segment before the active one.
+    let last_sealed = Place::new(journal.places().end.segment().saturating_sub(1), 0);
+
+    Cursor::at(journal.place_before(clock::now().0 - DAY_MS).min(last_sealed))
 }
 
 fn describe_difference((first, double): (Fingerprint, Fingerprint)) -> Option<&'static str> {

@@ -4,26 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Instant;
 
-use serde::{Deserialize, Serialize};
 use verdict_experiments::event::TextHash;
-use verdict_journal::{Place, Sender, UnitOutcomePage};
+use verdict_journal::{Cursor, Place, Sender, UnitOutcomePage};
 use verdict_rollouts::proof::Proof;
 
 use crate::error::RuntimeError;
 use crate::handle::parts::Rollouts;
 use crate::labels::{label_of, retention_warning};
-use crate::rollouts::tallies::{NodeTally, Recount, store};
-
-const COPY_PROGRESS_FILE: &str = "copies";
-
-/// The outcomes of units that this node has copied.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CopyProgress {
-    /// The names of these outcomes.
-    pub names: BTreeSet<TextHash>,
-    /// The next place in the journal of each member, and in other journals by their ids.
-    pub next: BTreeMap<u64, Place>,
-}
+use crate::rollouts::copy_progress::CopyProgress;
+use crate::rollouts::tallies::{NodeTally, Recount};
 
 impl Rollouts<'_> {
     /// Lets the tally of each live rollout follow the journal for a moment, and writes the
@@ -113,7 +102,7 @@ impl Rollouts<'_> {
     /// An error of the journal.
     pub async fn unit_outcomes(
         self,
-        from: Place,
+        from: Cursor,
         names: BTreeSet<TextHash>,
     ) -> Result<UnitOutcomePage, RuntimeError> {
         let reading = self.handle.blocking("outcomes", move |core| {
@@ -154,9 +143,7 @@ impl Rollouts<'_> {
     /// A fault of the program.
     pub async fn copy_progress(self) -> Result<CopyProgress, RuntimeError> {
         self.handle
-            .blocking("outcomes", |core| {
-                Ok(store::read(&core.recording.journal, COPY_PROGRESS_FILE).unwrap_or_default())
-            })
+            .blocking("outcomes", |core| Ok(CopyProgress::read(&core.recording.journal)))
             .await
     }
 
@@ -165,12 +152,9 @@ impl Rollouts<'_> {
     /// # Errors
     /// The journal has failed.
     pub async fn save_copy_progress(self, progress: CopyProgress) -> Result<(), RuntimeError> {
-        self.core.recording.journal.sync_all_written().await?;
+        let end = self.core.recording.journal.sync_to_end().await?;
         self.handle
-            .blocking("outcomes", move |core| {
-                store::write(&core.recording.journal, COPY_PROGRESS_FILE, &progress);
-                Ok(())
-            })
+            .blocking("outcomes", move |core| Ok(progress.write(&core.recording.journal, end)?))
             .await
     }
 }

@@ -4,7 +4,8 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use verdict_decisions::OpenRecord;
-use verdict_journal::Journal;
+use verdict_disk::state_files::OLD_SNAPSHOT;
+use verdict_journal::{Journal, JournalError};
 use verdict_supervision::spawn;
 use verdict_supervision::supervisor::ChildSpec;
 use verdict_windows::Cursor;
@@ -13,7 +14,6 @@ use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
 use crate::handle::records::recorded_flow::flow_of;
-use crate::journals::OLD_SNAPSHOT_FILE;
 use crate::windows::filling::{Filling, Sources};
 
 /// Interval between two looks for statements of other members.
@@ -50,7 +50,7 @@ impl Windows<'_> {
             core.filling.record_lost_events();
             let now = verdict_supervision::clock::now().0.to_string();
             let folder = &core.journals.data_dir;
-            Ok(verdict_journal::files::replace_file(folder, OLD_SNAPSHOT_FILE, now.as_bytes())?)
+            Ok(OLD_SNAPSHOT.write(folder, now.as_bytes()).map_err(JournalError::from)?)
         };
         self.handle.blocking("lost events", record).await
     }

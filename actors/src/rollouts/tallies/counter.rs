@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
-use verdict_journal::{Journal, JournalError, LabelTarget, Place};
+use verdict_journal::{CheckedEnd, Journal, JournalError, LabelTarget, Place};
 use verdict_rollouts::evidence::Tally;
 
 use super::plan::{Cursor, Joined, Measurer, Plan};
@@ -21,6 +21,28 @@ pub(super) struct Progress {
     pub has_gap: bool,
     /// The time of the sample at `cursor.mature`, if it is known.
     waiting_ms: Option<i64>,
+    /// The end of the frames that a checkpoint covers. Older programs do not store it.
+    #[serde(default)]
+    checked_end: Option<CheckedEnd>,
+}
+
+impl Progress {
+    fn end(&self) -> Place {
+        self.cursor.counted.max(self.cursor.applying)
+    }
+
+    /// Returns the state to store. Blocking.
+    pub(super) fn to_checkpoint(&self, journal: &Journal) -> Self {
+        Self { checked_end: journal.checked_end(self.end()).ok(), ..self.clone() }
+    }
+
+    /// Returns whether the journal still has the frames that this checkpoint has counted.
+    fn fits(&self, journal: &Journal) -> bool {
+        match self.checked_end {
+            Some(end) => journal.is_unchanged_before(end),
+            None => self.end() <= journal.places().end,
+        }
+    }
 }
 
 /// A function that returns true when the caller's time is over.
@@ -37,9 +59,8 @@ impl Counter {
     /// Continues at a checkpoint, or else begins before the first sample.
     pub(super) fn new(journal: &Journal, plan: Plan, checkpoint: Option<Progress>) -> Self {
         let (start, end) = (plan.start(journal), journal.places().end);
-        let fits =
-            |progress: &Progress| progress.cursor.counted.max(progress.cursor.applying) <= end;
-        let progress = checkpoint.filter(fits).unwrap_or_else(|| Progress {
+        let checkpoint = checkpoint.filter(|progress| progress.fits(journal));
+        let progress = checkpoint.unwrap_or_else(|| Progress {
             cursor: Cursor {
                 counted: start,
                 mature: start,

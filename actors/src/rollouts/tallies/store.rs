@@ -1,9 +1,11 @@
 //! The files in `journal/evidence/`: plans, checkpoints, and the progress of copying outcomes.
 //!
-//! A file is `[JSON][crc32]`. A fault of the disk here must not stop a rollback, so it is only logged.
+//! A fault of the disk here must not stop a rollback, so it is only logged.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use verdict_disk::state_files::{LABEL_CURSORS, ROLLOUT_PLAN, ROLLOUT_TALLY};
+use verdict_disk::{StateFile, parse_json};
 use verdict_journal::{Journal, JournalError, files};
 
 const FOLDER: &str = "evidence";
@@ -25,22 +27,29 @@ fn logged<T>(result: Result<T, JournalError>) -> Option<T> {
     result.inspect_err(log).ok()
 }
 
+/// Returns the row of a file in the table of state files.
+fn state_file(name: &str) -> StateFile {
+    match name.rsplit_once('.') {
+        Some((_, "plan")) => ROLLOUT_PLAN,
+        Some((_, "tally")) => ROLLOUT_TALLY,
+        _ => LABEL_CURSORS,
+    }
+}
+
 /// Reads a file; `None` if it is absent or corrupted.
 pub(crate) fn read<T: DeserializeOwned>(journal: &Journal, name: &str) -> Option<T> {
-    let folder = journal.folder().join(FOLDER);
-    let bytes = logged(files::read_if_present(&folder, name))??;
-    let value = (bytes.split_last_chunk())
-        .filter(|(json, checksum)| crc32fast::hash(json).to_le_bytes() == **checksum)
-        .and_then(|(json, _)| serde_json::from_slice(json).ok());
-    logged(value.ok_or_else(|| JournalError::corrupted(&folder.join(name), 0, "it cannot be read")))
+    let path = journal.folder().join(FOLDER).join(name);
+    state_file(name).read_at(&path, parse_json).intact()
 }
 
 /// Replaces a file durably.
 pub(crate) fn write(journal: &Journal, name: &str, value: &impl Serialize) {
     let folder = journal.folder().join(FOLDER);
-    let mut bytes = serde_json::to_vec(value).unwrap_or_default();
-    bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
-    logged(files::make_folder(&folder).and_then(|()| files::replace_file(&folder, name, &bytes)));
+    let body = serde_json::to_vec(value).unwrap_or_default();
+
+    let written = files::make_folder(&folder)
+        .and_then(|()| Ok(state_file(name).write_at(&folder.join(name), &body)?));
+    logged(written);
 }
 
 /// Deletes the checkpoints of plans that are not live, and the oldest of these plans.

@@ -222,3 +222,37 @@ async fn dropped_records_and_a_short_retention_are_reported() {
     label.mature_after.0 = 91 * 86_400_000;
     assert!(retention_warning(&node.journal, "", &label).unwrap().contains("matures after 91.0"));
 }
+
+#[tokio::test]
+async fn a_checkpoint_is_dropped_if_the_journal_has_lost_its_end_and_grown_again() {
+    let mut original = Node::new();
+    [100, 200].into_iter().for_each(|at_ms| original.decide(RUN, at_ms, 1, None));
+    original.report(200, "report", json!(true)).await;
+    assert_eq!(original.count(5_000, MISSED), (1, 2));
+
+    let checkpoints = vec![(plan().id(), original.counter.progress.clone())];
+    Round { is_behind: false, checkpoints }.save(&original.journal);
+    assert_eq!(LiveCount::open(&original.journal, plan()).counter.progress.cursor.samples, 2);
+
+    // This journal has the same first sample, and other frames at the later places.
+    let mut regrown = Node::new();
+    (100..120).for_each(|at_ms| regrown.decide(RUN, at_ms, 1, None));
+    assert!(regrown.journal.places().end > original.journal.places().end);
+
+    let checkpoint = store::read(&original.journal, &store::checkpoint_name(plan().id()));
+    regrown.counter = Counter::new(&regrown.journal, plan(), checkpoint);
+    assert_eq!(regrown.count(5_000, MISSED), (0, 20));
+}
+
+#[tokio::test]
+async fn a_corrupted_plan_and_checkpoint_are_built_again() {
+    let mut node = Node::new();
+    [100, 200].into_iter().for_each(|at_ms| node.decide(RUN, at_ms, 1, None));
+    for name in [store::plan_name(plan().id()), store::checkpoint_name(plan().id())] {
+        std::fs::write(node.journal.folder().join("evidence").join(name), "{}").unwrap();
+    }
+
+    node.counter = LiveCount::open(&node.journal, plan()).counter;
+    assert_eq!(node.count(5_000, MISSED), (0, 2));
+    assert_eq!(recount_all(&node.journal, node.counter.progress.cursor).1, 2);
+}

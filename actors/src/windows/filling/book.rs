@@ -5,7 +5,9 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
-use verdict_journal::{Journal, JournalError, Place, content_hash, files};
+use verdict_disk::parse_json;
+use verdict_disk::state_files::WINDOWS_GAPS;
+use verdict_journal::{Journal, JournalError, Place, content_hash};
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 
@@ -15,8 +17,6 @@ use super::ledger::{Cause, Entry, FlowStart, Ledger, Loss, Progress, Statement, 
 use super::plan::Plan;
 use crate::windows::ages::WindowAges;
 
-const FILE_NAME: &str = "windows.gaps";
-const VERSION: u32 = 1;
 /// Maximum flows in the ledger. A flow beyond them counts as one that was always there.
 const FLOWS_MAX: usize = 10_000;
 
@@ -43,23 +43,22 @@ pub(super) struct Book {
 impl Book {
     /// Deletes the ledger, so that every window is filled from the whole journal.
     pub fn forget(journal: &Journal) {
-        let _ = std::fs::remove_file(journal.folder().join(FILE_NAME));
+        let _ = std::fs::remove_file(WINDOWS_GAPS.path(journal.folder()));
     }
 
     /// Reads the ledger of a key. Without one, every window of the plan lacks the whole journal.
     pub fn open(journal: &Journal, key: &[u8; 32], plan: &Plan, ages: &WindowAges) -> Self {
         let key = content_hash(&[b"window ledger", &key[..]].concat()) as u64;
-        let found = read(journal).inspect_err(|detail| {
-            let file = FILE_NAME;
-            tracing::warn!(file, detail, "the gaps of windows are lost: the journal is read again");
-        });
-        let stored = found.clone().ok().flatten();
+        let found = WINDOWS_GAPS.read(journal.folder(), parse_json::<FileV1>);
+        let ages = (!found.is_corrupted()).then_some(ages);
+        let stored = found.intact().map(|file| file.ledger);
+
         let mut ledger = match stored.clone() {
             Some(ledger) if ledger.key == key => ledger,
             Some(other) => {
                 Ledger { key, flows: other.flows, corrupted: other.corrupted, ..Ledger::default() }
             }
-            None => first_ledger(key, plan, found.is_ok().then_some(ages)),
+            None => first_ledger(key, plan, ages),
         };
         let end = journal.places().end;
         ledger.cut_to(end);
@@ -208,9 +207,8 @@ impl Book {
     /// Writes the ledger if it has changed.
     pub fn try_store(&mut self, journal: &Journal) -> Result<(), JournalError> {
         if !self.is_stored() {
-            let file = FileV1 { version: VERSION, ledger: self.ledger.clone() };
-            let text = serde_json::to_vec(&file).unwrap_or_default();
-            files::replace_file(journal.folder(), FILE_NAME, &text)?;
+            let file = FileV1 { version: WINDOWS_GAPS.version, ledger: self.ledger.clone() };
+            WINDOWS_GAPS.write_json(journal.folder(), &file)?;
             self.stored = Some(file.ledger);
         }
         Ok(())
@@ -219,7 +217,7 @@ impl Book {
     /// Like [`Self::try_store`], but only logs an error: a full disk must not hold up a rollback.
     pub fn store(&mut self, journal: &Journal) {
         if let Err(error) = self.try_store(journal) {
-            let file = FILE_NAME;
+            let file = WINDOWS_GAPS.name;
             tracing::warn!(%error, file, "the gaps of windows cannot be written: check the disk");
         }
     }
@@ -260,18 +258,4 @@ fn first_ledger(key: u64, plan: &Plan, ages: Option<&WindowAges>) -> Ledger {
         (*id, entry)
     });
     Ledger { key, carries: true, windows: entries.collect(), ..Ledger::default() }
-}
-
-fn read(journal: &Journal) -> Result<Option<Ledger>, String> {
-    let bytes = match std::fs::read(journal.folder().join(FILE_NAME)) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(verdict_config::error_messages::plain_io_error(&error)),
-    };
-    let file: FileV1 = serde_json::from_slice(&bytes)
-        .map_err(|error| verdict_config::error_messages::plain_json_error_at(&error))?;
-    match file.version {
-        VERSION => Ok(Some(file.ledger)),
-        other => Err(format!("version {other} is not known to this program")),
-    }
 }

@@ -6,11 +6,10 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use verdict_journal::{JournalError, files};
+use verdict_disk::parse_json;
+use verdict_disk::state_files::WINDOWS_DEPARTURES;
+use verdict_journal::JournalError;
 use verdict_windows::lag::Departure;
-
-const FILE_NAME: &str = "windows.departures";
-const VERSION: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
 struct FileV1 {
@@ -29,15 +28,9 @@ impl DepartureFile {
     /// Reads the file. If it is lost, the journal's windows and the other members still name the
     /// removed members, and these then count as incomplete.
     pub(super) fn open(folder: &Path) -> Self {
-        let list = read(folder).unwrap_or_else(|detail| {
-            tracing::warn!(
-                file = FILE_NAME,
-                detail,
-                "the list of removed members is lost: decisions say windows_partial while a \
-                 window may hold their events"
-            );
-            Vec::new()
-        });
+        let stored = WINDOWS_DEPARTURES.read(folder, parse_json::<FileV1>).intact();
+        let list = stored.map(|file| file.departures).unwrap_or_default();
+
         Self {
             folder: folder.to_owned(),
             list: ArcSwap::from_pointee(list),
@@ -56,21 +49,8 @@ impl DepartureFile {
             return Ok(());
         }
         self.list.store(Arc::new(departures.clone()));
-        let text = serde_json::to_vec(&FileV1 { version: VERSION, departures }).unwrap_or_default();
-        files::replace_file(&self.folder, FILE_NAME, &text)
-    }
-}
 
-fn read(folder: &Path) -> Result<Vec<Departure>, String> {
-    let bytes = match std::fs::read(folder.join(FILE_NAME)) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(verdict_config::error_messages::plain_io_error(&error)),
-    };
-    let file: FileV1 = serde_json::from_slice(&bytes)
-        .map_err(|error| verdict_config::error_messages::plain_json_error_at(&error))?;
-    if file.version != VERSION {
-        return Err(format!("version {} is not known to this program", file.version));
+        let file = FileV1 { version: WINDOWS_DEPARTURES.version, departures };
+        Ok(WINDOWS_DEPARTURES.write_json(&self.folder, &file)?)
     }
-    Ok(file.departures)
 }

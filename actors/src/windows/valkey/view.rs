@@ -41,7 +41,7 @@ impl Cursor {
         if self.run == outbox.opened_at.0 {
             return self.place;
         }
-        self.place.min(outbox.opened_end.0).max(journal.valkey_from().0)
+        self.place.min(outbox.unchanged_until(self.run).0).max(journal.valkey_from().0)
     }
 }
 

@@ -4,7 +4,7 @@ use serde_json::json;
 use verdict_actors::NewOutcomeInput;
 use verdict_config::{Code, ObjectKind};
 use verdict_decisions::DecideRequest;
-use verdict_journal::{OutcomeState, Place};
+use verdict_journal::{Cursor, OutcomeState};
 use verdict_sets::TrainingSets;
 
 use super::fixture::*;
@@ -108,7 +108,7 @@ async fn a_quarantine_takes_out_the_labels_of_a_sender() {
     let page = other
         .handle
         .rollouts()
-        .unit_outcomes(Place(0), handle.rollouts().label_outcome_names())
+        .unit_outcomes(Cursor::default(), handle.rollouts().label_outcome_names())
         .await
         .unwrap();
     handle.rollouts().copy_outcomes(page).await.unwrap();

@@ -8,15 +8,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use verdict_disk::parse_json;
+use verdict_disk::state_files::RAFT_TRUST;
 
 use super::super::folder::open_folder;
 use super::super::types::NodeId;
 use crate::error::LogError;
-use crate::state_folder::{corruption, io_error, write_whole};
-
-const FILE: &str = "trust";
-/// The longest accepted file in bytes.
-const BYTES_MAX: u64 = 1 << 20;
 
 /// The nodes to follow while the log does not name them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,28 +29,12 @@ pub struct TrustRoot {
 impl TrustRoot {
     /// Reads the file. Without a file, the result is empty.
     pub fn load(folder: &Path) -> Result<Self, LogError> {
-        let path = folder.join(FILE);
-        match std::fs::metadata(&path) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                return Ok(Self::default());
-            }
-            Err(source) => return Err(io_error(&path, source)),
-            Ok(file) if file.len() > BYTES_MAX => {
-                return Err(corruption(&path, 0, "it is too long"));
-            }
-            Ok(_) => {}
-        }
-        let bytes = std::fs::read(&path).map_err(|source| io_error(&path, source))?;
-        serde_json::from_slice(&bytes).map_err(|error| {
-            corruption(&path, 0, verdict_config::error_messages::plain_json_error_at(&error))
-        })
+        Ok(RAFT_TRUST.try_read(folder, parse_json)?.intact().unwrap_or_default())
     }
 
     /// Writes the file durably.
     pub fn save(&self, folder: &Path) -> Result<(), LogError> {
-        let text = serde_json::to_vec(self)
-            .map_err(|error| io_error(folder, std::io::Error::other(error.to_string())))?;
-        write_whole(folder, FILE, &text)
+        Ok(RAFT_TRUST.write_json(folder, self)?)
     }
 }
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 use verdict_config::Code;
 use verdict_consensus::permissions::node_author;
 use verdict_consensus::{Author, Log, Member};
+use verdict_disk::state_files::FORMING;
 
-use super::{FORMING_FILE, NO_MAJORITY, Obstacle, PAUSE, empty_node, report};
+use super::{NO_MAJORITY, Obstacle, PAUSE, empty_node, report};
 use crate::membership::audit::ChangeOrigin;
 use crate::membership::greeting::{Ask, Card, Reply};
 use crate::membership::members::TokenOptions;
@@ -136,9 +137,9 @@ impl Cluster {
     /// Waits until a node that began empty has its place. A platform stops the next node once this
     /// one is ready, and a lone founder would acknowledge changes that only its disk has.
     pub async fn wait_until_formed(&self, obstacle: &Obstacle) {
-        let (Some(peers), file) = (&self.inner.peers, self.inner.folder.join(FORMING_FILE)) else {
-            return;
-        };
+        let Some(peers) = &self.inner.peers else { return };
+        let file = FORMING.path(&self.inner.folder);
+
         // A node that comes later must not wait for members that were removed.
         let is_founder = empty_node::load(&self.inner.folder).is_some();
         let expect = if is_founder { peers.expect } else { 0 };

@@ -11,9 +11,11 @@ use verdict_config::error_messages::plain_io_error;
 use verdict_consensus::peers::{
     JoiningNode, PeerListener, PeerServerOptions, PeerService, ServiceFuture,
 };
-use verdict_consensus::{NodeAttributes, PeerChannel, write_whole};
+use verdict_consensus::{NodeAttributes, PeerChannel};
+use verdict_disk::parse_json;
+use verdict_disk::state_files::FORMING;
 
-use super::{FORMING_FILE, NO_MAJORITY, Objection, Obstacle, PAUSE, report};
+use super::{NO_MAJORITY, Objection, Obstacle, PAUSE, report};
 use crate::membership::greeting::{Ask, Card, Peers, Reply};
 
 /// The way into a cluster.
@@ -151,13 +153,11 @@ impl EmptyNode {
 
 /// Reads the pledge. A node that has one took part in founding its cluster.
 pub(super) fn load(folder: &Path) -> Pledge {
-    let stored = std::fs::read(folder.join(FORMING_FILE)).unwrap_or_default();
-    serde_json::from_slice(&stored).unwrap_or_default()
+    FORMING.read(folder, parse_json::<Pledge>).intact().flatten()
 }
 
 fn store(folder: &Path, pledge: &Pledge) -> Result<(), String> {
-    let text = serde_json::to_vec(pledge).unwrap_or_default();
-    write_whole(folder, FORMING_FILE, &text).map_err(|error| error.to_string())
+    FORMING.write_json(folder, pledge).map_err(|error| error.to_string())
 }
 
 /// Returns an address of each empty node, if this node is the one to found with them.
@@ -220,5 +220,16 @@ mod tests {
         assert!(choose_founders(&b.1, &cards, 2).unwrap_err().contains("a is to found"));
         let twins = [a.clone(), seen("a", "c:1", "4")];
         assert!(choose_founders(&a.1, &twins, 2).unwrap_err().contains("node.name"));
+    }
+
+    #[test]
+    fn a_corrupted_pledge_names_no_founder() {
+        let folder = tempfile::tempdir().unwrap();
+        let pledge = Some(("node-1".to_owned(), 3));
+        store(folder.path(), &pledge).unwrap();
+        assert_eq!(load(folder.path()), pledge);
+
+        std::fs::write(FORMING.path(folder.path()), "[").unwrap();
+        assert_eq!(load(folder.path()), None);
     }
 }

@@ -1,0 +1,137 @@
+//! The copying of outcomes of units from another journal, so that they label this node's decisions.
+//!
+//! The request has a checked cursor. If that journal has lost its end, outcomes come again and none is
+//! skipped. This node's journal ignores the repeats.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use verdict_actors::Handle;
+use verdict_cluster::ClusterError;
+use verdict_cluster::duty::report_failed_step;
+use verdict_cluster::reading::{AskPart, Part};
+use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_config::Code;
+use verdict_consensus::{APPLICATIONS_SINCE, LEARNING_SINCE, Log};
+use verdict_experiments::event::TextHash;
+use verdict_journal::{Cursor, PAGE_ROWS_MAX, UnitOutcomePage};
+
+use super::evidence::{EvidenceRequest, EvidenceResponse};
+use crate::Automation;
+use crate::handle::Incoming;
+
+/// The most pages of outcomes from one member in a call.
+const COPIED_PAGES_MAX: usize = 32;
+const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The request for the outcomes of units that a journal has after a cursor.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum UnitOutcomesRequest {
+    Page { from: Cursor, names: BTreeSet<TextHash> },
+}
+
+impl OlderForm for UnitOutcomesRequest {}
+
+impl Topic for UnitOutcomesRequest {
+    type Feature = Automation;
+    const NAME: &'static str = "unit_outcomes";
+    const VERSION: u16 = 1;
+    /// Release 38e8aa1b has this version without the topic, so the sender handles a rejection.
+    const SINCE: u16 = APPLICATIONS_SINCE;
+    const FOR_ANY_JOURNAL: bool = true;
+    type Response = UnitOutcomePage;
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Self::Page { from, names } = self;
+        incoming.runtime.regions().check_outcome_receiver(&names, incoming.from)?;
+
+        // A node that has missed an erasure must not read the unit's outcomes.
+        if !incoming.cluster.may_read() {
+            return Err(ClusterError::refused("the node is still starting: try again"));
+        }
+
+        Ok(incoming.runtime.rollouts().unit_outcomes(from, names).await?)
+    }
+}
+
+impl Automation {
+    /// Copies a member's outcomes of units into this node's journal. Returns the next cursor in the
+    /// member's journal, and whether that is its end.
+    pub(crate) async fn copy_unit_outcomes(
+        &self,
+        runtime: &Handle,
+        part: Part,
+        mut from: Cursor,
+        names: &BTreeSet<TextHash>,
+    ) -> (Cursor, bool) {
+        for _ in 0..COPIED_PAGES_MAX {
+            let fetching = self.fetch_unit_outcomes(runtime, part, from, names);
+            let Ok(fetched) = tokio::time::timeout(PAGE_TIMEOUT, fetching).await else { break };
+            let page = match fetched {
+                Ok(page) => page,
+                Err(error) => {
+                    report_failed_step("fetching outcomes of units", &error);
+                    break;
+                }
+            };
+
+            let UnitOutcomePage { next, is_end, .. } = page;
+            if page.outcomes.len() > PAGE_ROWS_MAX {
+                break;
+            }
+            if let Err(error) = runtime.rollouts().copy_outcomes(page).await {
+                report_failed_step("storing outcomes of units", &error.into());
+                break;
+            }
+
+            if is_end {
+                return (next, true);
+            }
+            if next == from {
+                tracing::debug!(source = part.key(), "outcomes of units wait for a repair");
+                break;
+            }
+            from = next;
+        }
+
+        metrics::counter!("verdict_evidence_missing_total", "reason" => "outcomes").increment(1);
+        (from, false)
+    }
+
+    /// Fetches one page, in the newest form that the member knows.
+    async fn fetch_unit_outcomes(
+        &self,
+        runtime: &Handle,
+        part: Part,
+        from: Cursor,
+        names: &BTreeSet<TextHash>,
+    ) -> Result<UnitOutcomePage, ClusterError> {
+        let version = self.log().command_version();
+        if version >= UnitOutcomesRequest::SINCE {
+            let request = UnitOutcomesRequest::Page { from, names: names.clone() };
+            match self.ask_part(runtime, part, request).await {
+                Err(error) if error.code == Code::PeerTopicUnknown => {}
+                response => return response,
+            }
+        }
+
+        let from = from.to_place();
+        let names = names.clone();
+        let request = if version < LEARNING_SINCE {
+            EvidenceRequest::UnitOutcomes { from, names }
+        } else {
+            EvidenceRequest::SentUnitOutcomes { from, names }
+        };
+
+        match self.ask_part(runtime, part, request).await? {
+            EvidenceResponse::UnitOutcomes(page) => Ok(page.into_page(Vec::new())),
+            EvidenceResponse::SentUnitOutcomes(page, senders) => Ok(page.into_page(senders)),
+            _ => Err(ClusterError::unexpected_response()),
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! A real node with corrupted state files, for the rows of their table.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value as Json, json};
+use verdict_disk::state_files::{ALL, FORMING, ROLLOUT_PLAN, ROLLOUT_TALLY, VOTERS};
+use verdict_disk::{OnDamage, StateFile};
+
+use super::run;
+use crate::fixture::FILES;
+use crate::process::{Node, eventually, write_files};
+
+const GARBAGE: &[u8] = b"\xff\x00 garbage";
+/// The files that a node reads only while it joins a cluster or counts a rollout. Unit tests cover them.
+const NOT_READ: [StateFile; 4] = [VOTERS, FORMING, ROLLOUT_PLAN, ROLLOUT_TALLY];
+const COPIED_JOURNAL: &str = "0000000000010002";
+
+/// A flow with a label, which makes the node copy outcomes.
+const LABELLED: &[(&str, &str)] = &[
+    (
+        "labels/fraud.yaml",
+        "label: fraud\nmature_after: 1h\noutcomes: [{outcome: chargeback, means: positive}]",
+    ),
+    (
+        "flows/labelled.yaml",
+        "flow: labelled\nlabel: fraud\nunit: card\nfields: {card: {type: symbol, need: required}}",
+    ),
+];
+
+fn path_of(node: &Node, file: &StateFile) -> PathBuf {
+    file.path(&node.folder.join("data").join(file.folder.replace('*', COPIED_JOURNAL)))
+}
+
+fn corrupt(path: &Path) {
+    std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+    std::fs::write(path, GARBAGE).unwrap();
+}
+
+fn pay(node: &Node) -> Json {
+    node.post("/v1/decisions/payment", &json!({ "input": { "card": "c", "amount": 1 } })).json()
+}
+
+fn files_that_stop(stops: bool) -> impl Iterator<Item = &'static StateFile> {
+    ALL.iter()
+        .filter(move |file| (file.on_damage == OnDamage::Stop) == stops && !NOT_READ.contains(file))
+}
+
+#[test]
+fn a_corrupted_essential_file_stops_the_start_and_stays_untouched() {
+    let mut node = Node::start(FILES);
+    node.terminate();
+
+    for file in files_that_stop(true) {
+        let path = path_of(&node, file);
+        let intact = std::fs::read(&path);
+        corrupt(&path);
+
+        let output = run(&node.folder, &["node", "--config", "node.toml"]);
+        let name = format!("{}/{}", file.folder, file.name);
+        assert_eq!(output.code, Some(1), "{name}: {}", output.stderr);
+        assert!(
+            output.stderr.contains("VD0701") && output.stderr.contains(&name),
+            "{name}: {}",
+            output.stderr
+        );
+        assert_eq!(std::fs::read(&path).unwrap(), GARBAGE);
+
+        match intact {
+            Ok(bytes) => std::fs::write(&path, bytes).unwrap(),
+            Err(_) => std::fs::remove_file(&path).unwrap(),
+        }
+    }
+
+    let restarted = Node::spawn(&node.folder, node.address.clone());
+    assert_eq!(pay(&restarted)["outcome"], "approve");
+}
+
+#[test]
+fn a_node_reports_each_other_corrupted_file_and_keeps_its_records() {
+    let mut first = Node::start(FILES);
+    eventually(|| pay(&first), |decision| decision["windows"]["partial"] == false);
+    let recorded = first.count_decisions();
+    first.terminate();
+
+    write_files(&first.folder.join("catalogue"), LABELLED);
+    for file in files_that_stop(false) {
+        corrupt(&path_of(&first, file));
+    }
+
+    let archive = first.folder.join("archive");
+    let variables = [("VERDICT_ARCHIVE_URL", archive.as_path())];
+    let node = Node::spawn_with(&first.folder, first.address.clone(), &variables);
+
+    eventually(|| unreported(&node), Vec::is_empty);
+    assert_eq!(node.count_decisions(), recorded);
+    assert_eq!(pay(&node)["windows"]["partial"], true);
+}
+
+/// Returns the files for which the node's log has no warning with the effect.
+fn unreported(node: &Node) -> Vec<&'static str> {
+    let log = std::fs::read_to_string(node.folder.join("node.log")).unwrap();
+    let is_reported = |file: &StateFile| {
+        let cause = format!("/{} is corrupted", file.name);
+        log.lines().any(|line| line.contains(&cause) && line.contains(file.effect()))
+    };
+
+    files_that_stop(false).filter(|file| !is_reported(file)).map(|file| file.name).collect()
+}
