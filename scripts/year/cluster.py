@@ -18,7 +18,10 @@ SETTINGS = """\
 node.data_dir = "data"
 http.address = "127.0.0.1:{port}"
 cluster.peers = {peers}
+cluster.expect = {members}
 cluster.secret = "{secret}"
+admin.first_key = "{operator_secret}"
+admin.first_key_file = "data/operator.key"
 archive.url = {store}
 keys = [{{ name = "firm", role = "operator", key = "{key}" }}]
 """
@@ -69,7 +72,9 @@ class Node:
         settings = SETTINGS.format(
             port=self.port,
             peers=json.dumps([peer.peer_address for peer in peers]),
+            members=len(peers),
             secret=self.cluster.secret,
+            operator_secret=self.cluster.operator_secret,
             store=json.dumps(str(store), ensure_ascii=False),
             key=self.cluster.key,
         )
@@ -155,6 +160,9 @@ class Node:
             raise Mismatch(f"`verdict {command}` exits with {result.returncode}: {result.stdout}{result.stderr}")
         return result.stdout
 
+    def admin(self, *words: str) -> str:
+        return self.run("admin", f"--node=127.0.0.1:{self.port + 2}", "--key=data/operator.key", *words)
+
     def wait_for_duties(self, since: int) -> None:
         """Waits until each scheduled duty has succeeded in a run that began at `since` or later."""
 
@@ -193,6 +201,7 @@ class Cluster:
         self.clock = Clock(folder / "steps")
         self.key = secrets.token_hex(32)
         self.secret = secrets.token_hex(32)
+        self.operator_secret = secrets.token_hex(32)
 
         # No variable of the caller may change a default.
         self.environment = {"HOME": str(folder), "UNDER_TEST_STEPS": str(self.clock.file)}

@@ -99,7 +99,7 @@ def publish_mistake(firm: Firm) -> None:
 
 
 def roll_back(firm: Firm) -> None:
-    firm.any_node().run("admin", "rollback", "--last", "--why", "too many reviews", "--yes")
+    firm.any_node().admin("rollback", "--last", "--why", "too many reviews")
     firm.ledger.new_device_limit = firm.intended_limit
     firm.cluster.wait_for_change()
 
@@ -117,7 +117,7 @@ def block_devices(firm: Firm) -> None:
 
 
 def stop_safely(node: Node) -> None:
-    eventually(lambda: node.run("admin", "safe-to-stop", node.peer_address))
+    eventually(lambda: node.admin("safe-to-stop", node.peer_address))
     node.stop()
 
 
@@ -169,6 +169,10 @@ def drill_restore(firm: Firm) -> None:
     spare.run("restore", "--config", "node.toml")
     spare.start()
     spare.wait_ready()
+
+    # A restored cluster cannot know that nothing was decided after the backup, so it names a loss.
+    eventually(lambda: expect("whether a loss is named", bool(spare.get("/v1/admin/losses")["losses"]), True))
+    spare.admin("losses", "accept", "--why", "a drill")
 
     checks.check_counts(spare, firm.ledger)
     checks.check_erased(spare, firm.ledger)

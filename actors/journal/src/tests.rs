@@ -1,5 +1,7 @@
 //! Tests of the journal that need its private parts.
 
+use verdict_time::CalendarInstant;
+
 use super::*;
 
 /// Older programs stored the plain hash of a body. Their records must still match retries.
@@ -103,7 +105,7 @@ async fn imported_events_are_found_by_their_id_in_every_index() {
 
 #[tokio::test]
 async fn new_segments_cause_no_checkpoint_while_the_last_one_rests() {
-    use std::time::{Duration, Instant};
+    use std::time::Duration;
 
     let folder = tempfile::tempdir().unwrap();
     let clock: Clock = Arc::new(|| TimestampMs(1_800_000_000_000));
@@ -133,9 +135,9 @@ async fn new_segments_cause_no_checkpoint_while_the_last_one_rests() {
     };
     let covered = fill_segment();
     assert_eq!(covered, core.newest());
-    *core.windows.rests_until.lock() = Some(Instant::now() + Duration::from_secs(3_600));
+    *core.windows.rests_until.lock() = Some(CalendarInstant::now() + Duration::from_secs(3_600));
     assert_eq!([fill_segment(), fill_segment()], [covered; 2]);
-    *core.windows.rests_until.lock() = Some(Instant::now());
+    *core.windows.rests_until.lock() = Some(CalendarInstant::now());
     assert_eq!(fill_segment(), core.newest());
     assert!(core.windows.rests_until.lock().is_none(), "a small checkpoint has no rest");
 }

@@ -6,8 +6,6 @@
 
 pub mod checkpoint;
 
-use std::time::Instant;
-
 use parking_lot::Mutex;
 use verdict_config::TimestampMs;
 use verdict_time::CalendarInstant;
@@ -46,7 +44,7 @@ pub struct Windows {
     /// The segment of the last checkpoint's position. No start reads the events of earlier ones.
     pub checkpointed: std::sync::atomic::AtomicU64,
     /// The time until which new segments cause no checkpoint, if the last one was large.
-    pub rests_until: Mutex<Option<Instant>>,
+    pub rests_until: Mutex<Option<CalendarInstant>>,
     /// Frames before this segment count as not counted, because their checkpoint was lost.
     pub counted_from: u64,
     /// The checkpoint that has begun.

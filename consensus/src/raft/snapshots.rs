@@ -66,7 +66,7 @@ fn read_whole(path: &Path) -> Result<Whole, LogError> {
 /// # Errors
 /// The disk failed, or a newer program wrote the file that would be chosen.
 pub fn choose(folder: &Path) -> Result<SnapshotChoice, LogError> {
-    let files = |prefix| Ok(BTreeMap::from_iter(numbered(folder, prefix, SUFFIX)?));
+    let files = |prefix| numbered(folder, prefix, SUFFIX).map(BTreeMap::from_iter);
     let (snapshots, copies) = (files(snapshot_file::SNAPSHOT)?, files(snapshot_file::COPY)?);
     let has_aside = !numbered(folder, snapshot_file::SNAPSHOT, ASIDE)?.is_empty();
     let mut choice = SnapshotChoice { has_aside, ..SnapshotChoice::default() };

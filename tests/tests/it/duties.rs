@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use serde_json::Value as Json;
 use verdict_test_support::{TIMEOUT, until_blocking};
 
-use crate::cluster::harness::Cluster;
+use crate::admin::Operator;
+use crate::cluster::harness::Program;
 
 /// Returns the subjects of the alerts with a name.
 fn subjects(alerts: &Json, name: &str) -> Vec<String> {
@@ -13,17 +14,20 @@ fn subjects(alerts: &Json, name: &str) -> Vec<String> {
     named.map(|alert| alert["subject"].as_str().unwrap().to_owned()).collect()
 }
 
-fn run(cluster: &Cluster, node: usize, words: &[&str]) -> String {
-    let mut command = cluster.program.command();
-    command.args(words).env("VERDICT_URL", &cluster.nodes[node].http);
-    let output = command.env("VERDICT_API_KEY", &cluster.key).output().unwrap();
-
+fn run(words: &[&str]) -> String {
+    let output = Program::current().command().args(words).output().unwrap();
     String::from_utf8(output.stdout).unwrap()
+}
+
+fn show_actors(operator: &Operator, node: usize) -> String {
+    let key = operator.key.to_str().unwrap();
+    run(&["admin", "actors", "--node", &operator.admin_address(node), "--key", key])
 }
 
 #[test]
 fn a_failing_duty_raises_one_alert_and_a_lost_leader_raises_none() {
-    let cluster = Cluster::up(3, &[]);
+    let operator = Operator::new(3);
+    let cluster = &operator.cluster;
     let leader = cluster.leader(0);
     let place = (leader + 1) % 3;
     let node = &cluster.nodes[place];
@@ -35,7 +39,7 @@ fn a_failing_duty_raises_one_alert_and_a_lost_leader_raises_none() {
     let aside = node.dir.join("audit-aside");
     until_blocking("the audit's folder", || audit.is_dir());
     until_blocking("the audit's first success", || {
-        let actors = run(&cluster, place, &["admin", "actors"]);
+        let actors = show_actors(&operator, place);
         actors.contains(" audit running  last success")
     });
     std::fs::rename(&audit, &aside).unwrap();
@@ -48,15 +52,15 @@ fn a_failing_duty_raises_one_alert_and_a_lost_leader_raises_none() {
         .iter()
         .any(|name| subjects(&alerts()["alerts"], name).is_empty())
     {
-        assert!(Instant::now() < deadline, "{}", run(&cluster, place, &["admin", "actors"]));
+        assert!(Instant::now() < deadline, "{}", show_actors(&operator, place));
         std::thread::sleep(Duration::from_millis(500));
     }
 
     let expected = [format!("node/{}/audit", node.id)];
     assert_eq!(subjects(&alerts()["alerts"], "duty_failing"), expected);
-    let doctor = run(&cluster, place, &["doctor", "--json"]);
+    let doctor = run(&["doctor", "--json", "--url", &node.http, "--api-key", &cluster.key]);
     assert!(doctor.contains("; it last succeeded at"), "{doctor}");
-    let actors = run(&cluster, place, &["admin", "actors"]);
+    let actors = show_actors(&operator, place);
     assert!(actors.contains(" audit running  failing"), "{actors}");
 
     std::fs::remove_file(&audit).unwrap();
