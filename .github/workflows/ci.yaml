@@ -25,7 +25,7 @@ jobs:
         # Once a week and on request, the parts of the long run go beside the short run. One job would time out.
         arguments: >-
           ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[""]' || '["",
-          "--long lints tests year faults", "--long clients console deploy imports drift learning spark",
+          "--long rustdoc tests year faults", "--long clients console deploy imports drift learning spark",
           "--long kernels gpu", "--long upgrade", "--long release speed", "--long bugs"]') }}
     # The checks install Debian's packages, and make namespaces.
     container:

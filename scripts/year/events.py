@@ -62,7 +62,7 @@ def import_sanctions(firm: Firm) -> None:
         f"<INDIVIDUALS>{entries}</INDIVIDUALS></CONSOLIDATED_LIST>\n"
     )
 
-    firm.any_node().run("import", "sanctions", file, "--list", "sanctions", "--max-age", "7d")
+    firm.any_node().run("import", "sanctions", file, "--list", "sanctions", "--max-age", "14d")
     firm.cluster.wait_for_change()
 
 

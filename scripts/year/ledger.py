@@ -1,6 +1,7 @@
 """The ledger: what really happened, and what the manual says must follow. It reads nothing from the product."""
 
 import json
+import sys
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -18,7 +19,7 @@ GENERATED_START = from_text("2026-01-01T00:00:00Z")
 Windows = dict[str, Decimal | None]
 
 
-@dataclass
+@dataclass(slots=True)
 class Payment:
     # From the generator.
     request_id: str
@@ -70,7 +71,7 @@ def read_traffic(file: Path, start: int) -> Iterator[Payment]:
             yield Payment(
                 request_id=f"order-{number}",
                 at=from_text(row["at"]) + shift,
-                input=row["input"],
+                input={sys.intern(name): value for name, value in row["input"].items()},
                 fraud=row["fraud"],
                 chargeback_at=row["chargeback_at"] and from_text(row["chargeback_at"]) + shift,
                 reviewer_rejects=row["reviewer_rejects"],

@@ -13,8 +13,8 @@ from .ledger import RETENTION, Payment
 DAYS_MIN = 14
 # Duties catch up at these hours. Six hours is the time after which a segment of the journal closes.
 HOURS = (6, 12, 18, 24)
-# Without payments the clock takes longer steps, which stay within the sanctions list's max_age.
-QUIET_STEP_DAYS = 5
+# Without payments the clock takes longer steps, which must not outlast a certificate or the sanctions list.
+QUIET_STEP_DAYS = 12
 PROGRESS_SECONDS = 30
 
 Event = Callable[[Firm], None]
