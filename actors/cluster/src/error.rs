@@ -31,6 +31,14 @@ impl ClusterError {
         Self::new(Code::MembershipRefused, detail, false)
     }
 
+    /// Names the member in an error of its disk, because paths are the same on every machine.
+    pub(crate) fn at_member(mut self, node_id: u64) -> Self {
+        if matches!(self.code, Code::StorageFailed | Code::StateDamaged) {
+            self.detail = format!("at node {node_id}: {}", self.detail);
+        }
+        self
+    }
+
     /// Creates the error for a response that does not fit the request.
     pub fn unexpected_response() -> Self {
         Self::new(Code::PeerMessageInvalid, "the response does not fit the request", false)
@@ -78,5 +86,17 @@ impl From<RuntimeError> for ClusterError {
 impl From<EnvelopeError> for ClusterError {
     fn from(error: EnvelopeError) -> Self {
         Self::new(Code::PeerMessageInvalid, format!("not a message between nodes: {error}"), false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_error_of_a_disk_names_its_member() {
+        let of_disk = ClusterError::new(Code::StorageFailed, "copies is full", true);
+        assert_eq!(of_disk.at_member(2).detail, "at node 2: copies is full");
+        assert_eq!(ClusterError::refused("no voter").at_member(2).detail, "no voter");
     }
 }

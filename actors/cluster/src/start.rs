@@ -193,6 +193,8 @@ pub async fn open(
     let stored_identity = stored_identity.filter(|stored_identity| stored_identity.node_id != 0);
     if stored_identity.is_some() {
         checks::prepare_journal(&data_dir, has_run)?;
+    } else {
+        checks::refuse_orphaned_log(&data_dir)?;
     }
     let peers = Peers::open(&settings.cluster).map_err(|it| settings_error(&it))?.map(Arc::new);
     let mut is_placed = true;
@@ -474,5 +476,8 @@ pub fn cluster_error(error: &ClusterError) -> StartError {
 }
 
 fn log_error(error: &LogError) -> StartError {
-    state_error(error.code(), error)
+    match error.code() {
+        Code::StateDamaged => checks::essential_file_error(error),
+        code => state_error(code, error),
+    }
 }

@@ -212,7 +212,9 @@ impl Cluster {
             );
         }
         let bytes = wire::encode_request(T::NAME, T::VERSION, request)?;
-        wire::decode_response(&self.exchange(node_id, request.channel(), bytes).await?)
+        let response = self.exchange(node_id, request.channel(), bytes).await?;
+
+        wire::decode_response(&response).map_err(|error| error.at_member(node_id))
     }
 
     pub(crate) async fn exchange(

@@ -21,6 +21,11 @@ pub const COPY_BODY: u128 = 1 << 64;
 /// The `body` in the row of window events. No run has this number.
 pub const WINDOW_EVENTS_BODY: u128 = COPY_BODY - 1;
 
+/// Returns whether a client sent the row's frame. Only then the body is a hash.
+pub(super) fn is_reported(row: &OutcomeRow) -> bool {
+    row.body > COPY_BODY
+}
+
 /// Index entry of one reported outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OutcomeRow {

@@ -14,7 +14,7 @@ use verdict_experiments::event::{Event, EventKind, OutcomeEvent, OutcomeValue, T
 use super::event_part::{NewEvents, Parts};
 use super::frame::{KIND_OUTCOME_COPY, WITH_EVENTS};
 use super::head::{CopyHead, read_head};
-use super::index::{COPY_BODY, OutcomeRow};
+use super::index::{COPY_BODY, is_reported};
 use super::places::PlacePage;
 use super::{Cursor, DecisionId, FollowedItem, Items, Journal, JournalError, Place, Sender};
 
@@ -80,11 +80,6 @@ struct Body {
     metric: String,
     value: serde_json::Value,
     at: Option<TimestampMs>,
-}
-
-/// Returns whether a client sent the row's frame. Only then the body is a hash.
-pub(super) fn is_reported(row: &OutcomeRow) -> bool {
-    row.body > COPY_BODY
 }
 
 impl Journal {

@@ -18,15 +18,16 @@ mod store;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::MissedTickBehavior;
+use verdict_config::Code;
 use verdict_config::settings::MonitoringSettings;
 use verdict_monitoring::{Query, ReportedModel, Summary};
-use verdict_supervision::spawn;
-use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
+use verdict_supervision::supervisor::{ChildSpec, DutyError, DutyHealth, RestartPolicy, TreeEntry};
+use verdict_supervision::{clock, spawn};
 
 pub use intake::Intake;
 pub(crate) use prometheus::describe_metrics;
@@ -109,31 +110,44 @@ impl Monitor {
 
     pub(crate) fn child(self: &Arc<Self>) -> ChildSpec {
         let monitor = Arc::clone(self);
-        ChildSpec::task(
-            TreeEntry::new("monitor", "service"),
-            RestartPolicy::branch(),
-            move |stop| {
-                let monitor = Arc::clone(&monitor);
-                async move {
-                    let mut interval = tokio::time::interval(BATCH_INTERVAL);
-                    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-                    loop {
-                        tokio::select! {
-                            biased;
-                            () = stop.cancelled() => return Ok(()),
-                            _ = interval.tick() => monitor.intake.renew_samplers(),
-                            () = monitor.intake.filling.notified() => {}
-                        }
-                        let monitor = Arc::clone(&monitor);
-                        let batch = spawn::blocking("monitor", move || {
-                            let mut store = monitor.store.lock();
-                            store.absorb(&monitor.intake);
-                            store.maintain();
-                        });
-                        batch.await.ok().ok_or("a batch of monitoring failed")?;
+        let entry = TreeEntry::new("monitor", "service");
+        let health = entry.track_duty();
+
+        ChildSpec::task(entry, RestartPolicy::branch(), move |stop| {
+            let monitor = Arc::clone(&monitor);
+            let health = Arc::clone(&health);
+            async move {
+                let mut interval = tokio::time::interval(BATCH_INTERVAL);
+                interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+                loop {
+                    tokio::select! {
+                        biased;
+                        () = stop.cancelled() => return Ok(()),
+                        _ = interval.tick() => monitor.intake.renew_samplers(),
+                        () = monitor.intake.filling.notified() => {}
+                    }
+                    let monitor = Arc::clone(&monitor);
+                    let batch = spawn::blocking("monitor", move || {
+                        let mut store = monitor.store.lock();
+                        store.absorb(&monitor.intake);
+                        store.maintain()
+                    });
+                    if let Some(saved) = batch.await.ok().ok_or("a batch of monitoring failed")? {
+                        record_save(&mut health.lock(), saved);
                     }
                 }
-            },
-        )
+            }
+        })
+    }
+}
+
+/// Records a periodic save like the run of a duty, so that a lasting failure raises an alert.
+fn record_save(health: &mut DutyHealth, saved: Result<(), String>) {
+    let at = clock::now();
+    match saved {
+        Ok(()) => health.succeed(at),
+        Err(detail) => {
+            health.fail(DutyError { at, code: Code::StorageFailed, detail }, Instant::now())
+        }
     }
 }

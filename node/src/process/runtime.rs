@@ -11,6 +11,7 @@ use verdict_blobs::BlobStore;
 use verdict_compiler::LastCompiled;
 use verdict_config::settings::Settings;
 use verdict_consensus::Log;
+use verdict_disk::state_files;
 use verdict_journal::CorruptedRange;
 
 use crate::node_error::{NodeError, state_error};
@@ -84,7 +85,10 @@ pub async fn start_runtime(
         damage = journal.damage.len(),
         "the journal is open"
     );
-    for damage in &report.journal.damage {
+
+    // A state file holds no records, and its read has logged the effect.
+    let is_state_file = |name: &str| state_files::ALL.iter().any(|file| file.name == name);
+    for damage in report.journal.damage.iter().filter(|damage| !is_state_file(&damage.file)) {
         let CorruptedRange { file, offset, bytes, records, detail } = damage;
         tracing::error!(
             file,

@@ -29,50 +29,51 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("training", "config drift engines html kernels stats trees"),
     ("trees", "stats"),
     ("windows", "config rules"),
-    ("consensus", "backoff config disk"),
+    ("consensus", "backoff config disk time"),
     ("backoff", ""),
     ("disk", ""),
+    ("time", ""),
     (
         "actors",
         "backoff blobs compiler config consensus decisions disk drift engines experiments \
          history inference journal monitoring outbound rollouts rules store suites supervision \
-         training windows",
+         time training windows",
     ),
-    ("admin", "api config consensus disk"),
+    ("admin", "api config consensus disk time"),
     ("alerts", "config outbound"),
     ("api", "config decisions experiments history monitoring rollouts"),
-    ("blobs", "config consensus"),
+    ("blobs", "config consensus time"),
     (
         "cluster",
         "actors admin alerts api backoff blobs compiler config consensus decisions disk \
-         experiments journal outbound rules supervision windows",
+         experiments journal outbound rules supervision time windows",
     ),
     ("compiler", "config consensus decisions experiments inference journal rules"),
     ("inference", "blobs config decisions engines supervision"),
     ("jobs", "config disk engines learning training"),
-    ("journal", "config consensus decisions disk experiments rules supervision windows"),
+    ("journal", "config consensus decisions disk experiments rules supervision time windows"),
     ("outbound", "backoff config"),
     ("rows", "config experiments"),
-    ("store", "config decisions disk journal outbound supervision"),
-    ("supervision", "config"),
+    ("store", "config decisions disk journal outbound supervision time"),
+    ("supervision", "config time"),
     (
         "automation",
         "actors alerts api blobs cluster compiler config consensus experiment-runs experiments \
-         jobs journal learning monitoring rollouts sets suites supervision",
+         jobs journal learning monitoring rollouts sets suites supervision time",
     ),
     (
         "experiment-runs",
-        "actors api cluster config consensus disk experiments journal rows supervision",
+        "actors api cluster config consensus disk experiments journal rows supervision time",
     ),
     (
         "people",
         "actors alerts api cluster config consensus decisions experiments journal outbound records rules \
-         supervision",
+         supervision time",
     ),
     (
         "records",
         "actors alerts api backoff backtests blobs cluster config consensus decisions disk \
-         experiment-runs experiments journal rows store supervision windows",
+         experiment-runs experiments journal rows store supervision time windows",
     ),
     (
         "backtests",
@@ -111,7 +112,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("test-support", ""),
     (
         "tests",
-        "actors admin cluster compiler config consensus decisions harness node rules supervision",
+        "actors admin cluster compiler config consensus decisions harness node rules supervision time",
     ),
 ];
 
@@ -127,6 +128,7 @@ const RESTRICTED_LIBRARIES: &[(&str, &[&str])] = &[
         "tokio",
         &[
             "consensus",
+            "time",
             "actors",
             "admin",
             "cluster",

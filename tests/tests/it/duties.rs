@@ -6,12 +6,27 @@ use serde_json::Value as Json;
 use verdict_test_support::{TIMEOUT, until_blocking};
 
 use crate::admin::Operator;
-use crate::cluster::harness::Program;
+use crate::cluster::harness::{Cluster, Program};
 
 /// Returns the subjects of the alerts with a name.
 fn subjects(alerts: &Json, name: &str) -> Vec<String> {
     let named = alerts.as_array().unwrap().iter().filter(|alert| alert["name"] == name);
     named.map(|alert| alert["subject"].as_str().unwrap().to_owned()).collect()
+}
+
+/// Returns the subjects of an alert, once it fires. The product itself waits for a minute.
+fn wait_for_alert(cluster: &Cluster, node: usize, name: &str) -> Vec<String> {
+    let deadline = Instant::now() + 3 * TIMEOUT;
+    loop {
+        let response = cluster.get(node, "/v1/alerts", 0).unwrap().body;
+        let subjects = subjects(&response["alerts"], name);
+        if !subjects.is_empty() {
+            return subjects;
+        }
+
+        assert!(Instant::now() < deadline, "{name} does not fire: {response}");
+        std::thread::sleep(Duration::from_millis(500));
+    }
 }
 
 fn run(words: &[&str]) -> String {
@@ -46,18 +61,9 @@ fn a_failing_duty_raises_one_alert_and_a_lost_leader_raises_none() {
     std::fs::write(&audit, "").unwrap();
     cluster.set_flag(place, "after-the-damage", "a");
 
-    // The product itself waits for a minute.
-    let deadline = Instant::now() + 3 * TIMEOUT;
-    while ["duty_failing", "voter_down"]
-        .iter()
-        .any(|name| subjects(&alerts()["alerts"], name).is_empty())
-    {
-        assert!(Instant::now() < deadline, "{}", show_actors(&operator, place));
-        std::thread::sleep(Duration::from_millis(500));
-    }
-
+    wait_for_alert(cluster, place, "voter_down");
     let expected = [format!("node/{}/audit", node.id)];
-    assert_eq!(subjects(&alerts()["alerts"], "duty_failing"), expected);
+    assert_eq!(wait_for_alert(cluster, place, "duty_failing"), expected);
     let doctor = run(&["doctor", "--json", "--url", &node.http, "--api-key", &cluster.key]);
     assert!(doctor.contains("; it last succeeded at"), "{doctor}");
     let actors = show_actors(&operator, place);
@@ -69,4 +75,15 @@ fn a_failing_duty_raises_one_alert_and_a_lost_leader_raises_none() {
 
     assert_eq!(subjects(&alerts()["resolved"], "duty_failing"), expected);
     assert_eq!(node.log().matches("a duty keeps failing").count(), 1);
+}
+
+#[test]
+#[ignore = "long: monitoring saves every 30 seconds, and must fail for a minute"]
+fn monitoring_that_cannot_save_raises_an_alert() {
+    let cluster = Cluster::up(1, &[]);
+    let folder = cluster.nodes[0].dir.join("data/monitoring");
+    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::write(&folder, "").unwrap();
+
+    assert_eq!(wait_for_alert(&cluster, 0, "duty_failing"), ["node/1/monitor"]);
 }

@@ -11,6 +11,7 @@ use verdict_alerts::Webhook;
 use verdict_config::settings::Settings;
 use verdict_config::{Code, Fault, Faults};
 use verdict_consensus::peers::StoredIdentity;
+use verdict_disk::state_files::{IDENTITY, RAFT_IDENTITY};
 use verdict_journal::{files, note_if_copied, note_lost_events};
 
 use super::{StartError, state_error};
@@ -32,6 +33,27 @@ const HELLO_BYTES_MAX: usize = 4 << 10;
 pub(super) fn has_identity(settings: &Settings) -> bool {
     let stored = StoredIdentity::load(&Path::new(&settings.node.data_dir).join("identity"));
     stored.map_or(true, |stored| stored.is_some_and(|identity| identity.node_id != 0))
+}
+
+/// Stops a node that has a log and no identity. It would join as a new member, begin to replace its
+/// former self, and then fail to open that log.
+pub(super) fn refuse_orphaned_log(data_dir: &Path) -> Result<(), StartError> {
+    if !RAFT_IDENTITY.path(&data_dir.join(RAFT_IDENTITY.folder)).exists() {
+        return Ok(());
+    }
+
+    let path = IDENTITY.path(&data_dir.join(IDENTITY.folder));
+    let cause = format!("{} is missing, but the folder has the log of a member", path.display());
+    Err(essential_file_error(&cause))
+}
+
+/// Returns the error for a file of the log or the identity. Moving only that file away never helps.
+pub(super) fn essential_file_error(cause: &dyn std::fmt::Display) -> StartError {
+    let message = format!(
+        "{cause}. Put the intact file back, or move the whole state folder away. Then a member can \
+         join again as its own replacement, and a single node needs `verdict restore`."
+    );
+    StartError::State { code: Code::StateDamaged, message }
 }
 
 /// Returns the faults that [`open`](super::open) would find in the settings and their files. It

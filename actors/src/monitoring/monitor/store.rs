@@ -210,17 +210,19 @@ impl Store {
         }
     }
 
-    /// Writes the gauges and the files when they are due.
-    pub fn maintain(&mut self) {
+    /// Writes the gauges and the files when they are due. Returns the result of a save, if one was due.
+    pub fn maintain(&mut self) -> Option<Result<(), String>> {
         let window = Duration::from_millis(self.settings.window_ms);
         if self.prometheus.take_new() || self.gauged.elapsed() >= GAUGE_INTERVAL.min(window) {
             self.gauged = Instant::now();
             self.prometheus.models().iter().for_each(|name| self.write_gauges(name));
         }
-        if self.saved.elapsed() >= SAVE_INTERVAL {
-            self.saved = Instant::now();
-            self.save(false);
+
+        if self.saved.elapsed() < SAVE_INTERVAL {
+            return None;
         }
+        self.saved = Instant::now();
+        Some(self.save(false))
     }
 
     fn write_gauges(&mut self, name: &Name) {
@@ -235,14 +237,16 @@ impl Store {
     }
 
     pub fn close(&mut self, is_complete: bool) {
-        self.save(is_complete);
+        if let Err(error) = self.save(is_complete) {
+            tracing::warn!(error, "the windows of monitoring are not stored: check the disk");
+        }
         self.folder = None;
     }
 
-    fn save(&mut self, is_complete: bool) {
-        let Some(folder) = &self.folder else { return };
-        if let Err(error) = files::save(folder, &mut self.windows, &self.usage, is_complete) {
-            tracing::warn!(%error, "the windows of monitoring are not stored: check the disk");
-        }
+    fn save(&mut self, is_complete: bool) -> Result<(), String> {
+        let Some(folder) = &self.folder else { return Ok(()) };
+
+        files::save(folder, &mut self.windows, &self.usage, is_complete)
+            .map_err(|error| format!("{}: {error}", folder.display()))
     }
 }

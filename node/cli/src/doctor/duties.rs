@@ -8,7 +8,7 @@ const REMEDY: &str =
     "Run `verdict admin actors` for the error, and follow the runbook under duty_failing.";
 
 pub(super) fn check_duties(tree: &Actor, report: &mut Report) {
-    let actors = tree.children.iter().flat_map(|branch| &branch.children);
+    let actors = tree.children.iter().flat_map(|branch| &branch.children).chain(&tree.children);
     let duties: Vec<_> =
         actors.filter_map(|actor| Some((&actor.name, actor.duty.as_ref()?))).collect();
     if duties.is_empty() {

@@ -138,6 +138,7 @@ fn the_firm_has_rare_fraud_late_chargebacks_and_new_attacks() {
     assert!((25..75).contains(&first_day(Fraud::Carousel)));
     assert!(first_day(Fraud::PhoneOrder) >= 75);
 
+    assert!(payments.iter().all(|payment| payment.input["device_age_days"].as_i64() < Some(6_000)));
     assert!(payments.iter().any(|payment| !payment.input.contains_key("account_id")));
     assert!(payments.iter().any(|payment| payment.reviewer_rejects && payment.fraud.is_none()));
     assert!(payments.iter().any(|payment| !payment.reviewer_rejects && payment.fraud.is_some()));

@@ -23,6 +23,8 @@ const THIEF_DEVICES: u64 = 60;
 const TESTING_GAP_MS: f64 = 20_000.0;
 /// The share of payments that a running carousel takes.
 const CAROUSEL_SHARE: f64 = 0.3;
+/// Ages have a long tail, which would reach centuries.
+const AGE_DAYS_MAX: f64 = 15.0 * 365.0;
 
 const CHARGEBACK_DAYS_MEDIAN: f64 = 25.0;
 const CHARGEBACK_DAYS_MAX: f64 = 90.0;
@@ -238,8 +240,8 @@ impl Traffic {
             "ip_country": moved(made.ip),
             "cvv_result": made.cvv,
             "address_result": made.address,
-            "account_age_days": payer.has_account.then(|| ages.account_age.round() as i64),
-            "device_age_days": ages.device_age.round() as i64,
+            "account_age_days": payer.has_account.then(|| ages.account_age.min(AGE_DAYS_MAX).round() as i64),
+            "device_age_days": ages.device_age.min(AGE_DAYS_MAX).round() as i64,
             "failed_attempts": made.failed,
             "items": made.items,
             "chargebacks": ages.chargebacks,

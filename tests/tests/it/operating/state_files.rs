@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
-use verdict_disk::state_files::{ALL, FORMING, ROLLOUT_PLAN, ROLLOUT_TALLY, VOTERS};
+use verdict_disk::state_files::{
+    ALL, FORMING, IDENTITY, ROLLOUT_PLAN, ROLLOUT_TALLY, VOTERS, WINDOWS_LOST,
+};
 use verdict_disk::{OnDamage, StateFile};
 
 use super::run;
@@ -71,6 +73,15 @@ fn a_corrupted_essential_file_stops_the_start_and_stays_untouched() {
         }
     }
 
+    // Without its identity, the node must not become a new member beside its old log.
+    let identity = path_of(&node, &IDENTITY);
+    let aside = node.folder.join("identity-aside");
+    std::fs::rename(&identity, &aside).unwrap();
+    let output = run(&node.folder, &["node", "--config", "node.toml"]);
+    assert!(output.stderr.contains("move the whole state folder away"), "{}", output.stderr);
+    assert!(!identity.exists());
+    std::fs::rename(&aside, &identity).unwrap();
+
     let restarted = Node::spawn(&node.folder, node.address.clone());
     assert_eq!(pay(&restarted)["outcome"], "approve");
 }
@@ -89,11 +100,20 @@ fn a_node_reports_each_other_corrupted_file_and_keeps_its_records() {
 
     let archive = first.folder.join("archive");
     let variables = [("VERDICT_ARCHIVE_URL", archive.as_path())];
-    let node = Node::spawn_with(&first.folder, first.address.clone(), &variables);
+    let mut node = Node::spawn_with(&first.folder, first.address.clone(), &variables);
 
-    eventually(|| unreported(&node), Vec::is_empty);
+    // The damage of other files has made the node replace windows.lost before reading it.
+    eventually(|| unreported(&node), |names| names == &[WINDOWS_LOST.name]);
     assert_eq!(node.count_decisions(), recorded);
     assert_eq!(pay(&node)["windows"]["partial"], true);
+
+    let log = std::fs::read_to_string(node.folder.join("node.log")).unwrap();
+    assert!(!log.contains("records of the journal cannot be read"), "{log}");
+
+    node.terminate();
+    corrupt(&path_of(&node, &WINDOWS_LOST));
+    let restarted = Node::spawn_with(&node.folder, node.address.clone(), &variables);
+    eventually(|| unreported(&restarted), |names| !names.contains(&WINDOWS_LOST.name));
 }
 
 /// Returns the files for which the node's log has no warning with the effect.
