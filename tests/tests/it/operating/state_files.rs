@@ -42,6 +42,10 @@ fn pay(node: &Node) -> Json {
     node.post("/v1/decisions/payment", &json!({ "input": { "card": "c", "amount": 1 } })).json()
 }
 
+fn count_records(node: &Node) -> usize {
+    node.get("/v1/decisions").json()["decisions"].as_array().unwrap().len()
+}
+
 fn files_that_stop(stops: bool) -> impl Iterator<Item = &'static StateFile> {
     ALL.iter()
         .filter(move |file| (file.on_damage == OnDamage::Stop) == stops && !NOT_READ.contains(file))
@@ -90,7 +94,8 @@ fn a_corrupted_essential_file_stops_the_start_and_stays_untouched() {
 fn a_node_reports_each_other_corrupted_file_and_keeps_its_records() {
     let mut first = Node::start(FILES);
     eventually(|| pay(&first), |decision| decision["windows"]["partial"] == false);
-    let recorded = first.count_decisions();
+    let recorded = count_records(&first);
+    assert!(recorded > 0);
     first.terminate();
 
     write_files(&first.folder.join("catalogue"), LABELLED);
@@ -104,7 +109,7 @@ fn a_node_reports_each_other_corrupted_file_and_keeps_its_records() {
 
     // The damage of other files has made the node replace windows.lost before reading it.
     eventually(|| unreported(&node), |names| names == &[WINDOWS_LOST.name]);
-    assert_eq!(node.count_decisions(), recorded);
+    assert_eq!(count_records(&node), recorded);
     assert_eq!(pay(&node)["windows"]["partial"], true);
 
     let log = std::fs::read_to_string(node.folder.join("node.log")).unwrap();

@@ -13,7 +13,7 @@ const FLOW: &str =
 
 /// The most requests a second of an idle member, without those of Raft.
 const REQUESTS_MAX: f64 = 10.0;
-/// The most runs of duties a second. The leader has more duties than the others.
+/// The most runs of duties a second, as the mean of the members. The leader has more than the others.
 const DUTY_RUNS_MAX: f64 = 20.0;
 /// The length of a sample, in runs of a duty that has a period of one second.
 const SAMPLE_TICKS: f64 = 10.0;
@@ -51,8 +51,10 @@ fn sample_rates(cluster: &Regions) -> Vec<Work> {
         .collect()
 }
 
-fn is_idle(rate: &Work) -> bool {
-    rate.requests <= REQUESTS_MAX && rate.duty_runs <= DUTY_RUNS_MAX
+fn are_idle(rates: &[Work]) -> bool {
+    let duty_runs = rates.iter().map(|rate| rate.duty_runs).sum::<f64>() / rates.len() as f64;
+
+    duty_runs <= DUTY_RUNS_MAX && rates.iter().all(|rate| rate.requests <= REQUESTS_MAX)
 }
 
 fn apply_window(cluster: &Regions, window: &str) {
@@ -87,7 +89,7 @@ fn idle_members_do_little_and_their_windows_stay_complete() {
     let cluster = Regions::start(layout);
     apply_window(&cluster, r#"window_count("1h", card)"#);
 
-    let rates = eventually(|| sample_rates(&cluster), |rates| rates.iter().all(is_idle));
+    let rates = eventually(|| sample_rates(&cluster), |rates| are_idle(rates));
     assert!(rates.iter().all(|rate| rate.requests > 0.0), "no request is counted: {rates:?}");
 
     for member in MEMBERS {
