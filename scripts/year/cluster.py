@@ -205,6 +205,8 @@ class Cluster:
 
         # No variable of the caller may change a default.
         self.environment = {"HOME": str(folder), "UNDER_TEST_STEPS": str(self.clock.file)}
+        # Only the programs of scripts/verify-bugs read this one.
+        self.environment["DELIBERATE_BUG"] = os.environ.get("DELIBERATE_BUG", "")
 
         self.ports = reserve_ports()
         first_port = self.ports.getsockname()[1]

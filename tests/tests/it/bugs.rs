@@ -1,4 +1,4 @@
-//! Check of the patches in `tests/bugs`: `scripts/chaos --bugs` can apply each, and knows what must
+//! Check of the patches in `tests/bugs`: `scripts/verify-bugs` can apply each, and knows what must
 //! catch it.
 
 use std::path::Path;
@@ -13,11 +13,14 @@ fn every_deliberate_bug_applies_and_names_the_check_that_catches_it() {
     for patch in patches {
         let text = std::fs::read_to_string(&patch).unwrap();
         assert!(
-            text.lines().any(|line| line.starts_with("Caught by check ")
-                || line.starts_with("Caught by the test ")),
+            ["check ", "the test ", "the simulated year, with "]
+                .iter()
+                .any(|check| text.contains(&format!("\nCaught by {check}"))),
             "{} names no check",
             patch.display()
         );
+        assert!(text.contains("BUG"), "{} would be on beside every other bug", patch.display());
+
         let checked =
             Command::new("git").args(["apply", "--check"]).arg(&patch).current_dir(root).output();
         let checked = checked.expect("git runs");
