@@ -311,7 +311,8 @@ fn objects_and_parts_are_collected_like_folders() {
     let unnamed = store.put_object(b"unnamed").unwrap();
     let part = "ab".repeat(32);
     fs::create_dir(folder.path().join(format!(".partial-{part}"))).unwrap();
-    let (start, referenced) = (CalendarInstant::now(), [named.clone()].into());
+    let start = CalendarInstant::now();
+    let referenced = [named.clone()].into();
     let collect = |purged_index: u64, last_index: u64, now: CalendarInstant| {
         let span = LogSpan { purged_index, last_index };
         store.collect_garbage(&referenced, span, now).unwrap()

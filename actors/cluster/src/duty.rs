@@ -28,8 +28,8 @@ use verdict_consensus::{Catalogue, ClusterStatus, Log};
 use verdict_supervision::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
 use verdict_time::CalendarInstant;
 
-pub use self::monitor::report_failed_step;
 use self::monitor::{CURRENT, Monitor};
+pub use self::monitor::{report_failed_step, watch_step};
 use crate::{Cluster, ClusterError, Feature};
 
 /// The longest time between two runs of a duty that waits for a change.
@@ -155,7 +155,7 @@ impl<F: Feature> DutyRow<F> {
         Self { run_max: Some(Duration::from_hours(hours)), ..self }
     }
 
-    /// Marks a duty whose run lasts for a whole term or job. It must report its own delays.
+    /// Marks a duty whose run lasts for a whole term or job. It passes its work to [`watch_step`].
     #[must_use]
     pub const fn endless(self) -> Self {
         Self { run_max: None, ..self }

@@ -12,6 +12,8 @@ use super::{JournalError, low_priority};
 
 /// Interval between retention checks when no segment is full.
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
+/// Pause after a failed pass, so that one failure does not look like a lasting one.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 impl JournalCore {
     /// Queues segments that the previous process left unsealed.
@@ -28,7 +30,9 @@ impl JournalCore {
         let mut is_short = self.warn_of_small_disk(false);
         let open_ms = self.options.segment_ms_max.unwrap_or(u64::MAX);
         let interval = RETENTION_INTERVAL.min(Duration::from_millis(open_ms / 2));
-        while let Some(full) = self.maintenance.next(interval) {
+        let mut pause = interval;
+
+        while let Some(full) = self.maintenance.next(pause) {
             self.check_oldest_file();
             let maintained = full
                 .map_or(Ok(()), |segment| self.seal(&segment))
@@ -36,15 +40,31 @@ impl JournalCore {
                 .and(self.compact_idle())
                 .and(self.apply_retention())
                 .and_then(|()| self.close_old_segment(open_ms));
-            if let Err(error) = maintained {
-                tracing::warn!(
-                    code = %error.code(),
-                    %error,
-                    "old records of the journal cannot be compacted or removed yet: check the disk"
-                );
-            }
+
+            pause = if maintained.is_ok() { interval } else { interval.min(RETRY_INTERVAL) };
+            self.record_pass(maintained.err());
             is_short = self.warn_of_small_disk(is_short);
         }
+    }
+
+    /// Keeps the error of a pass, and logs it unless the last pass failed in the same way.
+    fn record_pass(&self, error: Option<JournalError>) {
+        // A pass that has skipped a failed segment is no recovery.
+        if error.is_none() && !self.upkeep.lock().is_empty() {
+            return;
+        }
+
+        let mut last = self.maintenance.error.lock();
+        if let Some(error) = &error
+            && last.as_ref().is_none_or(|last| last.code() != error.code())
+        {
+            tracing::warn!(
+                code = %error.code(),
+                %error,
+                "old records of the journal cannot be compacted or removed yet: check the disk"
+            );
+        }
+        *last = error;
     }
 
     /// Compacts one segment unless the journal is closing, and comes back for the next.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
+use super::JournalError;
 use super::segment::Segment;
 
 #[derive(Debug, Default)]
@@ -21,6 +22,8 @@ struct PendingWork {
 pub struct MaintenanceQueue {
     work: Mutex<PendingWork>,
     wake: Condvar,
+    /// The error of the last pass.
+    pub error: Mutex<Option<JournalError>>,
 }
 
 impl MaintenanceQueue {

@@ -52,6 +52,12 @@ impl Journal {
         self.core().maintenance.wake();
     }
 
+    /// Returns the error of the last pass that sealed, compacted and removed old records.
+    #[must_use]
+    pub fn maintenance_error(&self) -> Option<JournalError> {
+        self.core().maintenance.error.lock().clone()
+    }
+
     /// Sets the policy. Blocking if it has changed.
     ///
     /// # Errors

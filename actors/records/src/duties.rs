@@ -1,6 +1,7 @@
 //! The duties that keep records safe, apart from those of copies and backups.
 
 pub(crate) mod archive;
+pub(crate) mod compaction;
 pub(crate) mod doubles;
 pub(crate) mod outbox;
 pub(crate) mod records;

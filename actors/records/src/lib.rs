@@ -43,6 +43,7 @@ pub const TABLES: Tables<Records> = Tables {
         always::<copies::RepairJournals>().lasting_hours(1),
         always::<copies::Scrub>(),
         always::<duties::archive::KeepArchive>().lasting_hours(1),
+        always::<duties::compaction::WatchCompaction>(),
         always::<followers::WatchFollowers>(),
         leading::<duties::replacements::CompleteReplacements>().lasting_hours(1),
         leading::<duties::records::WatchRecords>(),

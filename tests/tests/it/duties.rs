@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use verdict_test_support::{TIMEOUT, until_blocking};
 
 use crate::admin::Operator;
@@ -37,6 +37,57 @@ fn run(words: &[&str]) -> String {
 fn show_actors(operator: &Operator, node: usize) -> String {
     let key = operator.key.to_str().unwrap();
     run(&["admin", "actors", "--node", &operator.admin_address(node), "--key", key])
+}
+
+/// Returns the last error of a duty, once it has one.
+fn wait_for_error(cluster: &Cluster, node: usize, duty: &str) -> String {
+    let read = || {
+        let tree = cluster.get(node, "/v1/admin/actors", 0)?.body;
+        let branches = tree["children"].as_array()?.iter();
+        let mut actors = branches.filter_map(|branch| branch["children"].as_array()).flatten();
+        let actor = actors.find(|actor| actor["name"] == duty)?;
+
+        Some(actor["duty"]["last_error"]["detail"].as_str()?.to_owned())
+    };
+
+    until_blocking("an error of the duty", || read().is_some());
+    read().unwrap()
+}
+
+#[test]
+fn a_replacement_that_never_starts_leaves_the_old_member_in_service() {
+    let cluster = Cluster::up(3, &["--empty"]);
+    let leader = cluster.leader(0);
+    let old = &cluster.nodes[(leader + 1) % 3];
+    let path = format!("/v1/admin/members/{}:replace", old.id);
+    let token = &cluster.post(leader, &path, &Json::Null, 0).unwrap().body["token"];
+
+    // The new node joins, and then cannot open its log.
+    let new = cluster.configure(4, &format!("join = {token}"));
+    std::fs::create_dir_all(new.dir.join("data")).unwrap();
+    std::fs::write(new.dir.join("data/raft"), "").unwrap();
+    new.spawn(cluster.program.command()).unwrap();
+
+    let error = wait_for_error(&cluster, leader, "replacements");
+    assert!(error.contains("does not respond: start it, or remove it"), "{error}");
+    assert!(!old.log().contains("this node leaves the service"));
+}
+
+#[test]
+#[ignore = "long: the compaction must fail for a minute"]
+fn a_journal_that_cannot_be_compacted_raises_an_alert() {
+    let variables = [("VERDICT_JOURNAL_SEGMENT_SECONDS", "1")];
+    let cluster = Cluster::up_in(Program::current(), 1, &[], &variables);
+    let node = &cluster.nodes[0];
+
+    // The first compaction rewrites the journal's format through this name.
+    std::fs::create_dir(node.dir.join("data/journal/format.tmp")).unwrap();
+    let input = json!({ "amount": 12, "currency": "EUR", "account_id": "a", "card_id": "c" });
+    cluster.post(0, "/v1/decisions/payment", &json!({ "input": input }), 1).unwrap();
+
+    assert!(wait_for_error(&cluster, 0, "compaction").contains("journal/format"));
+    assert_eq!(wait_for_alert(&cluster, 0, "duty_failing"), ["node/1/compaction"]);
+    assert_eq!(node.log().matches("cannot be compacted or removed yet").count(), 1);
 }
 
 #[test]

@@ -9,7 +9,7 @@ mod work;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use verdict_cluster::duty::{Duty, DutyResult, Next};
+use verdict_cluster::duty::{Duty, DutyResult, Next, watch_step};
 use verdict_config::ObjectKind;
 use verdict_config::definition::{JobPhase, LearningJob};
 use verdict_consensus::learning::{read_job, read_jobs};
@@ -50,7 +50,7 @@ impl Duty for RunJobs {
             let is_clean = delete_others(&folder, job.as_ref().map(|job| folder_of(&folder, job)));
             (job, is_clean)
         });
-        let (job, is_clean) = finding.await?;
+        let (job, is_clean) = watch_step(finding).await?;
         let Some(job) = job.filter(|_| !is_frozen) else {
             self.idle_at = is_clean.then_some(revision);
             return Ok(Next::After(board.interval));

@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
-use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, report_failed_step};
+use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, report_failed_step, watch_step};
 use verdict_config::ObjectKind;
 use verdict_config::definition::RolloutDefinition;
 use verdict_consensus::rollouts::{Rollout, begin, is_frozen, read};
@@ -93,7 +93,7 @@ impl Context {
         while catalogues.wait_for(|catalogue| catalogue.revision() > revision).await.is_ok() {
             let catalogue = Arc::clone(&catalogues.borrow());
             let before = std::mem::replace(&mut revision, catalogue.revision());
-            self.read_changed(catalogue, before).await?;
+            watch_step(self.read_changed(catalogue, before)).await?;
         }
         Ok(())
     }
@@ -194,7 +194,7 @@ impl Context {
         loop {
             let alerts =
                 self.conditions.alerts(rollouts.borrow_and_update().values(), clock::now());
-            if let Err(error) = self.cluster.set_alerts(SCOPE, alerts).await {
+            if let Err(error) = watch_step(self.cluster.set_alerts(SCOPE, alerts)).await {
                 report_failed_step("writing the alerts of rollouts", &error);
             }
             let _ = timeout(RETRY_PAUSE, rollouts.changed()).await;

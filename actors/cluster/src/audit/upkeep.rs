@@ -112,7 +112,9 @@ impl KeepAudit {
         self.checked = to;
         if is_last || fault.is_some() {
             let pause = if fault.is_some() { MINUTE } else { CHECK_INTERVAL };
-            (self.checked, self.check_due) = (0, CalendarInstant::now() + pause);
+            self.checked = 0;
+            self.check_due = CalendarInstant::now() + pause;
+
             let advice = "run `verdict admin log --verify`";
             let text = fault.map(|fault| format!("{}: {}; {advice}", fault.file, fault.problem));
             agent.runtime.journals().set_trouble("audit_corrupted", text);

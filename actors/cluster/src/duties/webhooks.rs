@@ -10,7 +10,7 @@ use verdict_alerts::{Cursor, DeliveryError, Webhook};
 use verdict_outbound::RetryPauses;
 
 use crate::Cluster;
-use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next, report_failed_step};
+use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next, report_failed_step, watch_step};
 
 /// The most deliveries between two writes of the cursor. A new leader may repeat as many.
 const BATCH_MAX: usize = 16;
@@ -38,7 +38,8 @@ impl LeaderDuty for DeliverAlerts {
 /// Queues the alerts whose silence has ended.
 async fn follow_silences(cluster: &Cluster) {
     loop {
-        if let Err(error) = cluster.alerts().update(cluster.log(), cluster.term, |_| {}).await {
+        let update = cluster.alerts().update(cluster.log(), cluster.term, |_| {});
+        if let Err(error) = watch_step(update).await {
             report_failed_step("writing the state of alerts", &error);
         }
         sleep(Duration::from_secs(1)).await;
@@ -55,7 +56,7 @@ async fn deliver(cluster: &Cluster, webhook: &Arc<Webhook>) {
             sleep(DeliverAlerts::PERIOD).await;
             continue;
         }
-        let sent = send_batch(cluster, webhook, &mut progress).await;
+        let sent = watch_step(send_batch(cluster, webhook, &mut progress)).await;
         match alerts.update(log, cluster.term, |state| state.advance(target, &progress)).await {
             Ok(()) => progress.dropped = 0,
             Err(_) => sleep(DeliverAlerts::PERIOD).await,

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep};
 use verdict_cluster::ClusterError;
-use verdict_cluster::duty::{Duty, DutyResult, Next, report_failed_step};
+use verdict_cluster::duty::{Duty, DutyResult, Next, report_failed_step, watch_step};
 use verdict_consensus::NodeId;
 use verdict_journal::{EventBatch, EventCursor};
 
@@ -109,7 +109,7 @@ impl Delivery {
         let home = agent.cluster.home();
         let mut flushed = home.flushed.subscribe();
         loop {
-            let delivered = self.deliver(agent).await;
+            let delivered = watch_step(self.deliver(agent)).await;
             if agent.cluster.hosts(&agent.runtime) != self.hosts {
                 return;
             }

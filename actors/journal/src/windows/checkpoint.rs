@@ -92,7 +92,8 @@ impl Windows {
         let (store, from, _) =
             kept.unwrap_or_else(|| (WindowStore::new(options, epochs.current), (0, 0), None));
         store.set_shared(key.is_some_and(|key| key.is_shared));
-        let (pending, written) = (Mutex::new(None), Mutex::new((CalendarInstant::now(), 0)));
+        let pending = Mutex::new(None);
+        let written = Mutex::new((CalendarInstant::now(), 0));
         let (checkpointed, frame_turn) = (from.0.into(), Mutex::new(()));
         let windows = Self {
             store,

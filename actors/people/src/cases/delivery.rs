@@ -13,7 +13,7 @@ use verdict_actors::{Handle, NewOutcomeInput, Proposal};
 use verdict_alerts::Webhook;
 use verdict_api::Case;
 use verdict_cluster::ClusterError;
-use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
+use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, watch_step};
 use verdict_config::definition::{
     CODE_OUTCOME, ListEntries, ListEntry, ListPatch, RESOLUTION_OUTCOME, ReviewLabel,
 };
@@ -106,7 +106,7 @@ impl LeaderDuty for DeliverResolutions {
             book.head.delivered = webhooks.iter().map(|webhook| cursor(webhook.name())).collect();
             Ok(())
         });
-        registering.await?;
+        watch_step(registering).await?;
         let mut loops: Vec<BoxFuture<'_, ()>> = Vec::new();
         for receiver in [Receiver::Outcomes, Receiver::Lists] {
             loops.push(deliver(cluster, &self.0, receiver).boxed());
@@ -137,7 +137,7 @@ async fn deliver(cluster: &People, runtime: &Handle, receiver: Receiver<'_>) {
             }
             deliver_batch(cluster, runtime, receiver, (&mut done, &mut tried)).await
         };
-        match delivering.await {
+        match watch_step(delivering).await {
             Ok(is_full) => {
                 pauses.reset();
                 if !is_full {

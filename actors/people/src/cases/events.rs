@@ -24,6 +24,7 @@ use verdict_actors::Handle;
 use verdict_alerts::{Alert, AlertSeverity, Webhook};
 use verdict_api::WebhookBody;
 use verdict_cluster::ClusterError;
+use verdict_cluster::duty::watch_step;
 use verdict_config::TimestampMs;
 use verdict_config::settings::WebhookEvent;
 use verdict_config::time::DAY_MS;
@@ -137,7 +138,7 @@ pub(super) async fn deliver(target: Target<'_>, kind: WebhookEvent) {
         changes.mark_unchanged();
         cluster.records.note_behind(&follower);
         let since = *behind_since.get_or_insert_with(Instant::now);
-        let result = feeding.send_batch().await;
+        let result = watch_step(feeding.send_batch()).await;
         if result.is_ok() {
             pauses.reset();
         }

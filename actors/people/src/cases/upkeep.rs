@@ -62,7 +62,8 @@ impl LeaderDuty for TidyCases {
     const PERIOD: Duration = Duration::from_millis(500);
 
     fn new(agent: &Agent) -> Self {
-        let (runtime, now) = (agent.runtime.clone(), CalendarInstant::now());
+        let runtime = agent.runtime.clone();
+        let now = CalendarInstant::now();
         Self { runtime, erased: None, alert_at: now, expire_at: now, kept: 0 }
     }
 
@@ -186,7 +187,8 @@ impl TidyCases {
             );
         }
         if !is_last {
-            (self.kept, self.expire_at) = (kept + count - expiring.len(), CalendarInstant::now());
+            self.kept = kept + count - expiring.len();
+            self.expire_at = CalendarInstant::now();
         }
         Ok(())
     }

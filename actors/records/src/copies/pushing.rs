@@ -7,7 +7,7 @@ use futures::future::join_all;
 use verdict_actors::RuntimeError;
 use verdict_actors::journals::{CopyState, JOURNALS_SINCE, Reach};
 use verdict_cluster::ClusterError;
-use verdict_cluster::duty::{Duty, DutyResult, Next};
+use verdict_cluster::duty::{Duty, DutyResult, Next, report_failed_step};
 use verdict_config::Code;
 use verdict_consensus::Log;
 use verdict_journal::{CopyLink, Journal, JournalId, JournalRole, LinkProgress, Place};
@@ -135,12 +135,18 @@ impl PushCopies {
     }
 
     async fn push_all(&mut self, agent: &Agent, to: Holder, journals: &[Journal]) -> Next {
-        let (copying, started) = (agent.runtime.journals().copying(), Instant::now());
-        let (holder, mut pushing) = (to.node, Vec::new());
+        let started = Instant::now();
+
+        // A link that fails is not put back, so the next run opens another.
+        let mut pushes = Vec::new();
         for journal in journals {
-            pushing.push(push(agent, to, journal, self.links.remove(&journal.id())));
+            pushes.push(push(agent, to, journal, self.links.remove(&journal.id())));
         }
-        let (results, mut next, mut refusal) = (join_all(pushing).await, Next::Period, None);
+        let results = join_all(pushes).await;
+
+        let holder = to.node;
+        let mut next = Next::Period;
+        let mut refusal = None;
         for (id, result) in journals.iter().map(Journal::id).zip(results) {
             match result {
                 Ok(link) => {
@@ -151,15 +157,18 @@ impl PushCopies {
                     }
                     self.links.insert(id, link);
                 }
-                Err(Failure::Here(error)) => tracing::debug!(%id, %error, "a link to a copy ends"),
+                Err(Failure::Here(error)) => report_failed_step(&format!("copying {id}"), &error),
                 Err(Failure::Holder(error)) => refusal = Some(error),
             }
         }
+
+        let copying = agent.runtime.journals().copying();
         if to.has_successor && self.links.values().any(|it| it.slow_pushes >= SLOW_PUSHES_MAX) {
             tracing::info!(holder, "a member takes the copy of this node's records too slowly");
             copying.failed.lock().insert(holder, Instant::now() + SLOW_RETRY_AFTER);
             return Next::After(Duration::ZERO);
         }
+
         let Some(error) = refusal else {
             self.failing_since = None;
             if copying.failed.lock().remove(&holder).is_some() {
@@ -170,6 +179,7 @@ impl PushCopies {
         if self.failing_since.get_or_insert(started).elapsed() < FAILOVER_AFTER {
             return Next::Period;
         }
+
         let pause = if error.code == Code::StorageFailed { DISK_RETRY_AFTER } else { RETRY_AFTER };
         if copying.failed.lock().insert(holder, Instant::now() + pause).is_some() {
             return Next::Period;

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use verdict_actors::RuntimeError;
 use verdict_actors::journals::{Copies, CopyInfo};
-use verdict_cluster::duty::{Duty, DutyResult, Next};
+use verdict_cluster::ClusterError;
+use verdict_cluster::duty::{Duty, DutyResult, Next, report_failed_step};
 use verdict_journal::{CopyFolder, Journal, JournalId, JournalPart};
 use verdict_time::CalendarInstant;
 
@@ -26,6 +27,22 @@ enum Task {
     CopiedFile(JournalId, String),
 }
 
+impl Task {
+    /// Returns the bytes that it read. Blocking.
+    fn run(&self, copies: &Copies) -> Result<u64, RuntimeError> {
+        match self {
+            Self::Part(journal, part) => Ok(journal.check(part)?),
+            Self::CopiedFile(id, name) => copies.check(*id, name),
+        }
+    }
+}
+
+/// A check that could not read its file.
+struct Failure {
+    task: Task,
+    error: ClusterError,
+}
+
 /// The pass over one journal or copy.
 struct Round {
     /// The remaining checks, the next one last.
@@ -33,6 +50,7 @@ struct Round {
     bytes: u64,
     /// The earliest start of the next round.
     next_at: CalendarInstant,
+    failure: Option<Failure>,
 }
 
 pub(crate) struct Scrub {
@@ -55,7 +73,12 @@ impl Duty for Scrub {
         let step = blocking(move || {
             let (mut kept, mut bytes) = (BTreeMap::new(), 0);
             let mut advance = |key: (JournalId, bool), list: &dyn Fn() -> Vec<Task>| {
-                let new = || Round { tasks: Vec::new(), bytes: 0, next_at: CalendarInstant::now() };
+                let new = || Round {
+                    tasks: Vec::new(),
+                    bytes: 0,
+                    next_at: CalendarInstant::now(),
+                    failure: None,
+                };
                 let mut round = rounds.remove(&key).unwrap_or_else(new);
                 bytes += round.advance(&copies, list);
                 kept.insert(key, round);
@@ -71,6 +94,11 @@ impl Duty for Scrub {
         });
         let (rounds, bytes) = step.await?;
         self.rounds = rounds;
+
+        for failure in self.rounds.values().filter_map(|round| round.failure.as_ref()) {
+            report_failed_step("checking a file", &failure.error);
+        }
+
         let pause = Duration::from_millis(bytes * 1_000 / BYTES_PER_SECOND);
         Ok(if bytes == 0 { Next::Period } else { Next::After(pause) })
     }
@@ -85,17 +113,20 @@ impl Round {
     /// Does the next check, if one is due. Returns the bytes that it counts for. Blocking.
     fn advance(&mut self, copies: &Copies, list: &dyn Fn() -> Vec<Task>) -> u64 {
         if self.tasks.is_empty() && self.next_at <= CalendarInstant::now() {
-            (self.tasks, self.bytes) = (list(), 0);
+            self.tasks = list();
+            self.bytes = 0;
+            self.failure = None;
         }
-        let checked = match self.tasks.pop() {
-            Some(Task::Part(journal, part)) => journal.check(&part).map_err(RuntimeError::from),
-            Some(Task::CopiedFile(id, name)) => copies.check(id, &name),
-            None => return 0,
-        };
-        let bytes = checked.unwrap_or_else(|error| {
-            tracing::debug!(%error, "a file is left for the next round of checks");
+
+        // Rounds may be a day apart, so only a retry shows whether a failure lasts.
+        self.failure.take_if(|failure| failure.task.run(copies).is_ok());
+
+        let Some(task) = self.tasks.pop() else { return 0 };
+        let bytes = task.run(copies).unwrap_or_else(|error| {
+            self.failure = Some(Failure { task, error: error.into() });
             0
         });
+
         self.bytes += bytes;
         let rest = Duration::from_secs(self.bytes / BYTES_PER_SECOND_OF_REST);
         self.next_at = CalendarInstant::now() + rest.clamp(REST_MIN, REST_MAX);

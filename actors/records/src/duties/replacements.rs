@@ -8,9 +8,12 @@ use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_cluster::membership::audit::origin_from_token;
 use verdict_cluster::membership::observation::tokens;
 use verdict_cluster::membership::token::StoredToken;
-use verdict_consensus::{Catalogue, ClusterStatus};
+use verdict_consensus::{Catalogue, ClusterStatus, MemberCommand};
 
 use crate::handle::{Agent, Leader};
+
+/// The silence after which a new member counts as down.
+const SILENCE_MS_MAX: u64 = 3_000;
 
 /// Removes each member that a new one replaces, once the new one has joined.
 pub(crate) struct CompleteReplacements {
@@ -59,6 +62,13 @@ fn replacements(catalogue: &Catalogue, status: &ClusterStatus) -> Vec<Replacemen
     tokens(catalogue).filter_map(replacement).collect()
 }
 
+fn responds(status: &ClusterStatus, node_id: u64) -> bool {
+    let peer = status.peers.iter().find(|peer| peer.member.node_id == node_id);
+    let silence_ms = peer.and_then(|peer| peer.heard_ms);
+
+    node_id == status.node_id || silence_ms.is_some_and(|ms| ms <= SILENCE_MS_MAX)
+}
+
 async fn complete(
     leader: &Leader,
     runtime: &Handle,
@@ -66,23 +76,36 @@ async fn complete(
 ) -> Result<(), ClusterError> {
     let Replacement { old, new } = replacement;
     let cluster = &leader.cluster;
+    let is_voter =
+        leader.status.peers.iter().any(|peer| peer.member.node_id == old && peer.member.voter);
+
+    // Each attempt takes the old member out of service, so none begins before it can succeed.
+    if !responds(&leader.status, new) {
+        return Err(ClusterError::refused(format!(
+            "node {new} is to replace node {old}, but does not respond: start it, or remove it"
+        )));
+    }
     if old == cluster.node_id() {
         cluster.step_down().await;
         return Ok(());
     }
+    if is_voter {
+        cluster.log().plan_members(MemberCommand::Replace { node_id: old, by: new }).await?;
+    }
+
     cluster.experiments.try_to_secure_rows_of(runtime, old).await;
+
     let what = format!("node {new} takes the place of node {old}");
     let origin = origin_from_token(&leader.catalogue, new, &what);
-    let voted =
-        leader.status.peers.iter().any(|peer| peer.member.node_id == old && peer.member.voter);
     let removal = async {
         cluster.secure_journals_of(runtime, old).await?;
-        match voted {
+        match is_voter {
             true => cluster.replace_voter(old, new, &origin).await,
             false => cluster.remove(old, &origin).await,
         }
     };
     cluster.retire(runtime, old, removal).await?;
+
     tracing::info!(old, new, "a member was replaced");
     Ok(())
 }

@@ -64,7 +64,10 @@ pub struct DutyHealth {
     status: DutyStatus,
     /// The time from which the present run hangs.
     deadline: Option<Instant>,
+    /// The same for each step in progress, in a run without a time limit.
+    step_deadlines: Vec<Instant>,
     streak: Option<Streak>,
+    reviewed_at: Option<Instant>,
 }
 
 impl DutyHealth {
@@ -83,6 +86,18 @@ impl DutyHealth {
 
         self.deadline = deadline;
         self.status.scheduled = deadline.is_some();
+    }
+
+    /// Records the start of one step of a run.
+    pub fn begin_step(&mut self, deadline: Instant) {
+        self.step_deadlines.push(deadline);
+    }
+
+    /// Records the end of the step that began with this deadline.
+    pub fn end_step(&mut self, deadline: Instant) {
+        if let Some(index) = self.step_deadlines.iter().position(|other| *other == deadline) {
+            self.step_deadlines.swap_remove(index);
+        }
     }
 
     /// Records a successful run.
@@ -129,7 +144,13 @@ impl DutyHealth {
             let follows_hang = self.status.problem.is_some();
             follows_hang || streak.last >= streak.first + FAILING_MAX
         });
-        let problem = if self.deadline.is_some_and(|deadline| now >= deadline) {
+
+        // After a pause of the whole process, a run has until the next review to end.
+        let last_review = self.reviewed_at.replace(now);
+        let mut deadlines = self.deadline.iter().chain(&self.step_deadlines);
+        let is_hanging = deadlines.any(|deadline| Some(*deadline) <= last_review);
+
+        let problem = if is_hanging {
             Some(DutyProblem::Hanging)
         } else {
             is_failing.then_some(DutyProblem::Failing)
@@ -222,6 +243,23 @@ mod tests {
     }
 
     #[test]
+    fn one_stuck_step_of_an_endless_run_hangs_while_others_end() {
+        let deadline = Instant::now();
+        let mut health = DutyHealth::default();
+        health.begin(None);
+        health.review(deadline);
+
+        health.begin_step(deadline);
+        health.begin_step(deadline);
+        health.end_step(deadline);
+        assert!(health.review(deadline));
+        assert_eq!(health.status().problem, Some(DutyProblem::Hanging));
+
+        health.end_step(deadline);
+        assert!(health.review(deadline));
+    }
+
+    #[test]
     fn a_run_hangs_from_its_deadline_and_a_lost_leadership_ends_the_problem() {
         let start = Instant::now();
         let deadline = start + FAILING_MAX;
@@ -229,6 +267,7 @@ mod tests {
 
         health.begin(Some(deadline));
         assert!(!health.review(start));
+        assert!(!health.review(deadline), "the process may have been paused");
         assert!(health.review(deadline));
         assert_eq!(health.status().problem, Some(DutyProblem::Hanging));
 

@@ -133,6 +133,12 @@ pub(super) async fn delete_unit(
     };
     let everywhere = erased.pending.is_empty();
     let status = if everywhere { StatusCode::OK } else { StatusCode::ACCEPTED };
-    let (found, pending) = (erased.found, erased.pending);
-    json_with_status(status, &api::ErasedUnit { unit: key, erased: everywhere, found, pending })
+    let body = api::ErasedUnit {
+        unit: key,
+        erased: everywhere,
+        found: erased.found,
+        pending: erased.pending,
+    };
+
+    json_with_status(status, &body)
 }

@@ -12,6 +12,7 @@ use futures::future::{join_all, join3};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use verdict_cluster::ClusterError;
+use verdict_cluster::duty::watch_step;
 use verdict_config::definition::{RollbackStrategy, RolloutAction, RolloutPhase, Transition};
 use verdict_consensus::Log;
 use verdict_rollouts::{StepVerdict, WaitKind};
@@ -104,7 +105,7 @@ impl Controller<'_> {
         drop(timeout(FIRST_REPORTS_TIMEOUT, complete).await);
         while member_ids(self.context) == self.members {
             let newest = reports.borrow_and_update().clone();
-            if let Err(error) = self.guard_once(newest).await {
+            if let Err(error) = watch_step(self.guard_once(newest)).await {
                 let summary = format!("the controller cannot roll back: {error}");
                 self.set(Condition::HARM, Some(&summary));
             }
