@@ -50,6 +50,8 @@ class Report:
         self.months: list[Month] = []
         self.month = Month(first_day=1)
         self.events: Counter[str] = Counter()
+        # The summary of the first alert of each name.
+        self.first_alerts: dict[str, str] = {}
         self.seen_alerts: set[tuple[str, str, str]] = set()
 
     def count_payment(self, payment: Payment, degraded: list[str]) -> None:
@@ -72,6 +74,7 @@ class Report:
             if identity not in self.seen_alerts:
                 self.seen_alerts.add(identity)
                 self.month.alerts[alert["name"]] += 1
+                self.first_alerts.setdefault(alert["name"], alert["summary"])
 
     def close_month(self, cluster: Cluster, last_day: int) -> None:
         month = self.month
@@ -88,7 +91,8 @@ class Report:
         self.month = Month(first_day=last_day + 1)
 
     def to_json(self) -> Json:
-        return {"months": [vars(month) for month in self.months], "events": self.events}
+        months = [vars(month) for month in self.months]
+        return {"months": months, "events": self.events, "first_alerts": self.first_alerts}
 
 
 def format_month(month: Month) -> str:

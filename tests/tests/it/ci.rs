@@ -13,10 +13,32 @@ fn words_of_steps(script: &str) -> BTreeSet<String> {
         .collect()
 }
 
+/// Returns the functions of `.ci/run` that no code names. `long_NAME` runs if `long_parts` has NAME.
+fn uncalled_functions(script: &str) -> Vec<&str> {
+    let parts = script.lines().find_map(|line| line.strip_prefix("long_parts=")).unwrap();
+    let parts: Vec<&str> = parts.split(['(', ' ', ')']).collect();
+
+    let code = script.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let words: BTreeSet<&str> = code
+        .flat_map(|line| line.split_whitespace())
+        .map(|word| word.trim_start_matches("<("))
+        .collect();
+
+    let functions = script.lines().filter_map(|line| Some(line.split_once("() {")?.0));
+    functions
+        .filter(|function| match function.strip_prefix("long_") {
+            Some(part) => !parts.contains(&part),
+            None => !words.contains(function),
+        })
+        .collect()
+}
+
 #[test]
 fn every_verify_script_is_in_the_short_or_the_long_run() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let words = words_of_steps(&std::fs::read_to_string(root.join(".ci/run")).unwrap());
+    let run = std::fs::read_to_string(root.join(".ci/run")).unwrap();
+    let words = words_of_steps(&run);
+    assert_eq!(uncalled_functions(&run), [""; 0], "the steps of these functions never run");
 
     let mut scripts: Vec<String> = std::fs::read_dir(root.join("scripts"))
         .unwrap()
@@ -34,4 +56,11 @@ fn only_a_step_counts_as_a_run() {
     let words = words_of_steps("# step \"old\" first\necho second\nA=1 step \"new\" \\\n third");
 
     assert_eq!(["first", "second", "third"].map(|word| words.contains(word)), [false, false, true]);
+}
+
+#[test]
+fn a_function_that_no_run_calls_is_found() {
+    let script = "long_parts=(a)\nlong_a() {\nlong_b() {\nc() {\nd() {\nstart c\n# start d";
+
+    assert_eq!(uncalled_functions(script), ["long_b", "d"]);
 }

@@ -1,8 +1,9 @@
 //! Tests that no name of a release has gone from the HTTP API, the commands or the settings.
 //! New names and changed descriptions pass.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
@@ -135,6 +136,18 @@ fn no_name_of_the_http_api_has_gone(release: &Release) {
     assert_eq!(gone(&recorded, &found), [""; 0]);
 }
 
+/// Returns today's help of a command such as `verdict.model.push`. The tests of all releases share it.
+fn help_of(command: &str) -> String {
+    static TEXTS: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
+
+    let arguments: Vec<&str> = command.split('.').skip(1).chain(["--help"]).collect();
+    let mut texts = TEXTS.lock();
+    texts
+        .entry(command.to_owned())
+        .or_insert_with(|| run(&std::env::temp_dir(), &arguments))
+        .clone()
+}
+
 fn no_command_or_option_has_gone(release: &Release) {
     let folder = unpack_interface(release);
     let files: Vec<_> = std::fs::read_dir(folder.path().join("interface/help")).unwrap().collect();
@@ -145,8 +158,7 @@ fn no_command_or_option_has_gone(release: &Release) {
         assert!(recorded.contains("--help"), "{}: {recorded:?}", path.display());
         // The file of `verdict model push` is `verdict.model.push.txt`.
         let command = path.file_stem().unwrap().to_str().unwrap();
-        let arguments: Vec<&str> = command.split('.').skip(1).chain(["--help"]).collect();
-        let found = option_names(&run(folder.path(), &arguments));
+        let found = option_names(&help_of(command));
         assert_eq!(gone(&recorded, &found), [""; 0], "{command}");
     }
     // No help text shows these aliases. An unknown option fails before `--help` applies.
