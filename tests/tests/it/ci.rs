@@ -19,10 +19,8 @@ fn uncalled_functions(script: &str) -> Vec<&str> {
     let parts: Vec<&str> = parts.split(['(', ' ', ')']).collect();
 
     let code = script.lines().filter(|line| !line.trim_start().starts_with('#'));
-    let words: BTreeSet<&str> = code
-        .flat_map(|line| line.split_whitespace())
-        .map(|word| word.trim_start_matches("<("))
-        .collect();
+    let words: BTreeSet<&str> =
+        code.flat_map(str::split_whitespace).map(|word| word.trim_start_matches("<(")).collect();
 
     let functions = script.lines().filter_map(|line| Some(line.split_once("() {")?.0));
     functions
