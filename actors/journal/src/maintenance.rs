@@ -56,7 +56,7 @@ impl JournalCore {
 
         let mut last = self.maintenance.error.lock();
         if let Some(error) = &error
-            && last.as_ref().is_none_or(|last| last.code() != error.code())
+            && last.as_ref().is_none_or(|(_, last)| last.code() != error.code())
         {
             tracing::warn!(
                 code = %error.code(),
@@ -64,7 +64,7 @@ impl JournalCore {
                 "old records of the journal cannot be compacted or removed yet: check the disk"
             );
         }
-        *last = error;
+        *last = error.map(|error| (self.now(), error));
     }
 
     /// Compacts one segment unless the journal is closing, and comes back for the next.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
+use verdict_config::TimestampMs;
 
 use super::JournalError;
 use super::segment::Segment;
@@ -22,8 +23,8 @@ struct PendingWork {
 pub struct MaintenanceQueue {
     work: Mutex<PendingWork>,
     wake: Condvar,
-    /// The error of the last pass.
-    pub error: Mutex<Option<JournalError>>,
+    /// The time and the error of the last failed pass, until a recovery.
+    pub error: Mutex<Option<(TimestampMs, JournalError)>>,
 }
 
 impl MaintenanceQueue {

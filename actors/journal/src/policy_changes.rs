@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use verdict_config::TimestampMs;
 use verdict_disk::state_files::RETENTION;
 
 use super::core::JournalCore;
@@ -52,9 +53,9 @@ impl Journal {
         self.core().maintenance.wake();
     }
 
-    /// Returns the error of the last pass that sealed, compacted and removed old records.
+    /// Returns when and why old records could not be compacted or removed, unless that has succeeded since.
     #[must_use]
-    pub fn maintenance_error(&self) -> Option<JournalError> {
+    pub fn maintenance_error(&self) -> Option<(TimestampMs, JournalError)> {
         self.core().maintenance.error.lock().clone()
     }
 

@@ -56,8 +56,7 @@ impl CopyProgress {
             own_end: Some(journal.checked_end(end)?),
         };
 
-        store::write(journal, LABEL_CURSORS.name, &file);
-        Ok(())
+        store::write(journal, LABEL_CURSORS.name, &file)
     }
 }
 
@@ -85,10 +84,21 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_failed_write_reaches_the_duty() {
+        let folder = tempfile::tempdir().unwrap();
+        let journal = journal_with(&folder, &["a"]).await;
+        std::fs::write(journal.folder().join("evidence"), "").unwrap();
+
+        let error = CopyProgress::default().write(&journal, journal.places().end).unwrap_err();
+        assert!(error.to_string().contains("evidence"), "{error}");
+    }
+
+    #[tokio::test]
     async fn the_file_serves_older_programs_and_is_valid_only_with_its_journal() {
         let folder = tempfile::tempdir().unwrap();
         let journal = journal_with(&folder, &["a"]).await;
-        store::write(&journal, LABEL_CURSORS.name, &json!({ "names": [], "next": { "2": 80 } }));
+        store::write(&journal, LABEL_CURSORS.name, &json!({ "names": [], "next": { "2": 80 } }))
+            .unwrap();
         let mut progress = CopyProgress::read(&journal);
         assert_eq!(progress.next[&2], Cursor::at(Place(80)));
 
@@ -101,7 +111,7 @@ mod tests {
 
         let other_folder = tempfile::tempdir().unwrap();
         let regrown = journal_with(&other_folder, &["b", "c"]).await;
-        store::write(&regrown, LABEL_CURSORS.name, &file);
+        store::write(&regrown, LABEL_CURSORS.name, &file).unwrap();
         assert_eq!(CopyProgress::read(&regrown), CopyProgress::default());
     }
 }

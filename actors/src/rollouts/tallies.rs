@@ -68,7 +68,7 @@ struct LiveCount {
 impl LiveCount {
     fn open(journal: &Journal, plan: Plan) -> Self {
         let id = plan.id();
-        store::write(journal, &store::plan_name(id), &plan);
+        store::logged(store::write(journal, &store::plan_name(id), &plan));
         let counter =
             Counter::new(journal, plan, store::read(journal, &store::checkpoint_name(id)));
         Self { id, saved: (Instant::now(), counter.progress.cursor), counter, caught_up: None }
@@ -121,10 +121,11 @@ impl Round {
     }
 
     /// Writes the checkpoints. The journal must be synced, or a power loss could cut it before them.
-    pub(crate) fn save(&self, journal: &Journal) {
+    pub(crate) fn save(&self, journal: &Journal) -> Result<(), JournalError> {
         for (id, progress) in &self.checkpoints {
-            store::write(journal, &store::checkpoint_name(*id), &progress.to_checkpoint(journal));
+            store::write(journal, &store::checkpoint_name(*id), &progress.to_checkpoint(journal))?;
         }
+        Ok(())
     }
 }
 

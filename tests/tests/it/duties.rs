@@ -54,23 +54,41 @@ fn wait_for_error(cluster: &Cluster, node: usize, duty: &str) -> String {
     read().unwrap()
 }
 
+/// Returns the setting with which a new node replaces a member.
+fn join_in_place_of(cluster: &Cluster, asked: usize, node_id: u64) -> String {
+    let path = format!("/v1/admin/members/{node_id}:replace");
+    let response = cluster.post(asked, &path, &Json::Null, 0).unwrap();
+
+    format!("join = {}", response.body["token"])
+}
+
 #[test]
-fn a_replacement_that_never_starts_leaves_the_old_member_in_service() {
+fn a_replacement_that_never_starts_harms_nobody_and_can_be_replaced() {
     let cluster = Cluster::up(3, &["--empty"]);
     let leader = cluster.leader(0);
     let old = &cluster.nodes[(leader + 1) % 3];
-    let path = format!("/v1/admin/members/{}:replace", old.id);
-    let token = &cluster.post(leader, &path, &Json::Null, 0).unwrap().body["token"];
 
     // The new node joins, and then cannot open its log.
-    let new = cluster.configure(4, &format!("join = {token}"));
+    let new = cluster.configure(4, &join_in_place_of(&cluster, leader, old.id));
     std::fs::create_dir_all(new.dir.join("data")).unwrap();
     std::fs::write(new.dir.join("data/raft"), "").unwrap();
     new.spawn(cluster.program.command()).unwrap();
 
     let error = wait_for_error(&cluster, leader, "replacements");
-    assert!(error.contains("does not respond: start it, or remove it"), "{error}");
+    assert!(error.contains("does not respond: start it"), "{error}");
     assert!(!old.log().contains("this node leaves the service"));
+
+    let next = cluster.configure(5, &join_in_place_of(&cluster, leader, new.id));
+    next.spawn(cluster.program.command()).unwrap();
+
+    until_blocking("three voters without the old member", || {
+        let response = cluster.get(leader, "/v1/admin/members", 0).unwrap().body;
+        let peers = response["peers"].as_array().unwrap();
+        let mut members = peers.iter().map(|peer| &peer["member"]);
+
+        peers.len() == 3
+            && members.all(|member| member["voter"] == true && member["node_id"] != old.id)
+    });
 }
 
 #[test]

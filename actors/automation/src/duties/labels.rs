@@ -64,8 +64,9 @@ impl Duty for CopyOutcomes {
             && at.elapsed() >= SAVE_INTERVAL
             && *saved != self.progress
         {
-            (*at, *saved) = (Instant::now(), self.progress.clone());
+            *at = Instant::now();
             runtime.rollouts().save_copy_progress(self.progress.clone()).await?;
+            saved.clone_from(&self.progress);
         }
         Ok(Next::Period)
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use verdict_actors::{Handle, Proposal, RuntimeError};
 use verdict_cluster::ClusterError;
-use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
+use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, report_failed_step};
 use verdict_config::definition::{JobPhase, LEARNING_AUTHOR, LearningDefinition, LearningJob};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::command::WHY_BYTES_MAX;
@@ -113,7 +113,7 @@ impl LeaderDuty for ControlJobs {
             if let Some(step) = step
                 && let Err(error) = round.take(job, &step).await
             {
-                tracing::warn!(job = job.id(), code = %error.code, %error, "a step of a job is tried again");
+                report_failed_step(&format!("a step of the job {}", job.id()), &error);
             }
         }
         self.erasures.update(&round).await?;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use verdict_actors::Handle;
 use verdict_alerts::{Alert, AlertSeverity};
 use verdict_cluster::ClusterError;
-use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
+use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, report_failed_step};
 use verdict_config::ObjectKind;
 use verdict_config::definition::TriggerDefinition;
 use verdict_consensus::{Log, ROLLOUTS_SINCE, rollouts};
@@ -27,6 +27,8 @@ use crate::learning::triggers::{self, PREFIX};
 const INTERVAL_MAX: Duration = Duration::from_secs(300);
 /// From this interval on, the rare runs of a duty that waits for a change are punctual enough.
 const POLLED_INTERVAL_MAX: Duration = Duration::from_secs(60);
+/// The interval while a model cannot be judged, so that one failure does not look like a lasting one.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 const REVISION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most columns that an alert names.
 const NAMED_MAX: usize = 8;
@@ -36,6 +38,8 @@ const AVERAGE_PRECISION_SINCE: u16 = 11;
 /// Judges each model that an object refers to, or that has a `trigger` object.
 pub(crate) struct JudgeModels {
     runtime: Handle,
+    /// The errors of the last round, by model.
+    failures: BTreeMap<String, ClusterError>,
     /// The end and the occasion of the last round.
     last: Option<(CalendarInstant, Occasion)>,
 }
@@ -49,7 +53,7 @@ impl LeaderDuty for JudgeModels {
     const PERIOD: Duration = Duration::from_secs(1);
 
     fn new(agent: &Agent) -> Self {
-        Self { runtime: agent.runtime.clone(), last: None }
+        Self { runtime: agent.runtime.clone(), last: None, failures: BTreeMap::new() }
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
@@ -59,6 +63,8 @@ impl LeaderDuty for JudgeModels {
         }
         let window = Duration::from_millis(self.runtime.monitor().settings().window_ms);
         let interval = (window / 4).min(INTERVAL_MAX);
+        let interval =
+            if self.failures.is_empty() { interval } else { interval.min(RETRY_INTERVAL) };
         let occasion =
             (leader.term, rollouts::is_frozen(catalogue), triggers::definitions(catalogue).0);
         if self.last.as_ref().is_none_or(|(at, last)| at.elapsed() >= interval || *last != occasion)
@@ -67,13 +73,17 @@ impl LeaderDuty for JudgeModels {
             self.last = Some((CalendarInstant::now(), occasion));
         }
 
+        for (subject, error) in &self.failures {
+            report_failed_step(&format!("judging {subject}"), error);
+        }
+
         Ok(if interval < POLLED_INTERVAL_MAX { Next::Period } else { Next::Change })
     }
 }
 
 impl JudgeModels {
     async fn judge_all(
-        &self,
+        &mut self,
         leader: &Leader,
         definitions: &BTreeMap<String, TriggerDefinition>,
     ) -> Result<(), ClusterError> {
@@ -81,6 +91,8 @@ impl JudgeModels {
         self.runtime.wait_for_revision(catalogue.revision(), REVISION_TIMEOUT).await?;
         let (before, mut firing) = (leader.cluster.firing_alerts(Self::NAME), Vec::new());
         let models: Vec<_> = catalogue.of_kind(ObjectKind::Model).map(|it| it.id.clone()).collect();
+
+        self.failures.clear();
         for id in &models {
             let (name, subject) = (id.name.as_str(), id.to_string());
             if catalogue.referrers_of(id).next().is_none() && !definitions.contains_key(name) {
@@ -89,14 +101,13 @@ impl JudgeModels {
             let known: Vec<Alert> =
                 before.iter().filter(|it| it.subject == subject).cloned().collect();
             // One model must not keep the others from their alerts.
-            firing.extend(
-                self.judge(leader, name, definitions.get(name), &known).await.unwrap_or_else(
-                    |error| {
-                        tracing::warn!(model = name, %error, "the health of a model is not known");
-                        known
-                    },
-                ),
-            );
+            match self.judge(leader, name, definitions.get(name), &known).await {
+                Ok(alerts) => firing.extend(alerts),
+                Err(error) => {
+                    self.failures.insert(subject, error);
+                    firing.extend(known);
+                }
+            }
         }
         if !(before.is_empty() && firing.is_empty()) {
             leader.cluster.set_alerts(Self::NAME, firing).await?;

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use verdict_actors::{Handle, Proposal};
 use verdict_api::DraftView;
 use verdict_cluster::ClusterError;
-use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
+use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, report_failed_step};
 use verdict_config::definition::{ChangeDraft, Publication};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::experiments::Intent;
@@ -112,7 +112,7 @@ impl LeaderDuty for PublishDrafts {
             let is_quiet = alerts.is_empty() && cluster.firing_alerts(Self::NAME).is_empty();
             // A return would cancel the running publications.
             if !is_quiet && let Err(error) = cluster.set_alerts(Self::NAME, alerts).await {
-                tracing::warn!(%error, "the alerts of drafts are not stored yet");
+                report_failed_step("writing the alerts of drafts", &error);
             }
             while !is_frozen(&catalogue)
                 && let Some(name) = self.schedule.next_due(&running, now)

@@ -24,10 +24,13 @@ impl Duty for WatchCompaction {
         let journals = agent.runtime.journals().owned();
         let mut errors = journals.iter().filter_map(Journal::maintenance_error);
 
-        match errors.find(|error| !has_own_alert(error)) {
-            Some(error) => Err(ClusterError::new(error.code(), error.to_string(), true)),
-            None => Ok(Next::Period),
-        }
+        let Some((at, error)) = errors.find(|(_, error)| !has_own_alert(error)) else {
+            return Ok(Next::Period);
+        };
+
+        let detail =
+            format!("the attempt at {at} failed, and the next follows within ten minutes: {error}");
+        Err(ClusterError::new(error.code(), detail, true))
     }
 }
 

@@ -7,7 +7,6 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_cluster::membership::audit::origin_from_token;
 use verdict_cluster::membership::observation::tokens;
-use verdict_cluster::membership::token::StoredToken;
 use verdict_consensus::{Catalogue, ClusterStatus, MemberCommand};
 
 use crate::handle::{Agent, Leader};
@@ -55,11 +54,21 @@ struct Replacement {
 
 fn replacements(catalogue: &Catalogue, status: &ClusterStatus) -> Vec<Replacement> {
     let is_member = |node_id| status.peers.iter().any(|peer| peer.member.node_id == node_id);
-    let replacement = |token: StoredToken| {
-        let (old, (new, _)) = (token.replaces?, token.used_by?);
-        (is_member(old) && is_member(new)).then_some(Replacement { old, new })
-    };
-    tokens(catalogue).filter_map(replacement).collect()
+    let ordered: Vec<Replacement> = tokens(catalogue)
+        .filter_map(|token| Some(Replacement { old: token.replaces?, new: token.used_by?.0 }))
+        .collect();
+
+    let mut pending = Vec::new();
+    for &Replacement { old, new } in ordered.iter().filter(|order| is_member(order.old)) {
+        // A new member that was itself replaced passes its task on.
+        let successors = std::iter::successors(Some(new), |node_id| {
+            ordered.iter().filter(|order| order.old == *node_id).map(|order| order.new).max()
+        });
+        let successor = successors.take(ordered.len()).find(|node_id| is_member(*node_id));
+
+        pending.extend(successor.map(|new| Replacement { old, new }));
+    }
+    pending
 }
 
 fn responds(status: &ClusterStatus, node_id: u64) -> bool {
@@ -82,7 +91,7 @@ async fn complete(
     // Each attempt takes the old member out of service, so none begins before it can succeed.
     if !responds(&leader.status, new) {
         return Err(ClusterError::refused(format!(
-            "node {new} is to replace node {old}, but does not respond: start it, or remove it"
+            "node {new} is to replace node {old}, but does not respond: start it, or replace it too"
         )));
     }
     if old == cluster.node_id() {

@@ -31,7 +31,7 @@ impl Rollouts<'_> {
         self.core.recording.journal.sync_all_written().await?;
         self.handle
             .blocking("tallies", move |core| {
-                round.save(&core.recording.journal);
+                round.save(&core.recording.journal)?;
                 Ok(round.is_behind)
             })
             .await

@@ -1,6 +1,6 @@
 //! The files in `journal/evidence/`: plans, checkpoints, and the progress of copying outcomes.
 //!
-//! A fault of the disk here must not stop a rollback, so it is only logged.
+//! A fault of the disk here must not stop a rollback, so it fails only the periodic saves.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -20,7 +20,7 @@ pub(super) fn checkpoint_name(id: u64) -> String {
     format!("{id:016x}.tally")
 }
 
-fn logged<T>(result: Result<T, JournalError>) -> Option<T> {
+pub(super) fn logged<T>(result: Result<T, JournalError>) -> Option<T> {
     let log = |error: &JournalError| {
         tracing::warn!(code = %error.code(), %error, "a file with evidence of rollouts is unusable: check the disk");
     };
@@ -43,13 +43,16 @@ pub(crate) fn read<T: DeserializeOwned>(journal: &Journal, name: &str) -> Option
 }
 
 /// Replaces a file durably.
-pub(crate) fn write(journal: &Journal, name: &str, value: &impl Serialize) {
+pub(crate) fn write(
+    journal: &Journal,
+    name: &str,
+    value: &impl Serialize,
+) -> Result<(), JournalError> {
     let folder = journal.folder().join(FOLDER);
     let body = serde_json::to_vec(value).unwrap_or_default();
 
-    let written = files::make_folder(&folder)
-        .and_then(|()| Ok(state_file(name).write_at(&folder.join(name), &body)?));
-    logged(written);
+    files::make_folder(&folder)?;
+    Ok(state_file(name).write_at(&folder.join(name), &body)?)
 }
 
 /// Deletes the checkpoints of plans that are not live, and the oldest of these plans.

@@ -296,6 +296,9 @@ fn read_authorities(path: &Path) -> Result<Authorities, Failure> {
 /// Describes why a request failed.
 fn reason(error: &CallError) -> String {
     match error.cause() {
+        Cause::Io(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
+            "the other end closed the connection".to_owned()
+        }
         Cause::Io(error) => error_text::io(error),
         Cause::Timeout => "it did not answer in time; is the node overloaded?".to_owned(),
         Cause::HostNotFound => "there is no such host; check the address".to_owned(),

@@ -159,3 +159,22 @@ fn a_certificate_that_is_cut_off_is_counted() {
     assert_eq!((cut.is_empty(), cut.corrupted), (false, 1));
     assert_eq!(Authorities::from_pem(pem.as_bytes()).corrupted, 0);
 }
+
+#[test]
+fn a_node_that_dies_during_a_request_is_not_called_corrupted() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            stream.shutdown(std::net::Shutdown::Write).unwrap();
+            let _ = std::io::copy(&mut stream, &mut std::io::sink());
+        }
+    });
+
+    let mut command = std::process::Command::new(crate::process::VERDICT);
+    let output =
+        command.args(["cases", "queues", "--url", &url, "--api-key", "key"]).output().unwrap();
+
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(error.contains("the other end closed the connection"), "{error}");
+}
