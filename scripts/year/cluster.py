@@ -174,7 +174,8 @@ class Node:
                 duty = actor["duty"]
                 is_current = duty["last_success_at"] and from_text(duty["last_success_at"]) >= since
                 if duty["problem"] or (duty["scheduled"] and not is_current):
-                    raise Mismatch(f"the duty {actor['name']} of {self.name} does not catch up: {duty}")
+                    cause = duty["last_error"]["detail"] if duty["last_error"] else "it has no error"
+                    raise Mismatch(f"the duty {actor['name']} of {self.name} does not catch up: {cause}")
 
         eventually(check)
 
@@ -220,6 +221,10 @@ class Cluster:
 
         for node in self.nodes:
             node.wait_ready()
+
+    def crashes(self) -> list[str]:
+        statuses = {node.name: node.process.poll() for node in self.nodes if node.process}
+        return [f"{name} has the exit status {status}" for name, status in statuses.items() if status]
 
     def close(self) -> None:
         for node in [*self.nodes, self.spare]:

@@ -51,4 +51,4 @@ def eventually(check: Callable[[], T]) -> T:
             waited = time.monotonic() - started
             if waited > WAIT_SECONDS_MAX:
                 raise
-            time.sleep(min(0.05 + waited / 4, 1))
+            time.sleep(min(0.02 + waited / 10, 1))

@@ -50,8 +50,9 @@ class Report:
         self.months: list[Month] = []
         self.month = Month(first_day=1)
         self.events: Counter[str] = Counter()
-        # The summary of the first alert of each name.
-        self.first_alerts: dict[str, str] = {}
+        self.last_event = "the start"
+        # The first occasion of each kind of alert and mark.
+        self.first_seen: dict[str, str] = {}
         self.seen_alerts: set[tuple[str, str, str]] = set()
 
     def count_payment(self, payment: Payment, degraded: list[str]) -> None:
@@ -60,6 +61,9 @@ class Report:
         self.month.stopped += payment.is_stopped
         self.month.degraded += bool(degraded)
         self.month.degraded_by.update(degraded)
+
+        for mark in degraded:
+            self.first_seen.setdefault(mark, f"after {self.last_event}")
 
     def observe(self, cluster: Cluster) -> None:
         """Counts the alerts that have begun since the last look, and notes the peak of memory."""
@@ -74,7 +78,7 @@ class Report:
             if identity not in self.seen_alerts:
                 self.seen_alerts.add(identity)
                 self.month.alerts[alert["name"]] += 1
-                self.first_alerts.setdefault(alert["name"], alert["summary"])
+                self.first_seen.setdefault(alert["name"], f"after {self.last_event}: {alert['summary']}")
 
     def close_month(self, cluster: Cluster, last_day: int) -> None:
         month = self.month
@@ -92,7 +96,7 @@ class Report:
 
     def to_json(self) -> Json:
         months = [vars(month) for month in self.months]
-        return {"months": months, "events": self.events, "first_alerts": self.first_alerts}
+        return {"months": months, "events": self.events, "first_seen": self.first_seen}
 
 
 def format_month(month: Month) -> str:

@@ -87,6 +87,7 @@ class Year:
             for event in events_at(self.day, hour, self.days):
                 event(firm)
                 firm.report.events[event.__name__] += 1
+                firm.report.last_event = f"{event.__name__} on day {self.day}"
             firm.report.observe(self.cluster)
 
         if self.day % 7 == 0 or self.day == self.days:
@@ -98,6 +99,7 @@ class Year:
         """Goes on without payments, until the last chargeback has come and the last record has expired."""
         firm = self.firm
         firm.review_cases()
+        firm.report.last_event = f"the last payment, when the clock steps {QUIET_STEP_DAYS} days at a time"
 
         while (self.day - self.days - 1) * DAY < RETENTION + checks.EXPIRY_SLACK:
             self.advance(QUIET_STEP_DAYS)
@@ -115,4 +117,5 @@ class Year:
 
         if time.monotonic() - self.progress_at > PROGRESS_SECONDS:
             self.progress_at = time.monotonic()
-            print(f"day {self.day}", file=sys.stderr, flush=True)
+            stage = f"of {self.days}" if self.day <= self.days else "without payments"
+            print(f"day {self.day} {stage}", file=sys.stderr, flush=True)
