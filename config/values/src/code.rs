@@ -120,7 +120,7 @@ codes! {
     PeerMessageInvalid = "VD0624", "a message between nodes cannot be read", "Use the same program on all nodes; if they do, report it with the logs of both nodes.";
     ClusterForming = "VD0625", "the node has found no cluster yet", "Start all nodes of cluster.peers with the same cluster.secret, and open their peer addresses.";
     OutOfService = "VD0626", "the node is out of service", "Send the request to another node, and end the cause that the detail names.";
-    StateDamaged = "VD0701", "a file of the state folder is damaged", "Follow the advice in the detail. Otherwise replace the node, or restore it from a backup.";
+    StateDamaged = "VD0701", "a file of the state folder is damaged", "Restore the node from a backup, or replace it, unless the detail gives other advice.";
     StateVersion = "VD0702", "the state folder was written by a newer program", "Start the newer program, or restore a backup that this one has written.";
     StateLocked = "VD0703", "another process uses the state folder", "Stop the other process first.";
     StorageFailed = "VD0704", "the disk refused a write", "Free space where the disk is full, else check its health. Then restart the node where the message says so.";
