@@ -1,0 +1,7 @@
+//! What became of a decision, and how long its label takes to arrive.
+//!
+//! A flow only advises. Reviewers, the customer and the application then let a payment through or
+//! stop it, and a chargeback may follow months later. Every report and training set asks
+//! [`fate::Facts::fate`], so that they all count a payment alike.
+
+pub mod fate;
