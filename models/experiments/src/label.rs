@@ -7,6 +7,7 @@ use serde::Serialize;
 use verdict_config::definition::{
     LabelDefinition, LabelRule, LabelValue, RESOLUTION_OUTCOME, Silence,
 };
+use verdict_labels::fate::{Reports, SilenceMeans};
 
 use crate::event::{OutcomeValue, TextHash};
 
@@ -19,6 +20,18 @@ pub struct Label {
     resolutions: [Rule; 2],
     mature_after_ms: i64,
     silence: Silence,
+    /// The rules whose outcomes prove that a payment went through.
+    #[serde(skip)]
+    proofs: Vec<Rule>,
+    /// The outcomes that say that a payment failed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    stops: Vec<Stop>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+struct Stop {
+    name: TextHash,
+    values: Vec<OutcomeValue>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -26,6 +39,17 @@ struct Rule {
     name: TextHash,
     values: Vec<OutcomeValue>,
     means: LabelValue,
+}
+
+impl Rule {
+    fn matches(&self, name: TextHash, value: OutcomeValue) -> bool {
+        self.name == name && is_among(value, &self.values)
+    }
+}
+
+/// An empty list stands for every value except false and 0.
+fn is_among(value: OutcomeValue, values: &[OutcomeValue]) -> bool {
+    if values.is_empty() { value != OutcomeValue::Number(0.0) } else { values.contains(&value) }
 }
 
 /// The label of one decision at one time.
@@ -49,17 +73,89 @@ impl Label {
             values: rule.values.iter().filter_map(OutcomeValue::from_json).collect(),
             means: rule.means,
         };
+        let proofs = definition.outcomes.iter().filter(|rule| rule.proves_passage());
+        let stops = definition.stops.iter().map(|stop| Stop {
+            name: TextHash::new(&stop.outcome),
+            values: stop.values.iter().filter_map(OutcomeValue::from_json).collect(),
+        });
+
+        Self {
+            rules: definition.outcomes.iter().map(compile).collect(),
+            mature_after_ms: definition.mature_after.0,
+            silence: definition.silence,
+            proofs: proofs.map(compile).collect(),
+            stops: stops.collect(),
+            ..Self::of_resolutions()
+        }
+    }
+
+    /// Returns the stand-in for a flow without a label. It reads only the resolutions of cases.
+    #[must_use]
+    pub fn of_resolutions() -> Self {
         let resolution = |(value, means)| Rule {
             name: TextHash::new(RESOLUTION_OUTCOME),
             values: vec![OutcomeValue::Number(value)],
             means,
         };
         Self {
-            rules: definition.outcomes.iter().map(compile).collect(),
+            rules: Vec::new(),
             resolutions: [(1.0, LabelValue::Positive), (0.0, LabelValue::Negative)].map(resolution),
-            mature_after_ms: definition.mature_after.0,
-            silence: definition.silence,
+            mature_after_ms: 0,
+            silence: Silence::Unknown,
+            proofs: Vec::new(),
+            stops: Vec::new(),
         }
+    }
+
+    /// Reads the outcomes of a decision for its fate, in any order.
+    ///
+    /// `own` name the decision. `of_unit` name its unit and are not older than the decision. They
+    /// can label it, but do not say whether this payment went through.
+    #[must_use]
+    pub fn reports(
+        &self,
+        own: impl IntoIterator<Item = (TextHash, OutcomeValue)>,
+        of_unit: impl IntoIterator<Item = (TextHash, OutcomeValue)>,
+    ) -> Reports {
+        let mut reports = Reports::default();
+        let mut best = of_unit.into_iter().filter_map(|(name, value)| self.rank(name, value)).min();
+
+        for (name, value) in own {
+            best = best.into_iter().chain(self.rank(name, value)).min();
+            self.read_passage(name, value, &mut reports);
+        }
+
+        reports.label = best.and_then(|rank| self.value_of(Some(rank)));
+        reports
+    }
+
+    fn read_passage(&self, name: TextHash, value: OutcomeValue, reports: &mut Reports) {
+        reports.is_charged_back |= self.proofs.iter().any(|rule| rule.matches(name, value));
+        reports.has_failed |=
+            self.stops.iter().any(|stop| stop.name == name && is_among(value, &stop.values));
+
+        if let Some(rule) = self.resolutions.iter().find(|rule| rule.matches(name, value))
+            && reports.resolution != Some(LabelValue::Positive)
+        {
+            reports.resolution = Some(rule.means);
+        }
+    }
+
+    /// Returns what a missing label means. `is_complete` is false if an outcome of the decision or
+    /// of its unit may be erased or unreadable.
+    #[must_use]
+    pub const fn silence_means(&self, is_mature: bool, is_complete: bool) -> SilenceMeans {
+        match self.silence {
+            Silence::Negative if is_complete && is_mature => SilenceMeans::Good,
+            Silence::Negative if is_complete => SilenceMeans::TooEarly,
+            Silence::Negative | Silence::Unknown => SilenceMeans::Nothing,
+        }
+    }
+
+    /// Returns whether an outcome by itself makes the label positive.
+    #[must_use]
+    pub fn is_positive(&self, name: TextHash, value: OutcomeValue) -> bool {
+        self.value_of(self.rank(name, value)) == Some(LabelValue::Positive)
     }
 
     fn all_rules(&self) -> impl Iterator<Item = &Rule> {
@@ -94,15 +190,13 @@ impl Label {
     #[must_use]
     pub fn reads(&self, name: TextHash) -> bool {
         self.all_rules().any(|rule| rule.name == name)
+            || self.stops.iter().any(|stop| stop.name == name)
     }
 
     /// Returns the position of the first rule that an outcome matches.
     #[must_use]
     pub fn rank(&self, name: TextHash, value: OutcomeValue) -> Option<usize> {
-        self.all_rules().position(|rule| {
-            let matches_any = rule.values.is_empty() && value != OutcomeValue::Number(0.0);
-            rule.name == name && (matches_any || rule.values.contains(&value))
-        })
+        self.all_rules().position(|rule| rule.matches(name, value))
     }
 
     /// Returns each value that a label takes, with the position of the outcome that first brings it.
@@ -126,5 +220,43 @@ impl Label {
     pub fn value_of(&self, rank: Option<usize>) -> Option<LabelValue> {
         let silence = (self.silence == Silence::Negative).then_some(LabelValue::Negative);
         rank.and_then(|rank| self.all_rules().nth(rank)).map(|rule| rule.means).or(silence)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_payments_own_outcomes_say_whether_it_went_through() {
+        let definition = json!({
+            "label": "fraud", "mature_after": "90d",
+            "outcomes": [
+                {"outcome": "chargeback", "means": "positive"},
+                {"outcome": "recall", "means": "positive", "went_through": true},
+                {"outcome": "analyst", "means": "positive"},
+            ],
+            "stops": [{"outcome": "three_ds", "values": [0]}],
+        });
+        let label = Label::new(&serde_json::from_value(definition).unwrap());
+        let outcome = |name: &str, value| [(TextHash::new(name), OutcomeValue::Number(value))];
+
+        let silent = Reports::default();
+        let fraud = Reports { label: Some(LabelValue::Positive), ..silent };
+        for (name, value, expected) in [
+            ("chargeback", 9.0, Reports { is_charged_back: true, ..fraud }),
+            ("chargeback", 0.0, silent),
+            ("recall", 1.0, Reports { is_charged_back: true, ..fraud }),
+            ("analyst", 1.0, fraud),
+            ("three_ds", 0.0, Reports { has_failed: true, ..silent }),
+            ("three_ds", 1.0, silent),
+            (RESOLUTION_OUTCOME, 1.0, Reports { resolution: fraud.label, ..fraud }),
+        ] {
+            assert_eq!(label.reports(outcome(name, value), []), expected, "{name}");
+            let of_unit = Reports { label: expected.label, ..silent };
+            assert_eq!(label.reports([], outcome(name, value)), of_unit, "{name}");
+        }
     }
 }

@@ -4,4 +4,10 @@
 //! stop it, and a chargeback may follow months later. Every report and training set asks
 //! [`fate::Facts::fate`], so that they all count a payment alike.
 
+pub mod delays;
+pub mod enforcement;
+pub mod estimate;
 pub mod fate;
+
+#[cfg(test)]
+mod tests;

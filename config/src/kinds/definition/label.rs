@@ -11,10 +11,12 @@ use crate::{Date, Faults};
 /// The `metric` of the outcome that a resolved case adds: true or false. Every label reads it after
 /// its own outcomes. No plain name has a colon.
 pub const RESOLUTION_OUTCOME: &str = "verdict:resolution";
-/// The most outcomes that decide one label.
 /// The `metric` of the outcome with the class that a reviewer gave.
 pub const CODE_OUTCOME: &str = "verdict:code";
+/// The most outcomes that decide one label.
 const RULES_MAX: usize = 32;
+/// Parts of the names of outcomes that only a completed payment can get.
+const CHARGEBACK_WORDS: [&str; 3] = ["chargeback", "chargedback", "dispute"];
 
 /// A label; the file is `labels/NAME.yaml`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -41,12 +43,17 @@ pub struct LabelDefinition {
     /// The label of a mature decision without any of the outcomes.
     #[serde(default)]
     pub silence: Silence,
+    /// The outcomes that say that a payment failed after its decision, such as at 3-D Secure.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stops: Vec<LabelStop>,
 }
 
 impl LabelDefinition {
-    /// Returns the names of the outcomes that decide the label.
+    /// Returns the names of the outcomes that the label reads.
     pub fn outcome_names(&self) -> impl Iterator<Item = &str> {
-        self.outcomes.iter().map(|rule| rule.outcome.as_str()).chain([RESOLUTION_OUTCOME])
+        let deciding = self.outcomes.iter().map(|rule| rule.outcome.as_str());
+        let stopping = self.stops.iter().map(|stop| stop.outcome.as_str());
+        deciding.chain(stopping).chain([RESOLUTION_OUTCOME])
     }
 }
 
@@ -89,6 +96,12 @@ impl Kind for LabelDefinition {
             let is_hidden = earlier.any(|earlier| earlier.hides(rule));
             check.require(!is_hidden, &path, "an earlier entry matches first: remove or move one");
         }
+
+        check.limit("stops", self.stops.len(), RULES_MAX);
+        for (position, stop) in self.stops.iter().enumerate().take(RULES_MAX) {
+            check.require_name(&format!("stops[{position}].outcome"), Some(&stop.outcome));
+            check.require_outcome_values(&format!("stops[{position}].values"), &stop.values);
+        }
         check.finish()
     }
 }
@@ -104,9 +117,32 @@ pub struct LabelRule {
     pub values: Vec<Json>,
     /// The label.
     pub means: LabelValue,
+    /// Whether the outcome proves that the payment went through. If absent, it does for a positive
+    /// outcome with `chargeback` or `dispute` in its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub went_through: Option<bool>,
+}
+
+/// An outcome that says that a payment failed.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LabelStop {
+    /// The `metric` of reported outcomes.
+    pub outcome: String,
+    /// The values that match. If empty, every value except false and 0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub values: Vec<Json>,
 }
 
 impl LabelRule {
+    /// Returns whether a matching outcome proves that its payment went through.
+    #[must_use]
+    pub fn proves_passage(&self) -> bool {
+        let name = self.outcome.to_ascii_lowercase().replace(['_', '-'], "");
+        let is_chargeback = CHARGEBACK_WORDS.iter().any(|word| name.contains(word));
+        self.went_through.unwrap_or(is_chargeback && self.means == LabelValue::Positive)
+    }
+
     /// Returns whether this entry matches every outcome that another one matches.
     fn hides(&self, other: &Self) -> bool {
         let is_true = |value: &Json| *value != false && value.as_f64() != Some(0.0);
