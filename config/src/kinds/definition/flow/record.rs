@@ -1,10 +1,14 @@
 //! The key `record` of a flow: how its records are written and kept.
 
+use std::collections::BTreeMap;
+
 use serde::de::value::{MapAccessDeserializer, StrDeserializer};
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::FlowDefinition;
+use super::currencies::is_currency_code;
+use crate::cell::NumberUnit;
 use crate::fault::BoundedFaults;
 use crate::{Code, Fault, Field, FieldType};
 
@@ -27,7 +31,7 @@ pub enum RecordMode {
 }
 
 /// How records are written and kept.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecordOptions {
     /// Whether the record is synced to the disk before (`durable`) or after the response (`async`).
@@ -39,16 +43,23 @@ pub struct RecordOptions {
     /// Days after a decision in which the law requires its record, so that an erasure is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub legal_days: Option<u32>,
-    /// The numeric field that counts sum as money; the field `amount` if absent. It must not be sensitive.
+    /// The numeric field that counts sum as money. It must not be sensitive. If absent, it is the
+    /// field `amount`, or else the first with `unit: money`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<String>,
     /// The currency of that money, such as `EUR`, or the field that has it; the field `currency` if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub currency: Option<String>,
+    /// The currency into which reports convert money, such as `EUR`. Without it they keep currencies apart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reporting_currency: Option<String>,
+    /// The value of one unit of each other currency in the reporting currency, such as `USD: 0.92`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub rates: BTreeMap<String, f64>,
 }
 
 /// The key `record` of a flow: the mode alone, or a map with it.
-#[derive(Debug, Clone, PartialEq, Eq, Default, schemars::JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Default, schemars::JsonSchema)]
 pub struct RecordDefinition(#[schemars(with = "Written")] pub RecordOptions);
 
 #[derive(Serialize, schemars::JsonSchema)]
@@ -69,7 +80,9 @@ impl Serialize for RecordDefinition {
                 legal_days: None,
                 amount: None,
                 currency: None,
-            } => Written::Mode(*mode),
+                reporting_currency: None,
+                rates,
+            } if rates.is_empty() => Written::Mode(*mode),
             options => Written::Options(options.clone()),
         }
         .serialize(serializer)
@@ -109,7 +122,16 @@ impl FlowDefinition {
     #[must_use]
     pub fn amount_field(&self) -> Option<&str> {
         let name = self.record.0.amount.as_deref().unwrap_or("amount");
-        self.fields.get(name).is_some_and(is_money).then_some(name)
+        if self.fields.get(name).is_some_and(is_money) {
+            return Some(name);
+        }
+        if self.record.0.amount.is_some() {
+            return None;
+        }
+
+        let mut numbers = self.fields.iter().filter(|(_, field)| is_money(field));
+        let marked = numbers.find(|(_, field)| field.unit == Some(NumberUnit::Money));
+        marked.map(|(name, _)| name.as_str())
     }
 
     /// Returns the fields by which searches find records.
@@ -118,15 +140,15 @@ impl FlowDefinition {
     }
 
     pub(super) fn add_record_faults(&self, faults: &mut BoundedFaults) {
+        self.add_rate_faults(faults);
+
         let mut fault = |path: &str, message: String| {
             faults.push(Fault::new(Code::InvalidValue, path, message));
         };
         let RecordOptions { keep_days, legal_days, amount, currency, .. } = &self.record.0;
-        let is_code =
-            |text: &str| text.len() == 3 && text.bytes().all(|it| it.is_ascii_uppercase());
         let is_open_field =
             |name: &str| self.fields.get(name).is_some_and(|field| !field.sensitive);
-        if currency.as_ref().is_some_and(|it| !is_code(it) && !is_open_field(it)) {
+        if currency.as_ref().is_some_and(|it| !is_currency_code(it) && !is_open_field(it)) {
             fault(
                 "record.currency",
                 "write a code such as EUR, or a field that is not sensitive".to_owned(),

@@ -1,0 +1,174 @@
+//! The currencies of a flow's money, and their conversion for reports.
+//!
+//! Records keep the amounts of their requests. So a new table of rates also applies to the past.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value as Json;
+
+use super::FlowDefinition;
+use crate::fault::BoundedFaults;
+use crate::{Code, Fault};
+
+/// A longer text is no currency. It leaves room for names such as `AUSTRALIAN DOLLAR`.
+const CODE_BYTES_MAX: usize = 24;
+const RATES_MAX: usize = 512;
+/// Keeps every converted sum finite.
+const RATE_MAX: f64 = 1e12;
+
+/// An amount in the currency in which reports show it.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Money<'a> {
+    /// The amount.
+    pub amount: f64,
+    /// Its currency. It is empty if unknown.
+    pub currency: &'a str,
+    /// Whether the flow has a reporting currency, and no rate for this one.
+    pub lacks_rate: bool,
+}
+
+/// Where a flow's payments have their currency, and how reports convert it.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Currencies {
+    /// The field with the currency of each payment.
+    pub field: Option<String>,
+    /// The currency of reports.
+    pub reporting: Option<String>,
+    /// The currency of all payments, if no field has it.
+    fixed: Option<String>,
+    rates: BTreeMap<String, f64>,
+}
+
+impl Currencies {
+    /// Returns the currency of a payment. `code` is the [`currency_code`] of its field, or empty.
+    #[must_use]
+    pub fn original<'a>(&'a self, code: &'a str) -> &'a str {
+        self.fixed.as_deref().unwrap_or(code)
+    }
+
+    /// Converts an amount into the reporting currency. Without a rate it stays in its own.
+    #[must_use]
+    pub fn convert<'a>(&'a self, amount: f64, code: &'a str) -> Money<'a> {
+        let currency = self.original(code);
+        let Some(reporting) = self.reporting.as_deref().filter(|target| *target != currency) else {
+            return Money { amount, currency, lacks_rate: false };
+        };
+
+        match self.rates.get(currency) {
+            Some(rate) => Money { amount: amount * rate, currency: reporting, lacks_rate: false },
+            None => Money { amount, currency, lacks_rate: true },
+        }
+    }
+}
+
+/// Returns the currency in a field's value, in capitals. It is empty if the value names none.
+#[must_use]
+pub fn currency_code(value: &Json) -> String {
+    let code = match value {
+        Json::String(text) => text.trim().to_ascii_uppercase(),
+        Json::Number(number) => number.as_f64().unwrap_or_default().to_string(),
+        _ => String::new(),
+    };
+
+    let is_code = code.len() <= CODE_BYTES_MAX && !code.contains(char::is_control);
+    if is_code { code } else { String::new() }
+}
+
+pub(super) fn is_currency_code(text: &str) -> bool {
+    text.len() == 3 && text.bytes().all(|letter| letter.is_ascii_uppercase())
+}
+
+impl FlowDefinition {
+    /// Returns the field with the currency of the flow's money, if there is one.
+    #[must_use]
+    pub fn currency_field(&self) -> Option<&str> {
+        let name = self.record.0.currency.as_deref().unwrap_or("currency");
+        self.fields.get(name).is_some_and(|field| !field.sensitive).then_some(name)
+    }
+
+    /// Returns the conversion of the flow's money for reports.
+    #[must_use]
+    pub fn currencies(&self) -> Currencies {
+        let record = &self.record.0;
+        let field = self.currency_field();
+        let stated = record.currency.as_ref().or(record.reporting_currency.as_ref());
+
+        Currencies {
+            field: field.map(str::to_owned),
+            reporting: record.reporting_currency.clone(),
+            fixed: stated.filter(|_| field.is_none()).cloned(),
+            rates: record.rates.clone(),
+        }
+    }
+
+    pub(super) fn add_rate_faults(&self, faults: &mut BoundedFaults) {
+        let mut require = |holds: bool, path: &str, message: &str| {
+            if !holds {
+                faults.push(Fault::new(Code::InvalidValue, path, message.to_owned()));
+            }
+        };
+        let record = &self.record.0;
+        let reporting = record.reporting_currency.as_deref();
+
+        let is_named = reporting.map_or(record.rates.is_empty(), is_currency_code);
+        let message = "write the code of the currency that reports use, such as EUR";
+        require(is_named, "record.reporting_currency", message);
+
+        let has_source = record.currency.is_some() || self.currency_field().is_some();
+        let message = "rates need the currency of each payment: name its field";
+        require(has_source || record.rates.is_empty(), "record.currency", message);
+
+        let message = format!("list at most {RATES_MAX} rates");
+        require(record.rates.len() <= RATES_MAX, "record.rates", &message);
+
+        for (code, &rate) in record.rates.iter().take(RATES_MAX) {
+            let path = format!("record.rates.{code}");
+            let is_code = !code.is_empty() && currency_code(&code.as_str().into()) == *code;
+            require(is_code, &path, "write the currency in capitals, such as USD");
+
+            let message = "write a rate above 0 and up to 1e12, such as 0.92";
+            require(rate > 0.0 && rate <= RATE_MAX, &path, message);
+
+            let message = "the reporting currency has the rate 1: remove this entry";
+            require(reporting != Some(code.as_str()) || rate == 1.0, &path, message);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn flow(record: Json) -> FlowDefinition {
+        let fields =
+            json!({"total": {"type": "decimal", "unit": "money"}, "currency": {"type": "symbol"}});
+        serde_json::from_value(json!({"flow": "shop", "fields": fields, "record": record})).unwrap()
+    }
+
+    #[test]
+    fn money_without_a_rate_keeps_its_currency() {
+        let flow = flow(json!({"reporting_currency": "EUR", "rates": {"USD": 0.5}}));
+        assert_eq!(flow.amount_field(), Some("total"));
+
+        for (value, amount, currency, lacks_rate) in [
+            (json!(" usd"), 5.0, "EUR", false),
+            (json!("EUR"), 10.0, "EUR", false),
+            (json!(392), 10.0, "392", true),
+            (Json::Null, 10.0, "", true),
+        ] {
+            let expected = Money { amount, currency, lacks_rate };
+            assert_eq!(flow.currencies().convert(10.0, &currency_code(&value)), expected);
+        }
+    }
+
+    #[test]
+    fn a_stated_currency_goes_before_the_field() {
+        assert_eq!(flow(json!({})).currencies().convert(1.0, "JPY").currency, "JPY");
+        assert_eq!(
+            flow(json!({"currency": "CHF"})).currencies().convert(1.0, "JPY").currency,
+            "CHF"
+        );
+    }
+}
