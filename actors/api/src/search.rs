@@ -6,7 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{LabelValue, Outcome};
+use verdict_labels::fate::{Passage, Truth};
 
+use crate::fates::{Fates, LossEstimate, Payments, PaymentsByTruth};
 use crate::route::{Area, Role, Route};
 use crate::typed::Typed;
 
@@ -124,6 +126,14 @@ pub struct DecisionFilter {
     pub label: Option<FoundLabel>,
     /// Only this revision of the catalogue.
     pub revision: Option<u64>,
+    /// Only payments that went through, were stopped, or are in review.
+    pub passage: Option<Passage>,
+    /// Only payments that are fraud, good, undisputed so far, or unknowable.
+    pub truth: Option<Truth>,
+    /// Only decisions for which a flow in shadow mode would have given this outcome.
+    pub shadow_outcome: Option<Outcome>,
+    /// Only decisions from an imported history, or only the others.
+    pub imported: Option<bool>,
     /// Values of indexed fields, by [`FIELD_PREFIX`] and their names.
     #[serde(flatten)]
     #[schemars(skip)]
@@ -184,6 +194,8 @@ pub struct CountParameters {
     pub interval: Option<String>,
     /// Whether the response also has the counts of each rule.
     pub by_rule: Option<bool>,
+    /// Whether the response estimates the period's final losses. It needs `flow`.
+    pub estimate: Option<bool>,
 }
 
 /// A number of decisions with their money.
@@ -191,7 +203,7 @@ pub struct CountParameters {
 pub struct DecisionTally {
     /// The decisions.
     pub count: u64,
-    /// The sum of the field that each flow names in `record.amount`.
+    /// The sum of the field that each flow names in `record.amount`, whatever its currency.
     pub amount: f64,
 }
 
@@ -229,6 +241,12 @@ pub struct CountedInterval {
     /// The decisions.
     #[serde(flatten)]
     pub counted: Counted,
+    /// The known fraud that went through, if there is any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost: Option<Payments>,
+    /// The known fraud that was stopped, if there is any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fraud_stopped: Option<Payments>,
 }
 
 /// The counts of a search.
@@ -243,6 +261,24 @@ pub struct DecisionCounts {
     /// The decisions in which each rule matched, by label; only with `by_rule`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules: Option<BTreeMap<String, BTreeMap<String, DecisionTally>>>,
+    /// What became of the period's decisions. If it is absent, a note says why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fates: Option<Fates>,
+    /// The decisions in which each rule matched, by whether they were fraud; only with `by_rule`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule_fates: Option<BTreeMap<String, PaymentsByTruth>>,
+    /// The currencies of the money in `fates`, the most frequent first.
+    #[serde(default)]
+    pub currencies: Vec<String>,
+    /// The period's final losses; only with `estimate`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub estimate: Option<LossEstimate>,
+    /// What a reader of the figures must know.
+    #[serde(default)]
+    pub notes: Vec<String>,
+    /// A warning if the fields `amount` add up different currencies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub amount_warning: Option<String>,
     /// What the search did not cover.
     #[serde(flatten)]
     pub coverage: SearchCoverage,

@@ -16,6 +16,8 @@ const UNLISTED: u16 = u16::MAX;
 const REASONS_MAX: usize = 256;
 /// Maximum rules and models of a record that are searchable. A response lists fewer.
 const TAGS_MAX: usize = 4_096;
+/// Clients choose the currencies. From this number on, the names are left to flows, reasons and rules.
+const CURRENCY_NUMBER_MAX: u16 = UNLISTED / 2;
 /// The first tag of a record whose unit is erased.
 pub const ERASED_TAG: &str = "\0erased";
 
@@ -59,6 +61,9 @@ pub enum Tag {
     Rule,
     Model,
     Revision,
+    Currency,
+    ShadowOutcome,
+    Imported,
 }
 
 impl Tag {
@@ -68,6 +73,12 @@ impl Tag {
 
     pub fn value(self, name: &str) -> Option<&str> {
         name.strip_prefix('\0')?.strip_prefix(char::from(b'0' + self as u8))
+    }
+
+    /// Returns whether every count reads a tag, so that even a coarse summary must keep it.
+    pub fn is_counted(name: &str) -> bool {
+        let counted = [Self::Currency, Self::ShadowOutcome, Self::Imported];
+        name == ERASED_TAG || counted.iter().any(|tag| tag.value(name).is_some())
     }
 
     pub fn is_tag(name: &str) -> bool {
@@ -177,15 +188,18 @@ impl Columns {
         facts: impl IntoIterator<Item = (u32, Facts)>,
         marks: &mut Marks<'_>,
     ) {
-        for (offset, Facts { tags, terms, score, amount, .. }) in facts {
+        for (offset, Facts { mut tags, terms, score, amount, .. }) in facts {
             let found = match self.rows.last() {
                 Some(last) if last.offset == offset => Ok(self.rows.len() - 1),
                 _ => self.rows.binary_search_by_key(&offset, |row| row.offset),
             };
             let Ok(at) = found else { continue };
             let mut row = Row { score, amount, ..self.rows[at] };
-            // Only an erasure adds a tag, so a row gets them twice at most.
-            if usize::from(row.tags) < tags.len().min(TAGS_MAX) {
+            if self.is_erased(&row) && tags.first().is_none_or(|tag| tag != ERASED_TAG) {
+                tags.insert(0, ERASED_TAG.to_owned());
+            }
+            // Only an erasure or another currency field changes the tags, so few runs become unused.
+            if self.lacks_tags(&row, &tags) {
                 let start = row.reasons_start as usize;
                 row.tags = 0;
                 row.reasons_start = u32::try_from(self.reasons.len()).unwrap_or(u32::MAX);
@@ -202,6 +216,12 @@ impl Columns {
         }
     }
 
+    fn lacks_tags(&self, row: &Row, tags: &[String]) -> bool {
+        let mut known = self.names_of(row).iter().skip(usize::from(row.reasons));
+        let mut next_name = || self.names.get(usize::from(*known.next()?));
+        tags.iter().take(TAGS_MAX).any(|tag| next_name() != Some(tag))
+    }
+
     pub fn forget_facts(&mut self) {
         self.rows.iter_mut().for_each(|row| row.mark = 0);
         self.terms.retain(|(term, _)| TermKind::Request.is_of(*term));
@@ -212,6 +232,9 @@ impl Columns {
             return *number;
         }
         let number = u16::try_from(self.names.len()).unwrap_or(UNLISTED);
+        if number >= CURRENCY_NUMBER_MAX && Tag::Currency.value(name).is_some() {
+            return UNLISTED;
+        }
         if number < UNLISTED {
             self.names.push(name.to_owned());
             numbers.0.insert(name.to_owned(), number);

@@ -9,6 +9,7 @@ use memchr::memmem::Finder;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Json};
+use verdict_config::definition::currency_code;
 use verdict_consensus::ContentHash;
 use verdict_decisions::{DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
@@ -83,6 +84,9 @@ impl JournalCore {
         if is_erased || stored.sensitive == Sensitive::Erased {
             facts.tags.push(ERASED_TAG.to_owned());
         }
+        let shadow_outcome = open.shadow_outcome();
+        facts.tags.extend(shadow_outcome.map(|outcome| Tag::ShadowOutcome.name(outcome.as_str())));
+        facts.tags.extend(stored.imported_at.map(|_| Tag::Imported.name("")));
         let rules: Option<Rules> = read_part(&open.answer, &RULES);
         let hits = rules.iter().flat_map(|rules| &rules.hits);
         facts.tags.extend(hits.map(|rule| Tag::Rule.name(rule)));
@@ -97,6 +101,10 @@ impl JournalCore {
         let amount = flow.amount.as_ref().and_then(|field| input.get(field));
         let amount = amount.and_then(|it| it.as_f64().or_else(|| it.as_str()?.parse().ok()));
         facts.amount = amount.map_or(0, |amount| (amount * AMOUNT_SCALE).round() as i64);
+        if let Some(field) = policy.currency_fields.get(&stored.flow) {
+            let code = input.get(field).map(currency_code).unwrap_or_default();
+            facts.tags.push(Tag::Currency.name(&code));
+        }
         let hidden = sensitive.as_ref().filter(|_| !is_erased && !flow.indexed.is_empty());
         let hidden = hidden.map(|part| parse(&part.input)).unwrap_or_default();
         for (values, kind) in [(&input, TermKind::Open), (&hidden, TermKind::Sensitive)] {

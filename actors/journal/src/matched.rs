@@ -34,6 +34,17 @@ pub struct Match<'a> {
     pub names: &'a [String],
 }
 
+/// The tags of a decision that every count reads.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Traits<'a> {
+    /// The code in its flow's currency field, or empty.
+    pub currency: &'a str,
+    /// The outcome that the flow did not enforce.
+    pub shadow_outcome: Option<Outcome>,
+    /// Whether it is from an imported history.
+    pub is_imported: bool,
+}
+
 impl<'a> Match<'a> {
     pub(super) fn of(columns: &'a Columns, row: &Row, units: &UnitsByOffset) -> Self {
         Self {
@@ -47,6 +58,25 @@ impl<'a> Match<'a> {
             numbers: columns.names_of(row),
             names: &columns.names,
         }
+    }
+
+    /// Returns the facts that counts keep apart.
+    #[must_use]
+    pub fn traits(&self) -> Traits<'a> {
+        let names = self.names;
+        let mut traits = Traits::default();
+
+        for name in self.numbers.iter().filter_map(|number| names.get(usize::from(*number))) {
+            if let Some(code) = Tag::Currency.value(name) {
+                traits.currency = code;
+            } else if let Some(word) = Tag::ShadowOutcome.value(name) {
+                let mut outcomes = Outcome::ALL.iter().copied();
+                traits.shadow_outcome = outcomes.find(|outcome| outcome.as_str() == word);
+            } else if Tag::Imported.value(name).is_some() {
+                traits.is_imported = true;
+            }
+        }
+        traits
     }
 
     /// Returns the ids of the rules that matched.

@@ -34,6 +34,9 @@ pub struct Policy {
     pub flows: BTreeMap<String, FlowPolicy>,
     /// The units whose records must not expire.
     pub holds: BTreeSet<UnitId>,
+    /// The field with the currency, for each served flow that has one. The released file lacks it.
+    #[serde(skip)]
+    pub currency_fields: BTreeMap<String, String>,
     /// The cluster's key of units.
     #[serde(skip)]
     pub unit_key: Option<[u8; 16]>,
@@ -75,7 +78,10 @@ impl Policy {
     /// Returns a number that changes with what the index must have of a flow's records. It is never 0.
     pub(super) fn mark(&self, flow: &str) -> u32 {
         let wanted = self.flows.get(flow).map(|flow| (&flow.indexed, &flow.amount));
-        content_hash(format!("{wanted:?} {}", self.unit_key.is_some()).as_bytes()) as u32 | 1
+        // A flow without a currency field keeps the mark that earlier releases gave it.
+        let currency = self.currency_fields.get(flow).map_or("", String::as_str);
+        let text = format!("{wanted:?} {}{currency}", self.unit_key.is_some());
+        content_hash(text.as_bytes()) as u32 | 1
     }
 
     pub(super) fn holds_mark(&self) -> u64 {

@@ -54,6 +54,9 @@ pub struct SearchQuery {
     /// travel beside the query.
     #[serde(skip)]
     pub amounts: Option<[i64; 2]>,
+    /// Whether the caller reads the [`crate::Traits`] of each match.
+    #[serde(skip)]
+    pub reads_traits: bool,
 }
 
 impl SearchQuery {

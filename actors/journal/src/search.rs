@@ -59,6 +59,7 @@ impl<'a> Filter<'a> {
         let units: HashMap<_, _> = units.iter().map(|it| (core.unit_term(*it), *it)).collect();
         let needs_facts = !terms.is_empty()
             || !units.is_empty()
+            || query.reads_traits
             || query.rule.is_some()
             || query.model.is_some()
             || query.revision.is_some()
@@ -101,12 +102,13 @@ impl<'a> Filter<'a> {
     pub fn segments(&self) -> Vec<Arc<Segment>> {
         let mut segments = self.core.newest_first();
         segments.retain(|segment| {
-            let span = segment.span();
+            let span = segment.span().of_records();
             span.at_min <= span.at_max
                 && self.query.since.is_none_or(|since| span.at_max >= since.0)
                 && self.query.until.is_none_or(|until| span.at_min < until.0)
         });
-        segments.sort_by_cached_key(|segment| std::cmp::Reverse(segment.span().at_max));
+        segments
+            .sort_by_cached_key(|segment| std::cmp::Reverse(segment.span().of_records().at_max));
         segments
     }
 
@@ -309,7 +311,7 @@ impl JournalCore {
         // One hit more than wanted shows that there is a next page.
         let (mut hits, mut next, mut work) = (BTreeMap::<Rank, _>::new(), None, 0);
         for segment in filter.segments() {
-            let span = segment.span();
+            let span = segment.span().of_records();
             if !is_before(Rank::first_at(span.at_min)) {
                 continue;
             }

@@ -65,6 +65,7 @@ pub const TABLES: Tables<Records> = Tables {
         row::<outcomes::IdRequest>(),
         row::<outcomes::OutcomeRequest>(),
         row::<protection::ProtectionRequest>(),
+        row::<search::FateRequest>(),
         row::<search::SearchRequest>(),
         row::<streams::CursorRequest>(),
         row::<streams::StreamRequest>(),

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use verdict_actors::backtests::Grant;
 use verdict_actors::journals::JOURNALS_SINCE;
-use verdict_actors::search::{Counts, Lines, Reader, Search, View};
+use verdict_actors::search::{Counts, FateCounts, FateFilter, Lines, Reader, Search, View};
 use verdict_actors::{Handle, RuntimeError};
 use verdict_api::SearchScope;
 use verdict_cluster::journals::{Source, Sources, sources};
@@ -20,6 +20,7 @@ use verdict_cluster::reading::open_journal;
 use verdict_cluster::topic::{Senders, Topic};
 use verdict_cluster::{ClusterError, Feature};
 use verdict_config::Code;
+use verdict_consensus::{FATES_SINCE, Log};
 use verdict_journal::Rank;
 
 use crate::Records;
@@ -234,7 +235,7 @@ impl<'a> Searcher<'a> {
         if let Some(cluster) = self.cluster.filter(|own| own.node_id() != source.member) {
             let question = question.within(search.query.amounts);
             let request = SearchRequest { sealed: self.sealed.clone()?, search, question };
-            return cluster.request_at(source, &request).await;
+            return ask_member(cluster, source, request).await;
         }
         let runtime =
             open_journal(self.cluster.map(Feature::cluster), self.runtime, source.journal).await?;
@@ -251,6 +252,23 @@ impl<'a> Searcher<'a> {
         self.gaps.missing.insert(source.owner);
         Ok(())
     }
+}
+
+/// An older member cannot apply a filter by fate. It fails, and so counts as missing.
+async fn ask_member(
+    cluster: &Records,
+    source: Source,
+    request: SearchRequest,
+) -> Result<SearchResponse, ClusterError> {
+    let filter = request.search.fate;
+    if filter == FateFilter::default() && cluster.log().command_version() < FATES_SINCE {
+        return cluster.request_at(source, &request).await;
+    }
+
+    let (mut response, fates) =
+        cluster.request_at(source, &FateRequest { request, filter }).await?;
+    response.counts.fates = fates;
+    Ok(response)
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -338,5 +356,33 @@ impl Topic for SearchRequest {
             runtime.regions().check_flow_receiver(flow, from)?;
         }
         self.question.answer(runtime, self.search, grant, cluster.foreign_region(from)).await
+    }
+}
+
+/// The second version of the topic. It adds the filters and the counts by fate.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct FateRequest {
+    request: SearchRequest,
+    filter: FateFilter,
+}
+
+impl Topic for FateRequest {
+    type Feature = Records;
+    const NAME: &'static str = SearchRequest::NAME;
+    const VERSION: u16 = 2;
+    const SINCE: u16 = FATES_SINCE;
+    const FOR_ANY_JOURNAL: bool = true;
+    type Response = (SearchResponse, FateCounts);
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(mut self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        self.request.search.fate = self.filter;
+        let mut response = self.request.handle(incoming).await?;
+
+        let fates = std::mem::take(&mut response.counts.fates);
+        Ok((response, fates))
     }
 }

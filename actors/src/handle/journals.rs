@@ -39,8 +39,14 @@ pub(crate) fn policy_of(core: &RuntimeCore) -> Policy {
     });
     let monitored = state.flows.iter().filter(|it| it.1.flow.definition().monitoring().is_some());
     let monitored = monitored.map(|(name, _)| Policy::flow_hold(name));
+    let currency_fields = state.flows.iter().filter_map(|(name, served)| {
+        let flow = served.flow.definition();
+        let field = flow.amount_field().and(flow.currency_field())?;
+        Some((name.clone(), field.to_owned()))
+    });
     Policy {
         flows: flows.collect(),
+        currency_fields: currency_fields.collect(),
         unit_key: core.log.unit_key(),
         may_compact: core.log.command_version() >= JOURNALS_SINCE,
         has_older_readers: core.log.command_version() < verdict_journal::OUTLINES_SINCE,

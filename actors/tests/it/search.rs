@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
-use verdict_actors::search::{LABELS, Reader, Search, View};
+use verdict_actors::search::{FateFilter, LABELS, Reader, Search, View};
 use verdict_actors::{Handle, NewOutcomeInput};
 use verdict_config::definition::{LabelValue, Outcome};
 use verdict_config::{Code, TimestampMs};
 use verdict_decisions::DecideRequest;
 use verdict_decisions::decision::REDACTED;
 use verdict_journal::{AMOUNT_SCALE, Cursor, FileKind, Policy, SearchQuery};
+use verdict_labels::fate::Passage;
 
 use crate::sets::fixture::{flow, label, pay, publish, report, review, shop};
 use crate::support::{decide, found, request, until};
@@ -204,4 +205,49 @@ async fn compare_with_recount(interval_ms: i64) {
     assert_eq!(ids(handle, good()).await, json!([paid[5], paid[1]]));
     let all = found(handle, Search::default(), true, View::Input).await;
     assert_eq!(all.iter().filter(|hit| hit["label"] == "negative").count(), 2);
+}
+
+/// Returns the money of each currency that is in review, or that went through.
+async fn money_by_currency(handle: &Handle, passage: Passage) -> Json {
+    let fate = FateFilter { passage: Some(passage), ..FateFilter::default() };
+    let mut sums = BTreeMap::<String, f64>::new();
+
+    let mut next = Some(u64::MAX);
+    while let Some(end) = next {
+        let search = Search { fate, ..Search::default() };
+        let counts =
+            handle.records().count(search, Reader::default(), i64::MAX, end).await.unwrap();
+        assert!(counts.has_all_fates());
+
+        for part in counts.fates.parts {
+            let tallies = part.intervals.values().flat_map(|tallies| &tallies.0);
+            let amount: i128 = tallies.map(|(_, tally)| tally.amount).sum();
+            *sums.entry(part.currency).or_default() += amount as f64 / AMOUNT_SCALE;
+        }
+        next = counts.next;
+    }
+    json!(sums)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn currencies_stay_apart_also_in_segments_that_were_compacted_without_them() {
+    let node = shop(1).await;
+    let handle = &node.handle;
+    for (code, amount) in [("eur", 1), (" EUR", 2), ("JPY", 400), ("JPY", 10_000)] {
+        pay(handle, json!({"card": "usd", "shop": code, "amount": amount})).await;
+    }
+    compact(handle).await;
+    assert_eq!(money_by_currency(handle, Passage::WentThrough).await, json!({"": 403.0}));
+
+    for (field, went_through, in_review) in [
+        ("shop", json!({"EUR": 3.0, "JPY": 400.0}), json!({"JPY": 10_000.0})),
+        ("card", json!({"USD": 403.0}), json!({"USD": 10_000.0})),
+    ] {
+        publish(handle, [flow(json!({"record": {"currency": field}}))]).await;
+        assert_eq!(money_by_currency(handle, Passage::WentThrough).await, went_through);
+
+        compact(handle).await;
+        assert_eq!(money_by_currency(handle, Passage::WentThrough).await, went_through);
+        assert_eq!(money_by_currency(handle, Passage::InReview).await, in_review);
+    }
 }

@@ -1,5 +1,6 @@
 //! The command `decisions`: searches and counts over the records of the cluster.
 
+mod fates;
 pub mod filters;
 
 use clap::Args;
@@ -21,7 +22,8 @@ pub const HELP: &str = "It ends with status 3 if the records of a member are mis
 Examples:
   verdict decisions --unit acc-17 --input
   verdict decisions --flow payment --field device_id=dev-4 --score-min 600
-  verdict decisions --flow payment --since 2026-12-01 --counts --interval 1d";
+  verdict decisions --flow payment --since 2026-12-01 --counts --interval 1d
+  verdict decisions --flow payment --since 2026-12-01 --counts --estimate";
 
 /// The most decisions of one request.
 pub(crate) const PAGE_MAX: u64 = 1_000;
@@ -52,6 +54,9 @@ pub struct DecisionsArgs {
     /// The length of an interval of --counts, like 15m or 1h; default: 1d.
     #[arg(long, value_name = "TIME", requires = "counts")]
     interval: Option<String>,
+    /// Estimate the losses of --counts once all chargebacks have arrived.
+    #[arg(long, requires_all = ["counts", "flow"])]
+    estimate: bool,
 }
 
 /// Lists or counts decisions, or runs a command for units.
@@ -65,8 +70,12 @@ pub fn run(arguments: &DecisionsArgs, client: &mut dyn Client, output: &Output) 
     }
     let filter = arguments.filters.to_filter(!arguments.local)?;
     let coverage = if arguments.counts {
-        let parameters =
-            CountParameters { filter, interval: arguments.interval.clone(), by_rule: None };
+        let parameters = CountParameters {
+            filter,
+            interval: arguments.interval.clone(),
+            by_rule: None,
+            estimate: arguments.estimate.then_some(true),
+        };
         let counts = call_route(client, COUNT_DECISIONS.call(&parameters))?.read()?;
         if output.is_json() {
             output.json(&counts)
@@ -117,7 +126,7 @@ pub(crate) fn find(
 pub(crate) fn show(page: &DecisionPage, has_input: bool, output: &Output) {
     let mut head = vec!["decision", "time", "flow", "outcome", "reasons"];
     if has_input {
-        head.extend(["unit", "score", "revision", "label", "input"]);
+        head.extend(["unit", "score", "revision", "label", "input", "fate"]);
     }
     let row = |it: &FoundDecision| {
         let outcome = format!("{}{}", it.outcome.as_str(), if it.test { " (test)" } else { "" });
@@ -127,6 +136,7 @@ pub(crate) fn show(page: &DecisionPage, has_input: bool, output: &Output) {
             row.extend([as_text(&it.unit), as_text(&it.score), as_text(&it.revision)]);
             row.push(as_text(&it.label));
             row.push(it.unreadable.clone().unwrap_or_else(|| as_text(&it.input)));
+            row.push(fates::describe(it));
         }
         row
     };
@@ -164,4 +174,5 @@ fn show_counts(counts: &DecisionCounts, output: &Output) {
         vec![as_text(&it.outcome), as_text(&it.label), count, amount]
     });
     output.table(&["outcome", "label", "decisions", "amount"], groups.collect());
+    fates::show(counts, output);
 }

@@ -16,10 +16,11 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("decisions", "config rules stats"),
     ("drift", "config html stats trees"),
     ("engines", "config kernels stats trees"),
-    ("experiments", "config html stats"),
-    ("history", "config decisions html rules stats windows"),
+    ("experiments", "config html labels stats"),
+    ("history", "config decisions html labels rules stats windows"),
     ("html", ""),
     ("kernels", ""),
+    ("labels", "config"),
     ("learning", "config drift engines stats suites training"),
     ("monitoring", "config drift html stats"),
     ("rollouts", "config stats"),
@@ -35,13 +36,13 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("time", ""),
     (
         "actors",
-        "backoff blobs compiler config consensus decisions disk drift engines experiments \
-         history inference journal monitoring outbound rollouts rules store suites supervision \
+        "backoff blobs compiler config consensus decisions disk drift engines experiments history \
+         inference journal labels monitoring outbound rollouts rules store suites supervision \
          time training windows",
     ),
     ("admin", "api config consensus disk time"),
     ("alerts", "config outbound"),
-    ("api", "config decisions experiments history monitoring rollouts"),
+    ("api", "config decisions experiments history labels monitoring rollouts"),
     ("blobs", "config consensus time"),
     (
         "cluster",
@@ -77,29 +78,33 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ),
     (
         "backtests",
-        "actors compiler config consensus decisions experiments history journal supervision",
+        "actors compiler config consensus decisions experiments history journal labels \
+         supervision",
     ),
-    ("sets", "actors config consensus decisions experiments journal learning rules supervision"),
+    (
+        "sets",
+        "actors config consensus decisions experiments journal labels learning rules supervision",
+    ),
     (
         "cli",
         "actors admin api backoff cluster compiler config consensus decisions disk drift engines \
-         experiments history history-files html monitoring outbound records rollouts rules stats \
-         suites supervision tables training",
+         experiments history history-files html labels monitoring outbound records rollouts rules \
+         stats suites supervision tables training",
     ),
-    ("history-files", "config decisions experiments history rules stats tables trees"),
+    ("history-files", "config decisions experiments history labels rules stats tables trees"),
     ("links", ""),
     ("tables", "values"),
     (
         "node",
         "actors admin api automation backoff blobs cli cluster compiler config consensus \
-         decisions disk engines experiment-runs jobs journal links people records server stats \
+         decisions disk engines experiment-runs history jobs journal links people records server stats \
          store supervision tables",
     ),
     (
         "server",
         "actors admin alerts api automation blobs cluster compiler config consensus decisions \
-         experiment-runs experiments gateway history inference journal monitoring people records \
-         rollouts supervision",
+         experiment-runs experiments gateway history inference journal labels monitoring people \
+         records rollouts supervision",
     ),
     (
         "gateway",

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use verdict_config::time::HOUR_MS;
 
-use crate::columns::{Columns, Row};
+use crate::columns::{Columns, Row, Tag};
 
 /// Groups keep their reasons and tags while they have this many rows on average, or are few.
 const ROWS_OF_A_GROUP_MIN: usize = 16;
@@ -33,7 +33,7 @@ pub struct Total {
 
 #[derive(Serialize, Deserialize)]
 pub struct Groups {
-    /// Whether groups have all reasons and tags. Otherwise they have only the tag of an erasure.
+    /// Whether groups have all reasons and tags. Otherwise they have only the tags that every count reads.
     pub has_names: bool,
     totals: BTreeMap<Key, Total>,
 }
@@ -67,10 +67,11 @@ impl Groups {
         let all = columns.names_of(row);
         let (reasons, names) = if self.has_names {
             (row.reasons, all.to_vec())
-        } else if columns.is_erased(row) {
-            (0, vec![all[usize::from(row.reasons)]])
         } else {
-            (0, Vec::new())
+            let is_counted = |number: &u16| {
+                columns.names.get(usize::from(*number)).is_some_and(|name| Tag::is_counted(name))
+            };
+            (0, all.iter().copied().filter(is_counted).collect())
         };
         let hour = row.at_ms.div_euclid(HOUR_MS);
         Key { hour, flow: row.flow, outcome: row.outcome, test: row.test, reasons, names }

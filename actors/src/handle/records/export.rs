@@ -13,10 +13,11 @@ use verdict_decisions::decision::REDACTED;
 use verdict_decisions::{ColumnSource, CompiledFlow, DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_journal::{Hit, Match, StoredRecord};
+use verdict_labels::fate::Waiver;
 
 use super::recorded_flow::flow_of;
 use super::replay::{double_of, outcomes_of};
-use super::search::labels::Labels;
+use super::search::labels::{Labels, shadow_waiver};
 use crate::aliases::Aliases;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
@@ -27,6 +28,8 @@ pub(super) struct Writer<'a> {
     sees_sensitive: bool,
     /// The deciding flows by their hashes; `None` for one that is gone.
     flows: HashMap<[u8; 32], Option<Arc<CompiledFlow>>>,
+    /// The ids of their windows.
+    window_ids: HashMap<[u8; 32], Vec<String>>,
 }
 
 /// The score in a response.
@@ -53,7 +56,7 @@ fn members(object: &[u8]) -> &[u8] {
 
 impl<'a> Writer<'a> {
     pub fn new(core: &'a RuntimeCore, sees_sensitive: bool) -> Self {
-        Self { core, sees_sensitive, flows: HashMap::new() }
+        Self { core, sees_sensitive, flows: HashMap::new(), window_ids: HashMap::new() }
     }
 
     fn read(&self, hit: &Hit) -> Result<(StoredRecord, DecisionRecord), RuntimeError> {
@@ -99,7 +102,14 @@ impl<'a> Writer<'a> {
             names: &[],
         };
         labels.load(self.core, &found)?;
-        summary["label"] = labels.of(&found).map_or_else(|| json!("unknown"), |it| json!(it));
+
+        let shadow_outcome = record.open.shadow_outcome();
+        let control_group = record.open.control_weight().map(|_| Waiver::ControlGroup);
+        let waiver = shadow_waiver(shadow_outcome).or(control_group);
+        let fate = labels.facts(&found, waiver).fate();
+        let label = labels.label(&hit.flow, fate);
+        summary["label"] = label.map_or_else(|| json!("unknown"), |label| json!(label));
+        summary["fate"] = json!(fate);
         self.add_record(summary, &record)
     }
 
@@ -121,6 +131,12 @@ impl<'a> Writer<'a> {
         summary["revision"] = record.open.revision.into();
         summary["erased"] = record.is_erased().into();
         summary["input"] = serde_json::from_slice(&input).map_err(RuntimeError::internal)?;
+        if let Some(outcome) = record.open.shadow_outcome() {
+            summary["shadow_outcome"] = outcome.as_str().into();
+        }
+        if record.open.is_imported() {
+            summary["imported"] = true.into();
+        }
         let (reasons, why) = record.open.listed_reasons();
         summary["reasons"] = reasons.into();
         if let Some(why) = why {
@@ -169,6 +185,13 @@ impl<'a> Writer<'a> {
         if let Some(flow) = flow {
             if !open.windows.is_empty() {
                 push_computed(&mut out, flow, &record, self.sees_sensitive)?;
+
+                let ids =
+                    flow.computed_columns().iter().filter_map(|column| flow.window_id(column));
+                let ids = self.window_ids.entry(open.flow_hash).or_insert_with(|| ids.collect());
+                if !ids.is_empty() {
+                    push(&mut out, ",\"window_ids\":", &*ids)?;
+                }
             }
             push(&mut out, ",\"types\":", &hidden_types(flow))?;
         }

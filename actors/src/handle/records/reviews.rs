@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use verdict_config::Code;
-use verdict_config::definition::{Outcome, RESOLUTION_OUTCOME};
+use verdict_config::definition::{Outcome, RESOLUTION_OUTCOME, currency_code};
 use verdict_config::schema::{CAUSE_FIELD, NEW_HIT};
 use verdict_consensus::ContentHash;
 use verdict_decisions::DecisionRecord;
@@ -15,7 +15,7 @@ use verdict_rules::lists::CodeList;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Records;
-use crate::labels::{OutcomeReader, Subject, label_of};
+use crate::labels::{OutcomeReader, Standing, Subject, label_of};
 
 /// The most decisions of a page.
 const FOUND_MAX: usize = 500;
@@ -178,6 +178,8 @@ fn read_wanted(
             return Ok(false);
         }
         match read(core, DecisionId(item.id)) {
+            // Shadow mode opens no case, even for a queue that takes approvals.
+            Ok(Some((record, _))) if record.open.shadow_outcome().is_some() => {}
             Ok(Some((record, found))) if record.open.revision >= wanted.revision => {
                 let is_new_hit = may_have_hits
                     && record
@@ -247,7 +249,7 @@ pub(super) fn read(
     };
     let unit = unit_of(core, &record);
     let is_erased = unit.is_some_and(|unit| core.recording.journal.is_erased(unit, stored.at));
-    if stored.test || stored.is_import() || is_erased || record.is_erased() {
+    if !stored.is_live() || is_erased || record.is_erased() {
         return Ok(None);
     }
     let mut reasons = record.open.reasons.clone();
@@ -271,6 +273,10 @@ fn expected_loss(core: &RuntimeCore, record: &DecisionRecord) -> u64 {
     let flow = state.flows.get(&*record.open.flow).map(|served| served.flow.definition());
     let amount = flow.and_then(|flow| flow.amount_field()).map(|field| &input[field]);
     let amount = amount.and_then(|it| it.as_f64().or_else(|| it.as_str()?.parse().ok()));
+    let amount = flow.zip(amount).map(|(flow, amount)| {
+        let code = flow.currency_field().map(|field| currency_code(&input[field]));
+        flow.currencies().convert(amount, &code.unwrap_or_default()).amount
+    });
     let models = response["models"].as_array().into_iter().flatten();
     let scoring = models.filter(|model| model["stage"] != "classify");
     let probability = scoring.filter_map(|model| model["score"].as_f64()).reduce(f64::max);
@@ -296,8 +302,9 @@ fn read_reported_label(
         OutcomeReader::beside(&core.recording.journal, &core.journals.own).read(subject)?;
     let resolution = TextHash::new(RESOLUTION_OUTCOME);
     Ok(outcomes.and_then(|outcomes| {
-        let (truth, deciding) =
-            outcomes.truth_by(&Label::new(label), |it| it.event.name != resolution)?;
-        deciding.map(|_| truth.positive)
+        let standing = Standing::mature(record.open.outcome);
+        let reading = outcomes
+            .read(&Label::new(label), standing, &|outcome| outcome.event.name != resolution);
+        reading.deciding.and(reading.truth).map(|truth| truth.positive)
     }))
 }

@@ -3,6 +3,7 @@
 //! The node that has the records writes their JSON, and applies the limits of the key and of regions.
 
 mod counts;
+mod fates;
 pub(super) mod labels;
 pub(super) mod stream;
 
@@ -14,7 +15,8 @@ use verdict_config::definition::{LabelValue, allows_region};
 use verdict_config::{FieldType, TimestampMs};
 use verdict_journal::{Match, Page, Rank, SearchQuery};
 
-pub use counts::{BUCKETS_MAX, Bucket, Counts, LABELS, Tally};
+pub use counts::{BUCKETS_MAX, Bucket, Counts, LABELS};
+pub use fates::{ClassTallies, CurrencyCounts, FateClass, FateCounts, FateFilter, Tally};
 pub use stream::{Followed, StreamKind};
 
 use self::labels::Labels;
@@ -56,6 +58,21 @@ pub struct Search {
     pub label: Option<Option<LabelValue>>,
     /// Whether counts are also kept for each rule.
     pub by_rule: bool,
+    /// Further filters. Older programs cannot read them, so they travel beside the search.
+    #[serde(skip)]
+    pub fate: FateFilter,
+}
+
+impl Search {
+    /// Returns whether a filter depends on reported outcomes.
+    #[must_use]
+    pub const fn reads_outcomes(&self) -> bool {
+        self.label.is_some() || self.fate.reads_outcomes()
+    }
+
+    fn keeps(&self, class: FateClass, label: Option<LabelValue>) -> bool {
+        self.label.is_none_or(|wanted| wanted == label) && self.fate.keeps(class)
+    }
 }
 
 /// The limits of the person who searches.
@@ -255,9 +272,19 @@ fn restrict(core: &RuntimeCore, query: &mut SearchQuery, reader: &Reader) -> Lef
 fn find(core: &RuntimeCore, search: &Search) -> Result<Page, RuntimeError> {
     let (journal, mut query, mut hits) =
         (&core.recording.journal, search.query.clone(), Vec::new());
-    let labels = search.label.map(|_| Labels::gather(core, &query)).transpose()?;
+    query.reads_traits = search.fate != FateFilter::default();
+    let labels = if search.reads_outcomes() {
+        Some(Labels::gather(core, &query)?)
+    } else {
+        query.reads_traits.then(|| Labels::new(core, &query))
+    };
     let units = labels.as_ref().map(Labels::units).unwrap_or_default();
-    let keeps = |found: &Match<'_>| labels.as_ref().map(|labels| labels.of(found)) == search.label;
+    let keeps = |found: &Match<'_>| {
+        let Some(labels) = &labels else { return true };
+        let class = labels.classify(found, found.traits());
+        search.keeps(class, labels.label(found.flow, class.fate))
+    };
+
     let (limit, began) =
         (if query.limit == 0 { PAGE_DEFAULT } else { query.limit.min(PAGE_MAX) }, Instant::now());
     loop {

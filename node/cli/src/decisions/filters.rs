@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use verdict_api::{DecisionFilter, FIELD_PREFIX, FoundLabel, SearchCoverage, SearchScope};
 use verdict_config::TimestampMs;
 use verdict_config::definition::Outcome;
+use verdict_labels::fate::{Passage, Truth};
 
 use crate::Failure;
 use crate::export_decisions::parse_time;
@@ -39,6 +40,18 @@ pub struct FilterArgs {
     /// Only this label: positive, negative or unknown.
     #[arg(long, value_name = "LABEL", value_parser = parse_word::<FoundLabel>)]
     label: Option<FoundLabel>,
+    /// Only payments with this passage: went_through, stopped or in_review.
+    #[arg(long, value_name = "WORD", value_parser = parse_word::<Passage>)]
+    passage: Option<Passage>,
+    /// Only payments that are fraud, good, undisputed or unknowable.
+    #[arg(long, value_name = "WORD", value_parser = parse_word::<Truth>)]
+    truth: Option<Truth>,
+    /// Only decisions for which a flow in shadow mode would have given this outcome.
+    #[arg(long, value_name = "OUTCOME", value_parser = parse_word::<Outcome>)]
+    shadow_outcome: Option<Outcome>,
+    /// Only decisions from an imported history (true), or only the others (false).
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    imported: Option<bool>,
     /// Only decisions with this reason code.
     #[arg(long, value_name = "CODE")]
     reason: Option<String>,
@@ -116,6 +129,10 @@ impl FilterArgs {
             amount_min: self.amount_min.clone(),
             amount_max: self.amount_max.clone(),
             label: self.label,
+            passage: self.passage,
+            truth: self.truth,
+            shadow_outcome: self.shadow_outcome,
+            imported: self.imported,
             revision: self.revision,
             fields: self.field.iter().cloned().collect(),
         };

@@ -1,5 +1,7 @@
 //! Stored decisions: explanation, search, export and replay.
 
+mod estimate;
+pub(super) mod fates;
 pub(super) mod search;
 
 use std::sync::LazyLock;

@@ -1,4 +1,4 @@
-//! Counts of the decisions that a search finds, by time, outcome and label.
+//! Counts of the decisions that a search finds, by time, outcome, label and fate.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::definition::{LabelValue, Outcome};
 use verdict_journal::{Distinctions, Match};
 
+use super::fates::{FateClass, FateCounts, Tally};
 use super::labels::{Labels, limit_exceeded};
 use super::{LeftOut, Search};
 use crate::core::RuntimeCore;
@@ -16,28 +17,14 @@ use crate::error::RuntimeError;
 pub const BUCKETS_MAX: usize = 10_000;
 /// The most rules with counts.
 const RULES_MAX: usize = 20_000;
+/// The bounds of the counts by fate. Beyond them a count lacks its fates, and says so.
+const FATE_PARTS_MAX: usize = 2_000;
+const FATE_ENTRIES_MAX: usize = 500_000;
 /// The labels in the order of a [`Bucket`]. `None` is unknown.
 pub const LABELS: [Option<LabelValue>; 3] =
     [Some(LabelValue::Positive), Some(LabelValue::Negative), None];
 /// A scan pauses after this time, below the timeout of a request between nodes.
 const SCAN_TIME: Duration = Duration::from_secs(1);
-
-/// Decisions, and their money in parts of [`verdict_journal::AMOUNT_SCALE`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Tally {
-    /// The decisions.
-    pub count: u64,
-    /// The money.
-    pub amount: i128,
-}
-
-impl Tally {
-    /// Adds another tally.
-    pub const fn add(&mut self, other: Self) {
-        self.count = self.count.saturating_add(other.count);
-        self.amount = self.amount.saturating_add(other.amount);
-    }
-}
 
 /// The tallies of one interval, by [`Outcome::ALL`] and then by [`LABELS`].
 pub type Bucket = [[Tally; 3]; 5];
@@ -54,6 +41,17 @@ pub struct Counts {
     pub left_out: LeftOut,
     /// The `end` of the next call, if segments are left.
     pub next: Option<u64>,
+    /// The same decisions by fate. Older programs cannot read them, so they travel beside the counts.
+    #[serde(skip)]
+    pub fates: FateCounts,
+}
+
+/// A match as the counts by fate see it.
+struct FateRow<'a> {
+    start_ms: i64,
+    currency: &'a str,
+    class: FateClass,
+    tally: Tally,
 }
 
 impl Counts {
@@ -68,7 +66,35 @@ impl Counts {
             let sums = self.rules.entry(rule).or_default().iter_mut();
             sums.zip(tallies).for_each(|(sum, tally)| sum.add(tally));
         }
+        if self.fates.size() <= FATE_ENTRIES_MAX && self.fates.parts.len() <= FATE_PARTS_MAX {
+            self.fates.add(other.fates);
+        }
         self.check_size()
+    }
+
+    /// Returns whether `fates` has every counted decision. A member with an older program sends none.
+    #[must_use]
+    pub fn has_all_fates(&self) -> bool {
+        let all: u64 = self.buckets.values().flatten().flatten().map(|tally| tally.count).sum();
+        let intervals = self.fates.parts.iter().flat_map(|part| part.intervals.values());
+        all == intervals.flat_map(|tallies| &tallies.0).map(|(_, tally)| tally.count).sum::<u64>()
+    }
+
+    fn add_fate(&mut self, found: &Match<'_>, row: FateRow<'_>, by_rule: bool) {
+        if self.buckets.len() > BUCKETS_MAX || self.fates.parts.len() > FATE_PARTS_MAX {
+            return;
+        }
+
+        let FateRow { start_ms, currency, class, tally } = row;
+        let part = self.fates.part(found.flow, currency);
+        part.intervals.entry(start_ms).or_default().add(class, tally);
+
+        for rule in found.rules().take_while(|_| by_rule) {
+            match part.rules.get_mut(rule) {
+                Some(tallies) => tallies.add(class, tally),
+                None => part.rules.entry(rule.to_owned()).or_default().add(class, tally),
+            }
+        }
     }
 
     fn add_bucket(&mut self, start: i64, bucket: &Bucket) {
@@ -105,21 +131,32 @@ pub(super) fn count(
     // Neighbours share their interval, so most rows need no lookup of it.
     let (mut counts, mut current) = (Counts::default(), None::<(i64, Bucket)>);
     let mut visit = |found: &Match<'_>, count| {
-        let label = labels.of(found);
-        if search.label.is_some_and(|wanted| wanted != label) {
+        let traits = found.traits();
+        let class = labels.classify(found, traits);
+        let label = labels.label(found.flow, class.fate);
+        if !search.keeps(class, label) {
             return;
         }
         let has_ended = |start: i64| !(0..interval_ms).contains(&found.at_ms.saturating_sub(start));
         if let Some((start, bucket)) = current.take_if(|(start, _)| has_ended(*start)) {
             counts.add_bucket(start, &bucket);
         }
-        let (_, bucket) = current.get_or_insert_with(|| {
+        let (start_ms, bucket) = current.get_or_insert_with(|| {
             (found.at_ms.saturating_sub(found.at_ms.rem_euclid(interval_ms)), Bucket::default())
         });
         let outcome = Outcome::ALL.iter().position(|it| *it == found.outcome).unwrap_or(0);
         let label = LABELS.iter().position(|it| *it == label).unwrap_or(0);
         let tally = Tally { count, amount: found.amount.into() };
         bucket[outcome][label].add(tally);
+
+        let row = FateRow { start_ms: *start_ms, currency: traits.currency, class, tally };
+        counts.add_fate(found, row, search.by_rule);
+        if class.fate.is_loss()
+            && let Some(delay_ms) = labels.delay_ms(found)
+        {
+            counts.fates.add_delay(*start_ms, delay_ms, interval_ms);
+        }
+
         for rule in found.rules().take_while(|_| search.by_rule) {
             if let Some(tallies) = counts.rules.get_mut(rule) {
                 tallies[label].add(tally);

@@ -1,15 +1,17 @@
-//! The labels of the decisions that a search finds, from outcomes that are gathered before the scan.
+//! The fates of the decisions that a search finds, from outcomes that are gathered before the scan.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use verdict_config::definition::{LabelValue, Outcome};
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, TimestampMs};
-use verdict_experiments::event::UnitId;
+use verdict_experiments::event::{OutcomeEvent, UnitId};
 use verdict_experiments::label::Label;
-use verdict_journal::{LabelTarget, Match, SearchQuery, TimedOutcome};
+use verdict_journal::{LabelTarget, Match, SearchQuery, TimedOutcome, Traits};
+use verdict_labels::fate::{Facts, Fate, Reports, SilenceMeans, Waiver};
 
+use super::fates::FateClass;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::labels::{is_mature, label_of};
@@ -26,6 +28,8 @@ const MARKS: usize = 1 << 20;
 /// The labels of the searched flows, and the outcomes that they read.
 pub struct Labels {
     by_flow: BTreeMap<String, Label>,
+    /// The flows that have a queue and no label. Their entries in `by_flow` read only resolutions.
+    unlabelled: BTreeSet<String>,
     now: TimestampMs,
     of_decisions: HashMap<u128, Vec<TimedOutcome>>,
     of_units: HashMap<u128, Vec<TimedOutcome>>,
@@ -39,14 +43,29 @@ pub fn limit_exceeded(detail: String) -> RuntimeError {
     RuntimeError::Journal { code: Code::LimitExceeded, detail, retryable: false }
 }
 
+/// Returns the waiver of a decision whose flow would have objected.
+pub fn shadow_waiver(shadow_outcome: Option<Outcome>) -> Option<Waiver> {
+    shadow_outcome.filter(|outcome| *outcome != Outcome::Approve).map(|_| Waiver::ShadowMode)
+}
+
 impl Labels {
     /// Creates the labels without any outcome.
     pub fn new(core: &RuntimeCore, query: &SearchQuery) -> Self {
         let state = core.serving.state();
-        let flows = state.flows.keys().filter(|flow| query.has_flow(flow));
-        let compile = |flow: &String| Some((flow.clone(), Label::new(label_of(&state, flow)?)));
+        let mut by_flow = BTreeMap::new();
+        let mut unlabelled = BTreeSet::new();
+        for (flow, served) in state.flows.iter().filter(|(flow, _)| query.has_flow(flow)) {
+            if let Some(label) = label_of(&state, flow) {
+                by_flow.insert(flow.clone(), Label::new(label));
+            } else if served.flow.definition().review.is_some() {
+                by_flow.insert(flow.clone(), Label::of_resolutions());
+                unlabelled.insert(flow.clone());
+            }
+        }
+
         Self {
-            by_flow: flows.filter_map(compile).collect(),
+            by_flow,
+            unlabelled,
             now: verdict_supervision::clock::now(),
             of_decisions: HashMap::new(),
             of_units: HashMap::new(),
@@ -154,25 +173,70 @@ impl Labels {
         self.by_flow.get(flow).is_some_and(|label| is_mature(label, at_ms, self.now))
     }
 
-    /// Returns the label of a decision; `None` if it is unknown.
-    pub fn of(&self, found: &Match<'_>) -> Option<LabelValue> {
-        let label = self.by_flow.get(found.flow)?;
-        let is_marked = self.marks[found.id.0 as usize % MARKS];
-        let own = if is_marked { self.of_decisions.get(&found.id.0) } else { None };
-        let of_unit = found.unit.and_then(|unit| self.of_units.get(&u128::from_le_bytes(unit.0)));
-        let (own, of_unit) =
-            (own.map_or(&[][..], Vec::as_slice), of_unit.map_or(&[][..], Vec::as_slice));
-        let later = of_unit.iter().flatten().filter(|(at_ms, _)| *at_ms >= found.at_ms);
-        let outcomes = own.iter().flatten().chain(later);
-        let rank = outcomes.filter_map(|(_, event)| label.rank(event.name, event.value)).min();
-        // Silence says nothing about a young decision, and a declined one could cause no outcome.
+    /// Returns the label of a decision with a fate; `None` if it is unknown.
+    pub fn label(&self, flow: &str, fate: Fate) -> Option<LabelValue> {
+        fate.label().filter(|_| !self.unlabelled.contains(flow))
+    }
+
+    /// Returns what counts and filters need of a decision. The index does not mark the control group.
+    pub fn classify(&self, found: &Match<'_>, traits: Traits<'_>) -> FateClass {
+        let facts = self.facts(found, shadow_waiver(traits.shadow_outcome));
+        FateClass {
+            outcome: found.outcome,
+            fate: facts.fate(),
+            is_charged_back: facts.reports.is_charged_back,
+            shadow_outcome: traits.shadow_outcome,
+            is_imported: traits.is_imported,
+        }
+    }
+
+    /// Returns what determines the fate of a decision.
+    pub fn facts(&self, found: &Match<'_>, waiver: Option<Waiver>) -> Facts {
+        let outcome = found.outcome;
+        let Some(label) = self.by_flow.get(found.flow) else {
+            let silence = SilenceMeans::Nothing;
+            return Facts { outcome, waiver, reports: Reports::default(), silence };
+        };
+
+        let own = self.own_outcomes(found);
+        let content = |(_, event): &(i64, OutcomeEvent)| (event.name, event.value);
+        let of_unit = self.unit_outcomes(found.unit, found.at_ms).map(content);
+        let reports = label.reports(own.iter().flatten().map(content), of_unit);
+
         // An erasure may have removed an outcome of the unit.
         let erased_ms = found.unit.and_then(|unit| self.erased.get(&unit));
-        let trusts_silence = found.outcome < Outcome::Decline
-            && !found.is_erased
+        let is_complete = !found.is_erased
             && erased_ms.is_none_or(|until_ms| found.at_ms > *until_ms)
-            && own.iter().all(Option::is_some)
-            && is_mature(label, found.at_ms, self.now);
-        label.value_of(rank).filter(|_| rank.is_some() || trusts_silence)
+            && own.iter().all(Option::is_some);
+        let silence = label.silence_means(is_mature(label, found.at_ms, self.now), is_complete);
+
+        Facts { outcome, waiver, reports, silence }
+    }
+
+    /// Returns the time from a decision to its first positive outcome.
+    pub fn delay_ms(&self, found: &Match<'_>) -> Option<i64> {
+        let label = self.by_flow.get(found.flow)?;
+        let own = self.own_outcomes(found).iter().flatten();
+        let outcomes = own.chain(self.unit_outcomes(found.unit, found.at_ms));
+
+        let positives = outcomes.filter(|(_, event)| label.is_positive(event.name, event.value));
+        let first_ms = positives.map(|(at_ms, event)| event.received_ms.min(*at_ms)).min()?;
+        Some(first_ms.saturating_sub(found.at_ms).max(0))
+    }
+
+    fn own_outcomes(&self, found: &Match<'_>) -> &[TimedOutcome] {
+        let is_marked = self.marks[found.id.0 as usize % MARKS];
+        let own = if is_marked { self.of_decisions.get(&found.id.0) } else { None };
+        own.map_or(&[][..], Vec::as_slice)
+    }
+
+    fn unit_outcomes(
+        &self,
+        unit: Option<UnitId>,
+        since_ms: i64,
+    ) -> impl Iterator<Item = &(i64, OutcomeEvent)> {
+        let all = unit.and_then(|unit| self.of_units.get(&u128::from_le_bytes(unit.0)));
+        let readable = all.map_or(&[][..], Vec::as_slice).iter().flatten();
+        readable.filter(move |(at_ms, _)| *at_ms >= since_ms)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
-use verdict_actors::search::{Bucket, LABELS, LeftOut, Line, Search, Tally, View};
+use verdict_actors::search::{Bucket, FateFilter, LABELS, LeftOut, Line, Search, Tally, View};
 use verdict_api::{self as api, FoundLabel, SearchScope};
 use verdict_cluster::audit::{Access, record_access};
 use verdict_config::definition::Outcome;
@@ -13,6 +13,8 @@ use verdict_config::{Code, TimestampMs};
 use verdict_journal::{AMOUNT_SCALE, SearchQuery};
 use verdict_records::search::{Gaps, Searcher};
 
+use super::estimate::estimate;
+use super::fates::Report;
 use crate::http::admin::records;
 use crate::http::keys::Caller;
 use crate::http::problem::{HandlerResult, Problem};
@@ -64,9 +66,22 @@ pub(in crate::http) async fn count(
         faults.add("interval", "expected a duration of 1s or more, like 15m, 1h or 1d");
     }
     asked.search.by_rule = parameters.by_rule.unwrap_or(false);
+    let wants_estimate = parameters.estimate.unwrap_or(false);
+    if wants_estimate && (asked.search.query.flow.is_none() || asked.search.reads_outcomes()) {
+        faults.add("estimate", "name a flow, and leave out the filters label, passage and truth");
+    }
     faults.finish()?;
+
     let mut searcher = asked.begin(&services, View::Summary).await?;
     let counts = searcher.count(&asked.search, interval_ms).await?;
+    let report = Report::new(&services.runtime, &counts);
+    let fates = report.total();
+    let estimate = if wants_estimate {
+        Some(estimate(&services.runtime, &mut searcher, &asked.search, fates.as_ref()).await)
+    } else {
+        None
+    };
+
     let mut total = Bucket::default();
     for bucket in counts.buckets.values() {
         let sums = total.iter_mut().flatten().zip(bucket.iter().flatten());
@@ -75,17 +90,28 @@ pub(in crate::http) async fn count(
     let describe = |(start, bucket): (&i64, &Bucket)| api::CountedInterval {
         at: TimestampMs(*start),
         counted: counted(bucket),
+        lost: None,
+        fraud_stopped: None,
     };
-    let by_label = |(rule, tallies): (String, [Tally; 3])| {
+    let mut intervals: Vec<_> = counts.buckets.iter().map(describe).collect();
+    report.add_fraud(&mut intervals);
+
+    let by_label = |(rule, tallies): (&String, &[Tally; 3])| {
         let labels = LABELS.map(|label| FoundLabel::from(label).as_str().to_owned());
-        (rule, labels.into_iter().zip(tallies.map(shown)).collect())
+        (rule.clone(), labels.into_iter().zip(tallies.map(shown)).collect())
     };
     json(&api::DecisionCounts {
-        rules: asked.search.by_rule.then(|| counts.rules.into_iter().map(by_label).collect()),
+        rules: asked.search.by_rule.then(|| counts.rules.iter().map(by_label).collect()),
         interval_ms,
         total: counted(&total),
-        intervals: counts.buckets.iter().map(describe).collect(),
-        coverage: asked.coverage(searcher.gaps, counts.left_out),
+        intervals,
+        fates,
+        rule_fates: report.rules().filter(|_| asked.search.by_rule),
+        currencies: report.currencies(),
+        estimate,
+        notes: report.notes(!asked.search.reads_outcomes()),
+        amount_warning: report.amount_warning(),
+        coverage: asked.coverage(searcher.gaps, counts.left_out.clone()),
     })
 }
 
@@ -187,7 +213,14 @@ impl Asked {
             amounts,
             ..SearchQuery::default()
         };
-        let search = Search { query, label: filter.label.map(FoundLabel::value), by_rule: false };
+        let fate = FateFilter {
+            passage: filter.passage,
+            truth: filter.truth,
+            shadow_outcome: filter.shadow_outcome,
+            is_imported: filter.imported,
+        };
+        let label = filter.label.map(FoundLabel::value);
+        let search = Search { query, label, by_rule: false, fate };
         Ok(Self {
             caller: caller(request)?,
             scope: filter.scope.unwrap_or_default(),
