@@ -22,6 +22,8 @@ pub struct ExpressionNames {
     /// Whether the expression calls `window_last`, or asks for an exact window. Programs before
     /// cluster version 10 compile neither.
     pub has_last_or_exact: bool,
+    /// Whether the expression calls `email_domain`, which needs cluster version 13.
+    pub has_email_domain: bool,
     /// Durations in calls of `duration` and of windows, as written.
     pub durations: BTreeSet<String>,
 }
@@ -61,6 +63,7 @@ impl ExpressionNames {
                         found.lookups.insert((table.clone(), column.clone()));
                     }
                 }
+                "email_domain" if is_call => found.has_email_domain = true,
                 "window_last" if is_call => found.has_last_or_exact = true,
                 name if is_call && name.starts_with("window_") => {
                     // A receiver is the first argument.
@@ -188,6 +191,7 @@ mod tests {
                 lists: owned(lists),
                 lookups,
                 has_last_or_exact: false,
+                has_email_domain: false,
                 durations: found.durations.clone(),
             };
             assert_eq!(found, expected, "{text}");

@@ -3,21 +3,25 @@
 //! `1,234` and `01/02/2026` have two readings. A [`Spelling`] says which one a column has.
 
 mod durations;
+mod field_spelling;
 mod numbers;
 mod ranges;
 mod roles;
 #[cfg(test)]
 mod tests;
 mod times;
+mod typed;
 
 use std::borrow::Cow;
 
 use jiff::tz::TimeZone;
 use unicode_normalization::{UnicodeNormalization, is_nfc};
 
+pub use field_spelling::FieldSpelling;
 pub use numbers::{DecimalMark, NumberUnit};
 pub use roles::{ColumnRole, guess_role, name_words};
 pub use times::{DateOrder, TimeSteps};
+pub use typed::{plain_time, typed_text, typed_value};
 
 use crate::excerpt::quote_excerpt;
 use crate::model::{ColumnKind, ModelValue};

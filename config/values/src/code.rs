@@ -49,14 +49,14 @@ codes! {
     InvalidSyntax = "VD0102", "the text cannot be parsed", "Correct the text at the place named.";
     UnknownKey = "VD0103", "unknown key", "Remove the key or correct its spelling as the message says.";
     InvalidValue = "VD0104", "a value is not allowed here", "Write a value as the message describes it.";
-    MissingKey = "VD0105", "a required key is missing", "Add the key.";
+    MissingKey = "VD0105", "a required key is missing", "Add what the message names.";
     DuplicateName = "VD0106", "a name is used twice", "Rename or remove one of the two.";
     UnknownReference = "VD0107", "a reference names nothing", "Create the object it names, or correct the name.";
     LimitExceeded = "VD0108", "a limit is exceeded", "Make it smaller, or split it.";
     FileUnread = "VD0109", "a file that nothing reads", "Move or rename the file, or remove it from the catalogue folder.";
     RuleSyntax = "VD0201", "a rule expression cannot be parsed", "Correct the expression at the column named.";
     RuleType = "VD0202", "a rule expression mixes types", "Compare and combine values of one type.";
-    RuleUnknownField = "VD0203", "a rule names an unknown field", "Add the field to the flow or correct its name.";
+    RuleUnknownField = "VD0203", "a rule names an unknown field", "Correct the name, or define it in the flow.";
     RuleTestFailed = "VD0204", "a rule's own test fails", "Correct the rule or its test.";
     RuleTooCostly = "VD0205", "a rule set may cost more than its limit", "Make the rules simpler or raise the limit.";
     TableInvalid = "VD0206", "a decision table is not valid", "Correct the table at the row or column named.";

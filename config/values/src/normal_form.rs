@@ -67,6 +67,23 @@ fn email(text: &str) -> String {
     }
 }
 
+/// Returns the domain of an e-mail address in lower case. Any other text has none, so that no other
+/// part of a sensitive value can pass for a domain.
+#[must_use]
+pub fn email_domain(text: &str) -> Option<String> {
+    /// The limit of the domain name system.
+    const DOMAIN_BYTES_MAX: usize = 253;
+
+    let (user, domain) = text.trim().trim_end_matches(['>', '.']).rsplit_once('@')?;
+    let is_label = |label: &str| {
+        !label.is_empty() && label.chars().all(|letter| letter.is_alphanumeric() || letter == '-')
+    };
+    let is_domain =
+        domain.len() <= DOMAIN_BYTES_MAX && domain.contains('.') && domain.split('.').all(is_label);
+
+    (is_domain && !user.is_empty()).then(|| domain.to_lowercase())
+}
+
 /// The path stays, because many shops share the host of one marketplace.
 fn url(text: &str) -> String {
     let text = text.split(['?', '#']).next().unwrap_or(text);
@@ -89,6 +106,16 @@ fn address(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::NormalForm::*;
+
+    #[test]
+    fn only_an_address_has_a_domain() {
+        for address in ["ann@mail.example", " Ann <a@b@Mail.Example> ", "ann@mail.example."] {
+            assert_eq!(super::email_domain(address).as_deref(), Some("mail.example"), "{address}");
+        }
+        for text in ["", "ann.lee", "@ann.lee", "ann@", "ann@lee", "a@b.example (Ann Lee)"] {
+            assert_eq!(super::email_domain(text), None, "{text}");
+        }
+    }
 
     #[test]
     fn spellings_of_one_value_become_equal() {

@@ -7,7 +7,7 @@ use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::cell::NumberUnit;
+use crate::cell::{FieldSpelling, NumberUnit};
 use crate::{Code, EvaluationVersion, Fault, Faults, FieldType, TimestampMs, Value};
 
 /// Default maximum length of text in characters, if a field has no `max_chars`.
@@ -52,6 +52,16 @@ pub enum Presence {
     Optional,
 }
 
+/// Meaning of an empty text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum EmptyText {
+    /// It is a value like any other.
+    Value,
+    /// The field is absent, as it is for an empty cell of a file.
+    Absent,
+}
+
 /// One field as written in a flow.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -93,6 +103,18 @@ pub struct Field {
     /// The normal form in which a text is read and stored, so that its spellings link.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub normalise: Option<crate::NormalForm>,
+    /// Meaning of a text that is empty or has only spaces; `value` if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub empty: Option<EmptyText>,
+    /// Further texts that mean that the field is absent, such as `unknown` in a column of numbers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub absent: Vec<String>,
+    /// The field's column in your files. A request may use this name in place of the field's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub column: Option<String>,
+    /// How that column writes its values. It needs `raw_rows` in the flow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spelling: Option<FieldSpelling>,
     /// Meaning of the field, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
@@ -115,7 +137,37 @@ impl Field {
             unit: None,
             learn: None,
             normalise: None,
+            empty: None,
+            absent: Vec::new(),
+            column: None,
+            spelling: None,
             description: None,
+        }
+    }
+
+    /// Returns whether an empty text means that the field is absent.
+    #[must_use]
+    pub fn is_empty_absent(&self) -> bool {
+        self.is_absent_text("")
+    }
+
+    /// Returns whether any text means that the field is absent.
+    #[must_use]
+    pub fn has_absent_texts(&self) -> bool {
+        self.empty == Some(EmptyText::Absent) || !self.absent.is_empty()
+    }
+
+    fn is_absent_text(&self, text: &str) -> bool {
+        (self.empty == Some(EmptyText::Absent) && text.trim().is_empty())
+            || self.absent.iter().any(|absent| absent.trim() == text.trim())
+    }
+
+    /// Returns whether a value means that the field is absent.
+    #[must_use]
+    pub fn means_absent(&self, json: &Json) -> bool {
+        match json {
+            Json::String(text) => self.is_absent_text(text),
+            other => other.is_null(),
         }
     }
 }
@@ -226,7 +278,7 @@ impl Schema {
                 faults.push(self.unknown_field(name));
                 continue;
             };
-            if json.is_null() {
+            if self.fields[slot as usize].1.means_absent(json) {
                 continue;
             }
             match read_value_as(&self.fields[slot as usize].1, json, decimals) {
@@ -237,7 +289,7 @@ impl Schema {
             }
         }
         for ((name, field), value) in self.fields.iter().zip(&slots) {
-            let is_absent = || input.get(name).is_none_or(Json::is_null);
+            let is_absent = || input.get(name).is_none_or(|json| field.means_absent(json));
             if field.need == Presence::Required && value.is_none() && is_absent() {
                 let message = format!("{name} is required: send a {}", field.field_type.as_str());
                 faults.push(Fault::new(Code::MissingKey, format!("input.{name}"), message));

@@ -1,6 +1,8 @@
 //! Flow definitions in their written form.
 
+mod currencies;
 mod features;
+mod raw_rows;
 mod record;
 mod regions;
 mod screening;
@@ -25,7 +27,9 @@ use crate::kinds::{
 };
 use crate::{Code, Date, Fault, Faults, Field, ObjectKind};
 
+pub use currencies::{Currencies, Money, currency_code};
 pub use features::{FEATURES_MAX, FeatureDefinition};
+pub use raw_rows::{ABSENT_TEXTS_MAX, RawRows};
 pub use record::{INDEXED_MAX, KEEP_DAYS_MAX, RecordDefinition, RecordMode, RecordOptions};
 pub use regions::{REGIONS_MAX, allows_region};
 pub use sources::{FlowSource, SourceField, fill_template};
@@ -53,6 +57,9 @@ pub struct FlowDefinition {
     /// The last day on which the object may be in use without a new review.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub review_by: Option<Date>,
+    /// Whether the flow enforces its outcomes; `live` if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<FlowMode>,
     /// The field whose value is the unit (of flags, experiments, erasure). A request's own `unit`
     /// takes precedence. Without either, the flow's flags have no targeting key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -76,6 +83,9 @@ pub struct FlowDefinition {
     /// if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown_fields: Option<UnknownFields>,
+    /// If present, a request may be a row of your files, with the spellings of its cells.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raw_rows: Option<RawRows>,
     /// Services that the node asks over HTTP. Rules read their answers as `sources.NAME.FIELD`.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub sources: IndexMap<String, FlowSource>,
@@ -124,6 +134,16 @@ pub struct FlowDefinition {
     /// Tests of the whole flow, at most 200. A failed test blocks the publication of the flow.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tests: Vec<FlowTest>,
+}
+
+/// Whether a flow enforces its outcomes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FlowMode {
+    /// The response has the flow's outcome.
+    Live,
+    /// The flow approves everything and opens no case. It records and returns what it would have done.
+    Shadow,
 }
 
 /// Policy for fields of a request that no revision of the flow has declared.
@@ -464,6 +484,12 @@ impl Kind for FlowDefinition {
 }
 
 impl FlowDefinition {
+    /// Returns whether the flow is in shadow mode.
+    #[must_use]
+    pub fn is_shadow(&self) -> bool {
+        self.mode == Some(FlowMode::Shadow)
+    }
+
     /// Returns whether its windows are in Valkey.
     #[must_use]
     pub fn uses_valkey(&self) -> bool {
@@ -505,6 +531,7 @@ impl FlowDefinition {
                 faults.push(Fault::new(Code::UnknownReference, "classify.codes.models", message));
             }
         }
+        faults.extend(self.raw_row_faults());
         faults.extend(self.region_faults());
         faults.extend(self.source_faults());
         faults.extend(self.screening_faults());

@@ -20,7 +20,8 @@ const CURRENCIES: [&str; 16] = [
 ];
 
 /// The mark before the fraction of a number.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
 pub enum DecimalMark {
     /// `1,234.5`
     Point,

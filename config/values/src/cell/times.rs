@@ -3,6 +3,7 @@
 use jiff::civil::{Date, DateTime, Time};
 use jiff::fmt::strtime;
 use jiff::tz::{Disambiguation, TimeZone};
+use serde::{Deserialize, Serialize};
 
 use super::{Spelling, SpellingEvidence};
 use crate::TimestampMs;
@@ -25,14 +26,20 @@ const DATES: [&str; 12] = [
 ];
 /// Number of cells that show whether a column has compact times.
 const COMPACT_CELLS: u64 = 100;
+/// Abbreviations of zones with their offsets. `CST` and `IST` each have several meanings.
+const ZONES: &str = "WET+00 WEST+01 BST+01 CET+01 CEST+02 MEZ+01 MESZ+02 EET+02 EEST+03 MSK+03 \
+    SGT+08 HKT+08 AWST+08 JST+09 KST+09 AEST+10 AEDT+11 NZST+12 NZDT+13 BRT-03 EDT-04 EST-05 \
+    CDT-05 MDT-06 MST-07 PDT-07 PST-08 HST-10";
 const CLOCKS: [&str; 4] = ["%H:%M:%S%.f", "%H:%M", "%I:%M:%S %p", "%I:%M %p"];
 
 /// The order of day and month in a date that ends with its year.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub enum DateOrder {
     /// `31/01/2026`
+    #[serde(rename = "dmy")]
     DayFirst,
     /// `01/31/2026`
+    #[serde(rename = "mdy")]
     MonthFirst,
 }
 
@@ -67,12 +74,7 @@ impl Written {
         if clock.is_empty() {
             return Some(Self { dates, clock: None, zone: None });
         }
-        let utc = ["Z", "UTC", "GMT"].into_iter().find_map(|name| clock.strip_suffix(name));
-        let (clock, zone) = match (utc, clock.find(['+', '-'])) {
-            (_, Some(at)) => (&clock[..at], Some(read_offset(&clock[at..])?)),
-            (Some(clock), None) => (clock, Some(TimeZone::UTC)),
-            (None, None) => (clock, None),
-        };
+        let (clock, zone) = split_zone(clock)?;
         let clock = CLOCKS.iter().find_map(|form| Time::strptime(form, clock.trim_end()).ok())?;
         Some(Self { dates, clock: Some(clock), zone })
     }
@@ -95,6 +97,23 @@ impl Written {
 /// Returns the year that two digits mean. Births before 1970 are more usual than dates after 2049.
 const fn full_year(year: i16) -> i16 {
     year + if year < 50 { 2000 } else { 1900 }
+}
+
+/// Splits a time of day from the zone that may follow it.
+fn split_zone(text: &str) -> Option<(&str, Option<TimeZone>)> {
+    if let Some((clock, name)) = text.rsplit_once(' ') {
+        let mut offsets = ZONES.split(' ').filter_map(|zone| zone.strip_prefix(name));
+        if let Some(offset) = offsets.find(|rest| rest.starts_with(['+', '-'])) {
+            return Some((clock, Some(read_offset(offset)?)));
+        }
+    }
+
+    let utc = ["Z", "UTC", "GMT"].into_iter().find_map(|name| text.strip_suffix(name));
+    Some(match (utc, text.find(['+', '-'])) {
+        (_, Some(at)) => (text[..at].trim_end_matches("GMT"), Some(read_offset(&text[at..])?)),
+        (Some(clock), None) => (clock, Some(TimeZone::UTC)),
+        (None, None) => (text, None),
+    })
 }
 
 fn read_offset(text: &str) -> Option<TimeZone> {

@@ -22,6 +22,10 @@ pub enum FeatureDefinition {
         value: String,
         /// The text of a principal reason that names the feature.
         description: String,
+        /// With `false`, the feature is not sensitive although its field is. Only a feature that is
+        /// exactly `email_domain(FIELD)` may say so.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        sensitive: Option<bool>,
     },
 }
 
@@ -31,6 +35,15 @@ impl FeatureDefinition {
     pub fn expression(&self) -> &str {
         let (Self::Expression(value) | Self::Described { value, .. }) = self;
         value
+    }
+
+    /// Returns what the feature states about its sensitivity.
+    #[must_use]
+    pub const fn sensitive(&self) -> Option<bool> {
+        match self {
+            Self::Expression(_) => None,
+            Self::Described { sensitive, .. } => *sensitive,
+        }
     }
 
     /// Returns the description, if there is one.
