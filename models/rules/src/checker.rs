@@ -151,10 +151,22 @@ impl Checker<'_, '_> {
                     if is_code { message + &quotes } else { message }
                 }
             };
+            let message = self.describe_missing_prefix(name).unwrap_or(message);
             self.add_fault(Code::RuleUnknownField, node, &message);
             return None;
         };
         Some(self.read_slot(node, slot, field_type))
+    }
+
+    /// Returns the message for a window, a feature or a score that is written without its prefix.
+    fn describe_missing_prefix(&self, name: &str) -> Option<String> {
+        let environment = self.builder.environment;
+        let facts = FactNames { schema: environment.schema, derived: environment.derived };
+        let windows = environment.windows.iter().map(|read| read.text.as_str());
+
+        let has_name = |known: &&str| known.split_once('.').is_some_and(|(_, rest)| rest == name);
+        let meant = windows.chain(facts.names()).find(has_name)?;
+        Some(format!("there is no field {name:?}; did you mean {meant:?}?"))
     }
 
     /// Returns the value of a field, a derived fact or a window.

@@ -55,7 +55,9 @@ fn term_bytes_max(term: &Term, resources: &Resources) -> u64 {
         Term::Fact(slot, Type::Text) => bytes_max(*slot, resources),
         Term::Constant(Constant::Text(text)) => text.len() as u64,
         // Lower case can be longer: U+0130 grows from two bytes to three.
-        Term::Lower(inner, _) => 3 * term_bytes_max(inner, resources) / 2 + 1,
+        Term::Lower(inner, _) | Term::EmailDomain(inner) => {
+            3 * term_bytes_max(inner, resources) / 2 + 1
+        }
         Term::Lookup { .. } => 4_096,
         Term::If(_, branches) => {
             let [a, b] = &**branches;
@@ -98,7 +100,7 @@ pub(crate) fn term_max(term: &Term, resources: &Resources) -> u64 {
             part.cost_units(zone) + term_max(time, resources)
         }
         Term::CalendarDate { time, .. } => CALENDAR + term_max(time, resources),
-        Term::TextSize(inner) | Term::Lower(inner, _) => {
+        Term::TextSize(inner) | Term::Lower(inner, _) | Term::EmailDomain(inner) => {
             term_max(inner, resources) + text(term_bytes_max(inner, resources))
         }
         Term::NameScore(call) => name_call(*call, resources),

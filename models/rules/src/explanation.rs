@@ -110,6 +110,7 @@ impl CompiledRuleSet {
             UnknownCause::Overflow => "a number went beyond its type's range".to_owned(),
             UnknownCause::DivisionByZero => "division by zero".to_owned(),
             UnknownCause::NotANumber => "an operation has no number as its result".to_owned(),
+            UnknownCause::NotAnAddress => "the text is no e-mail address".to_owned(),
             UnknownCause::NoRow => "the look-up table has no row or cell for the key".to_owned(),
             UnknownCause::TableConflict => "rows of the table that must agree do not".to_owned(),
             UnknownCause::Name(slot, gap) => {

@@ -174,6 +174,8 @@ pub(crate) enum Term {
     SetSize(Slot),
     /// Lower case, with normal form C since version 2 of evaluation.
     Lower(Box<Term>, EvaluationVersion),
+    /// The domain of an e-mail address in lower case.
+    EmailDomain(Box<Term>),
     /// Position of a name look-up in the set.
     NameScore(u32),
     Lookup {

@@ -207,6 +207,13 @@ impl FeatureSet {
 }
 
 impl Feature {
+    /// Returns whether the feature is exactly `email_domain(FIELD)`.
+    #[must_use]
+    pub fn is_domain_of_field(&self) -> bool {
+        let Typed::Term(Term::EmailDomain(address), _) = &self.body else { return false };
+        matches!(**address, Term::Fact(slot, _) if slot < self.resources.derived_from)
+    }
+
     fn value(
         &self,
         facts: FactValues<'_>,

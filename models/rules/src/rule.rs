@@ -189,6 +189,8 @@ pub enum UnknownCause {
     CostLimit,
     /// A name cannot be compared with every entry of a list.
     Name(Slot, NameGap),
+    /// A text is no e-mail address.
+    NotAnAddress,
 }
 
 impl UnknownCause {
@@ -202,6 +204,7 @@ impl UnknownCause {
             Self::DivisionByZero => "division_by_zero",
             Self::NotANumber => "not_a_number",
             Self::NoRow => "no_row",
+            Self::NotAnAddress => "not_an_address",
             Self::TableConflict => "table_conflict",
             Self::CostLimit => "cost_limit",
             Self::Name(_, gap) => gap.as_str(),

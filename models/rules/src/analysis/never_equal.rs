@@ -85,7 +85,7 @@ fn describe_date(text: &str, more: &str) -> String {
 /// Returns why a computed text can never equal the literal.
 fn describe_text(term: &Term, text: &str) -> Option<String> {
     match term {
-        Term::Lower(..) => {
+        Term::Lower(..) | Term::EmailDomain(_) => {
             let lower = folding::lower(text);
             (lower != text).then(|| format!("no text in lower case is {text:?}: write {lower:?}"))
         }

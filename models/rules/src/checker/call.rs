@@ -10,12 +10,13 @@ use crate::unknown_names::unknown_name;
 use crate::{FactNames, Slot, WINDOW_PREFIX, WindowFunction};
 
 /// Names of all functions, for messages.
-const FUNCTIONS: [&str; 41] = [
+const FUNCTIONS: [&str; 42] = [
     "contains",
     "startsWith",
     "endsWith",
     "matches",
     "lower",
+    "email_domain",
     "size",
     "has",
     "keywords",
@@ -69,6 +70,9 @@ impl Checker<'_, '_> {
                 let text = Box::new(self.text(text)?);
                 let evaluation = self.builder.environment.limits.evaluation;
                 Some(Typed::Term(Term::Lower(text, evaluation), Type::Text))
+            }
+            ("email_domain", [address]) => {
+                Some(Typed::Term(Term::EmailDomain(Box::new(self.text(address)?)), Type::Text))
             }
             ("size", [of]) => self.size(of),
             ("keywords", [list, field]) => self.keywords(node, list, field),
@@ -152,7 +156,9 @@ impl Checker<'_, '_> {
         let Some(found) = self.resolve(name) else {
             let environment = self.builder.environment;
             let names = FactNames { schema: environment.schema, derived: environment.derived };
-            let message = unknown_name("field", name, names.names());
+            let message = self
+                .describe_missing_prefix(name)
+                .unwrap_or_else(|| unknown_name("field", name, names.names()));
             self.add_fault(Code::RuleUnknownField, node, &message);
             return None;
         };
@@ -424,6 +430,7 @@ fn usage(name: &str) -> Option<&'static str> {
         "endsWith" => "endsWith(text, end)",
         "matches" => "matches(text, r\"pattern\")",
         "lower" => "lower(text)",
+        "email_domain" => "email_domain(address)",
         "size" => "size(text or set)",
         "keywords" => "keywords(\"list\", field)",
         "listed" => "listed(\"list\", field) or listed(\"list\", as_of.date(\"Europe/Berlin\"))",

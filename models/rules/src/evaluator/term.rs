@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use rust_decimal::Decimal;
-use verdict_config::{EvaluationVersion, Value};
+use verdict_config::{EvaluationVersion, Value, email_domain};
 
 use super::{Evaluator, Kleene, convert};
 use crate::arithmetic;
@@ -182,6 +182,12 @@ impl<'a> Evaluator<'a, '_> {
                         Cow::Owned(folding::lower(&text))
                     }
                 }))
+            }
+            Term::EmailDomain(inner) => {
+                let address = self.text(inner)?;
+                self.charge(cost::text(address.len() as u64));
+                let domain = email_domain(&address).ok_or(UnknownCause::NotAnAddress)?;
+                Ok(Operand::Text(Cow::Owned(domain)))
             }
             Term::NameScore(call) => self.exact_name_score(*call).map(Operand::Float),
             Term::Lookup { table, column, key } => {

@@ -34,6 +34,10 @@ fn fields() -> BTreeMap<&'static str, (u32, Field)> {
         unit: None,
         learn: None,
         normalise: None,
+        empty: None,
+        absent: Vec::new(),
+        column: None,
+        spelling: None,
         description: None,
     };
     BTreeMap::from([
