@@ -62,7 +62,7 @@ pub use checkpoints::{
 pub use command::{
     APPLICATIONS_SINCE, AppliedChange, Author, BODY_BYTES_MAX, BlobRef, CHANGES_MAX,
     COMMAND_VERSION, Change, ChangeSet, Command, EVALUATION_V2_SINCE, EVALUATION_V3_SINCE,
-    EXPERIMENTS_SINCE, EnvelopeError, Evidence, INLINE_BYTES_MAX, LEARNING_SINCE,
+    EXPERIMENTS_SINCE, EnvelopeError, Evidence, FATES_SINCE, INLINE_BYTES_MAX, LEARNING_SINCE,
     NAMED_LOSSES_SINCE, Op, Propose, REGIONS_SINCE, ROLLOUTS_SINCE, Requirement, Restores,
     STORED_BYTES_MAX,
 };

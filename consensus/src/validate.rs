@@ -10,6 +10,7 @@ pub mod holds;
 mod learning_features;
 mod learning_steps;
 mod model_features;
+mod newer_syntax;
 mod people;
 mod regions;
 mod rollout_steps;
@@ -122,6 +123,7 @@ impl Validator for DefinitionValidator {
         faults.extend(learning_features::check(next, touched));
         faults.extend(window_features::check(next, touched));
         faults.extend(flow_keys::check(next, touched));
+        faults.extend(newer_syntax::check(next, touched));
         faults.extend(duration_spellings::check(next, touched));
         faults.extend(people::check(next, touched));
         faults.extend(detection_limits::check(next, touched));

@@ -64,8 +64,8 @@ impl FormerFields {
     fn add_challenger(&mut self, rollout: &Version) {
         for (flow, value) in challenger_flows(rollout.body.as_deref().unwrap_or_default()) {
             let fields = value["fields"].as_object().into_iter().flatten();
-            let names = fields.map(|(field, _)| (flow.clone(), field.clone(), rollout.revision));
-            self.add(names.collect());
+            let names = fields.map(|(field, _)| field.clone()).chain(raw_columns(&value));
+            self.add(names.map(|name| (flow.clone(), name, rollout.revision)).collect());
         }
     }
 
@@ -96,8 +96,20 @@ impl FormerFields {
 }
 
 fn fields_of(flow: &ObjectId, version: Option<&Version>) -> BTreeSet<String> {
-    let body = version.and_then(|version| version.body.as_deref());
-    body.map(|body| flow.object_type().parts_in_text(body)).unwrap_or_default()
+    let Some(body) = version.and_then(|version| version.body.as_deref()) else {
+        return BTreeSet::new();
+    };
+    let mut names = flow.object_type().parts_in_text(body);
+    names.extend(raw_columns(&serde_json::from_slice(body).unwrap_or_default()));
+    names
+}
+
+/// Returns the further names that a flow accepts in a raw row.
+fn raw_columns(flow: &Json) -> Vec<String> {
+    let fields = flow["fields"].as_object().into_iter().flatten();
+    let ignored = flow["raw_rows"]["ignore"].as_array().into_iter().flatten();
+    let columns = fields.map(|(_, field)| &field["column"]).chain(ignored);
+    columns.filter_map(Json::as_str).map(str::to_owned).collect()
 }
 
 /// Returns the names and the values of the flows in the value of a rollout.
@@ -137,6 +149,19 @@ mod tests {
 
     fn through_snapshot(catalogue: &Catalogue) -> Catalogue {
         decode_snapshot(&encode_snapshot(catalogue).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn the_columns_of_raw_rows_become_former_fields_too() {
+        let mut raw = flow("fee");
+        raw["fields"]["fee"]["column"] = json!("Fee");
+        raw["raw_rows"] = json!({"ignore": ["Status"]});
+
+        let before = put(&Catalogue::default(), ObjectKind::Flow, &raw);
+        let after = put(&before, ObjectKind::Flow, &flow("tax"));
+        for name in ["fee", "Fee", "Status"] {
+            assert!(after.former_fields().contains("pay", name), "{name}");
+        }
     }
 
     #[test]

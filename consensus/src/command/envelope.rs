@@ -27,8 +27,11 @@ pub const COMMAND_MAGIC: [u8; 4] = *b"VDCM";
 /// Version 11 reads every spelling of a duration in every value.
 /// Version 12 names lost records, repairs journals, and takes a node that cannot be trusted out of service.
 /// It also has the keys and events for applications, and stricter guards.
-pub const COMMAND_VERSION: u16 = 12;
+/// Version 13 knows what became of a decision, and has shadow mode, raw rows and imported histories.
+pub const COMMAND_VERSION: u16 = 13;
 
+/// The first version of the cluster with fates of decisions, shadow mode and imported histories.
+pub const FATES_SINCE: u16 = 13;
 /// The first version of the cluster with the keys and events for applications, and stricter guards.
 pub const APPLICATIONS_SINCE: u16 = 12;
 /// The first version of the cluster that names lost records, and whose nodes check each other.
