@@ -1,7 +1,7 @@
 //! Decision: the struct whose JSON clients receive.
 //!
 //! Members have a fixed order and are always present; a member that does not apply is `null` or
-//! empty. Only `control_group`, `ignored_fields` and `repaired_fields` are left out, so that other
+//! empty. Only those from `control_group` on are left out, so that other
 //! decisions keep their responses.
 //!
 //! Values of sensitive fields are redacted before they are stored here. Text that a flow
@@ -40,6 +40,10 @@ pub const WINDOWS_INEXACT: &str = "windows_inexact";
 pub const WINDOWS_EVICTED: &str = "windows_evicted";
 /// Start of the entry of `degraded` for a field whose number is far from all that a model has learnt.
 pub const OUT_OF_RANGE_PREFIX: &str = "out_of_range:";
+/// Start of the entry of `degraded` for an absent field that a model always had in training.
+pub const ABSENT_INPUT_PREFIX: &str = "absent_input:";
+/// Start of the entry of `degraded` for a model whose windows are far younger than in training.
+pub const WINDOWS_YOUNG_PREFIX: &str = "windows_young:";
 
 /// The entry in `degraded` of a node whose disk finishes no sync.
 pub const DISK_STALLED: &str = "disk_stalled";
@@ -114,6 +118,34 @@ pub struct Decision {
     /// Present only if there are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repaired_fields: Vec<Arc<str>>,
+    // The next three fields must stay the last ones: `OpenRecord` reads them from the response's end.
+    /// Present, and `true`, only for a payment of an imported history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub imported: Option<bool>,
+    /// Present, and `false`, only if `outcome` is not the flow's. It is then `approve` in shadow mode,
+    /// and that of the file for an imported payment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enforced: Option<bool>,
+    /// The outcome that the flow would have given live. Present only beside `enforced`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shadow_outcome: Option<Outcome>,
+}
+
+impl Decision {
+    /// Returns the outcome that the flow gives when it is live.
+    #[must_use]
+    pub fn live_outcome(&self) -> Outcome {
+        self.shadow_outcome.unwrap_or(self.outcome)
+    }
+
+    /// Returns whether metrics and guardrails count the decision as degraded. They do not count an
+    /// absent input or young windows, because the flow ran as it is defined.
+    #[must_use]
+    pub fn is_degraded(&self) -> bool {
+        self.degraded.iter().any(|mark| {
+            !mark.starts_with(ABSENT_INPUT_PREFIX) && !mark.starts_with(WINDOWS_YOUNG_PREFIX)
+        })
+    }
 }
 
 /// The control group that a decision is in.

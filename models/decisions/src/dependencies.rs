@@ -75,6 +75,8 @@ pub struct ModelInterface {
     pub training_period: Option<[verdict_config::TimestampMs; 2]>,
     /// The lowest and the highest number that it has learnt, by the position of the column.
     pub ranges: Vec<(usize, [f64; 2])>,
+    /// The positions of the columns that had a value in every row of its training.
+    pub complete_columns: Vec<usize>,
 }
 
 impl ModelInterface {
@@ -86,6 +88,12 @@ impl ModelInterface {
             let ends = &profile["distribution"]["range"];
             let [low, high] = [ends[0].as_f64()?, ends[1].as_f64()?];
             (low < high).then_some((position, [low, high]))
+        };
+        let is_complete = |position: &usize| {
+            let Some(profile) = &manifest.reference_profile else { return false };
+            let column = &profile["columns"][&manifest.columns[*position].name];
+            let mut counts = [column, &column["number"], &column["text_characters"]].into_iter();
+            counts.find_map(|counts| counts["missing"].as_u64()) == Some(0)
         };
         Self {
             name: name.to_owned(),
@@ -99,6 +107,7 @@ impl ModelInterface {
             definitions: manifest.definitions.clone(),
             training_period: manifest.training_period,
             ranges: manifest.columns.iter().enumerate().filter_map(range).collect(),
+            complete_columns: (0..manifest.columns.len()).filter(is_complete).collect(),
         }
     }
 

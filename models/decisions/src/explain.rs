@@ -94,7 +94,12 @@ impl Explainer<'_> {
             } else {
                 self.flow().definition.abstain.outcome
             },
+            shadow_outcome: None,
         };
+        if let Some(imposed) = self.session.imposed_outcome() {
+            explanation.shadow_outcome = Some(explanation.outcome);
+            explanation.outcome = imposed;
+        }
         if self.session.early_result().is_some() {
             self.rules(&mut explanation);
         }

@@ -12,11 +12,13 @@ mod crosswalk;
 mod ensembles;
 mod hierarchy;
 mod models;
+mod raw_rows;
 mod reads;
 mod recorded;
 pub mod screening;
 mod selection;
 mod sets;
+mod shadow_mode;
 mod snoozes;
 mod unknown_fields;
 mod windows;
@@ -58,6 +60,8 @@ pub struct CompiledFlow {
     pub(crate) field_names: Vec<Arc<str>>,
     /// Slots of fields with the need `expected`.
     pub(crate) expected: Vec<u32>,
+    /// The fields whose names or values a request may write as a file does.
+    pub(crate) raw_fields: Vec<raw_rows::RawField>,
     pub(crate) unit_slot: Option<u32>,
     /// Name of the unit's field; `unit`, the member of requests, if the flow has none.
     pub(crate) unit_name: Arc<str>,

@@ -40,7 +40,8 @@ impl OpenRecord {
         let Response { reasons, principal_reasons } =
             serde_json::from_slice(&self.answer).unwrap_or_default();
         let mut codes: Vec<String> = self.reasons.iter().map(ToString::to_string).collect();
-        let Some(first) = reasons.iter().min_by_key(|it| rank(self.outcome, it.outcome, it.points))
+        let Some(first) =
+            reasons.iter().min_by_key(|it| rank(self.live_outcome(), it.outcome, it.points))
         else {
             return (codes, None);
         };

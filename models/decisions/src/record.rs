@@ -12,6 +12,7 @@
 //! unknown versions, envelopes that are too long, and bytes after the payload.
 
 mod compact;
+mod enforcement;
 mod lz4;
 mod stored;
 
@@ -24,6 +25,7 @@ use verdict_config::definition::Outcome;
 use verdict_config::{Code, EvaluationVersion, TimestampMs};
 
 pub use compact::RecordTemplate;
+pub(crate) use enforcement::unsealed_response;
 pub use stored::{StoredCall, StoredFlag, StoredScores, StoredValue};
 
 use crate::decision::{ControlGroup, Exposure, ExposureKind};

@@ -18,8 +18,8 @@ use verdict_config::{Code, EvaluationVersion, Faults};
 use verdict_rules::Scratch;
 
 use crate::decision::{
-    CHALLENGER_PREFIX, CLOCK_IN_DOUBT, DECIDED_AGAIN, DISK_STALLED, Decision, Detail,
-    OUT_OF_RANGE_PREFIX, WINDOWS_EVICTED, WINDOWS_INEXACT,
+    ABSENT_INPUT_PREFIX, CHALLENGER_PREFIX, CLOCK_IN_DOUBT, DECIDED_AGAIN, DISK_STALLED, Decision,
+    Detail, OUT_OF_RANGE_PREFIX, WINDOWS_EVICTED, WINDOWS_INEXACT, WINDOWS_YOUNG_PREFIX,
 };
 use crate::flow::CompiledFlow;
 use crate::record::{DecisionRecord, StoredCall};
@@ -221,7 +221,9 @@ pub fn replay(
     let degraded = recorded["degraded"].as_array().into_iter().flatten().filter_map(Json::as_str);
     let marks = [DECIDED_AGAIN, WINDOWS_INEXACT, DISK_STALLED, CLOCK_IN_DOUBT];
     let has_prefix = |entry: &str| {
-        [CHALLENGER_PREFIX, OUT_OF_RANGE_PREFIX].iter().any(|it| entry.starts_with(it))
+        [CHALLENGER_PREFIX, OUT_OF_RANGE_PREFIX, ABSENT_INPUT_PREFIX, WINDOWS_YOUNG_PREFIX]
+            .iter()
+            .any(|it| entry.starts_with(it))
     };
     let of_node = degraded.filter(|entry| has_prefix(entry) || marks.contains(entry));
     decision.degraded.extend(of_node.map(Arc::from));
@@ -279,6 +281,9 @@ pub(crate) fn restore_session(
 ) -> Result<(Session, Vec<ModelCall>), ReplayError> {
     let open = &record.open;
     let mut session = Session::new(inputs);
+    if open.is_imported() {
+        session.set_imported(open.shadow_outcome().map(|_| open.outcome));
+    }
     session.replays_older_program = older_response::lacks_principal_reasons(&open.answer);
     let flow = &session.inputs.flow;
     let stored = flow.windows.len() + flow.features.features.len();

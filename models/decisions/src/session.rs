@@ -18,12 +18,14 @@ mod calls;
 mod classify;
 mod conclude;
 mod control_group;
+mod enforcement;
 mod ensembles;
 pub(crate) mod evidence;
 mod exact;
 mod exposures;
 mod features;
 mod hits;
+mod marks;
 mod outputs;
 mod principal_reasons;
 mod report;
@@ -166,6 +168,7 @@ pub struct Session {
     pub(crate) budget_spent: bool,
     /// Whether the unit was drawn for the control group. It matters only if the score declines.
     pub(crate) is_drawn: bool,
+    pub(crate) origin: enforcement::Origin,
     /// Whether the record is of a program before cluster version 6, in which any fallback model
     /// replaced a failed anomaly model.
     pub(crate) replays_older_program: bool,
@@ -291,6 +294,12 @@ impl Session {
     #[must_use]
     pub fn value(&self, column: &FlowColumn) -> Option<&Value> {
         self.windows.value(&self.inputs, column)
+    }
+
+    /// Returns the values of all windows, in the order of the flow. Set the windows first.
+    #[must_use]
+    pub fn window_values(&self) -> &[Option<Value>] {
+        &self.windows.values
     }
 
     /// Returns the windows whose values are needed. A window whose key is absent is unknown and not

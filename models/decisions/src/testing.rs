@@ -23,7 +23,7 @@ use verdict_rules::window::{WindowMeasure, WindowSeries};
 use verdict_rules::{Scratch, WindowRead};
 
 use crate::flow::CompiledFlow;
-use crate::request::DecideRequest;
+use crate::request::{DecideRequest, RequestRejected};
 use crate::session::{BeginOptions, ModelCall, Session};
 use crate::stage::ModelFailure;
 
@@ -195,13 +195,18 @@ impl TestRun<'_> {
         }
         let as_of = self.test.as_of.unwrap_or(AS_OF_DEFAULT);
         let unit = self.test.unit.clone();
-        let request = DecideRequest {
+        let mut request = DecideRequest {
             input,
             unit,
             as_of: Some(as_of),
             test: true,
             ..DecideRequest::default()
         };
+        self.flow.read_raw_row(&mut request).map_err(describe_rejection)?;
+        request.input.retain(|name, _| {
+            self.flow.schema.slot(name).is_some() || !self.flow.definition.ignores_column(name)
+        });
+
         let options = BeginOptions {
             request,
             flags,
@@ -212,10 +217,7 @@ impl TestRun<'_> {
             snoozes: &[],
         };
         let pinned = |key: &str| self.test.flags.get(key).map(String::as_str);
-        self.flow.begin_test(options, pinned).map_err(|rejected| {
-            let faults = rejected.faults.iter();
-            faults.map(|fault| format!("{}: {}", fault.path, fault.message)).collect()
-        })
+        self.flow.begin_test(options, pinned).map_err(describe_rejection)
     }
 
     fn unknown_flags(&self, flags: &FlagSet) -> Vec<String> {
@@ -304,4 +306,8 @@ impl TestRun<'_> {
 fn empty_window(read: &WindowRead, as_of: TimestampMs) -> Option<Value> {
     let series = WindowSeries::new(read.span()?, WindowMeasure::of(read.function));
     series.read(read.function, read.result, as_of).value.ok()
+}
+
+fn describe_rejection(rejected: RequestRejected) -> Vec<String> {
+    rejected.faults.iter().map(|fault| format!("{}: {}", fault.path, fault.message)).collect()
 }

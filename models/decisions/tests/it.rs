@@ -24,13 +24,16 @@ mod it {
     pub mod flow_tests;
     pub mod hierarchy;
     pub mod lattice;
+    pub mod marks;
     pub mod models;
     pub mod named_windows;
     pub mod principal_reasons;
     pub mod properties;
+    pub mod raw_rows;
     pub mod record;
     pub mod replay;
     pub mod sensitive;
+    pub mod shadow_mode;
     pub mod slots;
     pub mod support;
     pub mod switches;

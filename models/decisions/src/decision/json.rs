@@ -61,7 +61,8 @@ object!(Decision {
     exposures: plain, flags: plain, rules: nested, models: nested, shadow: plain, missing: nested,
     as_of: plain, test: plain, request_id: nested, revision: plain, stale: plain, degraded: nested,
     cost_units: plain, took_us: plain, windows: nested; control_group: is_none;
-    ignored_fields: is_empty; repaired_fields: is_empty
+    ignored_fields: is_empty; repaired_fields: is_empty; imported: is_none; enforced: is_none;
+    shadow_outcome: is_none
 });
 object! { Risk { score: plain, level: plain, categories: plain, source: plain } }
 object! { Reason {

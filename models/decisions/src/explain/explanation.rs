@@ -50,6 +50,9 @@ pub struct Explanation {
     pub outcomes: Vec<OutcomeTrace>,
     /// The outcome of the decision.
     pub outcome: Outcome,
+    /// The outcome that the flow would have given live. Present only if it was not enforced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shadow_outcome: Option<Outcome>,
 }
 
 /// A named value.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use verdict_config::flags::FlagSet;
 use verdict_config::{Code, Fault, Faults};
 
-use super::{Choice, CompiledFlow, Selection};
+use super::{Choice, CompiledFlow, FlowModel, Selection};
 use crate::stage::Stage;
 
 impl CompiledFlow {
@@ -31,6 +31,23 @@ impl CompiledFlow {
     pub fn called_models(&self, flags: &FlagSet) -> Vec<Arc<str>> {
         let fallback = self.fallback.iter().filter_map(|fallback| self.hash_of(&fallback.name));
         self.stages().flat_map(|stage| self.stage_models(stage, flags)).chain(fallback).collect()
+    }
+
+    /// Returns the models that the stages can choose, each once, without shadow and fallback models.
+    #[must_use]
+    pub fn deciding_models(&self, flags: &FlagSet) -> Vec<&FlowModel> {
+        let choices = self.stages().flat_map(|stage| self.choices_of(stage));
+        let mut models: Vec<&FlowModel> = Vec::new();
+        for selection in choices.flat_map(|choice| self.selections(choice, flags)) {
+            let members = selection.members.iter();
+            models.extend(
+                members.filter_map(|member| self.models.get(&*member.model)).map(Arc::as_ref),
+            );
+        }
+
+        models.sort_by(|left, right| left.label.cmp(&right.label));
+        models.dedup_by(|left, right| left.label == right.label);
+        models
     }
 
     /// Returns the content hashes of the models that the score with this key can call.

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use indexmap::IndexMap;
-use verdict_config::definition::FlowDefinition;
+use sha2::{Digest, Sha256};
+use verdict_config::definition::{FeatureDefinition, FlowDefinition};
 use verdict_config::model::ModelColumn;
 use verdict_config::{FieldType, Schema};
 use verdict_rules::{FEATURE_PREFIX, Feature, FeatureSet, WINDOW_PREFIX, WindowRead};
@@ -50,6 +51,11 @@ pub(super) fn is_sensitive_feature(feature: &Feature, set: &FeatureSet, schema: 
         || windows.any(|read| is_sensitive_window(read, schema))
 }
 
+fn is_declared_open(feature: &Feature, flow: &FlowDefinition) -> bool {
+    let stated = flow.features.get(&*feature.name).and_then(FeatureDefinition::sensitive);
+    stated == Some(false) && feature.is_domain_of_field()
+}
+
 /// Returns the fields, then the named windows, then the features.
 pub(super) fn list(flow: &FlowDefinition, schema: &Schema, set: &FeatureSet) -> Vec<FlowColumn> {
     let fields = (0..).zip(schema.fields()).map(|(slot, (name, field))| FlowColumn {
@@ -70,7 +76,8 @@ pub(super) fn list(flow: &FlowDefinition, schema: &Schema, set: &FeatureSet) -> 
     let features = set.features.iter().enumerate().map(|(at, feature)| FlowColumn {
         name: Arc::clone(&feature.name),
         field_type: feature.field_type,
-        is_sensitive: is_sensitive_feature(feature, set, schema),
+        is_sensitive: is_sensitive_feature(feature, set, schema)
+            && !is_declared_open(feature, flow),
         description: flow
             .features
             .get(&*feature.name)
@@ -135,6 +142,20 @@ impl CompiledFlow {
         windows_of(column.source, &self.features)
     }
 
+    /// Returns the slots of the fields that a request needs for a column, with the keys of its windows.
+    #[must_use]
+    pub fn column_fields(&self, column: &FlowColumn) -> BTreeSet<u32> {
+        let mut slots = match column.source {
+            ColumnSource::Field(slot) => BTreeSet::from([slot]),
+            ColumnSource::Window(_) => BTreeSet::new(),
+            ColumnSource::Feature(at) => self.features.features[at].reads.fields.clone(),
+        };
+        for position in self.column_windows(column) {
+            slots.extend(self.windows[position].key_fields().iter());
+        }
+        slots
+    }
+
     /// Returns a text that two windows share exactly if they count alike, whatever their names.
     #[must_use]
     pub fn window_definition(&self, read: &WindowRead) -> String {
@@ -165,6 +186,15 @@ impl CompiledFlow {
             .chain(features.map(|it| format!("; {FEATURE_PREFIX}{} = {}", it.name, it.text)))
             .collect();
         Some(std::iter::once(feature.text.clone()).chain(parts).collect())
+    }
+
+    /// Returns a short hash of a window's name and definition. It tells the reader of an export
+    /// whether a recorded value is that of its own window.
+    #[must_use]
+    pub fn window_id(&self, column: &FlowColumn) -> Option<String> {
+        let ColumnSource::Window(at) = column.source else { return None };
+        let text = format!("{} {}", column.name, self.window_definition(self.windows.get(at)?));
+        Some(format!("{:08x}", u32::from_be_bytes(*Sha256::digest(text).first_chunk()?)))
     }
 
     /// Returns what a model with these columns remembers in its manifest.

@@ -254,6 +254,7 @@ impl<'a> Compiler<'a> {
         }
         let mut set = FlowSet::new(compiled, set_use, part.revision, &self.schema, &self.derived);
         (set.position, set.place) = (self.sets.len(), self.sets.len());
+        set.blocking = super::shadow_mode::blocking_rules(&definition, self.dependencies);
         set.descriptions = definition
             .rules
             .iter()
@@ -381,6 +382,7 @@ impl<'a> Compiler<'a> {
                 .filter(|(_, (_, field))| expected(field))
                 .map(|(slot, _)| slot)
                 .collect(),
+            raw_fields: super::raw_rows::raw_fields(self.definition),
             unit_slot: self.definition.unit.as_deref().and_then(|name| self.schema.slot(name)),
             unit_name: self.definition.unit.as_deref().unwrap_or("unit").into(),
             segment_levels: self.definition.score.segments.iter().map(|s| s.levels).collect(),

@@ -1,14 +1,18 @@
 //! Models of a flow, with the fields, windows and features that supply their columns.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use verdict_config::model::{ColumnKind, ModelRow, ModelTask, ModelValue};
-use verdict_config::{FieldType, Value};
+use verdict_config::{FieldType, TimestampMs, Value};
 use verdict_rules::FeatureSet;
 
 use super::columns::{self, ColumnSource, FlowColumn};
 use crate::dependencies::ModelInterface;
+
+/// Windows are young until they have a quarter of the past that they had in training. The first rows
+/// of a history have young windows too, so a model needs less than the whole.
+const YOUNG_DIVISOR: i64 = 4;
 
 /// A model whose columns are mapped to those of the flow.
 #[derive(Debug)]
@@ -22,6 +26,9 @@ pub struct FlowModel {
     pub(crate) columns: Vec<ColumnRead>,
     /// Positions of the windows that its columns read.
     pub(crate) windows: BTreeSet<usize>,
+    /// How far those windows reached back in training, in milliseconds, by the flow that they count.
+    /// `None` is the model's own flow.
+    learnt_past_ms: BTreeMap<Option<String>, i64>,
 }
 
 /// Source of a column in a row.
@@ -81,7 +88,29 @@ impl FlowModel {
         let source = format!("model:{label}").into();
         let windows = reads.iter().flat_map(|it| columns::windows_of(it.column.source, features));
         let windows = windows.collect();
-        Ok(Self { interface: Arc::clone(interface), label, source, columns: reads, windows })
+        let learnt_past_ms = learnt_past_ms(interface, &windows, features);
+        Ok(Self {
+            interface: Arc::clone(interface),
+            label,
+            source,
+            columns: reads,
+            windows,
+            learnt_past_ms,
+        })
+    }
+
+    /// Returns the time until which the model's windows in `flow` are far younger than in training.
+    /// `first_event` returns the time from which the windows have the events of a flow.
+    pub fn young_until(
+        &self,
+        flow: &str,
+        first_event: &dyn Fn(&str) -> Option<TimestampMs>,
+    ) -> Option<TimestampMs> {
+        let ends = self.learnt_past_ms.iter().filter_map(|(counted, past_ms)| {
+            let first = first_event(counted.as_deref().unwrap_or(flow))?;
+            Some(TimestampMs(first.0.saturating_add(past_ms / YOUNG_DIVISOR)))
+        });
+        ends.max()
     }
 
     /// Returns the input row for a request.
@@ -112,6 +141,24 @@ impl FlowModel {
     pub(crate) fn classifies(&self) -> bool {
         self.interface.task == ModelTask::Classification
     }
+}
+
+fn learnt_past_ms(
+    model: &ModelInterface,
+    windows: &BTreeSet<usize>,
+    features: &FeatureSet,
+) -> BTreeMap<Option<String>, i64> {
+    let mut by_flow = BTreeMap::new();
+    let Some([first, last]) = model.training_period else { return by_flow };
+    let period_ms = last.0.saturating_sub(first.0);
+
+    for read in windows.iter().filter_map(|position| features.windows.get(*position)) {
+        let length_ms = i64::try_from(read.window_ms).unwrap_or(i64::MAX);
+        let counted = read.named.as_ref().and_then(|named| named.flow.as_deref());
+        let past_ms: &mut i64 = by_flow.entry(counted.map(str::to_owned)).or_default();
+        *past_ms = length_ms.min(period_ms).max(*past_ms);
+    }
+    by_flow
 }
 
 const fn fits(kind: ColumnKind, field_type: FieldType) -> bool {

@@ -21,6 +21,8 @@ pub(crate) struct FlowSet {
     pub classify: bool,
     /// Whether only an ensemble names the set.
     pub member_only: bool,
+    /// Positions of the rules that can ask for a decline or a block.
+    pub blocking: Vec<usize>,
     /// Descriptions of its rules.
     pub descriptions: Vec<Option<Arc<str>>>,
     /// `NAME@REVISION`.
@@ -87,6 +89,7 @@ impl FlowSet {
             classify: set_use.classify,
             label: format!("{}@{revision}", compiled.name()).into(),
             member_only: set_use.member_only,
+            blocking: Vec::new(),
             descriptions: Vec::new(),
             rules: Vec::new(),
             windows: Vec::new(),

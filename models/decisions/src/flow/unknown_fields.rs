@@ -10,7 +10,7 @@ impl CompiledFlow {
     #[must_use]
     pub fn slot_reader(&self) -> Option<crate::request::SlotReader> {
         let has_targeting = !self.flags.is_empty() || !self.experiments.is_empty();
-        crate::request::SlotReader::new(&self.schema, has_targeting)
+        crate::request::SlotReader::new(&self.schema, has_targeting, !self.raw_fields.is_empty())
     }
 
     /// Returns whether the flow ignores every field that it does not have.
@@ -31,7 +31,8 @@ impl CompiledFlow {
         let ignores_all = self.ignores_unknown_fields();
         let ignored = &mut request.ignored_fields;
         request.input.retain(|name, _| {
-            let is_ignored = self.schema.slot(name).is_none() && (ignores_all || is_former(name));
+            let is_ignored = self.schema.slot(name).is_none()
+                && (ignores_all || self.definition.ignores_column(name) || is_former(name));
             if is_ignored {
                 list_name(ignored, name);
             }

@@ -51,6 +51,8 @@ pub struct SlotReader {
     decimals: Decimals,
     /// Whether flags or experiments read the fields by name.
     has_targeting: bool,
+    /// Whether the flow converts the texts of raw rows.
+    has_raw_fields: bool,
 }
 
 /// Returns the first bytes of a name as a number, which sorts as they do and compares faster.
@@ -59,9 +61,22 @@ fn prefix_of(name: &str) -> u64 {
     bytes.fold(0, |prefix, (at, byte)| prefix | u64::from(byte) << (56 - 8 * at))
 }
 
+/// Returns whether a value can be valid as it is, and still mean something else in a raw row.
+fn may_be_raw(field: &Field, json: &Json) -> bool {
+    let Json::String(text) = json else { return false };
+    field.spelling.is_some()
+        || field.means_absent(json)
+        || text.is_empty()
+        || text.trim().len() < text.len()
+}
+
 impl SlotReader {
     /// Returns `None` if the flow stores another input than the client sends.
-    pub(crate) fn new(schema: &verdict_config::Schema, has_targeting: bool) -> Option<Self> {
+    pub(crate) fn new(
+        schema: &verdict_config::Schema,
+        has_targeting: bool,
+        has_raw_fields: bool,
+    ) -> Option<Self> {
         let mut slots = Vec::new();
         for (number, (name, field)) in schema.fields().enumerate() {
             if is_supplied(name) || field.normalise.is_some() {
@@ -74,7 +89,7 @@ impl SlotReader {
             slots.push(Slot { prefix, name: name.to_owned(), key, number, field: field.clone() });
         }
         slots.sort_unstable_by(|left, right| left.name.cmp(&right.name));
-        Some(Self { slots, decimals: schema.decimals(), has_targeting })
+        Some(Self { slots, decimals: schema.decimals(), has_targeting, has_raw_fields })
     }
 
     /// Reads a body, unless it needs [`super::parse_body`].
@@ -121,7 +136,8 @@ impl SlotReader {
             let (json, text) = cursor.read_value()?;
             let is_twice = !matches!(given[position], Given::Nothing);
             let converted = field.unit.and_then(|unit| unit.read(json.as_str()?, field.field_type));
-            if is_twice || converted.is_some() {
+            if is_twice || converted.is_some() || (self.has_raw_fields && may_be_raw(field, &json))
+            {
                 return None;
             }
             if json.is_null() {

@@ -12,6 +12,7 @@ use verdict_config::{Code, Facts, FieldType, TimestampMs, Value};
 use verdict_rules::window::key_of;
 use verdict_rules::{RuleMask, WindowRead};
 
+use super::enforcement::Origin;
 use super::exposures::{Assignments, UnitEnrolment};
 use super::{BeginOptions, Planned, Session, Snooze, WindowQuery, Windows};
 use crate::canonical;
@@ -270,6 +271,10 @@ impl CompiledFlow {
                 let json = if value.as_text() == Some("") { Json::Null } else { value.to_json() };
                 input.to_mut().insert(name.to_owned(), json);
             }
+            let is_absent = |json| field.means_absent(json);
+            if field.has_absent_texts() && request.input.get(name).is_some_and(is_absent) {
+                input.to_mut().insert(name.to_owned(), Json::Null);
+            }
             let plain = || field.unit?.read(request.input.get(name)?.as_str()?, field.field_type);
             if let Some(number) = plain() {
                 input.to_mut().insert(name.to_owned(), number);
@@ -292,6 +297,7 @@ impl CompiledFlow {
         if self.windows.is_empty() {
             return keys;
         }
+        let request = &*self.plain_request(request);
         let input = self.exact_input(request);
         let value_of = |slot| self.read_slot(request, &input, slot);
         for read in &self.windows {
@@ -420,6 +426,7 @@ impl Session {
             calls: Vec::new(),
             budget_spent: false,
             is_drawn: false,
+            origin: Origin::Request,
             replays_older_program: false,
         }
     }

@@ -23,7 +23,7 @@ pub trait TestScorer {
 /// The result of a decision without its reasons.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BriefDecision {
-    /// The outcome.
+    /// The outcome that the flow gives when it is live.
     pub outcome: Outcome,
     /// The score from 0 to 1000, unless it is switched off.
     pub risk_score: Option<i32>,

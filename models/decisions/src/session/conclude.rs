@@ -9,6 +9,7 @@ use verdict_config::model::{CUT_KERNEL_PREFIX, FALLBACK_KERNEL_SUFFIX};
 use verdict_rules::{DecisionFacts, Scratch};
 
 use super::assess::StageOutputs;
+use super::enforcement::Origin;
 use super::outputs::{class_of, risk_of};
 use super::{
     Assessment, CompletedDecision, FlagValue, ModelRole, PendingReasons, Session, WindowEvent,
@@ -22,6 +23,7 @@ use crate::flow::columns::is_sensitive_window;
 use crate::listed_reasons;
 use crate::record::{
     DecisionRecord, OpenRecord, SensitiveRecord, StoredCall, StoredFlag, StoredScores, StoredValue,
+    unsealed_response,
 };
 use crate::stage::Stage;
 
@@ -36,7 +38,7 @@ impl Session {
         }
         let record = self.record(&decision);
         CompletedDecision {
-            window_events: self.window_events(Some(decision.outcome), scratch),
+            window_events: self.window_events(Some(record.open.counted_outcome()), scratch),
             unit: self.inputs.unit.clone(),
             decision,
             record,
@@ -87,10 +89,11 @@ impl Session {
     fn empty_decision(&self, outcome: Outcome) -> Decision {
         let inputs = &self.inputs;
         let flags = inputs.flow.flags.iter().zip(&inputs.flags).filter(|(_, flag)| flag.found);
+        let imposed = self.imposed_outcome();
         Decision {
             decision_id: Arc::clone(&inputs.id),
             flow: Arc::clone(&inputs.flow.name),
-            outcome,
+            outcome: imposed.unwrap_or(outcome),
             classification: None,
             risk: None,
             reasons: Vec::new(),
@@ -115,6 +118,9 @@ impl Session {
             control_group: None,
             ignored_fields: inputs.ignored_fields.clone(),
             repaired_fields: inputs.repaired_fields.clone(),
+            imported: (self.origin != Origin::Request).then_some(true),
+            enforced: imposed.map(|_| false),
+            shadow_outcome: imposed.map(|_| outcome),
         }
     }
 
@@ -395,7 +401,7 @@ impl Session {
         let first = decision
             .reasons
             .iter()
-            .min_by_key(|it| listed_reasons::rank(decision.outcome, it.outcome, it.points));
+            .min_by_key(|it| listed_reasons::rank(decision.live_outcome(), it.outcome, it.points));
         if let Some(position) = first.and_then(|first| reasons.binary_search(&first.code).ok()) {
             reasons[..=position].rotate_right(1);
         }
@@ -438,7 +444,7 @@ impl Session {
             outcome: decision.outcome,
             reasons,
             cost_units: decision.cost_units,
-            answer: Vec::new(),
+            answer: unsealed_response(decision),
         };
         DecisionRecord { open, sensitive }
     }

@@ -21,6 +21,10 @@ impl Session {
     pub fn draw_control_group(&mut self, secret: &[u8; 16]) {
         let inputs = &self.inputs;
         let Some(percent) = inputs.flow.definition.control_percent() else { return };
+        if inputs.flow.definition.is_shadow() {
+            // Every payment goes through, so none has to stand for others.
+            return;
+        }
         let subject = inputs.unit.as_ref().unwrap_or(&inputs.id);
         self.is_drawn = !inputs.test && position(secret, &inputs.flow.name, subject) < percent;
     }

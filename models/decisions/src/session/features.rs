@@ -8,15 +8,13 @@ use verdict_config::flags::Enrolment;
 use verdict_config::model::ModelRow;
 
 use super::{DecisionInputs, Session, Windows};
-use crate::ModelRole;
-use crate::decision::{Decision, OUT_OF_RANGE_PREFIX};
 use crate::dependencies::ModelInterface;
-use crate::flow::{ColumnSource, CompiledFlow, FlowColumn};
+use crate::flow::{CompiledFlow, FlowColumn};
 
 /// The columns of a decision. It gives no access to sensitive ones, because an erasure cannot
 /// reach what an observer has copied; only the unit of an enrolment may be one. Clones share the values.
 #[derive(Clone)]
-pub struct Features(pub(super) Arc<DecisionInputs>, Arc<Windows>);
+pub struct Features(pub(super) Arc<DecisionInputs>, pub(super) Arc<Windows>);
 
 impl Features {
     /// Returns the columns that are not sensitive, in the order of the flow. An unknown one is `None`.
@@ -61,24 +59,6 @@ impl Features {
         let mut models = self.0.flow.models.values();
         let model = models.find(|model| *model.interface.content_hash == *content_hash)?;
         Some((&model.interface, model.row(|column| self.open_value(column))))
-    }
-
-    /// Marks each field whose number is further from the range of a model than that range is wide.
-    pub fn mark_out_of_range(&self, decision: &mut Decision) {
-        for report in decision.models.iter().filter(|report| report.role != ModelRole::Shadow) {
-            let mut models = self.0.flow.models.values();
-            let Some(model) = models.find(|it| it.label == report.model) else { continue };
-            for (position, [low, high]) in &model.interface.ranges {
-                let column = &model.columns[*position].column;
-                let ColumnSource::Field(slot) = column.source else { continue };
-                let near = 2.0 * low - high..=2.0 * high - low;
-                if self.number(slot).is_some_and(|number| !near.contains(&number)) {
-                    let mark = format!("{OUT_OF_RANGE_PREFIX}{}", column.name).into();
-                    decision.degraded.retain(|known| *known != mark);
-                    decision.degraded.push(mark);
-                }
-            }
-        }
     }
 
     /// Returns the unit and its enrolment for each run that the decision is in; nothing for a test.

@@ -14,7 +14,7 @@ pub(super) fn differences(expected: &FlowExpectation, decision: &Decision) -> Ve
             found.push(format!("expected {what} {expected}, got {got}"));
         }
     };
-    let outcome = decision.outcome.to_string();
+    let outcome = decision.live_outcome().to_string();
     compare("outcome", expected.outcome.map(|outcome| outcome.to_string()), outcome);
     let risk = decision.risk.as_ref();
     compare(

@@ -181,3 +181,10 @@ fn the_key_training_is_checked_against_the_flow() {
     let found = paths(json!({"sensitive": ["b", "a", "c", "b"]}));
     assert_eq!(found, ["sensitive[1]", "sensitive[2]", "sensitive[3]"]);
 }
+
+#[test]
+fn shadow_mode_has_no_control_group() {
+    let sealed = decide(&plain().with("mode", json!("shadow")), payment(drawn_card()));
+    assert_eq!(sealed.decision.shadow_outcome, Some(Outcome::Decline));
+    assert_eq!(sealed.record.control_weight(), None);
+}

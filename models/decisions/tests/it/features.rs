@@ -169,3 +169,14 @@ fn levels_may_be_probabilities_with_or_without_a_scale() {
     let mixed = json!({"levels": {"medium": 0.1, "high": 600, "critical": 850}});
     world(json!({}), "false").with("score", mixed).assert_fault("three probabilities");
 }
+
+#[test]
+fn a_name_without_its_prefix_gets_the_whole_name() {
+    for (name, meant) in [("tries", "windows.tries"), ("twice", "features.twice")] {
+        World::new(super::support::flow())
+            .with("windows", json!({"tries": {"of": "count", "over": "1h", "key": "card"}}))
+            .with("features", json!({"twice": "age_days * 2"}))
+            .rules("risk", json!([{"id": "a", "when": format!("{name} >= 2")}]))
+            .assert_fault(&format!("did you mean {meant:?}?"));
+    }
+}

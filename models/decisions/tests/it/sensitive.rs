@@ -102,3 +102,33 @@ fn a_record_without_secrets_has_no_sensitive_part() {
         !DecisionRecord::decode(&sealed.record.encode_open().unwrap(), None).unwrap().is_erased()
     );
 }
+
+#[test]
+fn the_domain_of_a_sensitive_address_is_open_only_if_the_flow_says_so() {
+    let world = |feature: serde_json::Value| {
+        let rule =
+            json!({"id": "a", "when": "features.domain != \"\"", "then": {"outcome": "review"}});
+        let fields = json!({"email": {"type": "string", "sensitive": true}});
+        World::new(json!({"flow": "test", "fields": fields, "rules": ["risk"]}))
+            .with("features", json!({"domain": feature}))
+            .rules("risk", json!([rule]))
+    };
+    let open = |value: &str| json!({"value": value, "description": "Domain", "sensitive": false});
+
+    for (feature, is_open) in
+        [(json!("email_domain(email)"), false), (open("email_domain(email)"), true)]
+    {
+        let decided = world(feature).decide(json!({"email": "ann.lee@Mail.example"}));
+        assert_eq!(decided.decision.outcome.as_str(), "review");
+
+        let bytes = decided.seal(1, false).unwrap().record.encode_open().unwrap();
+        let record = String::from_utf8_lossy(&bytes);
+        assert_eq!(record.contains("mail.example"), is_open);
+        assert!(!record.contains("ann.lee"));
+    }
+
+    for leak in ["lower(email)", r#"email_domain(email == "x" ? "a@yes.example" : "a@no.example")"#]
+    {
+        world(open(leak)).assert_fault("exactly email_domain(FIELD)");
+    }
+}

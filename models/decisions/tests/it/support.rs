@@ -140,6 +140,7 @@ impl World {
             definitions: Default::default(),
             training_period: None,
             ranges: Vec::new(),
+            complete_columns: Vec::new(),
         };
         self.models.insert(name.to_owned(), Arc::new(interface));
         self.answer(name, scores, Some(1.0))
@@ -159,6 +160,7 @@ impl World {
             definitions: Default::default(),
             training_period: None,
             ranges: Vec::new(),
+            complete_columns: Vec::new(),
         };
         self.models.insert(name.to_owned(), Arc::new(interface));
         self.answer(name, &[score], None)

@@ -109,6 +109,7 @@ impl Check<'_> {
             ("max_chars", field.max_chars.is_some(), text || kind == FieldType::Parties),
             ("normalise", field.normalise.is_some(), text && field.symbols.is_none()),
             ("symbols", field.symbols.is_some(), text),
+            ("empty", field.empty.is_some(), !matches!(kind, FieldType::Set | FieldType::Parties)),
             (
                 "max_items",
                 field.max_items.is_some(),

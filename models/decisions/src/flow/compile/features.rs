@@ -37,6 +37,7 @@ impl Compiler<'_> {
         self.windows.clone_from(&self.features.windows);
         self.derived = std::mem::take(&mut self.derived).after_features(self.features.facts());
         self.columns = columns::list(self.definition, &self.schema, &self.features);
+        self.check_open_features();
         let quotients = self.features.features.iter().filter(|it| it.divides_ints);
         for name in quotients.map(|it| it.name.clone()).collect::<Vec<_>>() {
             let message = "a quotient of ints has no fraction: write double(a) / double(b), or \
@@ -44,6 +45,20 @@ impl Compiler<'_> {
             self.finding(format!("features.{name}"), message);
         }
         true
+    }
+
+    /// Rejects `sensitive` on a feature that could reveal more than a domain.
+    fn check_open_features(&mut self) {
+        for (name, definition) in &self.definition.features {
+            let Some(is_sensitive) = definition.sensitive() else { continue };
+            let feature = self.features.features.iter().find(|feature| *feature.name == **name);
+
+            if is_sensitive || !feature.is_some_and(Feature::is_domain_of_field) {
+                let message = "a feature is sensitive if a field that it reads is. Only one that is \
+                               exactly email_domain(FIELD) may have `sensitive: false`";
+                self.fault(Code::InvalidValue, format!("features.{name}.sensitive"), message);
+            }
+        }
     }
 
     /// Compiles the `when` of each source as a feature of its name.
