@@ -27,6 +27,7 @@ mod sums;
 mod gathered;
 mod health;
 mod measures;
+pub mod readiness;
 pub mod report;
 mod sampler;
 mod statistics;

@@ -66,14 +66,14 @@ pub(super) async fn overview(
 }
 
 /// Waits for a turn. Reports share the limits of experiment results, because both ask every member.
-async fn admit(services: &Services) -> HandlerResult<[SemaphorePermit<'_>; 2]> {
+pub(super) async fn admit(services: &Services) -> HandlerResult<[SemaphorePermit<'_>; 2]> {
     let busy = || Problem::new(Code::Overloaded, "Too many reports are requested: try again.");
     let place = services.result_requests.try_acquire().map_err(|_| busy())?;
     Ok([place, services.analyses.acquire().await.map_err(|_| busy())?])
 }
 
 /// Returns what the request asks for, within the scope of its key.
-fn read_scope(
+pub(super) fn read_scope(
     services: &Services,
     request: &Request,
     flow: Option<String>,
