@@ -26,9 +26,7 @@ use super::pack::blocks::{self, Effort, Frame, Writer};
 use super::pack::{FlowSummary, Pack, PackName, Shelf, Summary};
 use super::policy::{Marks, Policy};
 use super::segment::{Segment, SegmentIndex};
-use super::{
-    DecisionId, IMPORT_PREFIX, JournalError, content_hash, events, files, low_priority, tail,
-};
+use super::{DecisionId, JournalError, content_hash, events, files, low_priority, tail};
 
 /// The pauses of a compaction beside decisions, in multiples of its work.
 const PAUSE_FACTOR: u32 = 3;
@@ -66,6 +64,7 @@ pub struct Packer {
 pub struct Origin {
     pub flow: String,
     pub at_ms: i64,
+    is_backdated: bool,
     /// The body and the target of its row in the index of outcomes.
     outcome: Option<(u128, u128)>,
 }
@@ -75,13 +74,14 @@ impl Origin {
         let parts = Parts::split(frame.kind, &frame.payload)?;
         if parts.kind == KIND_RECORD {
             let (head, _) = read_head::<RecordHead>(parts.plain)?;
-            let at_ms = head.at_ms.max(parts.recorded_ms.unwrap_or(i64::MIN));
-            return Ok(Self { flow: head.flow.into_owned(), at_ms, outcome: None });
+            let at_ms = head.written_ms().max(parts.recorded_ms.unwrap_or(i64::MIN));
+            let is_backdated = head.is_backdated();
+            return Ok(Self { flow: head.flow.into_owned(), at_ms, is_backdated, outcome: None });
         }
         let mut index = Index::default();
         index.push_frame(frame.kind, &frame.payload, frame.offsets.clone())?;
         let outcome = index.outcomes.first().map(|row| (row.body, row.target));
-        Ok(Self { flow: String::new(), at_ms: index.span.at_max, outcome })
+        Ok(Self { flow: String::new(), at_ms: index.span.at_max, is_backdated: false, outcome })
     }
 }
 
@@ -93,7 +93,7 @@ impl Packer {
 
     /// Adds a frame that the index has already.
     fn push(&mut self, frame: &Frame, origin: Origin, is_held: bool) -> Result<(), JournalError> {
-        self.writer.push(frame, origin.flow.starts_with(IMPORT_PREFIX))?;
+        self.writer.push(frame, origin.is_backdated)?;
         self.end = frame.offsets.end;
         let flow = self.flows.entry(origin.flow).or_insert_with_key(|name| FlowSummary {
             name: name.clone(),

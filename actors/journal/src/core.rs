@@ -143,25 +143,10 @@ impl JournalCore {
             let limit = PAYLOAD_BYTES_MAX / 2;
             return Err(JournalError::TooLarge { what: "a record", bytes, limit });
         }
-        // The id of an imported event follows from the client's, so it may come again.
-        let is_import = record.flow.starts_with(super::IMPORT_PREFIX);
-        let (key, sealed) = match sensitive {
-            Some(plain) => {
-                // The record may go into the next segment.
-                let segment = self.newest() + 1;
-                let key = self.keys.for_unit(record.unit, segment)?;
-                let sealed = match is_import {
-                    true => key.seal(plain, &record.id.0.to_le_bytes()),
-                    false => key.seal_once(plain, record.id.0),
-                };
-                (Some(key.reference), Some(sealed?))
-            }
-            None => (None, None),
-        };
         let events = self.window_events_of(if record.test { &[] } else { record.window_events });
         let windows =
             events::encode(&self.keys, record.id.0, &events, &self.window_ids(&record, &events));
-        let head = RecordHead {
+        let mut head = RecordHead {
             id: record.id.0,
             at_ms: record.at.0,
             flow: record.flow.into(),
@@ -169,9 +154,21 @@ impl JournalCore {
             reasons: record.reasons.iter().map(|reason| reason.as_ref().into()).collect(),
             test: record.test,
             request: request.as_ref().map(|guard| (guard.request, guard.body)),
-            key,
+            key: None,
             windows,
         };
+
+        let mut sealed = None;
+        if let Some(plain) = sensitive {
+            // The record may go into the next segment.
+            let key = self.keys.for_unit(record.unit, self.newest() + 1)?;
+            head.key = Some(key.reference);
+            sealed = Some(match head.is_backdated() {
+                true => key.seal(plain, &record.id.0.to_le_bytes())?,
+                false => key.seal_once(plain, record.id.0)?,
+            });
+        }
+
         let for_valkey = super::valkey_outbox::entries_of_record(&self.keys, &head, &events);
         let position = self.write(
             KIND_RECORD,
@@ -184,7 +181,7 @@ impl JournalCore {
             |index, offset| {
                 index.push_record(&head, offset);
                 self.valkey.push(offset, for_valkey);
-                let request = head.request.map(|(request, _)| (request, head.id));
+                let request = head.live_request().map(|request| (request, head.id));
                 let recorded = Recorded { flow: record.flow, events: &events, request };
                 self.windows.record(&self.keys, recorded, self.now());
             },

@@ -28,13 +28,36 @@ pub struct RecordHead<'a> {
     pub reasons: Vec<Cow<'a, str>>,
     pub test: bool,
     /// Hashes of flow and request id, and of the body. The latter is keyed, but plain in old
-    /// records.
+    /// records. An imported decision has the time of its import in place of it.
     pub request: Option<(u128, u128)>,
     /// Reference to the key of the sensitive part.
     pub key: Option<KeyRef>,
     /// Encoded window events; empty if there are none.
     #[serde(with = "bytes")]
     pub windows: Vec<u8>,
+}
+
+impl RecordHead<'_> {
+    /// Returns the time of the import, if this is an imported decision.
+    pub fn imported_ms(&self) -> Option<i64> {
+        let (request, imported_ms) = self.request?;
+        (request as u64 == self.id as u64).then_some(imported_ms as i64)
+    }
+
+    /// Returns the time at which the node received the record. Retention goes by it.
+    pub fn written_ms(&self) -> i64 {
+        self.imported_ms().unwrap_or(self.at_ms)
+    }
+
+    /// Returns whether this is an imported event or decision. Its id then has any time, and may come again.
+    pub fn is_backdated(&self) -> bool {
+        self.flow.starts_with(super::IMPORT_PREFIX) || self.imported_ms().is_some()
+    }
+
+    /// Returns the hash of the request, if a client may retry it at another node.
+    pub fn live_request(&self) -> Option<u128> {
+        self.request.filter(|_| !self.is_backdated()).map(|(request, _)| request)
+    }
 }
 
 /// Serialisation of bytes as one piece, not as a sequence of numbers.

@@ -41,7 +41,7 @@ pub struct OutcomeRow {
 /// Time range of a segment's records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Span {
-    /// Arrival times of requests.
+    /// Times at which the node received the frames.
     pub at_min: i64,
     pub at_max: i64,
     /// Times in decision ids.
@@ -57,12 +57,39 @@ impl Default for Span {
 
 impl Span {
     /// The `id_min` of a segment with imported events. It excludes no id, so every program that
-    /// reads the sidecar still finds them.
+    /// reads the sidecar still finds them. With imported decisions, `id_min` is greater by 1 and the
+    /// time of the oldest one, which still excludes no id.
     const WITH_IMPORTS: i64 = i64::MIN;
 
-    /// Returns whether the segment has imported events.
+    /// Returns whether the segment has imported events or decisions.
     pub const fn has_imports(&self) -> bool {
-        self.id_min == Self::WITH_IMPORTS
+        self.id_min < 0
+    }
+
+    fn oldest_imported_ms(&self) -> Option<i64> {
+        let has_decisions = self.has_imports() && self.id_min != Self::WITH_IMPORTS;
+        has_decisions.then(|| self.id_min - (Self::WITH_IMPORTS + 1))
+    }
+
+    /// Returns the span with the records' own times as `at_min` and `at_max`.
+    pub fn of_records(self) -> Self {
+        let Some(oldest_ms) = self.oldest_imported_ms() else { return self };
+        Self { at_min: self.at_min.min(oldest_ms), at_max: self.id_max, ..self }
+    }
+
+    fn add_record(&mut self, head: &RecordHead<'_>) {
+        let id_ms = super::DecisionId(head.id).at().0;
+        self.widen(head.written_ms(), Some(id_ms));
+
+        if head.imported_ms().is_some() {
+            let oldest_ms = self.oldest_imported_ms().map_or(id_ms, |known| known.min(id_ms));
+            self.id_min = Self::WITH_IMPORTS + 1 + oldest_ms;
+        } else if !head.is_backdated() {
+            // The clock may have gone back between the request and its id.
+            self.id_max = self.id_max.max(head.at_ms);
+        } else if !self.has_imports() {
+            self.id_min = Self::WITH_IMPORTS;
+        }
     }
 
     fn widen(&mut self, at: i64, id: Option<i64>) {
@@ -104,10 +131,7 @@ impl Index {
         {
             self.earlier_uses.insert(row, earlier);
         }
-        self.span.widen(head.at_ms, Some(super::DecisionId(head.id).at().0));
-        if head.flow.starts_with(super::IMPORT_PREFIX) {
-            self.span.id_min = Span::WITH_IMPORTS;
-        }
+        self.span.add_record(head);
         self.columns.push(&mut self.numbers, head, offset);
     }
 

@@ -40,6 +40,7 @@ mod follow;
 pub mod frame;
 mod head;
 mod id;
+mod imported;
 mod index;
 mod inspection;
 mod journal_id;
@@ -123,7 +124,7 @@ pub use label_outcomes::{LabelTarget, PlacedOutcome};
 pub use label_outcomes::{UnitOutcome, UnitOutcomePage};
 pub use listing::{FileKind, JournalFile};
 pub use lost_events::{note_if_copied, note_lost_events};
-pub use matched::Match;
+pub use matched::{Match, Traits};
 pub use options::{
     Archive, Clock, CorruptedRange, JournalHost, JournalOptions, JournalRecovery, JournalRole,
     JournalStatus, MayExpire,
@@ -336,15 +337,6 @@ impl Journal {
     pub fn next_id(&self) -> DecisionId {
         let core = self.core();
         DecisionId::new(core.now(), core.node, rand::rng().next_u64())
-    }
-
-    /// Returns a new id for a request. One that is dated back by over an hour gets an id of that time,
-    /// because searches find the outcomes of a period by the times in ids.
-    #[must_use]
-    pub fn id_for(&self, received_at: verdict_config::TimestampMs) -> DecisionId {
-        let id = self.next_id();
-        let is_backdated = id.at().0.saturating_sub(received_at.0) > 3_600_000;
-        if is_backdated { DecisionId::new(received_at, id.node(), id.0 as u64) } else { id }
     }
 
     /// Reserves a `request_id` for a decision, or returns the decision or request that has it.

@@ -69,6 +69,7 @@ impl JournalCore {
         Ok(self.without_erased_unit(StoredRecord {
             id,
             at: TimestampMs(head.at_ms),
+            imported_at: head.imported_ms().map(TimestampMs),
             flow: head.flow.into_owned(),
             outcome: head.outcome,
             test: head.test,

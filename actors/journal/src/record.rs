@@ -91,6 +91,8 @@ pub struct StoredRecord {
     pub id: DecisionId,
     /// Arrival time of the request.
     pub at: TimestampMs,
+    /// Time of the import, if this is a decision of an imported history.
+    pub imported_at: Option<TimestampMs>,
     /// The flow.
     pub flow: String,
     /// The outcome.
@@ -106,6 +108,12 @@ pub struct StoredRecord {
 }
 
 impl StoredRecord {
+    /// Returns whether it is neither a test nor imported. Cases, webhooks and experiments need that.
+    #[must_use]
+    pub fn is_live(&self) -> bool {
+        !self.test && !self.is_import() && self.imported_at.is_none()
+    }
+
     /// Returns whether this is the record of a flag evaluation.
     #[must_use]
     pub fn is_exposure(&self) -> bool {

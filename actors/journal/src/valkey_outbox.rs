@@ -118,10 +118,8 @@ pub fn entries_of_record(
     if !events.iter().any(|event| event.in_valkey) {
         return Vec::new();
     }
-    // The correction of an imported event has the same id, and is no retry.
-    let request = head.request.filter(|_| !head.flow.starts_with(super::IMPORT_PREFIX));
-    let request = request.map(|(request, _)| shared_request_hash(keys, request));
-    Entry::of_frame(Source::new(head.id, request, head.at_ms), events)
+    let request = head.live_request().map(|request| shared_request_hash(keys, request));
+    Entry::of_frame(Source::new(head.id, request, head.written_ms()), events)
 }
 
 /// Returns `None` if the events cannot be decoded.

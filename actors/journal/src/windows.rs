@@ -96,7 +96,7 @@ impl Windows {
         now: TimestampMs,
     ) -> Option<()> {
         let events = &events::decode(keys, head.id, &head.windows)?;
-        let request = head.request.map(|(request, _)| (request, head.id));
+        let request = head.live_request().map(|request| (request, head.id));
         self.record_at(keys, Recorded { flow: &head.flow, events, request }, at, now);
         Some(())
     }
