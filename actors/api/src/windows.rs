@@ -1,5 +1,6 @@
 //! The windows of one key, by node.
 
+pub(crate) mod history;
 pub(crate) mod imports;
 
 use schemars::JsonSchema;

@@ -1,6 +1,7 @@
 //! The command `verdict import`: converts files of other systems to objects, events and outcomes.
 
 mod events;
+pub mod history;
 mod outcomes;
 mod sanctions;
 
@@ -34,6 +35,9 @@ pub enum ImportCommand {
     /// Import a flagd file into a catalogue folder or a node.
     #[command(after_help = FLAGD_HELP)]
     Flagd(FlagdArgs),
+    /// Load past decisions and their outcomes into a node, as dated records.
+    #[command(after_help = history::HELP)]
+    History(Box<history::ImportHistoryArgs>),
     /// Add past events from a table to the velocity windows of a flow.
     #[command(after_help = events::HELP)]
     Events(events::EventsArgs),
@@ -69,6 +73,7 @@ pub fn run(command: &ImportCommand, output: &Output) -> CommandResult {
     match command {
         ImportCommand::Flagd(arguments) => import_flagd(arguments, output),
         ImportCommand::Sanctions(arguments) => sanctions::import(arguments, output),
+        ImportCommand::History(arguments) => history::import(arguments, output),
         ImportCommand::Events(arguments) => events::import(arguments, output),
         ImportCommand::Outcomes(arguments) => outcomes::import(arguments, output),
     }

@@ -87,11 +87,11 @@ pub(super) fn fetch(client: &mut dyn Client) -> Result<BTreeMap<ObjectId, Presen
 }
 
 /// Returns whether objects of a kind decide what a folder must have.
-fn shapes_files(kind: ObjectKind) -> bool {
+pub(crate) fn shapes_files(kind: ObjectKind) -> bool {
     catalogue_dir::has_files(kind) || kind == ObjectKind::RolloutState
 }
 
-fn fetch_kinds(
+pub(crate) fn fetch_kinds(
     client: &mut dyn Client,
     is_wanted: fn(ObjectKind) -> bool,
 ) -> Result<BTreeMap<ObjectId, PresentObject>, Failure> {

@@ -99,7 +99,7 @@ const MODEL_UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);
 const STALE_HEADER: &str = "x-verdict-stale";
 const REQUEST_ID_HEADER: HeaderName = HeaderName::from_static("x-request-id");
 /// The operations that a node out of service refuses beside decisions, because it could lose them.
-const RECORDING: [&str; 2] = ["report_outcomes", "import_events"];
+const RECORDING: [&str; 3] = ["report_outcomes", "import_events", "import_history"];
 /// The operations whose handlers run on the threads that decide. Any other handler may compute for
 /// long, so its thread first hands the other connections over.
 const INLINE: [&str; 10] = [

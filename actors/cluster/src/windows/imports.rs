@@ -69,9 +69,23 @@ impl Cluster {
         import: EventImport,
     ) -> Result<ImportResult, ClusterError> {
         runtime.windows().check_import(&import)?;
-        let mut others = self.check_importer(runtime, &import.flow, self.node_id())?;
+        let known = self.known_elsewhere(runtime, &import.flow, import.marks()).await?;
+        Ok(runtime.windows().import_events(import, known).await?)
+    }
+
+    /// Returns which of some events or decisions each other member has.
+    ///
+    /// # Errors
+    /// This node does not serve the flow, or a member that serves it does not respond.
+    pub async fn known_elsewhere(
+        &self,
+        runtime: &Handle,
+        flow: &str,
+        marks: Vec<EventMark>,
+    ) -> Result<Vec<KnownEvents>, ClusterError> {
+        let mut others = self.check_importer(runtime, flow, self.node_id())?;
         others.retain(|node_id| *node_id != self.node_id());
-        let request = &ImportRequest::Known { flow: import.flow.clone(), marks: import.marks() };
+        let request = &ImportRequest::Known { flow: flow.to_owned(), marks };
         let ask = |node_id| async move {
             self.request(node_id, request).await.map_err(|error| {
                 if error.code == Code::RequestInvalid {
@@ -85,10 +99,6 @@ impl Cluster {
                 ClusterError { detail, ..error }
             })
         };
-        let known = join_all(others.into_iter().map(ask)).await;
-        Ok(runtime
-            .windows()
-            .import_events(import, known.into_iter().collect::<Result<_, _>>()?)
-            .await?)
+        join_all(others.into_iter().map(ask)).await.into_iter().collect()
     }
 }

@@ -209,9 +209,8 @@ impl Outcomes<'_> {
     /// Returns the units that a decision exposed and its own unit, and the decision's events.
     fn read_units(self, id: DecisionId) -> Result<(Vec<UnitId>, Vec<Event>), RuntimeError> {
         let recording = &self.core.recording;
-        // An imported event is part of no experiment.
-        let Some(stored) = recording.journal.get(id)?.filter(|it| !it.test && !it.is_import())
-        else {
+        // An imported event or decision is part of no experiment.
+        let Some(stored) = recording.journal.get(id)?.filter(|stored| stored.is_live()) else {
             return Ok(Default::default());
         };
         let mut units: Vec<UnitId> = stored.events.iter().map(|event| event.unit).collect();

@@ -1,6 +1,7 @@
 //! The import of past events: requests that another system decided, as events of windows.
 
 mod corrections;
+pub(crate) mod history;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
@@ -241,6 +242,9 @@ fn store(
     let (state, marks) = (core.serving.state(), import.marks());
     let served = state.flows.get(&import.flow);
     let flow = &served.ok_or_else(|| RuntimeError::FlowNotFound(import.flow.clone()))?.flow;
+    if let Some(oldest) = import.events.iter().map(|event| event.at).min() {
+        core.filling.note_import(&import.flow, oldest);
+    }
     let own_first_ms = turn.find(&core.recording.journal, &import.flow)?;
     let first_ms = elsewhere.iter().filter_map(|it| it.first_decision_ms).chain(own_first_ms).min();
     let mut result = ImportResult::default();
@@ -305,7 +309,10 @@ fn check_event(
         }
         Some((value?, labelled_at.unwrap_or(at)))
     });
-    input.retain(|_, value| !value.is_null());
+    input.retain(|name, value| {
+        let field = flow.definition().fields.get(name);
+        !field.map_or(value.is_null(), |field| field.means_absent(value))
+    });
     for (name, value) in &input {
         let field = flow.schema().slot(name).and_then(|slot| flow.schema().field(slot));
         let unknown = || Err((Code::UnknownKey, "the flow has no such field".to_owned()));

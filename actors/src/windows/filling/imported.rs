@@ -33,7 +33,7 @@ pub(crate) fn counted_flow(stored: &StoredRecord) -> &str {
 pub(crate) struct FirstDecisions(BTreeMap<String, (Place, Option<i64>)>);
 
 impl FirstDecisions {
-    /// Returns the time of a flow's first recorded decision. Blocking.
+    /// Returns the time of a flow's first live decision. Blocking.
     pub(crate) fn find(
         &mut self,
         journal: &Journal,
@@ -43,7 +43,13 @@ impl FirstDecisions {
             (self.0.entry(flow.to_owned()).or_default(), journal.places().end);
         while first_ms.is_none() && *from < end {
             let page = journal.decisions_in(flow, &(*from..end))?;
-            (*from, *first_ms) = (page.next, page.rows.first().map(|(_, row)| row.at_ms));
+            for (place, row) in page.rows {
+                if !journal.is_imported(place, &row)? {
+                    *first_ms = Some(row.at_ms);
+                    break;
+                }
+            }
+            *from = page.next;
         }
         Ok(*first_ms)
     }

@@ -1,5 +1,6 @@
 //! The route `/v1/admin/windows`.
 
+pub(crate) mod history;
 pub(crate) mod imports;
 
 use axum::extract::State;

@@ -6,7 +6,7 @@
 use verdict_config::schema::read_value;
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_decisions::{CompiledFlow, WindowEvent};
-use verdict_journal::{DecisionId, JournalRole, LabelTarget, Sensitive};
+use verdict_journal::{DecisionId, JournalRole, LabelTarget, Sensitive, StoredRecord};
 
 use super::{ANY_TIME, EventMark, ImportedRow, append, events_of, name_events};
 use crate::core::RuntimeCore;
@@ -81,15 +81,27 @@ pub(super) fn replace(
             append(core, flow, ImportedRow { outcome, label, ..row.clone() }, mark)?;
         }
         for (stored, earlier) in &outdated {
-            let mut events = events_of(core, flow.name(), earlier);
-            events.extend(filled_label_events(core, flow.name(), stored.id, earlier)?);
-            let events = name_events(core, flow.name(), &events);
-            journal.replace_import(stored, &events, equal.unwrap_or(id_of(mark)))?;
+            take_out(core, flow.name(), stored, earlier, equal.unwrap_or(id_of(mark)))?;
         }
         Ok(Some(Ok(())))
     })?;
     let is_filling = "a new window is being filled; import this correction again afterwards";
     corrected.unwrap_or_else(|| refuse(is_filling.to_owned()))
+}
+
+/// Makes an imported event a double of the record that replaces it.
+pub(super) fn take_out(
+    core: &RuntimeCore,
+    flow: &str,
+    stored: &StoredRecord,
+    row: &ImportedRow,
+    replacement: DecisionId,
+) -> Result<(), RuntimeError> {
+    let mut events = events_of(core, flow, row);
+    events.extend(filled_label_events(core, flow, stored.id, row)?);
+
+    let events = name_events(core, flow, &events);
+    Ok(core.recording.journal.replace_import(stored, &events, replacement)?)
 }
 
 /// Returns the events that a fill has counted for the outcomes of a row. No frame has them, so they

@@ -1,0 +1,145 @@
+//! The command `verdict import history`: sends past decisions and their outcomes to a node.
+
+mod report;
+mod rows;
+mod sender;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::sync_channel;
+
+use clap::Args;
+use verdict_api::HistoryImportRequest;
+use verdict_compiler::{CatalogueObjects, CompileOptions, compile};
+use verdict_config::{Faults, ObjectKind, TimestampMs};
+use verdict_history_files::History;
+use verdict_rules::RuleLimits;
+
+use crate::check::FolderModels;
+use crate::client::HttpClient;
+use crate::connect::Target;
+use crate::history::{FolderFlow, HistoryFileArgs, report_evictions, report_problems};
+use crate::output::Output;
+use crate::{CommandResult, EXIT_FAULTS, Failure, objects};
+use rows::Converter;
+use sender::Sender;
+
+/// Help text after the options.
+pub const HELP: &str = "\
+Each row becomes a record with its own time, and its id is the request_id. The records fill windows, \
+searches, charts, backtests and training sets. They open no case and send no webhook. After an \
+interruption, run the command again: it adds only what is missing.
+
+Example: verdict import history --flow payment --data payments.csv --outcomes chargebacks.csv";
+
+/// Arguments of `import history`.
+#[derive(Debug, Args)]
+pub struct ImportHistoryArgs {
+    /// Flow of the decisions.
+    #[arg(long, value_name = "NAME")]
+    pub flow: String,
+    /// Folder whose history.yaml describes the files; default: one here that names them.
+    #[arg(long, value_name = "DIR")]
+    pub catalogue: Option<PathBuf>,
+    /// State that no decision since this time is missing after the import. It ends windows_partial.
+    #[arg(long, value_name = "TIME", value_parser = TimestampMs::parse)]
+    pub complete_from: Option<TimestampMs>,
+    /// The node.
+    #[command(flatten)]
+    pub target: Target,
+    /// The files.
+    #[command(flatten)]
+    pub files: HistoryFileArgs,
+}
+
+/// Imports a history. The exit status says whether rows were rejected.
+///
+/// # Errors
+/// A file cannot be read, or the node refuses a request.
+pub fn import(arguments: &ImportHistoryArgs, output: &Output) -> CommandResult {
+    let mut client = arguments.target.connect()?;
+    let served = read_served_flow(&mut client, &arguments.flow)?;
+
+    let files =
+        arguments.files.described(arguments.catalogue.as_deref(), &arguments.flow, output)?;
+    let keys = served.flow.key_fields();
+    let mut history = files.open(served.flow.definition(), &keys, served.label.as_ref(), output)?;
+    let mut converter = Converter::new(&served, &history, output)?;
+
+    let template = HistoryImportRequest {
+        decisions: Vec::new(),
+        windows: converter.timeline.window_texts(),
+        has_outcomes: history.knowledge().labels,
+        remember_event_ids: !history.has_ids(),
+    };
+    let mut sender = Sender::new(client, &arguments.flow, &files, template);
+
+    let sent = send_all(&mut history, &mut converter, &mut sender, output);
+    if sent.is_err() && sender.report.imported > 0 {
+        let count = sender.report.imported;
+        output
+            .warn(format!("the import stopped after {count} rows: run it again, they count once"));
+    }
+    sent?;
+
+    sender.report.rows = history.rows();
+    sender.report.rejected += converter.invalid_rows;
+    if let Some(from) = arguments.complete_from {
+        sender.state_complete(from, output)?;
+    }
+
+    report_evictions(&converter.timeline, output);
+    let status = report_problems(&history.problems, output);
+    let report = sender.finish();
+    report.print(output);
+    Ok(if report.has_errors() { EXIT_FAULTS } else { status })
+}
+
+/// Compiles the flow that the node serves, so that the windows of the rows are the node's.
+fn read_served_flow(client: &mut HttpClient, name: &str) -> Result<FolderFlow, Failure> {
+    let at_ms = verdict_supervision::clock::now().0;
+    let mut catalogue = CatalogueObjects { at_ms, ..CatalogueObjects::default() };
+    for (id, object) in objects::fetch_kinds(client, objects::shapes_files)? {
+        catalogue.put(id, object.body.to_string().into_bytes());
+    }
+
+    let options = CompileOptions { limits: RuleLimits::default(), check: false };
+    let compiled = compile(&catalogue, None, options);
+    let faults = compiled.report.faults.into_iter().map(|found| found.fault);
+    let state = compiled.state.ok_or_else(|| faults.collect::<Faults>())?;
+
+    let Some(served) = state.flows.get(name) else {
+        return Err(Failure::new(format!(
+            "the node has no flow {name:?}: check the name, or publish the flow with `verdict apply`"
+        )));
+    };
+    let wanted = served.flow.definition().label.as_deref();
+    let label =
+        state.objects_of(ObjectKind::Label).find(|label| Some(label.id.name.as_str()) == wanted);
+
+    Ok(FolderFlow {
+        flow: Arc::clone(&served.flow),
+        flags: Arc::clone(&state.flags),
+        label: label.and_then(|object| object.parse().ok()),
+        models: FolderModels::new(Default::default()),
+    })
+}
+
+fn send_all(
+    history: &mut History,
+    converter: &mut Converter,
+    sender: &mut Sender,
+    output: &Output,
+) -> Result<(), Failure> {
+    // The node stores one batch while this thread reads the next.
+    let (queue, batches) = sync_channel(1);
+    std::thread::scope(|scope| {
+        let sending = scope.spawn(|| batches.into_iter().try_for_each(|batch| sender.send(batch)));
+        let read = converter.read_all(history, queue, output);
+        let sent = sending.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        sent.and(read)
+    })?;
+
+    let outcomes = history.take_outcomes().map_err(|fault| vec![fault])?;
+    sender.send_file_outcomes(outcomes, output)
+}

@@ -1,0 +1,151 @@
+//! The requests of `import history`.
+
+use std::collections::HashSet;
+
+use verdict_api::{
+    HistoryImportRequest, IMPORT_EVENTS, IMPORT_HISTORY, ImportParameters, ImportRequest,
+    ReportedOutcome,
+};
+use verdict_config::{Code, Fault, TimestampMs};
+use verdict_history_files::FileOutcome;
+
+use super::report::Report;
+use super::rows::Batch;
+use crate::client::{HttpClient, call_with_retries};
+use crate::history::HistoryFileArgs;
+use crate::import::events::FAULTS_LISTED_MAX;
+use crate::import::events::rows::read_id;
+use crate::import::outcomes::rows::content_id;
+use crate::import::outcomes::{self, BATCH_OUTCOMES_MAX};
+use crate::output::Output;
+use crate::tables::Meter;
+use crate::{Failure, tables};
+
+/// The start of the names of outcomes that only a node's cases write. An export has them.
+const OWN_OUTCOME_PREFIX: &str = "verdict:";
+
+/// An import in progress.
+pub struct Sender {
+    pub report: Report,
+    parameters: ImportParameters,
+    /// The last request. Only its decisions change.
+    request: HistoryImportRequest,
+    file: String,
+    outcomes: outcomes::Import,
+    /// The ids of the rows that the node has left out. Their outcomes must label no other row.
+    left_out: HashSet<String>,
+}
+
+impl Sender {
+    pub fn new(
+        client: HttpClient,
+        flow: &str,
+        files: &HistoryFileArgs,
+        request: HistoryImportRequest,
+    ) -> Self {
+        let file = files.data.as_deref().map(tables::name_of).unwrap_or_default();
+        let of_outcomes = files.more.outcomes.as_deref().map_or(file.clone(), tables::name_of);
+
+        Self {
+            report: Report { flow: flow.to_owned(), ..Report::default() },
+            parameters: ImportParameters { key: flow.to_owned() },
+            request,
+            file,
+            outcomes: outcomes::Import { client, file: of_outcomes, report: Default::default() },
+            left_out: HashSet::new(),
+        }
+    }
+
+    /// Sends decisions, and then their labels.
+    pub fn send(&mut self, batch: Batch) -> Result<(), Failure> {
+        self.request.decisions = batch.decisions;
+        let call = IMPORT_HISTORY.call(&self.parameters).body(&self.request);
+        let response = call_with_retries(&self.outcomes.client, &call)?.read()?;
+        self.report.add(&response);
+
+        let rejected = response.rejected.iter().map(|rejected| rejected.position);
+        let positions = rejected.chain(response.erased);
+        let decisions = positions.filter_map(|position| self.request.decisions.get(position));
+        self.left_out.extend(decisions.map(|decision| decision.request_id.clone()));
+
+        for rejected in response.rejected {
+            let line = batch.lines.get(rejected.position).copied().unwrap_or(1);
+            for fault in rejected.faults {
+                let code = Code::from_text(&fault.code).unwrap_or(Code::Internal);
+                let fault = Fault::new(code, fault.path, fault.message);
+                self.report.faults.push(fault.at(self.file.clone(), line, 1));
+            }
+        }
+        self.report.faults.truncate(FAULTS_LISTED_MAX);
+
+        self.send_outcomes(batch.labels)
+    }
+
+    /// Sends outcomes under the ids that `import outcomes` gives them, so that each counts once.
+    pub fn send_file_outcomes(
+        &mut self,
+        all: Vec<FileOutcome>,
+        output: &Output,
+    ) -> Result<(), Failure> {
+        let mut meter = Meter::new(output, "importing outcomes");
+        let count = all.len() as u64;
+        let mut batch = outcomes::Batch::new();
+
+        for (done, FileOutcome { line, id, metric, value, at }) in (1..).zip(all) {
+            if metric.starts_with(OWN_OUTCOME_PREFIX) {
+                self.report.case_outcomes += 1;
+                continue;
+            }
+
+            let outcome = ReportedOutcome {
+                id: String::new(),
+                decision_id: None,
+                request_id: Some(read_id(&id.into())),
+                flow: Some(self.report.flow.clone()),
+                unit: None,
+                metric,
+                value,
+                at,
+                source: None,
+            };
+            batch.push((line, ReportedOutcome { id: content_id(&outcome, None), ..outcome }));
+
+            if batch.len() == BATCH_OUTCOMES_MAX {
+                self.send_outcomes(std::mem::take(&mut batch))?;
+                meter.update(done, count, "");
+            }
+        }
+
+        self.send_outcomes(batch)
+    }
+
+    fn send_outcomes(&mut self, mut batch: outcomes::Batch) -> Result<(), Failure> {
+        let is_left_out = |id: &String| self.left_out.contains(id);
+        batch.retain(|(_, outcome)| !outcome.request_id.as_ref().is_some_and(is_left_out));
+
+        self.outcomes.report.rows += batch.len() as u64;
+        self.outcomes.send(batch)
+    }
+
+    /// States that the windows lack nothing from a time on, unless a row was rejected.
+    pub fn state_complete(&mut self, from: TimestampMs, output: &Output) -> Result<(), Failure> {
+        if self.report.rejected > 0 {
+            output.warn(
+                "--complete-from had no effect, because rows were rejected: correct them, and \
+                 import the file again",
+            );
+            return Ok(());
+        }
+
+        let request = ImportRequest { complete_from: Some(from), ..ImportRequest::default() };
+        let call = IMPORT_EVENTS.call(&self.parameters).body(&request);
+        call_with_retries(&self.outcomes.client, &call)?;
+
+        self.report.complete_from = Some(from);
+        Ok(())
+    }
+
+    pub fn finish(self) -> Report {
+        Report { outcomes: self.outcomes.report, ..self.report }
+    }
+}
