@@ -72,6 +72,8 @@ mod flows;
 mod guards_files;
 #[path = "it/guards_http.rs"]
 mod guards_http;
+#[path = "it/history_import.rs"]
+mod history_import;
 #[path = "it/inventory.rs"]
 mod inventory;
 #[path = "it/large_objects.rs"]

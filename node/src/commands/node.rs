@@ -3,8 +3,10 @@
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Args;
+use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use verdict_cli::device::DeviceArgs;
 use verdict_cli::output::{FAINT, GOOD, HEAD, Output, WARN};
@@ -37,16 +39,23 @@ const DEMO_FLOW: &str = "merchant_onboarding";
 pub struct DevArgs {
     /// Catalogue folder to serve and watch; default: the demo in ./verdict-dev/catalogue.
     #[arg(long, value_name = "DIR")]
-    catalogue: Option<PathBuf>,
-    /// Folder for the node's state.
-    #[arg(long, value_name = "DIR", default_value = "verdict-dev")]
-    dir: PathBuf,
-    /// Fill the demo with two months of generated payments, and go on sending some.
+    pub catalogue: Option<PathBuf>,
+    /// Fill the demo with 105 days of generated payments, and go on sending some.
     #[arg(long, conflicts_with = "catalogue")]
-    live: bool,
+    pub live: bool,
     /// Let the node run learning jobs.
     #[arg(long)]
-    learning: bool,
+    pub learning: bool,
+    #[command(flatten)]
+    pub node: DevNodeArgs,
+}
+
+/// The arguments that `dev` and `quickstart` share.
+#[derive(Debug, Args)]
+pub struct DevNodeArgs {
+    /// Folder for the node's state.
+    #[arg(long = "dir", value_name = "DIR", default_value = "verdict-dev")]
+    pub state_dir: PathBuf,
     /// Setting to override, for example http.address=127.0.0.1:8800.
     #[arg(long = "set", value_name = "PATH=VALUE")]
     assignments: Vec<String>,
@@ -167,10 +176,23 @@ fn run(start: NodeStart, on_event: impl Fn(NodeEvent) + Send + Sync + 'static) -
     }
 }
 
+/// The additions of `quickstart` to the start of a development node.
+pub struct Introduction {
+    /// Work with the node's URL. The node's link follows when it has ended.
+    pub prepare: Box<dyn FnOnce(String) + Send>,
+    /// The flow and the input of the example request.
+    pub example: Option<(String, Json)>,
+    pub next_steps: String,
+}
+
 /// Runs a development node with everything embedded.
-pub fn dev(arguments: &DevArgs, output: &Output) -> CommandResult {
+pub fn dev(
+    arguments: &DevArgs,
+    introduction: Option<Introduction>,
+    output: &Output,
+) -> CommandResult {
     let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    let dir = absolute(&arguments.dir);
+    let dir = absolute(&arguments.node.state_dir);
     let catalogue = match &arguments.catalogue {
         Some(folder) if !folder.is_dir() => {
             let text = format!(
@@ -191,7 +213,7 @@ pub fn dev(arguments: &DevArgs, output: &Output) -> CommandResult {
     let settings = settings::load(settings::Sources {
         base,
         environment: settings::environment(),
-        assignments: &arguments.device.added_to(&arguments.assignments),
+        assignments: &arguments.node.device.added_to(&arguments.node.assignments),
         file: None,
     })
     .map_err(Failure::Faults)?;
@@ -213,7 +235,16 @@ pub fn dev(arguments: &DevArgs, output: &Output) -> CommandResult {
     let token = hex::encode(rand::random::<[u8; 16]>());
     let offer = SignInOffer { token: token.clone(), key: api_key.clone() };
     let console = Console::new(console_files::FILES, Some(offer), percent);
-    let reporter = DevReporter { output, dir, catalogue, api_key, token, is_live: arguments.live };
+    let reporter = Arc::new(DevReporter {
+        output,
+        dir,
+        catalogue,
+        api_key,
+        token,
+        is_live: arguments.live,
+        introduction: Mutex::new(introduction),
+        is_draining: AtomicBool::new(false),
+    });
     let keys = vec![api];
     let start = NodeStart { settings, keys, folder_key, is_development: true, console, live };
     run(start, move |event| reporter.report(&event))
@@ -244,14 +275,24 @@ struct DevReporter {
     /// The token that signs in to the console once.
     token: String,
     is_live: bool,
+    introduction: Mutex<Option<Introduction>>,
+    is_draining: AtomicBool,
 }
 
 impl DevReporter {
-    fn report(&self, event: &NodeEvent) {
+    fn report(self: &Arc<Self>, event: &NodeEvent) {
         let output = &self.output;
         match event {
-            NodeEvent::Ready { .. } => self.print_ready(event),
-            NodeEvent::Draining => output.print("\nStopping: what was accepted is finished first."),
+            NodeEvent::Ready { address, tls, .. } => {
+                self.announce(
+                    event,
+                    format!("{}://{address}", if *tls { "https" } else { "http" }),
+                );
+            }
+            NodeEvent::Draining => {
+                self.is_draining.store(true, Ordering::Relaxed);
+                output.print("\nStopping: what was accepted is finished first.");
+            }
             NodeEvent::Folder(Synced::Applied { revision, changes }) => {
                 output.print(format!("{} revision {revision}", output.styled(GOOD, "Applied")));
                 for change in changes.iter().take(20) {
@@ -284,20 +325,41 @@ impl DevReporter {
         }
     }
 
-    fn print_ready(&self, event: &NodeEvent) {
-        let NodeEvent::Ready { address, tls, flows, flags, models, revision } = event else {
-            return;
-        };
-        let output = &self.output;
-        let url = format!("{}://{address}", if *tls { "https" } else { "http" });
+    fn announce(self: &Arc<Self>, event: &NodeEvent, url: String) {
         let node = json!({ "http": url, "pid": std::process::id() });
         // Commands in this folder find the node by this file. Without it they try the default
         // address.
         if let Err(Failure::Failed(text)) =
             data::write_bytes(&self.dir.join("node.json"), node.to_string().as_bytes())
         {
-            output.note(text);
+            self.output.note(text);
         }
+
+        let Some(Introduction { prepare, example, next_steps }) = self.introduction.lock().take()
+        else {
+            return self.print_ready(event, &url, None);
+        };
+
+        // The work is a client of the node, which serves only after this call. It ends with the process.
+        let reporter = Arc::clone(self);
+        let mut event = event.clone();
+        if let NodeEvent::Ready { flows, .. } = &mut event
+            && let Some((name, input)) = example
+            && let Some(flow) = flows.iter_mut().find(|(served, _)| *served == name)
+        {
+            *flow = (name, input);
+        }
+        std::thread::spawn(move || {
+            prepare(url.clone());
+            if !reporter.is_draining.load(Ordering::Relaxed) {
+                reporter.print_ready(&event, &url, Some(&next_steps));
+            }
+        });
+    }
+
+    fn print_ready(&self, event: &NodeEvent, url: &str, next_steps: Option<&str>) {
+        let NodeEvent::Ready { flows, flags, models, revision, .. } = event else { return };
+        let output = &self.output;
         let names: Vec<&str> = flows.iter().map(|(name, _)| name.as_str()).collect();
         let console = format!("{url}/ui#token={}", self.token);
         if output.is_json() {
@@ -309,11 +371,7 @@ impl DevReporter {
             return;
         }
         let row = |name: &str, text: String| output.print(format!("  {name:<10} {text}"));
-        output.print(format!(
-            "{} on {}",
-            output.styled(HEAD, "Verdict"),
-            output.styled(GOOD, &url)
-        ));
+        output.print(format!("{} on {}", output.styled(HEAD, "Verdict"), output.styled(GOOD, url)));
         row("console", format!("{console} (signs in once)"));
         if self.is_live {
             row("data", "generated; the console shows the progress".to_owned());
@@ -335,6 +393,9 @@ impl DevReporter {
                 "  curl -sS {url}/v1/decisions/{flow} -H 'X-API-Key: {}' -H 'Content-Type: application/json' -d '{body}'",
                 self.api_key,
             ));
+        }
+        if let Some(steps) = next_steps {
+            output.print(format!("\n{}\n{steps}", output.styled(FAINT, "Next:")));
         }
         if std::io::stdout().is_terminal() {
             output.print(format!("\n{}", output.styled(FAINT, "Ctrl-C stops it.")));

@@ -1,0 +1,162 @@
+//! Tests of `import history` on a node that is in use, and of `quickstart`.
+
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use serde_json::{Value as Json, json};
+use verdict_config::TimestampMs;
+use verdict_config::time::{DAY_MS, HOUR_MS};
+use verdict_harness::launcher::Process;
+
+use crate::commands::run;
+use crate::process::{KEY, Node, VERDICT, eventually, reserve_addresses, write_files};
+
+const FLOW: &str = r#"
+flow: pay
+unit: card
+label: fraud
+review: { queue: desk }
+rules: [pay]
+fields:
+  card: { type: symbol, sensitive: true }
+  amount: { type: decimal }
+windows:
+  seen: { of: count, over: ever, key: card }
+  frauds: { of: count, over: ever, key: card, where: 'label == "positive"' }
+"#;
+const RULES: &str = "rule_set: pay\nflow: pay\nrules: [{ id: big, when: amount > 100, then: { outcome: review } }]\n";
+const LABEL: &str =
+    "label: fraud\nmature_after: 30d\noutcomes: [{ outcome: chargeback, means: positive }]\n";
+
+const PAYMENTS: &str = "id,time,card,amount,result
+p1,2024-01-01T10:00:00Z,a,10,approve
+p3,2024-01-05T10:00:00Z,a,500,approve
+p2,2024-01-02T10:00:00Z,a,10,review
+gone,2024-01-06T10:00:00Z,erased,10,approve
+live,2024-01-07T10:00:00Z,a,10,approve
+";
+const IMPORT: &str = "history --data payments.csv --outcomes chargebacks.csv --outcome result";
+
+#[test]
+fn a_history_counts_once_beside_events_and_live_decisions() {
+    let node = Node::start(&[
+        ("flows/pay.yaml", FLOW),
+        ("rules/pay.yaml", RULES),
+        ("labels/fraud.yaml", LABEL),
+        ("queues/desk.yaml", "queue: desk\n"),
+    ]);
+    let folder = tempfile::tempdir().unwrap();
+    let files = [
+        ("payments.csv", PAYMENTS),
+        ("events.csv", "id,time,card,amount\np1,2024-01-01T10:00:00Z,a,10\n"),
+        ("chargebacks.csv", "id,time\np1,2024-01-03T10:00:00Z\n"),
+        ("later.csv", "id,time\np1,2024-01-03T10:00:00Z\np3,2024-02-01T10:00:00Z\n"),
+        ("other.csv", "id,time,card,amount,fraud\np2,2023-01-01T10:00:00Z,b,10,1\n"),
+    ];
+    write_files(folder.path(), &files);
+
+    let import = |words: &str, status: i32| -> Json {
+        let line = format!("--json import {words} --flow pay --url {}", node.http);
+        let output = run(folder.path(), KEY, &line.split(' ').collect::<Vec<_>>());
+        assert_eq!(output.status.code(), Some(status), "{output:?}");
+        serde_json::from_slice(&output.stdout).unwrap()
+    };
+    let record = |id: &str| {
+        let found = node.get(&format!("/v1/records?flow=pay&test=true&request_id={id}"));
+        found.json()["records"][0].take()
+    };
+    let decide = |id: &str, card: &str, amount: u32, test: bool| {
+        let input = json!({ "card": card, "amount": amount });
+        node.post("/v1/decisions/pay", &json!({ "request_id": id, "input": input, "test": test }));
+        record(id)
+    };
+
+    decide("live", "a", 10, false);
+    decide("before", "erased", 10, false);
+    assert!(node.delete("/v1/units/erased").status < 300);
+    import("events events.csv", 0);
+    import("outcomes chargebacks.csv", 0);
+
+    let first = import(IMPORT, 0);
+    let counts = ["imported", "replaced_events", "repeated", "erased"].map(|name| &first[name]);
+    assert_eq!(counts, [3, 1, 1, 1], "{first}");
+
+    // No row sees a later payment or a later chargeback.
+    assert_eq!(record("p2")["windows"], json!({ "seen": 1, "frauds": 0 }));
+    assert_eq!(record("p3")["windows"], json!({ "seen": 2, "frauds": 1 }));
+    let decision = record("p3")["decision"].take();
+    assert_eq!([&decision["outcome"], &decision["shadow_outcome"]], ["approve", "review"]);
+    assert_eq!(decision["imported"], true);
+
+    let second = import(&IMPORT.replace("chargebacks", "later"), 0);
+    assert_eq!([&second["imported"], &second["outcomes"]["imported"]], [0, 1], "{second}");
+    assert_eq!(import("events events.csv", 0)["imported"], 0);
+    assert_eq!(import("history --data other.csv --label fraud", 3)["rejected"], 1);
+
+    let positives = || node.get("/v1/decision-counts?flow=pay&label=positive").json();
+    eventually(positives, |counts| counts["total"]["count"] == 2);
+    assert_eq!(decide("probe", "a", 10, true)["windows"], json!({ "seen": 4, "frauds": 2 }));
+
+    // Cases open in the order of the journal, so the imported review would come first.
+    let reviewed = decide("reviewed", "c", 500, false);
+    let case = || node.get("/v1/cases/1");
+    let case = eventually(case, |response| response.status == 200);
+    assert!(case.text.contains(reviewed["decision"]["decision_id"].as_str().unwrap()), "{case:?}");
+}
+
+/// Runs `quickstart` until a line has a text, and returns the process with its output so far.
+fn quickstart_until(folder: &Path, addresses: &[String; 3], text: &str) -> (Process, String) {
+    let mut command = Command::new(VERDICT);
+    command.args("quickstart shop --data payments.csv --outcomes chargebacks.csv".split(' '));
+    let settings = ["http.address", "cluster.peer_address", "admin.address"];
+    for (setting, address) in settings.iter().zip(addresses) {
+        command.args(["--set", &format!("{setting}={address}")]);
+    }
+
+    let mut child = command.current_dir(folder).stdout(Stdio::piped()).spawn().unwrap();
+    let mut reader = BufReader::new(child.stdout.as_mut().unwrap());
+    let mut printed = String::new();
+    while !printed.contains(text) && reader.read_line(&mut printed).unwrap() > 0 {}
+
+    let process = Process::Child(child);
+    assert!(printed.contains(text), "{printed}");
+    (process, printed)
+}
+
+#[test]
+fn an_interrupted_quickstart_continues_and_prints_a_request_that_works() {
+    let mut payments = "id,time,card,amount\n".to_owned();
+    let mut chargebacks = "id,time\n".to_owned();
+    for row in 0..600 {
+        let at_ms = 1_700_000_000_000 + row * 4 * HOUR_MS;
+        let is_fraud = row % 7 == 0;
+        let amount = row * 37 % 90 + if is_fraud { 60 } else { 1 };
+
+        payments += &format!("p{row},{},c{},{amount}.50\n", TimestampMs(at_ms), row % 40);
+        if is_fraud {
+            chargebacks += &format!("p{row},{}\n", TimestampMs(at_ms + DAY_MS));
+        }
+    }
+    let folder = tempfile::tempdir().unwrap();
+    write_files(folder.path(), &[("payments.csv", &payments), ("chargebacks.csv", &chargebacks)]);
+
+    let addresses = reserve_addresses();
+    for step in ["== verdict train", "== verdict import history"] {
+        drop(quickstart_until(folder.path(), &addresses, step));
+    }
+    let (_node, printed) = quickstart_until(folder.path(), &addresses, "verdict readiness payment");
+    assert!(printed.contains("/ui#token=") && !printed.contains("== verdict train"), "{printed}");
+
+    let curl = printed.lines().find(|line| line.contains("curl ")).unwrap();
+    let response = Command::new("sh").args(["-c", curl]).output().unwrap();
+    let decision: Json = serde_json::from_slice(&response.stdout).unwrap();
+    assert_eq!(decision["enforced"], false, "{decision}");
+    assert!(decision["models"][0]["score"].is_number(), "{decision}");
+
+    let key = std::fs::read_to_string(folder.path().join("verdict-dev/api-key")).unwrap();
+    let url = format!("http://{}/v1/decision-counts?flow=payment&imported=true", addresses[0]);
+    let mut counts = ureq::get(url).header("X-API-Key", key.trim()).call().unwrap();
+    let counts: Json = serde_json::from_str(&counts.body_mut().read_to_string().unwrap()).unwrap();
+    assert_eq!(counts["total"]["count"], 600, "{counts}");
+}
