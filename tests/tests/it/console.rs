@@ -108,7 +108,7 @@ fn apply_stores_the_text_and_export_returns_it_without_losing_a_comment() {
 fn the_living_demo_has_a_labelled_past_and_its_link_signs_in_once() {
     let folder = tempfile::tempdir().unwrap();
     let now = verdict_supervision::clock::now().0;
-    // As if a first start had generated all but the last five days.
+    // A short past saves time.
     write_files(folder.path(), &[("generated", &(now - 5 * DAY_MS).to_string())]);
     let mut command = Command::new(VERDICT);
     command.args(["dev", "--live", "--dir"]).arg(folder.path()).stdout(Stdio::piped());
@@ -143,8 +143,12 @@ fn the_living_demo_has_a_labelled_past_and_its_link_signs_in_once() {
     let past = get(&format!("/v1/decision-counts?flow=payment&by_rule=true&until={until}"));
     assert!(past["intervals"].as_array().unwrap().len() >= 4, "{past}");
     assert!(past["total"]["labels"]["positive"]["count"].as_u64() > Some(0), "{past}");
+    let declined = get("/v1/decision-counts?flow=payment&outcome=decline&label=positive");
+    assert_eq!(declined["total"]["count"], 0, "{declined}");
+    let live = get(&format!("/v1/decision-counts?flow=payment&imported=false&until={until}"));
+    assert_eq!(live["total"]["count"], 0, "{live}");
     let of_rule = get(&format!("/v1/decision-counts?flow=payment&rule=amount_band&until={until}"));
-    assert_eq!(past["rules"]["amount_band"]["negative"], of_rule["total"]["labels"]["negative"]);
+    assert_eq!(past["rules"]["amount_band"]["positive"], of_rule["total"]["labels"]["positive"]);
     eventually(|| get("/v1/rollouts"), |list| list["rollouts"][0]["phase"] == "shadow");
 }
 

@@ -10,7 +10,9 @@ description: A chargeback or a report of the card's issuer means fraud.
 outcomes:
   - { outcome: chargeback, means: positive }
   - { outcome: fraud_report, means: positive }
-mature_after: 1m # 90d in real life
+stops:
+  - { outcome: three_ds, values: [failed] }
+mature_after: 90d
 silence: negative
 ";
 
@@ -86,7 +88,11 @@ pub(super) fn prepare(catalogue: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     flow = flow.replacen("\nrules:", "\nlabel: fraud\nreview: { queue: payments }\nrules:", 1);
-    flow = flow.replacen("\nrecord: async", "\nrecord: { mode: async, currency: currency }", 1);
+    flow = flow.replacen(
+        "\nrecord: async",
+        "\nrecord: { mode: async, currency: currency, keep_days: 210 }",
+        1,
+    );
     for field in ["card_id", "device_id", "merchant_id", "currency"] {
         let start = flow.find(&format!("\n  {field}:"));
         let end = start.and_then(|start| Some(start + flow[start..].find(" }")?));
