@@ -35,7 +35,7 @@ use std::time::Instant;
 use futures::FutureExt;
 use tracing::Instrument;
 use verdict_config::definition::RecordMode;
-use verdict_consensus::NAMED_LOSSES_SINCE;
+use verdict_consensus::{FATES_SINCE, NAMED_LOSSES_SINCE};
 use verdict_decisions::decision::{DECIDED_AGAIN, WINDOWS_INEXACT};
 use verdict_decisions::{
     BeginOptions, CompletedDecision, DecideRequest, Features, ModelCall, RulesError, RulesFailure,
@@ -209,6 +209,8 @@ impl<'a> Decision<'a> {
         mut request: DecideRequest,
         guard: Option<RequestGuard>,
     ) -> Result<DecisionResponse, RuntimeError> {
+        self.served.flow.read_raw_row(&mut request)?;
+
         // Monitoring has found its hits with the served flow, so no challenger decides for it.
         let rollout = self
             .state
@@ -227,7 +229,7 @@ impl<'a> Decision<'a> {
             // The box keeps the future of other flows small.
             return Box::pin(rollout::decide(own, rollout, request, guard)).await;
         }
-        let id = self.core.recording.journal.id_for(self.timing.received_at);
+        let id = self.core.recording.journal.next_id();
         let mut session = self.begin(id, request)?;
         let series = self.read_windows(&mut session);
         let mut origin = RecordOrigin { request: guard, series, ..RecordOrigin::default() };
@@ -249,6 +251,10 @@ impl<'a> Decision<'a> {
     }
 
     fn begin(&self, id: DecisionId, mut request: DecideRequest) -> Result<Session, RuntimeError> {
+        if self.state.rollouts.of_flow(self.served.flow.name()).is_some() {
+            // A challenger may read a column that the served flow ignores.
+            self.served.flow.read_raw_row(&mut request)?;
+        }
         // The hash of the body has these fields, so a retry is the same request after a rollback.
         self.state.drop_ignored_fields(self.served, &mut request);
         let mut session = self.served.flow.begin(BeginOptions {
@@ -313,7 +319,7 @@ impl<'a> Decision<'a> {
             decided.decision.degraded.push(DECIDED_AGAIN.into());
         }
         let is_announced = origin.request.is_some() || !decided.window_events.is_empty();
-        features.mark_out_of_range(&mut decided.decision);
+        self.mark_inputs(&features, &mut decided);
         if self.is_inexact {
             decided.decision.degraded.push(WINDOWS_INEXACT.into());
         }
@@ -338,6 +344,23 @@ impl<'a> Decision<'a> {
             metrics::counter!("verdict_windows_partial_total").increment(1);
         }
         Ok(self.finish(recorded, features))
+    }
+
+    /// Marks inputs and windows that differ from those that the models learnt from.
+    fn mark_inputs(&self, features: &Features, decided: &mut CompletedDecision) {
+        let decision = &mut decided.decision;
+        let first_events = &self.core.filling.first_events;
+        if !decision.test && decision.as_of < self.timing.received_at {
+            // Dated requests give the windows a past, as an import does.
+            first_events.lower(&decision.flow, decision.as_of);
+        }
+
+        features.mark_out_of_range(decision);
+        // An older program would replay a decision with the other marks as different.
+        if !decision.models.is_empty() && self.core.log.catalogue().version() >= FATES_SINCE {
+            features.mark_absent_inputs(decision);
+            features.mark_young_windows(decision, &|flow| first_events.get(flow));
+        }
     }
 
     fn read_windows(&mut self, session: &mut Session) -> ReadSeries {
@@ -482,7 +505,7 @@ impl<'a> Decision<'a> {
             id: id.0,
             outcome: Some(decided.decision.outcome),
             latency_us: u32::try_from(took_us).unwrap_or(u32::MAX),
-            degraded: !decided.decision.degraded.is_empty(),
+            degraded: decided.decision.is_degraded(),
             fields: fields
                 .iter()
                 .filter_map(|field| Some((field.name, features.number(field.slot)?)))

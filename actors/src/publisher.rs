@@ -261,6 +261,9 @@ impl Publisher {
         // A change of flags alone stores nothing and has no findings.
         if !Arc::ptr_eq(&state.flows, &before.flows) {
             self.activate_exact_windows(&state, &before, &status);
+            for switch in state.switches_to_shadow(&before, &[]) {
+                tracing::warn!(effect = switch.message, "a flow no longer enforces its outcomes");
+            }
             self.recording.store_flows(&state);
             let findings = first_findings(&state);
             log_findings(&findings, &status.findings);

@@ -25,6 +25,7 @@ mod demo_data;
 mod doctor;
 mod groups;
 mod node;
+mod quickstart;
 
 /// Environment variable that a shell sets to request completions.
 const COMPLETE: &str = "COMPLETE";
@@ -62,6 +63,9 @@ enum Command {
     /// Start a node on this machine with everything embedded.
     #[command(after_help = "Example: verdict dev --catalogue ./catalogue")]
     Dev(node::DevArgs),
+    /// Go from files of past payments to a trained flow on a node in shadow mode.
+    #[command(after_help = quickstart::HELP)]
+    Quickstart(Box<quickstart::QuickstartArgs>),
     /// Start a node from a settings file.
     #[command(after_help = node::SETTINGS_HELP)]
     Node(node::NodeArgs),
@@ -120,6 +124,9 @@ enum Command {
     /// Find and count the decisions of the cluster, show a unit, and place holds.
     #[command(after_help = verdict_cli::decisions::HELP, mut_args = share_target)]
     Decisions(Box<OverHttp<verdict_cli::decisions::DecisionsArgs>>),
+    /// Say whether a flow in shadow mode can go live, and what is missing.
+    #[command(after_help = verdict_cli::readiness::HELP)]
+    Readiness(Box<OverHttp<verdict_cli::readiness::ReadinessArgs>>),
     /// Review cases: take the next one, resolve it, and see how a queue does.
     #[command(after_help = "Example: verdict cases next payments", mut_args = share_target)]
     Cases(Box<OverHttp<cases::CasesArgs>>),
@@ -307,7 +314,8 @@ fn json_error(text: &str, faults: &[Fault]) -> serde_json::Value {
 
 fn dispatch(command: Command, output: &Output) -> CommandResult {
     match command {
-        Command::Dev(arguments) => node::dev(&arguments, output),
+        Command::Dev(arguments) => node::dev(&arguments, None, output),
+        Command::Quickstart(arguments) => quickstart::quickstart(*arguments, output),
         Command::Node(arguments) => node::node(&arguments, output),
         Command::CheckConfig(arguments) => node::check_config(&arguments, output),
         Command::Doctor(arguments) => doctor::doctor(&arguments, output),
@@ -327,6 +335,9 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
         Command::Export(arguments) => objects::export(&arguments, output),
         Command::Decisions(over) => {
             verdict_cli::decisions::run(&over.arguments, &mut over.target.connect()?, output)
+        }
+        Command::Readiness(over) => {
+            verdict_cli::readiness::run(&over.arguments, &mut over.target.connect()?, output)
         }
         Command::Cases(over) => cases::run(&over.arguments, &mut over.target.connect()?, output),
         Command::Screen(over) => {

@@ -14,10 +14,14 @@ impl ServingState {
         let own = self.flows.get(&**name).map(|own| &own.flow);
         // A challenger may lack a field of the champion.
         let other = own.filter(|own| !Arc::ptr_eq(own, flow));
-        if other.is_some() || flow.ignores_unknown_fields() || self.former_fields.has_flow(name) {
+        let ignores_some = flow.ignores_unknown_fields() || flow.definition().raw_rows.is_some();
+        if other.is_some() || ignores_some || self.former_fields.has_flow(name) {
             flow.drop_unknown_fields(request, |field| {
                 self.former_fields.contains(name, field)
-                    || other.is_some_and(|other| other.schema().slot(field).is_some())
+                    || other.is_some_and(|other| {
+                        other.schema().slot(field).is_some()
+                            || other.definition().accepts_column(field)
+                    })
             });
         }
     }
@@ -26,7 +30,10 @@ impl ServingState {
     /// the flow ignores all, if it has the field again, or while a challenger tries the field.
     #[must_use]
     pub fn is_unexpected_field(&self, flow: &str, field: &str) -> bool {
-        let has_field = |served: &ServedFlow| served.flow.schema().slot(field).is_some();
+        let has_field = |served: &ServedFlow| {
+            served.flow.schema().slot(field).is_some()
+                || served.flow.definition().accepts_column(field)
+        };
         let rollout = self.rollouts.of_flow(flow).filter(|rollout| !rollout.is_promoted());
         let challenger = rollout.and_then(|rollout| rollout.other_flow());
         let Some(served) = self.flows.get(flow) else { return false };

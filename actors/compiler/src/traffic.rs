@@ -123,7 +123,11 @@ impl TrafficTrial {
             }
             if self.before.fields.contains_key(name) {
                 effects.push((Effect::Ignored, name.clone()));
-            } else if !ignores_unknown(after) && !self.former.contains(self.flow(), name) {
+            } else if !ignores_unknown(after)
+                && !after.accepts_column(name)
+                && !self.before.accepts_column(name)
+                && !self.former.contains(self.flow(), name)
+            {
                 effects.push((Effect::Unknown, name.clone()));
             }
         }
@@ -140,6 +144,9 @@ impl TrafficTrial {
         let old = self.before.fields.get(name);
         if value.as_str() == Some(REDACTED) || old.is_some_and(|old| old.sensitive) {
             return old.is_some_and(|old| is_narrower(field, old)).then_some(Effect::Unread);
+        }
+        if field.means_absent(value) {
+            return (field.need == Presence::Required).then_some(Effect::Missing);
         }
         read_value(field, value).is_err().then_some(Effect::Invalid)
     }

@@ -308,6 +308,14 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         let put = change_set.changes.iter().filter(|change| change.op != Op::Delete);
         let put: Vec<ObjectId> = put.filter_map(|change| change.object().ok()).collect();
         report.refuse(&put);
+        if put.iter().any(|id| matches!(id.kind, ObjectKind::Flow | ObjectKind::Label)) {
+            let days = core.recording.journal.default_keep_days();
+            report.findings.extend(verdict_compiler::find_short_retentions(
+                &objects,
+                days,
+                &|id| put.contains(id),
+            ));
+        }
         if let Some(state) = &compilation.state {
             report.findings.extend(region_findings(state, &core.placement(), &put));
         }
@@ -320,6 +328,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
     let models = activated_models(&objects, &change_set.changes);
     let activation = Activation::new(models, compilation.state.as_ref(), &serving);
     if let Some(state) = compilation.state.filter(|_| tested && report.faults.is_empty()) {
+        add_switches_to_shadow(&mut report, &state, &serving, &change_set.changes);
         report.findings.extend(outside::dropped_duties(&state, &serving));
         report.findings.extend(young_windows(core, &state, &serving));
         report.findings.extend(outside::undone_patches(
@@ -344,6 +353,21 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         report.faults.extend(crate::learning::checks::check(&catalogue, &change_set));
     }
     (report, activation)
+}
+
+/// Puts the warnings about switches to shadow mode first, so that no limit on findings hides them.
+fn add_switches_to_shadow(
+    report: &mut CheckReport,
+    state: &ServingState,
+    serving: &ServingState,
+    changes: &[Change],
+) {
+    let changed: Vec<_> = changes.iter().filter_map(|change| change.object().ok()).collect();
+    for switch in state.switches_to_shadow(serving, &changed) {
+        // It replaces the flow's own finding about its mode.
+        report.findings.retain(|known| known.object != switch.object || known.path != switch.path);
+        report.findings.insert(0, switch);
+    }
 }
 
 /// Returns a finding for each withdrawn challenger that a change set brings back. It is no fault,

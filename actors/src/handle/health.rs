@@ -209,6 +209,16 @@ impl<'a> Health<'a> {
         self.core.monitoring.ignored_fields(verdict_supervision::clock::now())
     }
 
+    /// Returns each model of a flow whose windows are far younger than in its training, and the time
+    /// at which that ends.
+    #[must_use]
+    pub fn young_models(
+        self,
+        flow: &verdict_decisions::CompiledFlow,
+    ) -> Vec<(String, verdict_config::TimestampMs)> {
+        self.core.filling.first_events.young_models(&self.handle.serving(), flow)
+    }
+
     /// Returns the complete status of the node.
     #[must_use]
     pub fn status(self) -> RuntimeStatus {

@@ -112,7 +112,7 @@ impl Monitoring {
             let counted = CountedDecision {
                 outcome: decision.outcome,
                 abstained: !decision.abstained.is_empty(),
-                degraded: !decision.degraded.is_empty(),
+                degraded: decision.is_degraded(),
                 took_us: decision.took_us,
             };
             self.decided(&decision.flow, observation.received_at, counted);

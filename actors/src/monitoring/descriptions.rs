@@ -18,6 +18,10 @@ const COUNTERS: &[(&str, &str)] = &[
     ("verdict_decision_errors_total", "Requests for a decision that were refused, by code."),
     ("verdict_decision_retries_total", "Requests answered with the decision of their request_id."),
     ("verdict_decisions_total", "Decisions made, by flow and outcome; tests are not counted."),
+    (
+        "verdict_shadow_decisions_total",
+        "Decisions in shadow mode, by flow and the outcome that they would have had live.",
+    ),
     ("verdict_evidence_missing_total", "Reads of tallies and outcomes that fell short, by reason."),
     ("verdict_device_fallback_rows_total", "Rows that the CPU computed because a GPU was lost."),
     ("verdict_flag_exposures_total", "Flag evaluations that asked to be exposures, by result."),

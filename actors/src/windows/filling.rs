@@ -13,6 +13,7 @@
 
 mod book;
 mod coverage;
+mod first_events;
 pub(crate) mod imported;
 mod ledger;
 mod plan;
@@ -40,6 +41,7 @@ use crate::windows::ages::WindowAges;
 use crate::windows::peers::{WindowPeer, WindowPeers};
 use book::Book;
 use coverage::{COMPLETE, Coverages, FILLING};
+use first_events::FirstEvents;
 use imported::FirstDecisions;
 use ledger::Statement;
 pub(crate) use plan::Plan;
@@ -61,6 +63,7 @@ pub(crate) struct Filling {
     /// The journals of nodes that are gone, which this node keeps.
     pub inherited: Mutex<Vec<Journal>>,
     ages: WindowAges,
+    pub first_events: FirstEvents,
     pub peers: Arc<WindowPeers>,
     /// The segments in which this start has found lost records.
     corrupted: Vec<Range<Place>>,
@@ -117,6 +120,7 @@ impl Filling {
             corrupted: journal.corrupted_segments(&recovery.damage),
             journal,
             inherited: Mutex::default(),
+            first_events: FirstEvents::default(),
             peers,
             plans: AtomicU64::new(0),
             has_old_names: AtomicBool::new(false),
@@ -159,6 +163,7 @@ impl Filling {
         let book = known.book.insert(Book::open(&self.journal, &key, &plan, &self.ages));
         self.has_old_names.store(book.find_old_names(&self.journal), Ordering::Release);
         book.add_corrupted(&self.corrupted, self.journal.places().start);
+        book.add_older_flows(known.flows.keys(), &self.journal);
         book.add_flows(known.flows.keys(), self.journal.places().end);
         book.stop_others(&plan, self.journal.places().end);
         book.start(&plan, self.journal.places().end, None, &[]);
@@ -168,6 +173,7 @@ impl Filling {
     /// Stores the ledger, gives decisions and members the coverage, and wakes the worker.
     fn announce(&self, book: &mut Book) {
         book.add_lost(self.lost_until_ms());
+        self.first_events.merge(&mut book.ledger.first_events_ms);
         book.store(&self.journal);
         if book.has_gap() {
             self.is_busy.store(true, Ordering::SeqCst);
@@ -332,10 +338,20 @@ impl Filling {
         self.is_busy.load(Ordering::SeqCst)
     }
 
+    /// Records the time of the oldest event of an import. Blocking.
+    pub(crate) fn note_import(&self, flow: &str, oldest: TimestampMs) {
+        if self.first_events.lower(flow, oldest)
+            && let Some(book) = &mut self.known.lock().book
+        {
+            self.announce(book);
+        }
+    }
+
     /// Records that imports have completed the windows that count a flow. Blocking.
     pub(crate) fn state_complete(&self, flow: &str, from: TimestampMs) -> Result<(), JournalError> {
         let known = &mut *self.known.lock();
         let Some(book) = &mut known.book else { return Ok(()) };
+        self.first_events.lower(flow, from);
         let statement = Statement { at_ms: clock::now().0, from_ms: from.0 };
         for counter in self.plan.read().counters.values().filter(|it| it.flow() == flow) {
             book.adopt(counter.id, statement);

@@ -43,6 +43,8 @@ const DECISIONS: Table = (
         required group degraded (LIST) { repeated group list { required binary element (STRING); } }
         optional binary models (STRING);
         optional binary input (STRING);
+        optional binary shadow_outcome (STRING);
+        optional boolean imported;
     }",
 );
 
@@ -169,6 +171,8 @@ impl Builder {
             response.degraded,
             models.to_string(),
             String::from_utf8_lossy(&record.input),
+            record.shadow_outcome(),
+            record.is_imported(),
         ])
     }
 

@@ -67,6 +67,9 @@ struct Decision {
     revision: u64,
     as_of: String,
     outcome: String,
+    shadow_outcome: Option<String>,
+    #[serde(default)]
+    imported: bool,
     risk: Option<Risk>,
     classification: Option<Classification>,
     #[serde(default)]
@@ -233,6 +236,11 @@ fn show(explained: &Explained, output: &Output) {
         as_text(&risk.and_then(|risk| risk.score)),
         as_text(&risk.and_then(|risk| risk.level.as_ref())),
     ));
+    if let Some(live) = &explained.decision.shadow_outcome {
+        let cause = if explained.decision.imported { "imported" } else { "shadow mode" };
+        let cause = output.styled(WARN, cause);
+        output.print(format!("{cause}: live, the outcome would have been {live}"));
+    }
     if let Some(Classification { label, confidence, levels, source }) =
         &explained.decision.classification
     {

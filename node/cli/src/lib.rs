@@ -30,6 +30,7 @@ mod meter;
 pub mod model;
 pub mod objects;
 pub mod output;
+pub mod readiness;
 pub mod recovery;
 pub mod screening;
 pub mod settings;

@@ -196,7 +196,7 @@ impl Output {
         let path = if fault.path.is_empty() { String::new() } else { format!("{}: ", fault.path) };
         let message = sentence(&fault.message);
         let advice = fault.code.advice();
-        if message.contains(advice.trim_end_matches('.')) {
+        if message.contains(advice.trim_end_matches('.')) || has_own_advice(&message) {
             return format!("{place}{code} {path}{message}");
         }
         format!("{place}{code} {path}{message} {}", paint(self.colour_err, FAINT, advice))
@@ -242,6 +242,18 @@ fn paint(coloured: bool, style: Style, text: &str) -> String {
     if coloured { text::marked(style, text) } else { text.to_owned() }
 }
 
+/// Returns whether a message says what to do. The advice of its code is more general, and can mislead
+/// after it.
+fn has_own_advice(message: &str) -> bool {
+    const ACTIONS: &str = "add correct define give leave name remove rename run upgrade use write";
+
+    let mut clauses = message.split([':', ';']).skip(1).map(str::trim_start);
+    clauses.any(|clause| {
+        let verb = clause.split(' ').next().unwrap_or_default();
+        clause.starts_with("did you mean") || ACTIONS.split(' ').any(|action| action == verb)
+    })
+}
+
 /// Ends a message with a full stop, so that advice can follow it.
 fn sentence(message: &str) -> String {
     let text = message.trim_end();
@@ -271,6 +283,13 @@ mod tests {
     use verdict_config::Code;
 
     use super::*;
+
+    #[test]
+    fn a_message_with_an_action_needs_no_general_advice() {
+        assert!(has_own_advice("there is no column `at`: name it with --time."));
+        assert!(has_own_advice("there is no field \"n\"; did you mean \"windows.n\"?"));
+        assert!(!has_own_advice("name is missing: the key has no default."));
+    }
 
     #[test]
     fn values_are_shown_without_quotes_and_with_their_own_digits() {

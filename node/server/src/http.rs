@@ -12,6 +12,7 @@ mod changes;
 mod drafts;
 mod experiments;
 mod files;
+mod flow_readiness;
 mod kinds;
 mod leader;
 mod learning;

@@ -99,6 +99,7 @@ pub(super) type DecisionResult = Result<Sent<Decided>, Box<Sent<Problem>>>;
 pub(super) struct Decided {
     pub decision_id: String,
     pub outcome: String,
+    pub shadow_outcome: Option<String>,
     pub classification: Option<Classification>,
     pub risk: Option<Risk>,
     #[serde(default)]
@@ -112,6 +113,11 @@ pub(super) struct Decided {
 }
 
 impl Decided {
+    /// Returns the outcome that the flow gives when it is live.
+    pub fn live_outcome(&self) -> &String {
+        self.shadow_outcome.as_ref().unwrap_or(&self.outcome)
+    }
+
     fn risk(&self) -> Risk {
         self.risk.clone().unwrap_or_default()
     }
@@ -278,7 +284,7 @@ fn cells(decided: &DecisionResult) -> [Json; COLUMNS.len()] {
     let (outcome, risk) = (&decision.outcome, decision.risk());
     let (predicted, score) = match &decision.classification {
         Some(Classification { best, .. }) => (&best.label, Some(best.confidence)),
-        None => (outcome, risk.score.map(|score| f64::from(score) / 1000.0)),
+        None => (decision.live_outcome(), risk.score.map(|score| f64::from(score) / 1000.0)),
     };
     let reasons: Vec<&str> = decision.reasons.iter().map(|reason| reason.code.as_str()).collect();
     [
@@ -312,6 +318,9 @@ struct Summary {
     measures: Option<Measures>,
     failed: usize,
     outcomes: BTreeMap<String, u64>,
+    /// Decisions in shadow mode, by the outcome that they would have had live.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    shadow_outcomes: BTreeMap<String, u64>,
     levels: BTreeMap<String, u64>,
     reasons: BTreeMap<String, u64>,
     /// Decisions by `EXPERIMENT/ARM`.
@@ -346,6 +355,9 @@ impl Summary {
         };
         self.decided += 1;
         count(&mut self.outcomes, &decision.outcome);
+        if let Some(outcome) = &decision.shadow_outcome {
+            count(&mut self.shadow_outcomes, outcome);
+        }
         if let Some(level) = decision.risk().level {
             count(&mut self.levels, &level);
         }
@@ -378,6 +390,10 @@ fn print_summary(summary: &Summary, output: &Output) {
         sorted.into_iter().take(most).map(row).collect::<Vec<_>>()
     };
     output.table(&["outcome", "records", "share"], rows(&summary.outcomes, 10));
+    if !summary.shadow_outcomes.is_empty() {
+        output.print("The flow is in shadow mode. Live, it would have given:");
+        output.table(&["shadow outcome", "records", "share"], rows(&summary.shadow_outcomes, 10));
+    }
     if !summary.reasons.is_empty() {
         output.table(&["reason", "records", "share"], rows(&summary.reasons, 10));
     }

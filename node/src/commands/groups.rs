@@ -11,10 +11,10 @@ use super::HELP_WIDTH_MAX;
 type Group = (&'static str, &'static [&'static str]);
 
 const TOP: &[Group] = &[
-    ("run nodes", &["dev", "node", "cluster", "check-config"]),
+    ("run nodes", &["quickstart", "dev", "node", "cluster", "check-config"]),
     (
         "write and publish a catalogue",
-        &["init", "import", "check", "test", "backtest", "drafts", "apply", "export"],
+        &["init", "import", "check", "test", "backtest", "drafts", "apply", "readiness", "export"],
     ),
     (
         "make and read decisions",

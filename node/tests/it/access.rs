@@ -37,6 +37,7 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("post", "/v1/holds", WholeScope(Operator)),
     ("delete", "/v1/holds/{key}", WholeScope(Operator)),
     ("post", "/v1/events/{key}", role(Releaser)),
+    ("post", "/v1/past-decisions/{key}", role(Releaser)),
     ("post", "/v1/backtests", role(Viewer)),
     ("get", "/v1/backtests/{key}", role(Viewer)),
     ("post", "/v1/backtests/{key}", role(Viewer)),
@@ -44,6 +45,7 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("get", "/v1/monitoring", role(Viewer)),
     ("get", "/v1/models/{name}/monitoring", role(Viewer)),
     ("get", "/v1/flows/{name}/monitoring", role(Viewer)),
+    ("get", "/v1/flows/{name}/readiness", role(Viewer)),
     ("get", "/v1/models/{name}/live-profile", role(Releaser)),
     ("get", "/v1/experiments/{key}/results", role(Viewer)),
     ("get", "/v1/experiments/{key}/chart", role(Viewer)),
@@ -148,8 +150,9 @@ fn path_of(route: &str) -> String {
     match route {
         "/v1/admin/members/{key}" => "/v1/admin/members/3:promote".to_owned(),
         "/v1/experiments/{key}" => "/v1/experiments/e:start".to_owned(),
+        "/v1/flows/{name}/readiness" => "/v1/flows/payment/readiness".to_owned(),
         "/v1/flows/{name}/monitoring" => "/v1/flows/payment/monitoring".to_owned(),
-        "/v1/events/{key}" => "/v1/events/payment".to_owned(),
+        "/v1/events/{key}" | "/v1/past-decisions/{key}" => route.replace("{key}", "payment"),
         "/v1/decisions/{key}" => "/v1/decisions/payment".to_owned(),
         _ => route.split('/').map(segment).collect::<Vec<_>>().join("/"),
     }

@@ -362,7 +362,7 @@ pub(crate) fn findings_of_flow(name: &str, flow: &CompiledFlow) -> Vec<ObjectFin
         let FlowFinding { path, message, refusal } = found.clone();
         ObjectFinding { refusal, ..ObjectFinding::new(id.clone(), "flow", path, message) }
     };
-    flow.findings().iter().map(finding).collect()
+    flow.findings().iter().chain(&flow.shadow_finding()).map(finding).collect()
 }
 
 /// Returns the findings of a rule set. A finding about a list or table that the set reads belongs

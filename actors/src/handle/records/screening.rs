@@ -109,7 +109,7 @@ impl From<FlowHit<'_>> for KeyedHit {
     }
 }
 
-/// A record of a unit that is not erased.
+/// A live record of a unit that is not erased.
 struct Kept {
     stored: StoredRecord,
     record: DecisionRecord,
@@ -119,7 +119,9 @@ struct Kept {
 
 impl Kept {
     fn of(core: &RuntimeCore, stored: Option<StoredRecord>) -> Result<Option<Self>, RuntimeError> {
-        let Some(stored) = stored else { return Ok(None) };
+        let Some(stored) = stored.filter(|stored| stored.imported_at.is_none()) else {
+            return Ok(None);
+        };
         let record = core.recording.decode(&stored)?;
         let journals = [&core.recording.journal, &core.journals.own];
         let is_erased = |unit: &str| {
@@ -129,6 +131,12 @@ impl Kept {
             return Ok(None);
         };
         Ok(Some(Self { input: record.input().map_err(record_error)?, stored, record, unit }))
+    }
+
+    /// Returns whether the flow was in shadow mode. Nobody has seen the hits of such a decision, so
+    /// they are new when the flow goes live.
+    fn is_shadow(&self) -> bool {
+        self.record.open.shadow_outcome().is_some() && !self.record.open.is_imported()
     }
 
     fn origin(&self) -> DecisionId {
@@ -238,8 +246,11 @@ fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
                 kept.stored.at < it.seen_before || kept.record.open.flow_hash == it.flow_hash
             };
             let changed = changed.as_deref().filter(|_| scan.baseline.is_some_and(has_seen));
+            let changed = changed.filter(|_| !kept.is_shadow());
             flow.glance(&kept.input, changed, now, &mut scratch)
         });
+        let is_imported = journal.is_imported(place, &row)?;
+        let written_ms = if is_imported { journal.newest_time_at(place).0 } else { row.at_ms };
         found.records.push(Sighting {
             id: row.id,
             is_outgrown: outdated.is_some_and(|kept| kept.is_outgrown(core, &flow)),
@@ -247,7 +258,7 @@ fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
             unit: kept.map(|kept| UnitId::new(&unit_key, &kept.unit)),
             may_hit: glance == Some(Glance::Hit),
             is_unclear: glance == Some(Glance::Unclear),
-            is_old: row.at_ms < old_before_ms,
+            is_old: written_ms < old_before_ms,
         });
     }
     Ok(found)
@@ -292,7 +303,8 @@ impl Records<'_> {
         let find = move |core: &RuntimeCore, mut kept: Kept| {
             let flow = served(core, &kept.stored.flow)?;
             // Without the earlier flow every hit is new.
-            let known = kept.hits(core).unwrap_or_default();
+            let known =
+                if kept.is_shadow() { Vec::new() } else { kept.hits(core).unwrap_or_default() };
             let mut keys = dismissed_keys(core, flow.name(), &kept.unit);
             keys.extend(known.into_iter().map(|hit| hit.key));
             keys.retain(|key| !reopened.contains(key));

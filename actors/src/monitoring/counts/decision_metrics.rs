@@ -1,7 +1,7 @@
 //! Prometheus counters and histograms of decisions. Each is registered once, not for each decision.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use metrics::{Counter, Histogram, counter, histogram};
 use parking_lot::RwLock;
@@ -52,20 +52,24 @@ impl DecisionMetrics {
 struct FlowMetrics {
     /// Decisions by outcome, in the order of [`Outcome::ALL`].
     decisions: Vec<Counter>,
+    /// Decisions in shadow mode by their shadow outcome. A live flow has no such series.
+    shadow_decisions: OnceLock<Vec<Counter>>,
     tests: Counter,
     seconds: Histogram,
 }
 
+fn by_outcome(name: &'static str, flow: &Arc<str>) -> Vec<Counter> {
+    let register = |outcome: &Outcome| counter!(name, "flow" => Arc::clone(flow), "outcome" => outcome.as_str());
+    Outcome::ALL.iter().map(register).collect()
+}
+
 impl FlowMetrics {
     fn register(flow: &Arc<str>) -> Self {
+        let decisions = by_outcome("verdict_decisions_total", flow);
         let flow = || Arc::clone(flow);
-        let outcomes = Outcome::ALL.iter().map(|outcome| outcome.as_str());
         Self {
-            decisions: outcomes
-                .map(
-                    |name| counter!("verdict_decisions_total", "flow" => flow(), "outcome" => name),
-                )
-                .collect(),
+            decisions,
+            shadow_decisions: OnceLock::new(),
             tests: counter!("verdict_test_decisions_total", "flow" => flow()),
             seconds: histogram!("verdict_decision_seconds", "flow" => flow()),
         }
@@ -77,6 +81,10 @@ impl FlowMetrics {
             self.tests.increment(1);
         } else if let Some(counter) = self.decisions.get(decision.outcome as usize) {
             counter.increment(1);
+        }
+        if let Some(outcome) = decision.shadow_outcome.filter(|_| !decision.test) {
+            let register = || by_outcome("verdict_shadow_decisions_total", &decision.flow);
+            self.shadow_decisions.get_or_init(register)[outcome as usize].increment(1);
         }
         self.seconds.record(durations.total);
     }

@@ -284,7 +284,7 @@ pub(super) fn counts_of_decision(
         errors: 0,
         nan: models.iter().filter(|call| is_nan(call)).count() as u64,
         cache_hits: durations.calls.cache_hits(),
-        degraded: (!decision.degraded.is_empty()).into(),
+        degraded: decision.is_degraded().into(),
         outcomes: std::array::from_fn(|position| (position == decision.outcome as usize).into()),
     }
 }

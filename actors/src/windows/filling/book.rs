@@ -12,6 +12,7 @@ use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 
 use super::coverage::{self, COMPLETE, Coverage, FILLING, Part};
+use super::first_events::{LONG_AGO_MS, coverage_id};
 use super::imported::import_flow;
 use super::ledger::{Cause, Entry, FlowStart, Ledger, Loss, Progress, Statement, WindowId};
 use super::plan::Plan;
@@ -38,6 +39,8 @@ pub(super) struct Book {
     measures: BTreeMap<WindowId, WindowMeasure>,
     /// Records that the current fill of each window has read.
     pub records: BTreeMap<WindowId, u64>,
+    /// The number of inherited journals when they were last searched for flows.
+    pub inherited_seen: usize,
 }
 
 impl Book {
@@ -55,9 +58,13 @@ impl Book {
 
         let mut ledger = match stored.clone() {
             Some(ledger) if ledger.key == key => ledger,
-            Some(other) => {
-                Ledger { key, flows: other.flows, corrupted: other.corrupted, ..Ledger::default() }
-            }
+            Some(other) => Ledger {
+                key,
+                flows: other.flows,
+                corrupted: other.corrupted,
+                first_events_ms: other.first_events_ms,
+                ..Ledger::default()
+            },
             None => first_ledger(key, plan, ages),
         };
         let end = journal.places().end;
@@ -66,7 +73,7 @@ impl Book {
         progress.values_mut().for_each(|cursor| cursor.filled = cursor.filled.min(end));
         journal.windows().set_note(coverage::encode(&progress));
         let (old_names, measures, records) = Default::default();
-        Self { ledger, progress, stored, old_names, measures, records }
+        Self { ledger, progress, stored, old_names, measures, records, inherited_seen: 0 }
     }
 
     /// Looks for series that still have an old name. Returns whether a window may need one.
@@ -97,6 +104,40 @@ impl Book {
         for name in names {
             if self.ledger.flows.len() < FLOWS_MAX && !self.ledger.flows.contains_key(name) {
                 self.ledger.flows.insert(name.clone(), FlowStart { place, at_ms: clock::now().0 });
+                self.ledger.first_events_ms.entry(name.clone()).or_insert(clock::now().0);
+            }
+        }
+    }
+
+    /// Records the flows with an unknown past: those of an earlier release, and those that have
+    /// records although the ledger lacks them.
+    pub fn add_older_flows<'a>(
+        &mut self,
+        served: impl Iterator<Item = &'a String>,
+        journal: &Journal,
+    ) {
+        let Ledger { flows, first_events_ms, .. } = &mut self.ledger;
+        let unlisted = served.filter(|flow| !flows.contains_key(*flow));
+        let recorded = unlisted.filter(|flow| last_record_ms(journal, flow).is_some());
+        for flow in recorded.cloned().chain(flows.keys().cloned()) {
+            first_events_ms.entry(flow).or_insert(LONG_AGO_MS);
+        }
+    }
+
+    /// Records that the flows of an inherited journal, such as a restored one, have an unknown past.
+    pub fn inherit_first_events(&mut self, journal: &Journal) {
+        for (flow, first_ms) in &mut self.ledger.first_events_ms {
+            if *first_ms != LONG_AGO_MS && last_record_ms(journal, flow).is_some() {
+                *first_ms = LONG_AGO_MS;
+            }
+        }
+    }
+
+    /// Takes the times of a member that has older events.
+    pub fn adopt_first_events(&mut self, coverage: &Coverage) {
+        for (flow, first_ms) in &mut self.ledger.first_events_ms {
+            if let Some(part) = coverage.get(&coverage_id(flow)) {
+                *first_ms = part.missing_until_ms.min(*first_ms);
             }
         }
     }
@@ -197,7 +238,15 @@ impl Book {
             },
             statement: self.ledger.windows.get(&id).and_then(|entry| entry.statement),
         };
-        self.measures.keys().map(|id| (*id, part(*id))).collect()
+        let mut coverage: Coverage = self.measures.keys().map(|id| (*id, part(*id))).collect();
+
+        let entries = self.measures.keys().filter_map(|id| self.ledger.windows.get(id));
+        for flow in entries.filter_map(|entry| entry.flow.as_ref()) {
+            if let Some(&missing_until_ms) = self.ledger.first_events_ms.get(flow) {
+                coverage.insert(coverage_id(flow), Part { missing_until_ms, statement: None });
+            }
+        }
+        coverage
     }
 
     pub fn is_stored(&self) -> bool {
@@ -232,8 +281,9 @@ fn last_record_ms(journal: &Journal, flow: &str) -> Option<i64> {
                 return Some(clock::now().0);
             };
             let page = page?;
-            if let Some((_, row)) = page.rows.first() {
-                return Some(row.at_ms);
+            if let Some((place, row)) = page.rows.first() {
+                let is_live = journal.is_imported(*place, row) == Ok(false);
+                return Some(if is_live { row.at_ms } else { journal.newest_time_at(*place).0 });
             }
             before = page.next;
         }

@@ -186,6 +186,9 @@ pub(super) struct Ledger {
     /// Whether Valkey is older than that loss, and so has counts that no journal has.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub valkey_knows_more: bool,
+    /// The time from which the windows have the events of each flow.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub first_events_ms: BTreeMap<String, i64>,
 }
 
 impl Ledger {

@@ -106,7 +106,12 @@ impl Filling {
             };
             Some(format!("{} of flow {} {text}", counter.read.text, counter.reader.name()))
         };
-        plan.counters.values().filter_map(describe).take(WARNINGS_MAX).collect()
+        plan.counters
+            .values()
+            .filter_map(describe)
+            .chain(self.first_events.warnings(state))
+            .take(WARNINGS_MAX)
+            .collect()
     }
 
     /// Returns a sentence for each window of a flow that is not served yet, if this node can already

@@ -15,10 +15,18 @@ impl Filling {
         let known = &mut *self.known.lock();
         let Some(book) = &mut known.book else { return };
         for peer in self.peers.roster().iter() {
-            for (id, part) in coverage_of(&self.journal, Some(peer.node_id)) {
+            let coverage = coverage_of(&self.journal, Some(peer.node_id));
+            book.adopt_first_events(&coverage);
+            for (id, part) in coverage {
                 part.statement.into_iter().for_each(|statement| book.adopt(id, statement));
             }
         }
+
+        let inherited = self.inherited.lock().clone();
+        if std::mem::replace(&mut book.inherited_seen, inherited.len()) != inherited.len() {
+            inherited.iter().for_each(|journal| book.inherit_first_events(journal));
+        }
+
         if is_due {
             self.find_old_names(book);
         }

@@ -409,6 +409,8 @@ fn empty_flow() -> FlowDefinition {
         review: None,
         fields: indexmap::IndexMap::new(),
         unknown_fields: None,
+        raw_rows: None,
+        mode: None,
         window_store: None,
         sources: Default::default(),
         windows: indexmap::IndexMap::new(),

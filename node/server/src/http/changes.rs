@@ -240,7 +240,8 @@ pub(super) const FINDINGS_MAX: usize = 200;
 const INDIRECT_FINDINGS: [&str; 3] = ["windows_partial", "model_misfit", "ineffective"];
 
 /// Kinds of findings that also the response to an applied change has.
-const APPLIED_FINDINGS: [&str; 6] = [
+const APPLIED_FINDINGS: [&str; 7] = [
+    "shadow_mode",
     "undone_patches",
     "model_unverified",
     "model_untested",

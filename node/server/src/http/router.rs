@@ -12,8 +12,8 @@ use super::experiments::results;
 use super::rollouts::{self, reports};
 use super::windows;
 use super::{
-    admin, alerts, approvals, backtests, cases, changes, experiments, leader, learning, models,
-    monitoring, objects, operations, records, screening, sign_on, watch,
+    admin, alerts, approvals, backtests, cases, changes, experiments, flow_readiness, leader,
+    learning, models, monitoring, objects, operations, records, screening, sign_on, watch,
 };
 
 /// Returns the table of routes, in the order of the OpenAPI document.
@@ -38,6 +38,7 @@ pub fn table() -> RouteTable {
         .add(&api::PLACE_HOLD, super::units::post_hold)
         .add(&api::RELEASE_HOLD, super::units::delete_hold)
         .add(&api::IMPORT_EVENTS, windows::imports::post)
+        .add(&api::IMPORT_HISTORY, windows::history::post)
         .add(&api::START_BACKTEST, backtests::post_start)
         .add(&api::GET_BACKTEST, backtests::get)
         .add(&api::CANCEL_BACKTEST, backtests::post_cancel)
@@ -104,6 +105,7 @@ pub fn table() -> RouteTable {
         .add(&api::MONITORING, monitoring::overview)
         .add(&api::MODEL_MONITORING, monitoring::model)
         .add(&api::FLOW_MONITORING, monitoring::flow)
+        .add(&api::FLOW_READINESS, flow_readiness::report)
         .add(&api::LIVE_PROFILE, monitoring::live_profile)
         .add(&api::WATCH, watch::get)
         .add(&api::SIGN_IN, super::sessions::post_sign_in)

@@ -96,7 +96,7 @@ impl Measuring {
             |decision| Seen {
                 class: decision.classification.clone().map(Box::new),
                 score: decision.risk().score,
-                is_stopped: Some(decision.outcome != "approve"),
+                is_stopped: Some(decision.live_outcome() != "approve"),
             },
         ));
     }

@@ -33,7 +33,7 @@ pub struct Run<'a> {
     pub output: &'a Output,
     reader: TableReader,
     columns: Vec<String>,
-    added: [String; COLUMNS.len()],
+    added: Vec<String>,
     /// The column with the reference time.
     as_of: Option<String>,
 }
@@ -76,12 +76,13 @@ impl<'a> Run<'a> {
         let as_of = arguments.as_of.as_ref().or_else(|| columns.iter().find(|it| *it == "as_of"));
         let as_of = as_of.cloned();
         as_of.iter().for_each(|column| tables::note_zone(&reader, column, output));
-        let added = tables::added_columns(&columns, COLUMNS)?;
+        let added = tables::added_columns(&columns, COLUMNS)?.to_vec();
         Ok(Self { arguments, output, reader, columns, added, as_of })
     }
 
     pub fn start(mut self, flow: &FlowDefinition, keys: &[String]) -> Result<Started<'a>, Failure> {
         let DecideArgs { out, format, positive, .. } = self.arguments;
+        self.reader.name_columns(&flow.fields);
         let export =
             is_export(&self.columns).then(|| Export::read(&mut self.reader, flow, self.output));
         let export = export.transpose()?;
@@ -96,12 +97,15 @@ impl<'a> Run<'a> {
                 "--id describes a history: name the column of its times with --time",
             ));
         }
-        let chronicle = time.map(|time| read_chronicle(&mut self.reader, time, id, self.output));
+        let chronicle =
+            time.map(|time| read_chronicle(&mut self.reader, time, id, false, self.output));
         let chronicle = chronicle.transpose()?;
-        let name = |(column, field): (&str, &str)| {
-            if flow.fields.contains_key(field) { field.to_owned() } else { column.to_owned() }
+        let name = |column: &String| {
+            let reading =
+                flow.fields.keys().find(|field| self.reader.column_of(field) == Some(column));
+            reading.unwrap_or(column).clone()
         };
-        let own: Vec<String> = self.reader.fields().map(name).collect();
+        let own: Vec<String> = self.columns.iter().map(name).collect();
         let names = export.as_ref().map_or(&own, |export| &export.names);
         let columns = ColumnUse::check(
             flow,
@@ -110,6 +114,9 @@ impl<'a> Run<'a> {
             names,
             self.reader.rows(),
         )?;
+        if flow.is_shadow() {
+            self.added.extend(tables::added_columns(&self.columns, ["shadow_outcome"])?);
+        }
         let create = |out| format.create(out, [&self.columns[..], &self.added].concat());
         let mut started = Started {
             fields: tables::field_reader(flow, keys, &self.reader, self.output),
@@ -252,7 +259,11 @@ impl Started<'_> {
             };
             (Map::new(), vec![("record".to_owned(), Json::Object(row)), result])
         } else {
-            (row, self.run.added.iter().cloned().zip(cells(decided)).collect())
+            // Only a flow in shadow mode has a column for the last cell.
+            let shadow_outcome =
+                decided.as_ref().ok().and_then(|decision| decision.shadow_outcome.clone());
+            let cells = cells(decided).into_iter().chain([Json::from(shadow_outcome)]);
+            (row, self.run.added.iter().cloned().zip(cells).collect())
         };
         match &mut self.results {
             Some(results) => Ok(results.push(position, &(row, added))?),

@@ -30,7 +30,8 @@ impl LeaderDuty for WatchLists {
         let (state, mut alerts, mut stale) = (self.0.serving(), Vec::new(), BTreeSet::new());
         for (flow, served) in state.flows.iter() {
             stale.extend(served.flow.stale_lists(clock::now()));
-            if served.flow.definition().monitoring().is_none() {
+            let definition = served.flow.definition();
+            if definition.monitoring().is_none() || definition.is_shadow() {
                 continue;
             }
             let book = leader.cluster.book().await?;

@@ -81,6 +81,10 @@ impl LeaderDuty for MonitorUnits {
         for (name, served) in state.flows.iter() {
             let flow = &*served.flow;
             let Some(review) = flow.definition().monitoring() else { continue };
+            if flow.definition().is_shadow() {
+                // A hit would open no case. The first pass of the live flow finds it.
+                continue;
+            }
             let changes = cluster.book().await?.watch(name).changes;
             let key = (leader.term, *flow.content_hash(), state_of_records(cluster), changes);
             let next = match self.passed.get(name).filter(|last| last.key == key) {

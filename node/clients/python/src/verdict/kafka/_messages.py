@@ -77,6 +77,8 @@ def show_decision(decision: Mapping[str, Any]) -> dict[str, Any]:
     """Leaves out the evidence of reasons and the details of models, which can quote the input."""
     shown = _pick(decision, "decision_id request_id flow outcome as_of revision test stale degraded abstained")
     shown |= _pick(decision, "risk classification principal_reasons experiment control_group")
+    if "shadow_outcome" in decision:
+        shown |= _pick(decision, "enforced shadow_outcome")
     return {**shown, "reasons": [_pick(reason, "code source points outcome") for reason in decision["reasons"]]}
 
 
