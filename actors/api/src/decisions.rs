@@ -155,6 +155,15 @@ pub struct FoundDecision {
     /// The label.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<FoundLabel>,
+    /// What became of the decision.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fate: Option<verdict_labels::fate::Fate>,
+    /// The outcome that the flow would have given, if it did not enforce it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shadow_outcome: Option<Outcome>,
+    /// Whether it is from an imported history; absent if not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub imported: Option<bool>,
     /// Whether the unit was erased.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erased: Option<bool>,
@@ -205,6 +214,10 @@ pub struct ExportedDecision {
     /// The flow's features, likewise.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub features: Map<String, Json>,
+    /// A hash of the name and the definition of each window. Commands that read an export as a history
+    /// take a recorded value only for the same window.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub window_ids: Vec<String>,
     /// The types that JSON does not show, by name: `decimal`, `time`, and `int` or `float` of a field.
     /// Absent if the flow's version is gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -2,6 +2,7 @@
 
 use ::csv::{QuoteStyle, WriterBuilder};
 
+use crate::cell::{Spelling, SpellingEvidence};
 use crate::csv::{
     CsvFault, CsvOptions, CsvReader, CsvRecord, CsvRow, CsvText, ExpectedColumns, check_header,
     decode_table, read_csv,
@@ -70,7 +71,7 @@ fn options() -> CsvOptions {
 
 /// A row of only separators is no entry. In a table it would match every input, so it stays a fault.
 fn list_options() -> CsvOptions {
-    CsvOptions { skip_blank_rows: true, ..options() }
+    CsvOptions { skip_blank_rows: true, has_trailing_separators: true, ..options() }
 }
 
 fn read_records(file: &str, bytes: &[u8], options: &CsvOptions) -> Result<CsvText, Faults> {
@@ -123,7 +124,8 @@ pub fn suggest_qualifier(name: &str) -> Option<&'static str> {
 /// # Errors
 /// Every fault with its line and column.
 pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListDefinition, Faults> {
-    let text = read_records(file, bytes, &list_options())?;
+    let mut text = read_records(file, bytes, &list_options())?;
+    text.header = list_header(file, &text)?;
     let known = known_columns();
     let wanted = ExpectedColumns { required: &["value"], known: &known, synonyms: &SYNONYMS };
     let others = check_header(&text.header, &wanted).map_err(|found| {
@@ -163,9 +165,10 @@ pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListD
     }
     remarks.extend(unread.finish());
     let mut faults = reject_line_breaks(file, &text, |name| name == "comment");
+    let dates = expiry_spelling(&text);
     let mut entries = Vec::with_capacity(text.rows.len());
     for row in text.rows.iter() {
-        match read_entry(&text.header, row) {
+        match read_entry(&text.header, row, &dates) {
             Ok(entry) => entries.push(entry),
             Err((column, message)) => {
                 let (line, position) = row.position(column);
@@ -182,8 +185,54 @@ pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListD
     }
 }
 
+/// Returns the names of a list's columns, without the capitals and the empty columns of a spreadsheet.
+fn list_header(file: &str, text: &CsvText) -> Result<CsvRecord, Faults> {
+    let has_capitals = text.header.find_column("value").is_none();
+    let mut header = CsvRecord::default();
+
+    for (column, name) in text.header.iter().enumerate() {
+        let name = if has_capitals { name.to_ascii_lowercase() } else { name.to_owned() };
+        if name.is_empty() && text.rows.iter().all(|row| row.get(column) == Some("")) {
+            continue;
+        }
+
+        let (line, position) = text.header.position(column);
+        if name.is_empty() || (!name.starts_with('#') && header.find_column(&name).is_some()) {
+            let message =
+                format!("column {} has no name of its own: name or remove it", column + 1);
+            return Err(vec![
+                Fault::new(Code::InvalidSyntax, "", message).at(file, line, position),
+            ]);
+        }
+        header.push(&name, (line, position));
+    }
+    Ok(header)
+}
+
+/// Returns the order of day and month that the column `expires` shows.
+fn expiry_spelling(text: &CsvText) -> Spelling {
+    let column = text.header.find_column("expires");
+    let cells = text.rows.iter().filter_map(|row| row.get(column?));
+
+    let mut evidence = SpellingEvidence::default();
+    cells.filter(|cell| cell.contains('/')).for_each(|cell| evidence.add(cell));
+    Spelling { date_order: evidence.date_order(), ..Spelling::default() }
+}
+
+/// Reads a time, or a date with a whole year as a spreadsheet saves it. `12/31/99` may mean "never".
+fn read_expiry(cell: &str, dates: &Spelling) -> Result<TimestampMs, String> {
+    TimestampMs::parse(cell).or_else(|reason| {
+        let has_year = cell.split(['/', '.']).nth(2).is_some_and(|year| year.len() == 4);
+        dates.time(cell).ok().filter(|_| has_year).ok_or(reason)
+    })
+}
+
 /// Reads a row. The error contains the position of the column.
-fn read_entry(header: &CsvRecord, row: CsvRow<'_>) -> Result<ListEntry, (usize, String)> {
+fn read_entry(
+    header: &CsvRecord,
+    row: CsvRow<'_>,
+    dates: &Spelling,
+) -> Result<ListEntry, (usize, String)> {
     let mut entry = ListEntry {
         value: String::new(),
         expires: None,
@@ -198,7 +247,7 @@ fn read_entry(header: &CsvRecord, row: CsvRow<'_>) -> Result<ListEntry, (usize, 
             "value" => cell.clone_into(&mut entry.value),
             "expires" => {
                 entry.expires =
-                    Some(TimestampMs::parse(cell).map_err(|message| (column, message))?);
+                    Some(read_expiry(cell, dates).map_err(|message| (column, message))?);
             }
             "comment" => entry.comment = Some(cell.to_owned()),
             other => {
@@ -448,9 +497,20 @@ mod tests {
         check("value,expiry", 7, "did you mean `expires`?");
         check("value,Valid Until", 7, "did you mean `expires`?");
         check("value,countries", 7, "did you mean `country`?");
-        check("Value", 1, "did you mean `value`?");
+        check("Values", 1, "did you mean `value`?");
         check("value,value", 7, "twice");
         check("word,comment", 1, "must name a column `value`");
+    }
+
+    #[test]
+    fn a_list_may_come_from_a_spreadsheet() {
+        let read =
+            |text: &str| read_list("l.csv", text.as_bytes()).map(|list| write_list(&list)).ok();
+
+        let plain = read("value,expires\na,2026-03-14\nb,2026-04-01\n").unwrap();
+        assert_eq!(read("VALUE,EXPIRES,\na,3/14/2026,\nb,4/1/2026,\n"), Some(plain));
+        assert_eq!(read("value,expires\nb,4/1/2026\n"), None);
+        assert_eq!(read("value,\na,b\n"), None);
     }
 
     #[test]

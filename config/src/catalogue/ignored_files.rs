@@ -10,6 +10,9 @@ fn folders() -> impl Iterator<Item = &'static str> {
         .filter_map(|kind| Some(kind.object_type().properties().file?.folder))
 }
 
+/// The description of the files from which `init` wrote the catalogue. Only commands read it.
+pub const HISTORY_FILE: &str = "history.yaml";
+
 /// Other files that are common next to a catalogue.
 const OTHER_FILES: [&str; 6] =
     ["LICENSE", "NOTICE", "CODEOWNERS", "Makefile", "Dockerfile", "justfile"];
@@ -31,6 +34,7 @@ pub fn report_ignored_file(path: &str) -> Option<Fault> {
     let is_hidden = path.split('/').any(|part| part.starts_with('.'));
     let file = path.rsplit('/').next().unwrap_or(path);
     let is_known = OTHER_FILES.contains(&file)
+        || path == HISTORY_FILE
         || belongs_to_other_program(file)
         || [".md", ".txt", ".partial"].iter().any(|ending| file.ends_with(ending))
         || path.starts_with("schemas/");
@@ -88,6 +92,7 @@ mod tests {
         check("codes.csv", Some("lists/ or tables/"));
         check("other/x.yaml", Some("the folders are"));
         check("README.md", None);
+        check(HISTORY_FILE, None);
         check("~$codes.csv", None);
         check("Thumbs.db", None);
         check(".gitignore", None);

@@ -73,6 +73,8 @@ pub struct CsvOptions {
     pub skip_blank_rows: bool,
     /// Whether another program wrote the file. It may then have a title, and columns without names.
     pub is_export: bool,
+    /// Whether the header may end with separators. The caller checks the cells below them.
+    pub has_trailing_separators: bool,
 }
 
 impl Default for CsvOptions {
@@ -86,6 +88,7 @@ impl Default for CsvOptions {
             comment_columns: false,
             skip_blank_rows: false,
             is_export: false,
+            has_trailing_separators: false,
         }
     }
 }

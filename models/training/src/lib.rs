@@ -40,8 +40,8 @@ pub use trainers::ensemble::{EnsembleMember, EnsembleMethod, EnsembleOptions};
 pub use trainers::head::HeadOptions;
 pub use trainers::{
     CurvePoint, HeldOut, Network, Progress, Recipe, ReportTable, Schedule, ScopedHost, Split,
-    Store, TrainHost, TrainOptions, TrainReport, Trained, check_data, label_weights,
-    planned_manifest, train, train_with,
+    Store, TrainHost, TrainOptions, TrainReport, Trained, check_data, check_decisions,
+    label_weights, planned_manifest, train, train_with,
 };
 pub use trainers::{DistillationReport, LayerOptions, Leak, Teacher, find_leaks};
 pub use verdict_trees::Trend;

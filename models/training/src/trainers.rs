@@ -36,7 +36,7 @@ use verdict_engines::{Dataset, EvaluationReport, NeuralError};
 
 use forest::train_forest;
 
-pub use data_checks::{Leak, check_data, find_leaks};
+pub use data_checks::{Leak, check_data, check_decisions, find_leaks};
 pub use distillation::{DistillationReport, Teacher};
 pub use host::{ScopedHost, Store, TrainHost};
 pub use layers::LayerOptions;

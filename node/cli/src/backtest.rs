@@ -5,12 +5,12 @@ mod tables;
 
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use serde_json::json;
 use verdict_history::backtest::{Backtest, BacktestCosts, BacktestOptions, BacktestReport};
 use verdict_history_files::{FileBacktest, parts};
 
-pub(crate) use tables::print as show_report;
+pub(crate) use tables::{print as show_report, print_table};
 
 use crate::history::{FolderFlow, HistoryFileArgs, report_problems};
 use crate::output::Output;
@@ -27,6 +27,7 @@ const HEADING: &str = "Measures";
 
 /// Arguments of `backtest`.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("columns").args(["time", "label", "outcomes_id", "outcomes_time"]).multiple(true).requires("data"))]
 pub struct BacktestArgs {
     /// Catalogue folder with the candidate.
     #[arg(long, value_name = "DIR", required_unless_present_any = ["blame", "recall"])]
@@ -117,7 +118,8 @@ fn run_on_file(
     }
     let base_label = base.as_ref().and_then(|base| base.label.as_ref());
     let label = draft.label.as_ref().or(base_label);
-    let history = arguments.history.open(&both, &draft.flow.key_fields(), label, output)?;
+    let files = arguments.history.described(Some(catalogue), flow, output)?;
+    let history = files.open(&both, &draft.flow.key_fields(), label, output)?;
     let base_timeline = base.as_ref().map(|base| base.timeline(&history, output));
     let backtest =
         Backtest::new(draft.timeline(&history, output), base_timeline, arguments.options());

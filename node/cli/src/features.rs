@@ -26,7 +26,7 @@ pub struct FeaturesArgs {
     #[arg(long, value_name = "NAME")]
     flow: String,
     /// File for the rows with their windows, features and label.
-    #[arg(long, value_name = "FILE", requires = "data")]
+    #[arg(long, value_name = "FILE")]
     out: PathBuf,
     #[command(flatten)]
     format: OutArgs,
@@ -38,7 +38,8 @@ pub struct FeaturesArgs {
 pub fn features(arguments: &FeaturesArgs, output: &Output) -> CommandResult {
     data::check_out_file(&arguments.out, output.is_json())?;
     let folder = FolderFlow::open(&arguments.catalogue, &arguments.flow)?;
-    let history = arguments.history.open(
+    let files = arguments.history.described(Some(&arguments.catalogue), &arguments.flow, output)?;
+    let history = files.open(
         folder.flow.definition(),
         &folder.flow.key_fields(),
         folder.label.as_ref(),

@@ -1,5 +1,8 @@
 //! The shared parts of the commands on a history: options, the flow of a folder, and reports.
 
+mod notes;
+pub(crate) mod saved;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,13 +11,14 @@ use verdict_compiler::{CatalogueObjects, CompileOptions, compile};
 use verdict_config::catalogue::read_files;
 use verdict_config::definition::{FlowDefinition, LabelDefinition};
 use verdict_config::flags::FlagSet;
-use verdict_config::{Code, Faults, ObjectKind};
+use verdict_config::{Faults, ObjectKind};
 use verdict_decisions::CompiledFlow;
 use verdict_history::Timeline;
 pub use verdict_history_files::Chronicle;
-use verdict_history_files::parts::{ROW_COLUMN, Step};
+use verdict_history_files::description::{Description, FileDescription};
+use verdict_history_files::parts::Step;
 use verdict_history_files::{
-    History, HistoryOptions, ID_COLUMNS, ProblemKind, Problems, TIME_COLUMNS, value_column,
+    History, HistoryOptions, ID_COLUMNS, ProblemKind, Problems, TIME_COLUMNS,
 };
 use verdict_rules::RuleLimits;
 use verdict_tables::TableReader;
@@ -23,18 +27,26 @@ use crate::check::FolderModels;
 use crate::output::Output;
 use crate::tables::{self, Meter, Purpose, TableArgs};
 use crate::{EXIT_FAULTS, EXIT_OK, Failure, catalogue_dir};
+pub use notes::find_values;
+use notes::{note_columns, note_outcome_columns};
 
 const HEADING: &str = "History";
 
 /// The options of a history beside `--data`, `--time` and `--label`.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct HistoryArgs {
-    /// Column with the id of each decision, in both files; default: request_id or id.
+    /// Column with the id of each decision, in both files; default: as in history.yaml, or request_id or id.
     #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
     pub id: Option<String>,
     /// Table of outcomes such as chargebacks: the id, the time of arrival, and perhaps metric and value.
     #[arg(long, value_name = "FILE", conflicts_with = "label", help_heading = HEADING)]
     pub outcomes: Option<PathBuf>,
+    /// Column of the outcomes that names the decision, if it differs from --id.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    pub outcomes_id: Option<String>,
+    /// Column of the outcomes with their arrival, if it differs from --time.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    pub outcomes_time: Option<String>,
     /// Column with the time at which the label arrived; default: when it is mature.
     #[arg(long, value_name = "COLUMN", requires = "label", help_heading = HEADING)]
     pub label_time: Option<String>,
@@ -58,11 +70,11 @@ pub struct HistoryFileArgs {
     /// Table of past decisions, in any order.
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub data: Option<PathBuf>,
-    /// Column with the time, in both files; default: as_of, at, time or timestamp.
-    #[arg(long, value_name = "COLUMN", requires = "data", help_heading = HEADING)]
+    /// Column with the time, or DATE,TIME; default: as in history.yaml, or as_of, at, time or timestamp.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
     pub time: Option<String>,
     /// Column with the label, 1 or 0, in place of --outcomes.
-    #[arg(long, value_name = "COLUMN", requires = "data", help_heading = HEADING)]
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
     pub label: Option<String>,
     /// For verdict.spark: the step to run on the part.
     #[arg(long, hide = true, requires = "part", value_parser = |text: &str| serde_json::from_value::<Step>(text.into()))]
@@ -73,6 +85,9 @@ pub struct HistoryFileArgs {
     /// The spelling of both files.
     #[command(flatten)]
     pub table: TableArgs,
+    /// What the options leave open.
+    #[arg(skip)]
+    pub saved: Box<Description>,
 }
 
 /// A compiled flow of a catalogue folder, with what it needs to decide.
@@ -145,6 +160,19 @@ impl FolderFlow {
             output
                 .warn(format!("{} is unknown in every row, because it counts {cause}.", read.text));
         }
+
+        let recorded = history.recorded_windows(flow);
+        let computed =
+            flow.windows().iter().enumerate().filter(|(position, _)| !recorded.contains(position));
+        let computed: Vec<&str> = computed.map(|(_, read)| read.text.as_str()).collect();
+        if history.is_export() && !computed.is_empty() {
+            output.warn(format!(
+"Some records lack these windows as the flow defines them: {}. They count only the export's \
+                 rows, and differ from a node's if that has older or imported events.",
+computed.join(", ")
+));
+        }
+
         Timeline::new(Arc::clone(flow), Arc::clone(&self.flags), knowledge)
             .starting_at(history.span.map(|[first, _]| first))
             .with_given_windows(history.is_part())
@@ -152,6 +180,88 @@ impl FolderFlow {
 }
 
 impl HistoryFileArgs {
+    /// Returns the options together with the saved description of a flow's files.
+    ///
+    /// # Errors
+    /// The faults of the description.
+    pub fn described(
+        &self,
+        catalogue: Option<&Path>,
+        flow: &str,
+        output: &Output,
+    ) -> Result<Self, Failure> {
+        self.with_saved(saved::find(catalogue, Some(flow), self.data.as_deref(), output)?, output)
+    }
+
+    pub(crate) fn with_saved(
+        &self,
+        description: Description,
+        output: &Output,
+    ) -> Result<Self, Failure> {
+        let mut files = self.clone();
+        files.data = files.data.or_else(|| description.decisions.file.clone());
+        files.table = saved::spelling(&description, &self.table, files.data.as_deref())?;
+        files.saved = Box::new(description);
+
+        // With the outcomes of another file, every row would count as good.
+        if let (Some(path), None, None) =
+            (&files.saved.outcomes.file, &self.label, &self.more.outcomes)
+        {
+            if files.is_saved_file() {
+                files.more.outcomes = Some(path.clone());
+            } else {
+                output.note(format!(
+                    "{} is not read, because --data names another file: --outcomes adds it.",
+                    path.display()
+                ));
+            }
+        }
+        Ok(files)
+    }
+
+    fn is_saved_file(&self) -> bool {
+        saved::is_same_file(self.saved.decisions.file.as_deref(), self.data.as_deref())
+    }
+
+    /// Returns the columns of the decisions that the options name, or else the description.
+    pub(crate) fn decision_columns(&self, table: &TableReader) -> FileDescription {
+        let mut columns = saved::columns_of(&self.saved.decisions, self.data.as_deref(), table);
+        if self.more.outcomes.is_some() {
+            columns.label = None;
+            columns.label_time = None;
+        }
+
+        // The flow's label reads the outcomes of an export.
+        let is_observed = |name: &str| table.has_attachment() && name.starts_with("observed.");
+        columns.set_label(self.label.as_ref().filter(|name| !is_observed(name)));
+        columns.set_time(self.time.as_ref(), table);
+        columns.id = self.more.id.clone().or(columns.id);
+        columns.label_time = self.more.label_time.clone().or(columns.label_time);
+        columns.outcome = self.more.outcome.clone().or(columns.outcome);
+        columns
+    }
+
+    /// Returns those of the outcomes. A new `--id` or `--time` holds for both files, if both have it.
+    pub(crate) fn outcome_columns(&self, table: &TableReader) -> FileDescription {
+        let Description { decisions, outcomes, .. } = &*self.saved;
+        let mut columns = saved::columns_of(outcomes, self.more.outcomes.as_deref(), table);
+        let is_new = |option: &Option<String>, saved: Option<&String>| {
+            option
+                .as_ref()
+                .is_some_and(|name| Some(name) != saved && table.position_of(name).is_some())
+        };
+
+        if is_new(&self.more.id, decisions.id.as_ref()) {
+            columns.id = None;
+        }
+        if is_new(&self.time, decisions.time.first()) {
+            columns.time.clear();
+        }
+        columns.id = self.more.outcomes_id.clone().or(columns.id);
+        columns.set_time(self.more.outcomes_time.as_ref(), table);
+        columns
+    }
+
     /// Opens the table of the decisions.
     ///
     /// # Errors
@@ -161,7 +271,14 @@ impl HistoryFileArgs {
             .data
             .as_ref()
             .ok_or_else(|| Failure::new("name the table of past decisions with --data"))?;
-        self.table.open(data, Purpose::History, output)
+        let mut table = self.table.open(data, Purpose::History, output)?;
+
+        saved::note_absent(&self.saved.decisions, &table, output);
+        self.decision_columns(&table).apply(&mut table).map_err(|fault| vec![fault])?;
+        if self.is_saved_file() {
+            self.saved.check_columns(&table).map_err(|fault| vec![fault])?;
+        }
+        Ok(table)
     }
 
     /// Returns the meaning of a table's columns. `is_field` tells the columns that a flow reads.
@@ -177,7 +294,10 @@ impl HistoryFileArgs {
             let found = defaults.iter().find(|name| table.header().find_column(name).is_some());
             given.clone().or_else(|| found.map(|name| (*name).to_owned()))
         };
-        let time = choose(&self.time, &TIME_COLUMNS).ok_or_else(|| {
+        let columns = self.decision_columns(table);
+        let time =
+            columns.time.first().map(String::as_str).or_else(|| table.find_name(&TIME_COLUMNS));
+        let time = time.map(str::to_owned).ok_or_else(|| {
             let names = tables::columns(table.header()).join(", ");
             Failure::new(format!(
                 "{} has no column `time`: name one of {names} with --time",
@@ -200,11 +320,15 @@ impl HistoryFileArgs {
             .into_iter()
             .filter(|name| self.more.outcomes.is_some() || !is_field(name))
             .collect();
+        let in_capitals = table.find_name(&ids).filter(|_| self.more.outcomes.is_some());
         Ok(HistoryOptions {
-            id: choose(&self.more.id, &ids),
-            label: self.label.clone(),
-            label_time: self.more.label_time.clone(),
-            outcome: choose(&self.more.outcome, if is_export { &["outcome"] } else { &[] }),
+            id: choose(&columns.id, &ids).or_else(|| in_capitals.map(str::to_owned)),
+            outcomes_id: None,
+            outcomes_time: None,
+            has_line_items: columns.line_items,
+            label: columns.label,
+            label_time: columns.label_time,
+            outcome: choose(&columns.outcome, if is_export { &["outcome"] } else { &[] }),
             time,
             since,
             until,
@@ -213,26 +337,47 @@ impl HistoryFileArgs {
         })
     }
 
-    /// Opens the outcomes, and prints what is assumed about them and about the times of both tables.
-    ///
-    /// # Errors
-    /// The faults of the file.
-    pub fn open_outcomes(
+    pub(crate) fn open_outcomes(&self, output: &Output) -> Result<Option<TableReader>, Failure> {
+        self.more
+            .outcomes
+            .as_ref()
+            .map(|path| self.table.open(path, Purpose::Summary, output))
+            .transpose()
+    }
+
+    /// Names the columns of the outcomes in `options`, and prints what is assumed about them and about
+    /// the times of both tables.
+    pub(crate) fn prepare_tables(
         &self,
         table: &TableReader,
-        options: &HistoryOptions,
+        outcomes: Option<&mut TableReader>,
+        options: &mut HistoryOptions,
         output: &Output,
-    ) -> Result<Option<TableReader>, Failure> {
-        let outcomes =
-            self.more.outcomes.as_ref().map(|path| self.table.open(path, Purpose::Summary, output));
-        let outcomes = outcomes.transpose()?;
-        outcomes.iter().try_for_each(|outcomes| note_outcome_columns(outcomes, options, output))?;
-        for table in outcomes.iter().chain([table]) {
-            let notes = table.time_notes(&options.time);
-            notes.iter().for_each(|note| output.note(format!("{}: {note}.", table.name())));
+    ) -> Result<(), Failure> {
+        let note_times = |table: &TableReader, column: &str| {
+            table
+                .time_notes(column)
+                .iter()
+                .for_each(|note| output.note(format!("{}: {note}.", table.name())));
+        };
+
+        if let Some(outcomes) = outcomes {
+            saved::note_absent(&self.saved.outcomes, outcomes, output);
+            let columns = self.outcome_columns(outcomes);
+            columns.apply_to_outcomes(outcomes).map_err(|fault| vec![fault])?;
+
+            let [id, time] = options
+                .outcome_columns()
+                .map(|name| outcomes.find_name(&[name]).map(str::to_owned));
+            options.outcomes_id = columns.id.or(id);
+            options.outcomes_time = columns.time.into_iter().next().or(time);
+            note_outcome_columns(outcomes, options, output)?;
+            note_times(outcomes, options.outcome_columns()[1]);
         }
+
+        note_times(table, &options.time);
         options.label_time.iter().for_each(|column| tables::note_zone(table, column, output));
-        Ok(outcomes)
+        Ok(())
     }
 
     /// Opens the history of a flow, and prints what it assumes and ignores.
@@ -255,7 +400,7 @@ impl HistoryFileArgs {
     /// Those of [`Self::open`].
     pub fn open_from(
         &self,
-        table: TableReader,
+        mut table: TableReader,
         flow: &FlowDefinition,
         keys: &[String],
         label: Option<&LabelDefinition>,
@@ -263,111 +408,26 @@ impl HistoryFileArgs {
     ) -> Result<History, Failure> {
         // A history also has what the node supplied.
         let flow = &FlowDefinition { fields: flow.all_fields(), ..flow.clone() };
-        let options = self.options(&table, |name| flow.fields.contains_key(name))?;
+        table.name_columns(&flow.fields);
+        let mut options = self.options(&table, |name| flow.fields.contains_key(name))?;
         note_columns(&table, flow, &options, output)?;
-        let outcomes = self.open_outcomes(&table, &options, output)?;
+        for column in flow.fields.keys().filter_map(|name| table.column_of(name)) {
+            if self.saved.later.iter().flatten().any(|later| later == column) {
+                output.warn(format!(
+"history.yaml lists {column:?} under `later`, and the flow still has its field: run \
+                     `verdict init --update`, or remove the field."
+));
+            }
+        }
+
+        let mut outcomes = self.open_outcomes(output)?;
+        self.prepare_tables(&table, outcomes.as_mut(), &mut options, output)?;
         let (fields, mut meter) =
             (tables::field_reader(flow, keys, &table, output), Meter::new(output, "ordering"));
         let mut progress = |done, all| meter.update(done, all, "");
         Ok(History::open((table, fields), outcomes, label, &options, &mut progress)
             .map_err(|it| vec![it])?)
     }
-}
-
-/// Names the fields without a column, and the columns without a use.
-fn note_columns(
-    table: &TableReader,
-    flow: &FlowDefinition,
-    options: &HistoryOptions,
-    output: &Output,
-) -> Result<(), Failure> {
-    let has = |name: &str| table.column_of(name).is_some();
-    if has("input") && !flow.fields.contains_key("input") {
-        return Ok(());
-    }
-    let mut absent: Vec<&str> =
-        flow.fields.keys().map(String::as_str).filter(|it| !has(it)).collect();
-    if absent.len() == flow.fields.len() && !absent.is_empty() {
-        let message = format!(
-            "no column is a field of the flow {}: name the columns {}",
-            flow.flow,
-            absent.join(", ")
-        );
-        return Err(vec![verdict_config::Fault::new(Code::MissingKey, "", message).at(
-            table.name(),
-            1,
-            1,
-        )]
-        .into());
-    }
-    absent.retain(|name| !verdict_config::schema::is_bookkeeping(name));
-    if !absent.is_empty() {
-        output.warn(format!(
-            "These fields have no column and are absent in every row: {}.",
-            absent.join(", ")
-        ));
-    }
-    let named = [&options.id, &options.label, &options.label_time, &options.outcome];
-    let read: Vec<&str> = flow.fields.keys().filter_map(|name| table.column_of(name)).collect();
-    let is_used = |name: &&str| {
-        read.contains(name)
-            || *name == ROW_COLUMN
-            || *name == options.time
-            || named.iter().any(|it| it.as_deref() == Some(name))
-    };
-    let unused: Vec<&str> = table.header().iter().filter(|name| !is_used(name)).collect();
-    if !unused.is_empty() {
-        output.note(format!("No field reads the columns {}.", unused.join(", ")));
-    }
-    Ok(())
-}
-
-/// Returns the column with the values of outcomes, and says so if it has another name than `value`.
-///
-/// # Errors
-/// Several columns may have the values.
-pub fn find_values<'t>(
-    table: &'t TableReader,
-    named: [&str; 2],
-    output: &Output,
-) -> Result<&'t str, Failure> {
-    let name = value_column(table, named).map_err(|fault| vec![fault])?.unwrap_or("value");
-    if name != "value" {
-        output.warn(format!(
-            "{}: the column `{name}` has labels such as 0 and 1, so it is the outcome's value, and a row with 0 \
-             is not positive. If it means something else, remove it.",
-            table.name()
-        ));
-    }
-    Ok(name)
-}
-
-/// Names the columns of outcomes that have no use. One of them may say that a row is no positive.
-fn note_outcome_columns(
-    table: &TableReader,
-    options: &HistoryOptions,
-    output: &Output,
-) -> Result<(), Failure> {
-    let values =
-        find_values(table, [options.id.as_deref().unwrap_or_default(), &options.time], output)?;
-    let (file, optional) = (table.name(), ["metric", values]);
-    if table.rows() == 0 {
-        output.warn(format!("{file} has no outcomes, so no decision is positive."));
-    }
-    let is_used = |name: &&str| {
-        optional.contains(name) || *name == options.time || options.id.as_deref() == Some(name)
-    };
-    let unused: Vec<&str> = table.header().iter().filter(|name| !is_used(name)).collect();
-    let text = format!(
-        "{file}: the columns {} are ignored. Only `metric` and `value` say what an outcome means.",
-        unused.join(", ")
-    );
-    if unused.iter().any(|name| optional.contains(&&*name.to_lowercase())) {
-        output.warn(text);
-    } else if !unused.is_empty() {
-        output.note(text);
-    }
-    Ok(())
 }
 
 /// Reads the times and ids of a table for a command that keeps its order, and prints the problems.
@@ -378,6 +438,7 @@ pub fn read_chronicle(
     table: &mut TableReader,
     time: &str,
     id: Option<&str>,
+    has_line_items: bool,
     output: &Output,
 ) -> Result<Chronicle, Failure> {
     let mut meter = Meter::new(output, "ordering");
@@ -390,6 +451,9 @@ pub fn read_chronicle(
     );
     let mut chronicle = read.map_err(|fault| vec![fault])?;
     drop(meter);
+    if has_line_items {
+        chronicle.keep_first_rows();
+    }
     chronicle.problems.0.remove(&ProblemKind::OutOfOrder);
     report_problems(&chronicle.problems, output);
     Ok(chronicle)
@@ -398,7 +462,10 @@ pub fn read_chronicle(
 /// Prints the count and the first examples of each problem. Returns the command's exit status.
 pub fn report_problems(problems: &Problems, output: &Output) -> u8 {
     for (kind, problem) in &problems.0 {
-        let is_harmless = matches!(kind, ProblemKind::OutOfOrder | ProblemKind::RepeatedHour);
+        let is_harmless = matches!(
+            kind,
+            ProblemKind::OutOfOrder | ProblemKind::RepeatedHour | ProblemKind::LineItem
+        );
         let examples = problem.examples.iter().take(if is_harmless { 1 } else { usize::MAX });
         let examples: String = examples.map(|fault| format!("\n  {fault}")).collect();
         let text = format!("{}: {}{examples}", kind.describe(), problem.count);

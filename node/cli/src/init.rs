@@ -1,192 +1,189 @@
 //! The command `init`, which writes a first catalogue for a file of past decisions.
 
+mod description;
 mod files;
+mod folder;
+mod next;
+mod reading;
 mod report;
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
-use serde_json::json;
-use verdict_compiler::{CatalogueObjects, check_catalogue};
-use verdict_config::catalogue::read_files;
+use serde_json::{Value as Json, json};
+use verdict_config::Code;
+use verdict_config::catalogue::HISTORY_FILE;
+use verdict_config::definition::FlowMode;
 use verdict_config::time::DurationMs;
-use verdict_config::{Code, Faults, TimestampMs};
+use verdict_history_files::description::Description;
 use verdict_history_files::design::Design;
-use verdict_history_files::{History, HistoryOptions, Metrics, Survey, read_metrics};
-use verdict_rules::RuleLimits;
-use verdict_tables::Fields;
 
 use crate::admin::monitor::parse_duration;
-use crate::history::{HistoryArgs, HistoryFileArgs, report_problems};
+use crate::history::{HistoryFileArgs, saved};
 use crate::output::{GOOD, Output};
-use crate::tables::Meter;
 use crate::{CommandResult, EXIT_OK, Failure, data};
 
+const DEFAULT_FLOW: &str = "payment";
+
 /// The text below the options of `init`.
-pub const INIT_HELP: &str = "Example:
-  verdict init ./catalogue --data payments.csv --time time --id tx_id --outcomes chargebacks.csv";
+pub const INIT_HELP: &str = "Examples:
+  verdict init ./catalogue --data payments.csv --outcomes disputes.csv
+  verdict init ./catalogue --update    # after you have corrected catalogue/history.yaml";
 
 /// Arguments of `init`.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct InitArgs {
     /// New or empty folder for the catalogue.
     #[arg(value_name = "DIR")]
-    dir: PathBuf,
+    pub dir: PathBuf,
     /// Name of the flow.
-    #[arg(long, value_name = "NAME", default_value = "payment")]
-    flow: String,
+    #[arg(long, value_name = "NAME", default_value = DEFAULT_FLOW)]
+    pub flow: String,
+    /// Write the catalogue again from its history.yaml. Files that you have edited stay.
+    #[arg(long)]
+    pub update: bool,
     /// Column of whom a decision is about; default: the first key, such as the card.
     #[arg(long, value_name = "COLUMN")]
     unit: Option<String>,
+    /// Column with the money; default: as names and values show.
+    #[arg(long, value_name = "COLUMN")]
+    money: Option<String>,
     /// Time after which a decision without an outcome counts as good; default: as the outcomes
     /// show, or 7d, and less in a short file.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     mature_after: Option<DurationMs>,
+    /// The files.
     #[command(flatten)]
-    history: HistoryFileArgs,
+    pub history: HistoryFileArgs,
 }
 
-/// Writes a flow with windows and features, its label and a first rule.
-pub fn init(arguments: &InitArgs, output: &Output) -> CommandResult {
-    let InitArgs { dir, flow, .. } = arguments;
-    if !verdict_config::name::is_plain_name(flow) {
-        return Err(Failure::new(format!("{flow:?} is no name. {}", Code::InvalidName.advice())));
-    }
-    data::check_out_dir(dir)?;
-    let mut entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    if entries.any(|entry| entry.file_name() != ".git") {
-        return Err(Failure::new(format!(
-            "{} has files: name a new or empty folder",
-            dir.display()
-        )));
-    }
-    let (design, metrics, options) = design(arguments, output)?;
-    report::warn(&design, output);
-    let files = files::write(flow, &design, &metrics);
-    check(&files)?;
-    let placed = files.iter().map(|(path, bytes)| (dir.join(path), bytes.as_slice()));
-    data::write_together(&placed.collect::<Vec<_>>())?;
-    crate::objects::write_schemas(dir)?;
+/// A written catalogue. Each command is the list of its words after `verdict`.
+pub struct Initialised {
+    /// The command that trains on the earlier rows, if the files have labels.
+    pub train: Option<Vec<String>>,
+    /// The command that backtests the later rows.
+    pub backtest: Option<Vec<String>>,
+    /// The command that loads the history into a node.
+    pub import: Option<Vec<String>>,
+    /// The input of a request that works, without personal values.
+    pub request: Json,
+    /// What `init --json` prints.
+    pub report: Json,
+}
 
-    let next = next_commands(arguments, &options, design.test_from());
-    let mut written = report::to_json(&design);
+/// Writes a flow with windows and features, its label, a queue, blocklists and first rules.
+pub fn init(arguments: &InitArgs, output: &Output) -> CommandResult {
+    let (Initialised { report, .. }, design) = design_and_write(arguments, false, output)?;
     if output.is_json() {
-        written["catalogue"] = json!(dir);
-        written["flow"] = json!(flow);
-        written["files"] = json!(files.keys().collect::<Vec<_>>());
-        written["next"] = json!(next);
-        output.json(&written);
+        output.json(&report);
         return Ok(EXIT_OK);
     }
+
     report::print(&design, output);
-    let (windows, features) = (&written["windows"], &written["features"]);
+    let dir = &arguments.dir;
+    let flow = report["flow"].as_str().unwrap_or_default();
+    let written = report::texts(&report["files"]);
+    if arguments.update {
+        let names = if written.is_empty() { "no file".to_owned() } else { written.join(", ") };
+        output.print(format!("{} {names} in {}.", output.styled(GOOD, "Updated"), dir.display()));
+    } else {
+        output.print(format!(
+            "{} {}: the flow {flow} with {} windows and {} features, a label that is mature after {}, \
+             a queue, and rules.",
+            output.styled(GOOD, "Wrote"), dir.display(), report["windows"], report["features"], design.mature_after,
+        ));
+    }
+
+    if written.contains(&HISTORY_FILE) {
+        let update =
+            next::line(&["init".to_owned(), dir.display().to_string(), "--update".to_owned()]);
+        output.print(format!(
+            "Check the guesses in {}. If you correct one, run `{update}`.",
+            dir.join(HISTORY_FILE).display()
+        ));
+    }
     output.print(format!(
-        "{} {}: the flow {flow} with {windows} windows and {features} features, a label that is \
-         mature after {}, and a rule.\nRead {}, then:\n  {}",
-        output.styled(GOOD, "Wrote"),
-        dir.display(),
-        design.mature_after,
+        "Read {}, then run these. `verdict dev` keeps running, so give it its own terminal:\n  {}",
         dir.join(format!("flows/{flow}.yaml")).display(),
-        next.join("\n  "),
+        report::texts(&report["next"]).join("\n  "),
     ));
     Ok(EXIT_OK)
 }
 
-fn design(
+/// Does what [`init`] does, and prints only notes and warnings.
+///
+/// # Errors
+/// The faults of the files, or the folder cannot be written.
+pub fn write_catalogue(
     arguments: &InitArgs,
+    is_shadow: bool,
     output: &Output,
-) -> Result<(Design, Metrics, HistoryOptions), Failure> {
-    let InitArgs { history: files, unit, mature_after, .. } = arguments;
-    if files.data.is_none() && files.more == HistoryArgs::default() {
-        output.note("Without --data the flow has the fields of an example.");
-        let design = Design::example(unit.as_deref().unwrap_or("card"), *mature_after);
-        return Ok((design, Metrics::new(), HistoryOptions::default()));
-    }
-    let table = files.open_table(output)?;
-    let options = files.options(&table, |name| unit.as_deref() == Some(name))?;
-    let mut outcomes = files.open_outcomes(&table, &options, output)?;
-    let metrics = outcomes.as_mut().map(|table| read_metrics(table, &options)).transpose();
-    let metrics = metrics.map_err(|fault| vec![fault])?.unwrap_or_default();
-    if metrics.len() > 1 || metrics.values().flatten().any(|value| value != "false") {
-        output.warn(
-            "The outcomes have several metrics or values: check in the label what each means.",
-        );
-    }
-    let label =
-        json!({ "label": "fraud", "mature_after": "0s", "outcomes": files::meanings(&metrics) });
-    let label = serde_json::from_value(label).map_err(anyhow::Error::from)?;
-    let fields = Fields::new(std::iter::empty(), &[], &table);
-    let mut meter = Meter::new(output, "ordering");
-    let history =
-        History::open((table, fields), outcomes, Some(&label), &options, &mut |done, all| {
-            meter.update(done, all, "")
-        });
-    let mut history = history.map_err(|fault| vec![fault])?;
-    meter.begin("surveying");
-    let survey = Survey::read(&mut history, &options, &mut |done, all| meter.update(done, all, ""));
-    let survey = survey.map_err(|fault| vec![fault])?;
-    drop(meter);
-    report_problems(&history.problems, output);
-    drop(history);
-    if survey.skipped > 0 {
-        output.note(format!("The oldest {} rows have no part in the choice.", survey.skipped));
-    }
-    let mut meter = Meter::new(output, "choosing");
-    let design = Design::new(survey, unit.as_deref(), *mature_after, &mut |done, all| {
-        meter.update(done, all, "")
-    });
-    Ok((design.map_err(|fault| vec![fault])?, metrics, options))
+) -> Result<Initialised, Failure> {
+    design_and_write(arguments, is_shadow, output).map(|(written, _)| written)
 }
 
-/// Compiles the files before they are written, because they hold names from the user's data.
-fn check(files: &BTreeMap<String, Vec<u8>>) -> Result<(), Faults> {
-    let text = read_files(files)?;
-    let report = check_catalogue(&CatalogueObjects::from(&text), None, RuleLimits::default());
-    let faults: Faults =
-        report.blocking().into_iter().map(|it| text.locate(&it.object, it.fault)).collect();
-    if faults.is_empty() { Ok(()) } else { Err(faults) }
-}
-
-fn next_commands(
+fn design_and_write(
     arguments: &InitArgs,
-    options: &HistoryOptions,
-    test_from: Option<TimestampMs>,
-) -> Vec<String> {
-    let word = |text: &str| {
-        let is_plain = text.chars().all(|it| it.is_alphanumeric() || "_-./:+".contains(it));
-        if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
-    };
-    let path = |path: &Path| path.display().to_string();
-    let (dir, history) = (word(&path(&arguments.dir)), &arguments.history);
-    let given = [
-        ("--data", history.data.as_deref().map(path)),
-        ("--time", Some(options.time.clone())),
-        ("--id", options.id.clone()),
-        ("--outcomes", history.more.outcomes.as_deref().map(path)),
-        ("--label", options.label.clone()),
-        ("--label-time", options.label_time.clone()),
-        ("--outcome", options.outcome.clone()),
-    ];
-    let given =
-        given.into_iter().filter_map(|(name, value)| Some(format!(" {name} {}", word(&value?))));
-    let given: String =
-        given.chain(history.table.to_options().iter().map(|it| format!(" {}", word(it)))).collect();
-    let common = format!("--catalogue {dir} --flow {}{given}", arguments.flow);
-    let model = word(&path(&arguments.dir.join("models/risk")));
-    let option = |name: &str, time: Option<TimestampMs>| {
-        time.map(|at| format!(" {name} {at}")).unwrap_or_default()
-    };
-    // A period that ends before the file does leaves the rest for the backtest.
-    let test_from = options.until.or(test_from);
-    let earlier = option("--since", options.since) + &option("--until", test_from);
-    let later = option("--since", test_from.or(options.since));
-    let mut next = vec![format!("verdict test {dir}")];
-    if history.more.outcomes.is_some() || options.label.is_some() {
-        let history = if options.label.is_some() { " --history" } else { "" };
-        next.push(format!("verdict train {common}{earlier}{history} --out {model}"));
+    is_shadow: bool,
+    output: &Output,
+) -> Result<(Initialised, Design), Failure> {
+    let dir = &arguments.dir;
+    data::check_out_dir(dir)?;
+
+    let mut known = known_description(arguments)?;
+    known.mode = known.mode.or(is_shadow.then_some(FlowMode::Shadow));
+    let found = reading::read(arguments, known, output)?;
+    report::warn(&found.design, output);
+
+    let mut files = files::write(&found);
+    folder::check(&files)?;
+    if found.description.decisions.file.is_some() {
+        files.insert(HISTORY_FILE.to_owned(), description::write(&found.description, dir)?);
     }
-    next.extend(history.data.is_some().then(|| format!("verdict backtest {common}{later}")));
-    next.push(format!("verdict dev --catalogue {dir}"));
-    next
+    let changes = folder::write(dir, &files, output)?;
+    crate::objects::write_schemas(dir)?;
+
+    let mut written = next::plan(dir, &found);
+    written.report["catalogue"] = json!(dir);
+    written.report["flow"] = json!(found.description.flow);
+    written.report["files"] = json!(changes.written);
+    written.report["not_updated"] = json!(changes.withheld);
+    written.report["description"] = json!(found.description);
+    Ok((written, found.design))
+}
+
+/// Returns what the options say, and for an update what the folder says.
+fn known_description(arguments: &InitArgs) -> Result<Description, Failure> {
+    let InitArgs { dir, flow, .. } = arguments;
+    let mut known = if arguments.update {
+        let lacks = || {
+            Failure::new(format!(
+                "{} has no {HISTORY_FILE}: run `verdict init` with --data in a new folder",
+                dir.display()
+            ))
+        };
+        saved::read(dir)?.ok_or_else(lacks)?
+    } else {
+        folder::check_unused(dir)?;
+        Description { flow: flow.clone(), ..Description::default() }
+    };
+
+    if *flow != known.flow && flow != DEFAULT_FLOW {
+        return Err(Failure::new(format!(
+            "{HISTORY_FILE} describes the flow {}: leave out --flow",
+            known.flow
+        )));
+    }
+    if !verdict_config::name::is_plain_name(&known.flow) {
+        return Err(Failure::new(format!(
+            "{:?} is no name. {}",
+            known.flow,
+            Code::InvalidName.advice()
+        )));
+    }
+
+    known.unit = arguments.unit.clone().or(known.unit);
+    known.money = arguments.money.clone().or(known.money);
+    known.mature_after = arguments.mature_after.or(known.mature_after);
+    Ok(known)
 }

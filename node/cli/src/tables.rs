@@ -4,6 +4,7 @@ mod exports;
 mod fields;
 mod writing;
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
 
@@ -36,7 +37,7 @@ pub struct TableArgs {
     #[arg(long, value_name = "ZONE", help_heading = HEADING)]
     time_zone: Option<String>,
     /// Unit of times that are steps or seconds from a start.
-    #[arg(long, value_parser = ["ms", "s", "m", "h", "d"], value_name = "UNIT", help_heading = HEADING)]
+    #[arg(long, value_parser = TIME_UNITS, value_name = "UNIT", help_heading = HEADING)]
     time_unit: Option<String>,
     /// Time of step 0; default: 1970-01-01.
     #[arg(long, value_name = "TIME", requires = "time_unit", help_heading = HEADING)]
@@ -46,6 +47,7 @@ pub struct TableArgs {
     sheet: Option<String>,
 }
 
+const TIME_UNITS: [&str; 5] = ["ms", "s", "m", "h", "d"];
 const HEADING: &str = "Tables (CSV, TSV, JSON, xlsx, Parquet, gzip; - is standard input)";
 
 #[derive(Debug, Clone, Copy, PartialEq, ValueEnum)]
@@ -141,20 +143,48 @@ impl TableArgs {
         Ok(reader)
     }
 
-    /// Returns the options as they are typed.
+    /// Takes an option from `history.yaml`, unless the command has it.
+    ///
+    /// # Errors
+    /// What to write in place of an unknown name or value.
+    pub fn set_saved(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
+        let text = match name {
+            "decimal" => {
+                self.decimal
+                    .get_or_insert(Mark::from_str(value, true).or(Err("write point or comma"))?);
+                return Ok(());
+            }
+            "date_order" => {
+                self.date_order
+                    .get_or_insert(Order::from_str(value, true).or(Err("write dmy or mdy"))?);
+                return Ok(());
+            }
+            "time_unit" if !TIME_UNITS.contains(&value) => return Err("write ms, s, m, h or d"),
+            "time_unit" => &mut self.time_unit,
+            "time_zone" => &mut self.time_zone,
+            "time_origin" => &mut self.time_origin,
+            "sheet" => &mut self.sheet,
+            _ => {
+                return Err("write decimal, date_order, time_zone, time_unit, time_origin or sheet");
+            }
+        };
+        text.get_or_insert_with(|| value.to_owned());
+        Ok(())
+    }
+
+    /// Returns the options as `history.yaml` has them.
     #[must_use]
-    pub fn to_options(&self) -> Vec<String> {
+    pub fn to_saved(&self) -> BTreeMap<String, String> {
         let name = |value: clap::builder::PossibleValue| value.get_name().to_owned();
         let given = [
-            ("--decimal", self.decimal.and_then(|it| it.to_possible_value()).map(name)),
-            ("--date-order", self.date_order.and_then(|it| it.to_possible_value()).map(name)),
-            ("--time-zone", self.time_zone.clone()),
-            ("--time-unit", self.time_unit.clone()),
-            ("--time-origin", self.time_origin.clone()),
-            ("--sheet", self.sheet.clone()),
+            ("decimal", self.decimal.and_then(|it| it.to_possible_value()).map(name)),
+            ("date_order", self.date_order.and_then(|it| it.to_possible_value()).map(name)),
+            ("time_zone", self.time_zone.clone()),
+            ("time_unit", self.time_unit.clone()),
+            ("time_origin", self.time_origin.clone()),
+            ("sheet", self.sheet.clone()),
         ];
-        let pairs = given.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?]));
-        pairs.flatten().collect()
+        given.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
     }
 
     /// Reads a whole table into memory.

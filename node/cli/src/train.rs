@@ -32,7 +32,9 @@ use verdict_config::model::{ColumnKind, ModelManifest, ModelTask};
 use verdict_decisions::CompiledFlow;
 use verdict_engines::{CALIBRATION_FILE, Dataset, FeatureSelection, ModelFiles, NeuralError};
 use verdict_stats::calibration::CalibrationMethod;
-use verdict_training::{ModelCard, Network, TrainHost, TrainOptions, Trained};
+use verdict_training::{
+    ModelCard, Network, TrainHost, TrainOptions, Trained, check_data, check_decisions,
+};
 
 use super::{CommandResult, EXIT_OK, Failure, data};
 use crate::output::{GOOD, Output};
@@ -120,11 +122,13 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
             .transpose()
     };
     plan(&manifest)?;
-    let mut warnings = verdict_training::check_data(&dataset, &options).map_err(refused)?;
+    let check = if history.is_some() { check_decisions } else { check_data };
+    let mut warnings = check(&dataset, &options).map_err(refused)?;
     warnings.extend(sampled.as_ref().map(Sampled::describe));
     let mut notes = [dataset.notes.as_slice(), &warnings].concat();
+    let file = history.as_ref().map_or(arguments.file(), |history| Path::new(&history.file));
     for note in &notes {
-        output.warn(format!("{}: {note}.", arguments.file().display()));
+        output.warn(format!("{}: {note}.", file.display()));
     }
     let identity = TrainingIdentity::new(&dataset, &options);
     let mut host = CommandHost::open(&arguments.host, &arguments.out, identity, output)?;

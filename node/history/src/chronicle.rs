@@ -29,6 +29,8 @@ pub struct Chronicle {
     /// The ascending lines of the rows that later ones replace, and of those in a second hour.
     replaced: Vec<u32>,
     second_hours: Vec<u32>,
+    /// The lines of the rows that repeat an earlier id.
+    repeats: Vec<u32>,
     pub(crate) spread: Spread,
     /// The fault of the first time that cannot be read.
     pub(crate) unreadable: Option<Fault>,
@@ -61,6 +63,7 @@ impl Chronicle {
             time: Column::require(table, time, "the times")?,
             replaced: Vec::new(),
             second_hours: Vec::new(),
+            repeats: Vec::new(),
             spread: Spread::default(),
             unreadable: None,
             has_ids: named.is_some() && own.is_none(),
@@ -136,7 +139,16 @@ impl Chronicle {
             let fault = || Fault::new(Code::DuplicateName, column, message());
             self.problems.add(kind, || fault().at(table.name(), pair[0].line, 1));
             self.replaced.extend((kind == ProblemKind::RepeatedId).then_some(pair[0].line));
+            self.repeats.extend((kind == ProblemKind::RepeatedId).then_some(pair[1].line));
         }
+    }
+
+    /// Lets the first row of each id count in place of the last, because the others are its line items.
+    pub fn keep_first_rows(&mut self) {
+        let Some(problem) = self.problems.0.remove(&ProblemKind::RepeatedId) else { return };
+        self.problems.0.insert(ProblemKind::LineItem, problem);
+        self.replaced = std::mem::take(&mut self.repeats);
+        self.replaced.sort_unstable();
     }
 
     /// Returns whether a later row replaces the row of a line.

@@ -14,7 +14,7 @@ pub(crate) struct Column {
 
 impl Column {
     pub fn find(table: &TableReader, name: &str) -> Option<Self> {
-        let position = table.header().find_column(name)?;
+        let position = table.position_of(name)?;
         Some(Self { name: name.to_owned(), position, spelling: table.spelling(name) })
     }
 

@@ -9,9 +9,13 @@
 mod candidates;
 mod choice;
 mod fields;
+mod later;
 mod maturity;
+mod money;
+mod personal;
 mod proposals;
 mod signs;
+mod texts;
 mod values;
 
 use verdict_config::time::{DAY_MS, DurationMs};
@@ -22,6 +26,7 @@ pub use candidates::{Candidate, Formula, Window};
 pub use fields::FieldDesign;
 
 use crate::Survey;
+use crate::description::Description;
 use crate::leaks::find_order_leak;
 use crate::survey::SurveyRow;
 use crate::trial::Trial;
@@ -37,6 +42,10 @@ pub struct Design {
     pub unit: Option<usize>,
     /// The field with the money.
     pub money: Option<usize>,
+    /// The field with its currency.
+    pub currency: Option<usize>,
+    /// The columns that are known only after the decision.
+    pub later: Vec<String>,
     /// All that was proposed.
     pub candidates: Vec<Candidate>,
     /// The candidate that the first rule reads: the unit's amount against its mean, or else its pace.
@@ -52,30 +61,30 @@ pub struct Design {
 }
 
 impl Design {
-    /// Returns the design for a survey. `unit` is a column or a field.
+    /// Returns the design for a survey. It guesses what the description leaves open.
     ///
     /// # Errors
-    /// No column can be a field, or none is the unit.
+    /// No column can be a field, or the description names one that is none.
     pub fn new(
         survey: Survey,
-        unit: Option<&str>,
-        mature_after: Option<DurationMs>,
+        description: &Description,
         progress: Progress<'_>,
     ) -> Result<Self, Fault> {
         let Survey { columns, rows, newest, .. } = survey;
         let mut design = Self { rows, newest, ..Self::default() };
-        design.set_maturity(mature_after);
+        design.set_maturity(description.mature_after);
         let trial = Trial::new(&design.labelled());
         let timed: Vec<_> =
             design.labelled().map(|(row, label)| (design.rows[row].at, label)).collect();
         design.warnings.extend(find_order_leak(&timed).map(str::to_owned));
         design.judged_on = trial.evidence();
-        design.find_fields(columns, unit, &trial)?;
+        design.find_fields(columns, description, &trial)?;
         design.propose();
         match design.judged_on {
             Some(_) => design.choose(&trial, progress)?,
             None => design.keep_defaults(),
         }
+        design.check_money();
         Ok(design)
     }
 

@@ -9,6 +9,7 @@ use verdict_experiments::label::LabelState;
 use verdict_history::Timeline;
 use verdict_tables::{Progress, Row, TableWriter};
 
+use crate::export::RecordedWindow;
 use crate::{History, HistoryRow, ProblemKind, ResultFile};
 
 /// Rows that are computed while the next ones are read, and the last ones written.
@@ -61,6 +62,9 @@ pub struct RowCounter<'m> {
     models: Option<&'m dyn TestScorer>,
     /// The problems that the history has not counted yet.
     problems: Vec<(ProblemKind, Row, Fault)>,
+    recorded: Vec<RecordedWindow>,
+    /// Whether records have all windows, so that none begins with the file.
+    is_recorded: bool,
 }
 
 impl<'m> FeatureRows<'m> {
@@ -70,7 +74,12 @@ impl<'m> FeatureRows<'m> {
         let decides = flow.windows().iter().any(|read| flow.counts_outcomes(read));
         let models = (decides && !history.has_outcome_column()).then_some(models);
         let summary = FeatureSummary::default();
-        Self { history, counter: RowCounter { timeline, summary, models, problems: Vec::new() } }
+        let recorded = RecordedWindow::all_of(flow);
+        let is_recorded =
+            !recorded.is_empty() && history.recorded_windows(flow).len() == recorded.len();
+        let counter =
+            RowCounter { timeline, summary, models, problems: Vec::new(), recorded, is_recorded };
+        Self { history, counter }
     }
 
     /// Returns whether the flow decides each row, for the windows that count outcomes.
@@ -163,7 +172,9 @@ impl RowCounter<'_> {
         }
         let summary = &mut self.summary;
         summary.warm_from = summary.warm_from.or_else(|| self.timeline.warm_from());
-        let is_warm = session.as_ref().is_some_and(|it| Some(it.as_of()) >= summary.warm_from);
+        let is_warm = session
+            .as_ref()
+            .is_some_and(|it| self.is_recorded || Some(it.as_of()) >= summary.warm_from);
         row.label = if session.is_some() { row.label } else { LabelState::Unknown };
         summary.rows += 1;
         summary.not_warm += u64::from(session.is_some() && !is_warm);
@@ -176,9 +187,15 @@ impl RowCounter<'_> {
         Some(FeatureRow { row, session, is_warm })
     }
 
-    fn count(&mut self, HistoryRow { row, past, windows, .. }: &HistoryRow) -> Option<Session> {
+    fn count(
+        &mut self,
+        HistoryRow { row, past, windows, record, .. }: &HistoryRow,
+    ) -> Option<Session> {
         let past = past.as_ref()?;
-        let given = |window| Some(windows.as_ref()?.value(0, window));
+        let given = |window| match windows {
+            Some(windows) => Some(windows.value(0, window)),
+            None => RecordedWindow::value(&self.recorded, window, record.as_ref()),
+        };
         let begun = self.timeline.begin_with(past, given).map_err(|rejected| {
             let first = rejected.faults.into_iter().next();
             let fault = || {

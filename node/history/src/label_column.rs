@@ -21,10 +21,22 @@ pub fn value_column<'t>(
     table: &'t TableReader,
     named: [&str; 2],
 ) -> Result<Option<&'t str>, Fault> {
-    if table.header().find_column("value").is_some() {
+    let sources = |name: &str| table.reading(name).map(|reading| reading.columns.len());
+    let free = || {
+        table
+            .header()
+            .iter()
+            .filter(|name| !named.contains(name) && *name != "metric" && sources(name) != Some(0))
+    };
+
+    // The description of the files has named such a column as the label.
+    if let Some(described) = free().find(|name| sources(name) == Some(1)) {
+        return Ok(Some(described));
+    }
+    if table.position_of("value").is_some() {
         return Ok(Some("value"));
     }
-    let free = || table.header().iter().filter(|name| !named.contains(name) && *name != "metric");
+
     let is_label = |name: &&str| {
         // The pairs of words follow the single ones.
         let words = name_words(name);

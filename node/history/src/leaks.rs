@@ -22,7 +22,8 @@ impl Leak {
     pub fn doubt(name: &str) -> String {
         format!(
             "`{name}` alone shows many positives almost without error. It stays, but if it is known only \
-             after the decision, it leaks the label: remove it from the flow."
+             after the decision, it leaks the label: remove it from the flow, or list it under `later` in \
+             history.yaml."
         )
     }
 }

@@ -4,34 +4,41 @@ use std::collections::{HashMap, HashSet};
 
 use serde_json::Value as Json;
 use smallvec::SmallVec;
-use verdict_config::cell::{is_missing, parse_bool, parse_label};
+use verdict_config::cell::{is_missing, parse_bool, parse_label, without_point_zero};
 use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::{LabelDefinition, LabelValue};
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_experiments::event::{OutcomeValue, TextHash};
 use verdict_experiments::label::Label;
+use verdict_labels::fate::Reports;
 use verdict_tables::{Row, TableReader};
 
 use crate::column::{Column, key_of};
 use crate::label_column::{check_size, corrected_lines, value_column};
+use crate::labelled::{Labelled, Observation};
 use crate::spread::Spread;
 use crate::{ProblemKind, Problems};
 
-/// What the files say about the label of a decision.
-pub(crate) enum Labelled {
-    /// The final value, and each value with its arrival.
-    Known(LabelValue, Vec<(LabelValue, TimestampMs)>),
-    /// It has no outcome.
-    Silent,
-    /// Its outcomes cannot be trusted, or the history has none.
-    Unknown,
+/// An outcome as a node takes it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct FileOutcome {
+    /// Its line.
+    pub line: u32,
+    /// The id of its decision.
+    pub id: String,
+    /// Its name.
+    pub metric: String,
+    /// Its value.
+    pub value: Json,
+    /// Its arrival.
+    pub at: Option<TimestampMs>,
 }
 
 /// The outcomes with one id.
 #[derive(Default)]
 struct Entry {
-    /// The time and the rank of each outcome that the label reads, in the order of time.
-    outcomes: SmallVec<[(TimestampMs, u8); 1]>,
+    /// The time and the kind of each outcome that the label reads, in the order of time.
+    outcomes: SmallVec<[(TimestampMs, usize); 1]>,
     /// The number of decisions with the id, and the time of the last.
     decisions: u32,
     decided_at: TimestampMs,
@@ -40,7 +47,7 @@ struct Entry {
 
 /// The outcomes of a history.
 pub struct Outcomes {
-    table: TableReader,
+    pub(crate) table: TableReader,
     id: Column,
     time: Column,
     metric: Option<Column>,
@@ -51,6 +58,8 @@ pub struct Outcomes {
     /// The lines that a newer one corrects.
     corrected: HashSet<u32>,
     by_id: HashMap<u128, Entry>,
+    /// One outcome for each effect on the label, so that an entry needs only a position.
+    kinds: Vec<Observation>,
     pub spread: Spread,
 }
 
@@ -65,19 +74,25 @@ impl Outcomes {
         let positive = positive
             .map(|it| (it.outcome.clone(), it.values.first().cloned().unwrap_or(true.into())));
         let mut all = Self {
-            id: Column::require(&table, id, "the ids of the decisions")?,
-            time: Column::require(&table, time, "the times at which the outcomes arrived")?,
+            id: Column::require(&table, id, "the ids of the decisions (--outcomes-id)")?,
+            time: Column::require(
+                &table,
+                time,
+                "the times at which the outcomes arrived (--outcomes-time)",
+            )?,
             metric: Column::find(&table, "metric"),
             value: value_column(&table, [id, time])?.and_then(|name| Column::find(&table, name)),
             label: Label::new(definition),
             positive: positive.unwrap_or_default(),
             corrected: corrected_lines(&mut table, [id, time])?,
             by_id: HashMap::new(),
+            kinds: Vec::new(),
             spread: Spread::default(),
             table,
         };
         while let Some(row) = all.table.read().transpose()? {
-            let (at, rank) = (all.time.time(&row), all.rank(&row));
+            let at = all.time.time(&row);
+            let kind = all.observe(&row).map(|seen| all.kind_of(seen));
             let Some(id) = all.id.text(&row) else { continue };
             let flag = all.flag(&row);
             // A good row needs no date of a chargeback.
@@ -86,13 +101,18 @@ impl Outcomes {
             }
             let entry = all.by_id.entry(key_of(id)).or_default();
             at.iter().for_each(|at| all.spread.add(*at));
-            match (at, rank) {
+            match (at, kind) {
                 (_, Err(_)) => entry.is_invalid |= flag == Some(None),
-                (Ok(at), Ok(rank)) => entry.outcomes.push((at, rank)),
+                (Ok(at), Ok(kind)) => entry.outcomes.push((at, kind)),
                 (Err(_), Ok(_)) => entry.is_invalid = true,
             }
         }
-        all.by_id.values_mut().for_each(|entry| entry.outcomes.sort_unstable());
+
+        let ranks: Vec<_> =
+            all.kinds.iter().map(|(name, value)| all.label.rank(*name, *value)).collect();
+        for entry in all.by_id.values_mut() {
+            entry.outcomes.sort_unstable_by_key(|(at, kind)| (*at, ranks[*kind]));
+        }
         Ok(all)
     }
 
@@ -102,37 +122,85 @@ impl Outcomes {
         Some(column.text(row).and_then(parse_label))
     }
 
-    /// Returns the position of the label's rule that an outcome matches, or describes the outcome.
-    fn rank(&self, row: &Row) -> Result<u8, String> {
+    fn kind_of(&mut self, seen: Observation) -> usize {
+        let effect = |(name, value): Observation| {
+            (self.label.rank(name, value), self.label.reports([(name, value)], []))
+        };
+        let known =
+            self.kinds.iter().position(|kind| *kind == seen || effect(*kind) == effect(seen));
+        known.unwrap_or_else(|| {
+            self.kinds.push(seen);
+            self.kinds.len() - 1
+        })
+    }
+
+    /// Returns the metric of a row, and the reading of its value that ranks highest in the label.
+    fn content<'r>(&'r self, row: &'r Row) -> Result<(&'r str, Json), String> {
         let [metric, value] = [&self.metric, &self.value].map(|it| it.as_ref()?.text(row));
         let metric = metric.unwrap_or(&self.positive.0);
         let mut given = value.filter(|text| !is_missing(text));
         if let Some(flag) = self.flag(row) {
             // A 1 says that the outcome occurred, whichever value the label expects.
             let occurred = flag.ok_or("the cell is no label: write 1 or 0")?;
-            given = (!occurred).then_some("0");
+            given = (!occurred).then_some("false");
         }
         let readings = match given {
             None if metric == self.positive.0 => vec![self.positive.1.clone()],
             None => vec![true.into()],
             Some(text) => {
                 let number = self.value.as_ref().and_then(|it| it.spelling.number(text).ok()?);
-                let plain = number.map(Json::from).or_else(|| parse_bool(text).map(Json::from));
+                let truth = parse_bool(text).filter(|_| text.starts_with(char::is_alphabetic));
+                let plain = truth.map(Json::from).or_else(|| number.map(plain_number));
                 // A cell does not say whether it is a text, and 0 or false must not match as one.
                 let is_false = plain.as_ref().and_then(OutcomeValue::from_json)
                     == Some(OutcomeValue::Number(0.0));
                 plain.into_iter().chain((!is_false).then(|| text.into())).collect()
             }
         };
-        let values = readings.iter().filter_map(OutcomeValue::from_json);
-        let rank = values.filter_map(|value| self.label.rank(TextHash::new(metric), value)).min();
-        rank.map(|rank| rank as u8).ok_or_else(|| {
+
+        let rank =
+            |value: &Json| self.label.rank(TextHash::new(metric), OutcomeValue::from_json(value)?);
+        let best = readings.into_iter().min_by_key(|value| rank(value).unwrap_or(usize::MAX));
+        Ok((metric, best.unwrap_or_default()))
+    }
+
+    /// Returns an outcome that the label reads, or describes the outcome.
+    fn observe(&self, row: &Row) -> Result<Observation, String> {
+        let (metric, value) = self.content(row)?;
+        let seen = OutcomeValue::from_json(&value).map(|value| (TextHash::new(metric), value));
+
+        seen.filter(|seen| self.label.reports([*seen], []) != Reports::default()).ok_or_else(|| {
+            let text = self.value.as_ref().and_then(|column| column.text(row)).unwrap_or("true");
             format!(
                 "the label has no entry for {} with the value {}",
                 quote_excerpt(metric),
-                quote_excerpt(value.unwrap_or("true"))
+                quote_excerpt(text)
             )
         })
+    }
+
+    /// Returns all valid rows, also those that no decision or label of this history reads.
+    pub fn list(&mut self) -> Result<Vec<FileOutcome>, Fault> {
+        let mut listed = Vec::new();
+        self.table.rewind()?;
+
+        while let Some(row) = self.table.read().transpose()? {
+            if let Some(id) = self.id.text(&row)
+                && let Ok(at) = self.time.time(&row)
+                && let Ok((metric, value)) = self.content(&row)
+                && !self.corrected.contains(&row.line)
+            {
+                let id = without_point_zero(id).to_owned();
+                listed.push(FileOutcome {
+                    line: row.line,
+                    id,
+                    metric: metric.to_owned(),
+                    value,
+                    at: Some(at),
+                });
+            }
+        }
+        Ok(listed)
     }
 
     /// Notes that a decision has an id.
@@ -175,7 +243,7 @@ impl Outcomes {
             let message = format!("no decision has the id {id}");
             return Some((Kind::UnknownId, Code::DecisionNotFound, &self.id, message));
         };
-        let (kind, column, message) = match (self.rank(row), self.time.time(row)) {
+        let (kind, column, message) = match (self.observe(row), self.time.time(row)) {
             _ if self.corrected.contains(&row.line) => {
                 (Kind::RepeatedId, &self.id, format!("a newer row of {id} says the opposite"))
             }
@@ -199,24 +267,26 @@ impl Outcomes {
     }
 
     /// Returns the label of a decision.
-    pub fn label_of(&self, id: Option<&str>, at: TimestampMs) -> Labelled {
+    pub fn label_of(&self, id: Option<&str>, at: TimestampMs, newest: TimestampMs) -> Labelled {
         // No outcome can name a decision without an id, so its silence means nothing.
-        let Some(id) = id else { return Labelled::Unknown };
+        let Some(id) = id else { return Labelled::default() };
         let entry =
             self.by_id.get(&key_of(id)).filter(|it| it.is_invalid || !it.outcomes.is_empty());
         let Some(Entry { outcomes, decisions, is_invalid, .. }) = entry else {
-            return Labelled::Silent;
+            return Labelled::silent();
         };
         if *is_invalid || *decisions > 1 || outcomes.first().is_some_and(|(first, _)| *first < at) {
-            return Labelled::Unknown;
+            return Labelled::default();
         }
-        let ranks = || outcomes.iter().map(|(_, rank)| usize::from(*rank));
-        let arrivals = self.label.arrivals(ranks().map(Some)).into_iter();
-        let arrivals = arrivals.map(|(position, value)| (value, outcomes[position].0)).collect();
-        self.label
-            .value_of(ranks().min())
-            .map_or(Labelled::Unknown, |it| Labelled::Known(it, arrivals))
+
+        let seen: Vec<_> = outcomes.iter().map(|(at, kind)| (*at, self.kinds[*kind])).collect();
+        Labelled::of_outcomes(&self.label, &seen, newest)
     }
+}
+
+/// Returns a whole number without a fraction, as `import outcomes` sends it.
+fn plain_number(number: f64) -> Json {
+    number.to_string().parse::<i64>().map_or_else(|_| number.into(), Json::from)
 }
 
 /// Returns the problem of an outcome that is not later than its decision, or later than `newest`.

@@ -152,6 +152,7 @@ fn plan(
     let named = [&options.id, &options.label, &options.label_time, &options.outcome];
     let mut read: BTreeSet<&str> = named.into_iter().filter_map(Option::as_deref).collect();
     read.extend([options.time.as_str(), "decision_id", ROW_COLUMN]);
+    read.extend(history.table().header().iter().filter(|name| history.table().is_in_reading(name)));
     for flow in sides.iter().map(|side| side.flow()) {
         read.extend(flow.schema().fields().filter_map(|(name, _)| history.table().column_of(name)));
         let mut own = flow.windows().iter().filter(|it| history.knowledge().covers(flow, it));
@@ -167,7 +168,13 @@ fn plan(
         }
     }
     let value = history.outcomes.as_ref().and_then(|it| it.value.as_ref()).map(|it| &it.name);
+    let described = history.outcomes.iter().flat_map(|outcomes| {
+        outcomes.table.header().iter().filter(|name| outcomes.table.is_in_reading(name))
+    });
+    let outcome_columns: Vec<&str> =
+        options.outcome_columns().into_iter().chain(described).collect();
     Ok(json!({
+        "outcome_columns": outcome_columns,
         "read": read, "added": added, "time": options.time, "id": options.id, "value": value,
         "extent": history.extent,
     }))

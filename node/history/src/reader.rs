@@ -1,30 +1,41 @@
 //! The rows of a history in the order of time, each with its label.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 use verdict_config::cell::parse_label;
 use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::{LabelDefinition, LabelValue, Outcome};
 use verdict_config::{Code, Fault, TimestampMs};
+use verdict_decisions::CompiledFlow;
 use verdict_experiments::label::{Label, LabelState};
 use verdict_history::{Knowledge, PastDecision};
+use verdict_labels::fate::Facts;
 use verdict_tables::{Fields, Progress, Row, TableReader};
 
 use crate::column::Column;
 use crate::exchange::{GivenWindows, ROW_COLUMN, RowWindows, read_extent};
+use crate::export::{RECORD_MEMBER, Record, RecordedWindow};
 use crate::extent::Extent;
-use crate::outcomes::{Labelled, Outcomes, compare_times};
+use crate::labelled::Labelled;
+use crate::outcomes::{FileOutcome, Outcomes, compare_times};
 use crate::sorter::{self, Sorted, Sorter};
 use crate::{Chronicle, ProblemKind, Problems, disk_fault, report};
 
 /// The meaning of a history's columns, and its period.
 #[derive(Debug, Clone, Default)]
 pub struct HistoryOptions {
-    /// The column with the time, in both files.
+    /// The column with the time.
     pub time: String,
-    /// The column with the id, in both files.
+    /// The column with the id.
     pub id: Option<String>,
+    /// The column of the outcomes with that id, if it has another name.
+    pub outcomes_id: Option<String>,
+    /// The column of the outcomes with their time, if it has another name.
+    pub outcomes_time: Option<String>,
+    /// Whether the first row of an id counts, and not the last.
+    pub has_line_items: bool,
     /// The column with the label, in place of a file of outcomes.
     pub label: Option<String>,
     /// The column with the label's arrival. A label without one arrives when it is mature.
@@ -41,6 +52,15 @@ pub struct HistoryOptions {
     pub keeps_order: bool,
 }
 
+impl HistoryOptions {
+    /// Returns the columns of the outcomes with the id and the time.
+    #[must_use]
+    pub fn outcome_columns(&self) -> [&str; 2] {
+        let id = self.outcomes_id.as_deref().or(self.id.as_deref());
+        [id.unwrap_or_default(), self.outcomes_time.as_deref().unwrap_or(&self.time)]
+    }
+}
+
 /// A row of a history.
 #[derive(Debug, Clone)]
 pub struct HistoryRow {
@@ -52,12 +72,16 @@ pub struct HistoryRow {
     pub is_selected: bool,
     /// The label at the newest time of the history.
     pub label: LabelState,
+    /// What determines its fate at that time.
+    pub facts: Facts,
     /// The request; `None` if the row is invalid or replaced, which the history has counted.
     pub past: Option<PastDecision>,
     /// Whether a later row with its id replaces it.
     pub is_replaced: bool,
     /// Its windows, in a part of a history.
     pub windows: Option<RowWindows>,
+    /// Its outcomes and windows, in an export.
+    pub(crate) record: Option<Json>,
 }
 
 /// A history that is read once, in the order of time.
@@ -73,7 +97,11 @@ pub struct History {
     pub(crate) extent: Extent,
     /// In a part, the column with the numbers of the rows, and their windows.
     given: Option<(Column, GivenWindows)>,
-    definition: Option<Label>,
+    pub(crate) definition: Label,
+    /// Whether the labels come from the outcomes of an export.
+    reads_observed: bool,
+    /// The windows that all records of an export have.
+    window_ids: Vec<String>,
     pub(crate) outcomes: Option<Outcomes>,
     /// The rows, if the file is in another order.
     sorted: Option<Sorted>,
@@ -102,7 +130,7 @@ impl History {
             name.as_deref().map(|name| Column::require(&table, name, content)).transpose()
         };
         let outcomes = outcomes.map(|file| match (&options.id, definition) {
-            (Some(id), Some(label)) => Outcomes::read(file, [id, &options.time], label),
+            (Some(_), Some(label)) => Outcomes::read(file, options.outcome_columns(), label),
             (None, _) => Err(Fault::new(Code::MissingKey, "", "outcomes name their decisions by an id: name its column with --id")),
             (_, None) => Err(Fault::new(Code::UnknownReference, "", "the flow has no label that says what outcomes mean: write labels/NAME.yaml, and `label: NAME` in the flow")),
         });
@@ -112,8 +140,19 @@ impl History {
         let label_time = column(&options.label_time, "the times of the labels")?;
         let outcome = column(&options.outcome, "the outcomes of the decisions")?;
         let mut times = outcomes.as_ref().map(|it| it.spread.clone()).unwrap_or_default();
+        let reads_observed =
+            table.has_attachment() && definition.is_some() && outcomes.is_none() && label.is_none();
+        let mut window_ids: Option<Vec<String>> = None;
         let mut each = |row: &Row, at| {
             times.add(at);
+            if let Some(record) = Record::of(row) {
+                let observed = record.outcomes(row.line, "").into_iter().filter(|_| reads_observed);
+                observed.filter_map(|outcome| outcome.at).for_each(|at| times.add(at));
+
+                let ids = window_ids
+                    .get_or_insert_with(|| record.window_ids().map(str::to_owned).collect());
+                ids.retain(|id| record.window_ids().any(|own| own == id));
+            }
             label_time.iter().flat_map(|it| it.time(row)).for_each(|at| times.add(at));
             if let Some((outcomes, id)) =
                 outcomes.as_mut().zip(id.as_ref().and_then(|id| id.value(row)))
@@ -123,6 +162,9 @@ impl History {
         };
         let mut chronicle =
             Chronicle::read(&mut table, &options.time, options.id.as_deref(), progress, &mut each)?;
+        if options.has_line_items {
+            chronicle.keep_first_rows();
+        }
         let decisions = std::mem::take(&mut chronicle.spread);
         let mut extent = Extent { decisions, all: times, ..Extent::default() };
         let mut given = None;
@@ -154,7 +196,9 @@ impl History {
             options: options.clone(),
             extent,
             given,
-            definition: definition.map(Label::new),
+            definition: definition.map_or_else(Label::of_resolutions, Label::new),
+            reads_observed,
+            window_ids: window_ids.unwrap_or_default(),
             outcomes,
             sorted: None,
             read: 0,
@@ -219,7 +263,69 @@ impl History {
     /// Returns what windows can know from these files.
     #[must_use]
     pub const fn knowledge(&self) -> Knowledge {
-        Knowledge { labels: self.outcomes.is_some() || self.label.is_some(), other_flows: false }
+        let labels = self.outcomes.is_some() || self.label.is_some() || self.reads_observed;
+        Knowledge { labels, other_flows: false }
+    }
+
+    /// Returns whether the files say when labels arrived.
+    pub(crate) const fn has_arrivals(&self) -> bool {
+        self.label.is_none() || self.label_time.is_some()
+    }
+
+    /// Returns whether a column has the id of each decision.
+    #[must_use]
+    pub fn has_ids(&self) -> bool {
+        self.id.is_some() && !self.problems.0.contains_key(&ProblemKind::SharedId)
+    }
+
+    /// Returns whether the labels are in a column of the decisions.
+    #[must_use]
+    pub const fn has_label_column(&self) -> bool {
+        self.label.is_some()
+    }
+
+    /// Returns whether the rows are records that a node has exported.
+    #[must_use]
+    pub const fn is_export(&self) -> bool {
+        self.table.has_attachment()
+    }
+
+    /// Returns the positions of a flow's windows whose values every row has from its record.
+    #[must_use]
+    pub fn recorded_windows(&self, flow: &CompiledFlow) -> Vec<usize> {
+        let windows = RecordedWindow::all_of(flow).into_iter();
+        windows
+            .filter(|window| self.window_ids.contains(&window.id))
+            .map(|window| window.position)
+            .collect()
+    }
+
+    /// Returns the outcomes of their file, or of an export. Call it after the last row.
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn take_outcomes(&mut self) -> Result<Vec<FileOutcome>, Fault> {
+        if let Some(outcomes) = &mut self.outcomes {
+            return outcomes.list();
+        }
+
+        let mut listed = Vec::new();
+        if self.is_export() {
+            self.table.rewind()?;
+            while let Some(row) = self.table.read().transpose()? {
+                if let Some(record) = Record::of(&row) {
+                    listed.extend(record.outcomes(row.line, &self.id_of(&row)));
+                }
+            }
+        }
+        Ok(listed)
+    }
+
+    fn id_of(&self, row: &Row) -> Arc<str> {
+        // In an export, only some decisions may have a request id.
+        let of_record = || row.typed.as_ref()?.get("decision_id")?.as_str();
+        let id = self.id.as_ref().and_then(|id| id.value(row)).or_else(of_record);
+        id.map_or_else(|| format!("line {}", row.line).into(), Into::into)
     }
 
     /// Leaves the input of each request empty, for a caller that reads the fields itself.
@@ -245,7 +351,7 @@ impl History {
                 }
                 None => self.table.read().transpose()?.map(|row| (row, self.read)),
             };
-            let Some((row, number)) = next else { return Ok(None) };
+            let Some((mut row, number)) = next else { return Ok(None) };
             report(progress, self.read, self.rows());
             self.read += 1;
             let at = self.chronicle.time_of(&row);
@@ -257,45 +363,34 @@ impl History {
             let is_replaced = self.chronicle.is_replaced(row.line);
             let windows = self.given.as_mut().map(|(numbers, all)| all.take(numbers.text(&row)));
             let windows = windows.transpose()?;
-            if is_replaced {
-                let (label, past) = (LabelState::Unknown, None);
-                return Ok(Some(HistoryRow {
-                    number,
-                    row,
-                    is_selected,
-                    label,
-                    past,
-                    is_replaced,
-                    windows,
-                }));
-            }
-            let at = at.map_err(|reason| {
-                Fault::new(Code::InvalidValue, &self.chronicle.time.name, reason)
-            });
-            let (past, label) = match at.and_then(|at| self.read_decision(&row, at)) {
-                Ok((past, label)) => (Some(past), label),
-                Err(fault) => {
-                    self.add_problem(ProblemKind::InvalidRow, &row, || fault);
-                    (None, LabelState::Unknown)
-                }
-            };
-            return Ok(Some(HistoryRow {
+
+            let record = row.typed.as_mut().and_then(|typed| typed.remove(RECORD_MEMBER));
+            let mut read = HistoryRow {
                 number,
                 row,
                 is_selected,
-                label,
-                past,
+                label: LabelState::Unknown,
+                facts: Labelled::default().facts(&self.definition, None, true),
+                past: None,
                 is_replaced,
                 windows,
-            }));
+                record,
+            };
+
+            let at = at.map_err(|reason| {
+                Fault::new(Code::InvalidValue, &self.chronicle.time.name, reason)
+            });
+            if !is_replaced && let Err(fault) = at.and_then(|at| self.read_decision(&mut read, at))
+            {
+                self.add_problem(ProblemKind::InvalidRow, &read.row, || fault);
+            }
+            return Ok(Some(read));
         }
     }
 
-    fn read_decision(
-        &mut self,
-        row: &Row,
-        as_of: TimestampMs,
-    ) -> Result<(PastDecision, LabelState), Fault> {
+    /// Gives a row its request, its label and its facts.
+    fn read_decision(&mut self, read: &mut HistoryRow, as_of: TimestampMs) -> Result<(), Fault> {
+        let row = &read.row;
         if let Some([first, last]) = self.span.filter(|span| as_of < span[0] || span[1] < as_of) {
             let message = format!("it is {as_of}, and the others are from {first} to {last}");
             let fault = self.chronicle.time.fault(&self.table, row, Code::InvalidValue, message);
@@ -307,38 +402,44 @@ impl History {
             let found = Outcome::ALL.iter().find(|it| it.as_str().eq_ignore_ascii_case(text));
             Some(found.copied().ok_or_else(|| {
                 let message = format!(
-                    "{} is no outcome: write approve, challenge, review, decline or block",
+                    "{} is no outcome: write approve, challenge, review, decline or block, or give its \
+                     meaning under `outcome_words` in history.yaml",
                     quote_excerpt(text)
                 );
                 Fault::new(Code::InvalidValue, &column.name, message)
             }))
         });
         let outcome = outcome.transpose()?;
-        let mature_ms = self.definition.as_ref().map_or(0, Label::mature_after_ms);
-        let mature_at = TimestampMs(as_of.0.saturating_add(mature_ms));
+
+        let mature_at = TimestampMs(as_of.0.saturating_add(self.definition.mature_after_ms()));
         let id = self.id.as_ref().and_then(|id| id.value(row));
-        let labelled = match &self.outcomes {
-            Some(outcomes) => outcomes.label_of(id, as_of),
-            None => self.read_label(row, as_of, mature_at),
-        };
-        let (value, labels) = match labelled {
-            Labelled::Known(value, arrivals) => (Some(value), arrivals),
-            // A declined request had no chance to cause an outcome.
-            Labelled::Silent if outcome < Some(Outcome::Decline) => {
-                (self.definition.as_ref().and_then(|it| it.value_of(None)), Vec::new())
+        let record = read.record.as_ref().map(Record);
+        let mut labelled = match (&self.outcomes, record) {
+            (Some(outcomes), _) => outcomes.label_of(id, as_of, self.newest),
+            (None, Some(record)) if self.reads_observed => {
+                record.labelled(&self.definition, as_of, self.newest)
             }
-            Labelled::Silent | Labelled::Unknown => (None, Vec::new()),
+            (None, _) => self.read_label(row, as_of, mature_at),
         };
-        let label = match value {
-            Some(_) if self.newest < mature_at => LabelState::Immature,
-            value => value.map_or(LabelState::Unknown, LabelState::Known),
-        };
-        let id = id.map_or_else(|| format!("line {}", row.line).into(), Into::into);
-        Ok((PastDecision { id, as_of, unit: None, region: None, input, outcome, labels }, label))
+        labelled.waiver = record.and_then(Record::waiver);
+
+        let is_mature = mature_at <= self.newest;
+        read.facts = labelled.facts(&self.definition, outcome, is_mature);
+        read.label = labelled.state(&self.definition, outcome, is_mature);
+        read.past = Some(PastDecision {
+            id: self.id_of(row),
+            as_of,
+            unit: None,
+            region: None,
+            input,
+            outcome: record.and_then(Record::shadow_outcome).or(outcome),
+            labels: labelled.arrivals,
+        });
+        Ok(())
     }
 
     fn read_label(&mut self, row: &Row, as_of: TimestampMs, mature_at: TimestampMs) -> Labelled {
-        let Some(column) = &self.label else { return Labelled::Unknown };
+        let Some(column) = &self.label else { return Labelled::default() };
         let Some(text) = column.value(row) else {
             if mature_at <= self.newest && self.table.evidence(&column.name).labels[0] > 0 {
                 let fault = || {
@@ -346,23 +447,24 @@ impl History {
                 };
                 self.problems.add(ProblemKind::EmptyLabel, fault);
             }
-            return Labelled::Silent;
+            return Labelled::silent();
         };
         let mut report = |kind, column: &Column, message| {
             self.problems
                 .add(kind, || column.fault(&self.table, row, Code::OutcomeInvalid, message));
-            Labelled::Unknown
+            Labelled::default()
         };
         let Some(is_positive) = parse_label(text) else {
             let message = format!(
-                "{} is no label: write 1 or 0, true or false, or positive or negative",
+                "{} is no label: write 1 or 0, true or false, or positive or negative, or give its \
+                 meaning under `label_words` in history.yaml",
                 quote_excerpt(text)
             );
             return report(ProblemKind::InvalidOutcome, column, message);
         };
         let value = if is_positive { LabelValue::Positive } else { LabelValue::Negative };
         let timed = self.label_time.as_ref().filter(|it| it.value(row).is_some());
-        let Some(time) = timed else { return Labelled::Known(value, vec![(value, mature_at)]) };
+        let Some(time) = timed else { return Labelled::of_column(value, mature_at, self.newest) };
         let at = match time.time(row) {
             Ok(at) => at,
             Err(reason) => return report(ProblemKind::InvalidOutcome, time, reason),
@@ -370,6 +472,6 @@ impl History {
         if let Some((kind, message)) = compare_times(at, as_of, self.newest) {
             report(kind, time, message);
         }
-        if at < as_of { Labelled::Unknown } else { Labelled::Known(value, vec![(value, at)]) }
+        if at < as_of { Labelled::default() } else { Labelled::of_column(value, at, self.newest) }
     }
 }

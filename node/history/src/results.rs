@@ -12,6 +12,8 @@ pub struct ResultFile<'w> {
     writer: &'w mut TableWriter,
     /// The rows so far, if they come in another order than the input had.
     sorter: Option<Sorter>,
+    /// The number of the input's columns.
+    width: usize,
 }
 
 /// Returns the cell of a value in a format with types.
@@ -22,7 +24,8 @@ pub(crate) fn typed_cell(value: &Value) -> Json {
 impl<'w> ResultFile<'w> {
     /// Starts the rows of a history.
     pub fn new(writer: &'w mut TableWriter, history: &History) -> Self {
-        Self { writer, sorter: (!history.is_in_order()).then(Sorter::default) }
+        let width = history.table().header().len();
+        Self { writer, width, sorter: (!history.is_in_order()).then(Sorter::default) }
     }
 
     /// Returns the cell of a value. A decimal keeps its digits in CSV, and is a float elsewhere.
@@ -36,7 +39,8 @@ impl<'w> ResultFile<'w> {
     ///
     /// # Errors
     /// A file cannot be written.
-    pub fn write(&mut self, row: HistoryRow, added: Vec<Json>) -> Result<(), Fault> {
+    pub fn write(&mut self, mut row: HistoryRow, added: Vec<Json>) -> Result<(), Fault> {
+        row.row.cells.truncate(self.width);
         let written = match &mut self.sorter {
             Some(sorter) => sorter::encode(row.number.to_be_bytes().into(), &row.row, &added)
                 .and_then(|record| sorter.push(record)),

@@ -3,10 +3,10 @@
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use verdict_config::Fault;
-use verdict_config::definition::LabelValue;
 use verdict_config::model::{ColumnKind, ModelRow, ModelValue};
 use verdict_decisions::flow::{ColumnSource, FlowColumn, cell};
 use verdict_experiments::label::LabelState;
+use verdict_labels::fate::SilenceMeans;
 use verdict_rules::WindowFunction;
 use verdict_rules::window::EVER_MS;
 use verdict_tables::Progress;
@@ -14,6 +14,7 @@ use verdict_tables::Progress;
 use crate::leaks::{Leak, find_order_leak, find_sampled_leak};
 use crate::survey::number_of_text;
 use crate::trial::{Gain, Trial};
+use crate::young::Arrivals;
 use crate::{FeatureRow, FeatureRows, NegativeSample};
 
 /// What became of the rows of the period. Each row counts once, for the first cause that applies.
@@ -27,7 +28,7 @@ pub struct TrainingCounts {
     pub replaced: u64,
     /// Rows with a window that reaches back before the history begins, if a model is better without them.
     pub not_warm: u64,
-    /// Rows whose label is not mature.
+    /// Rows that are left out because their label is not mature.
     pub immature: u64,
     /// Rows whose label is unknown.
     pub unlabelled: u64,
@@ -39,6 +40,8 @@ pub struct TrainingCounts {
     pub positives: u64,
     /// Those of them whose windows are not warm.
     pub used_cold: u64,
+    /// Those of them whose label is not mature.
+    pub used_young: u64,
 }
 
 /// Rows for a training, in the order of time.
@@ -65,7 +68,7 @@ pub struct TrainingRows {
 }
 
 impl FeatureRows<'_> {
-    /// Reads the whole period, and keeps the rows with a mature label, or a sample of their negatives.
+    /// Reads the whole period, and keeps the rows with a label, or a sample of their negatives.
     ///
     /// # Errors
     /// A file cannot be read, or there are too many positives.
@@ -84,6 +87,7 @@ impl FeatureRows<'_> {
             .and_then(|name| flow.column(name))
             .filter(|it| !it.is_sensitive);
         let unit = flow.definition().unit.as_ref().and_then(|name| flow.column(name));
+        let mut arrivals = Arrivals::default();
         while let Some(FeatureRow { row, session, is_warm }) = self.read(progress)? {
             let counts = &mut set.counts;
             counts.rows += 1;
@@ -93,15 +97,18 @@ impl FeatureRows<'_> {
                 continue;
             };
             let cause = match row.label {
-                LabelState::Immature => Some(&mut counts.immature),
+                // If silence means nothing, the delays of positives do not say how many negatives are due.
+                LabelState::Immature if row.facts.silence == SilenceMeans::Nothing => {
+                    Some(&mut counts.immature)
+                }
                 LabelState::Unknown if has_labels => Some(&mut counts.unlabelled),
-                LabelState::Known(_) | LabelState::Unknown => None,
+                LabelState::Known(_) | LabelState::Immature | LabelState::Unknown => None,
             };
             if let Some(count) = cause {
                 *count += 1;
                 continue;
             }
-            let is_positive = matches!(row.label, LabelState::Known(LabelValue::Positive));
+            let is_positive = arrivals.add(&row, &self.history);
             if !is_positive && !sample.keeps(row.row.line) {
                 counts.not_sampled += 1;
                 continue;
@@ -126,6 +133,16 @@ impl FeatureRows<'_> {
         }
         let negatives = (set.counts.used - set.counts.positives).max(1);
         set.negative_weight = 1.0 + set.counts.not_sampled as f64 / negatives as f64;
+
+        if has_labels {
+            let mature_until =
+                self.history.newest.0.saturating_sub(self.history.definition.mature_after_ms());
+            let mature = set.times.partition_point(|at| *at <= mature_until as f64);
+            let weights = arrivals.weights(&set.times[mature..], &self.history);
+            weights.iter().for_each(|weight| hash.update(weight.unwrap_or(0.0).to_le_bytes()));
+            set.draw_young_rows(&weights, sample);
+        }
+
         set.sha256 = hash.finalize().into();
         self.blank_cold_counts(&mut set, columns);
         Ok(set)
@@ -135,6 +152,7 @@ impl FeatureRows<'_> {
     /// window that most rows have cold stays, because a model would otherwise hardly see it.
     fn blank_cold_counts(&self, set: &mut TrainingRows, columns: &[(&FlowColumn, ColumnKind)]) {
         let [first, _] = self.history.span.unwrap_or_default();
+        let recorded = self.history.recorded_windows(self.counter.timeline.flow());
         for (position, (column, _)) in columns.iter().enumerate() {
             let ColumnSource::Window(at) = column.source else { continue };
             let read = &self.counter.timeline.flow().windows()[at];
@@ -143,7 +161,11 @@ impl FeatureRows<'_> {
                 WindowFunction::Count | WindowFunction::Sum | WindowFunction::Distinct
             );
             let cold = set.times.partition_point(|at| *at < first.0 as f64 + read.window_ms as f64);
-            if grows && read.window_ms != EVER_MS && cold * 2 <= set.rows.len() {
+            if grows
+                && !recorded.contains(&at)
+                && read.window_ms != EVER_MS
+                && cold * 2 <= set.rows.len()
+            {
                 set.rows[..cold].iter_mut().for_each(|row| row[position] = ModelValue::Missing);
             }
         }
@@ -207,6 +229,24 @@ impl TrainingRows {
             self.counts.not_warm = self.retain(&is_warm);
             self.counts.positives -= cold_positives;
         }
+    }
+
+    /// Keeps each of the last negatives with its weight as the chance. So every network, the validation
+    /// and the reference for drift see the rate of positives that mature rows have.
+    fn draw_young_rows(&mut self, weights: &[Option<f64>], sample: NegativeSample) {
+        let mature = self.rows.len() - weights.len();
+        let mut kept = vec![true; mature];
+        for (row, weight) in (mature..).zip(weights) {
+            let draw =
+                weight.map(|weight| NegativeSample { share: sample.share * weight, ..sample });
+            kept.push(
+                draw.is_some_and(|draw| self.labels[row] == 1 || draw.keeps(self.lines[row])),
+            );
+        }
+
+        self.counts.immature += self.retain(&kept);
+        self.counts.used_young = (self.rows.len() - mature) as u64;
+        self.counts.positives = self.labels.iter().copied().map(u64::from).sum();
     }
 
     /// Keeps the rows that are marked, and returns the number of the others.

@@ -76,6 +76,14 @@ impl Trial {
         (later.min(self.rarer(0..half)) >= LABELS_MIN).then_some(later)
     }
 
+    /// Returns the share of the loss on the judged rows that trees save, against knowing only the rate.
+    pub fn skill(&self, losses: &[f64]) -> f64 {
+        let rows = self.rows.len() - losses.len()..self.rows.len();
+        let rate = self.rarer(rows) as f64 / losses.len() as f64;
+        let entropy = -rate * rate.ln() - (1.0 - rate) * (1.0 - rate).ln();
+        1.0 - losses.iter().sum::<f64>() / losses.len() as f64 / entropy
+    }
+
     /// Returns the sample of a column of the history.
     pub fn column(&self, value_at: impl Fn(usize) -> f64, is_category: bool) -> Column {
         let values: Vec<f64> = self.rows.iter().map(|row| value_at(*row)).collect();

@@ -20,7 +20,7 @@ mod writer;
 
 pub use fields::{Fields, plain_time};
 pub use names::{field_name, field_names};
-pub use reader::{ReadOptions, TableReader};
+pub use reader::{ReadOptions, Reading, TableReader};
 pub use rows::Row;
 use verdict_values::{Code, Fault};
 pub use writer::{Format, TableWriter};

@@ -1,5 +1,6 @@
 //! The reader of a table: a survey of the whole file, and then its rows.
 
+mod readings;
 mod survey;
 
 use std::fs::File;
@@ -8,10 +9,11 @@ use std::sync::Arc;
 
 use verdict_values::cell::{Spelling, SpellingEvidence};
 use verdict_values::csv::{CsvFault, CsvRecord, CsvText};
-use verdict_values::{Fault, Faults};
+use verdict_values::{Fault, Faults, Field};
 
 use crate::rows::{CODE, Row, Rows};
 use crate::{Progress, json, unpack};
+pub use readings::Reading;
 use survey::Survey;
 
 /// Choices for reading a table.
@@ -33,6 +35,10 @@ pub struct TableReader {
     survey: Survey,
     /// The field that stands for each column.
     fields: Vec<String>,
+    readings: Vec<Reading>,
+    /// The fields that name their columns themselves, with the positions of these.
+    aliases: Vec<(String, usize)>,
+    has_attachment: bool,
     rows: Rows,
     /// The unpacked file, and whether it is JSON.
     text: (Arc<File>, bool),
@@ -75,6 +81,9 @@ impl TableReader {
             rows,
             text: (file, is_json),
             keeps_blank_rows,
+            readings: Vec::new(),
+            aliases: Vec::new(),
+            has_attachment: false,
             ahead: None,
             next_line,
         })
@@ -126,7 +135,18 @@ impl TableReader {
     /// Returns the column that a field reads.
     #[must_use]
     pub fn column_of(&self, field: &str) -> Option<&str> {
+        if let Some((_, column)) = self.aliases.iter().find(|(name, _)| name == field) {
+            return self.header().get(*column);
+        }
         self.fields().find(|(column, own)| *column == field || *own == field).map(|it| it.0)
+    }
+
+    /// Lets each field read the column that it names, if the table has that.
+    pub fn name_columns<'a>(&mut self, fields: impl IntoIterator<Item = (&'a String, &'a Field)>) {
+        let alias = |(name, field): (&String, &Field)| {
+            Some((name.clone(), self.header().find_column(field.column.as_ref()?)?))
+        };
+        self.aliases = fields.into_iter().filter_map(alias).collect();
     }
 
     /// Returns the spelling of each column.
@@ -138,7 +158,9 @@ impl TableReader {
     /// Returns the spelling of a column by its name.
     #[must_use]
     pub fn spelling(&self, name: &str) -> Spelling {
-        let found = self.header().find_column(name).and_then(|at| self.spellings().get(at));
+        let source = || self.reading(name)?.columns.first().copied();
+        let column = self.header().find_column(name).or_else(source);
+        let found = column.and_then(|at| self.spellings().get(at));
         found.cloned().unwrap_or_default()
     }
 
@@ -158,9 +180,12 @@ impl TableReader {
     #[must_use]
     pub fn time_notes(&self, name: &str) -> Vec<String> {
         let (evidence, spelling) = (self.evidence(name), self.spelling(name));
+        // The parts of a time are the date, the time of day unless the date has it, and the zone.
+        let parts = self.reading(name).map_or(1, |reading| reading.columns.len());
+        let lacks_zone = parts == if evidence.lacks_zone { 1 } else { 2 };
         let notes = [
             (
-                evidence.lacks_zone && spelling.zone.is_none(),
+                lacks_zone && spelling.zone.is_none(),
                 "times without a zone, which are read as UTC: --time-zone sets another",
             ),
             (
@@ -224,6 +249,10 @@ impl TableReader {
             }
         }
         row.cells.truncate(self.survey.header.len());
+        for reading in &self.readings {
+            let text = reading.text(&row.cells);
+            row.cells.push(&text, (row.line, 1));
+        }
         Some(Ok(row))
     }
 

@@ -1,5 +1,7 @@
 //! The commands `init` and `train` on a small history, run as processes.
 
+#[path = "init/described.rs"]
+mod described;
 #[path = "init/reading.rs"]
 mod reading;
 #[path = "init/shapes.rs"]

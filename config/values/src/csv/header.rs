@@ -96,6 +96,12 @@ pub(super) fn check_names(header: &CsvRecord, options: &CsvOptions) -> Result<()
         if name.is_empty() && options.is_export && header.len() > 1 {
             continue;
         }
+        if options.has_trailing_separators
+            && column > 0
+            && header.iter().skip(column).all(str::is_empty)
+        {
+            break;
+        }
         if name.is_empty() {
             return fault(format!(
                 "column {} has no name: name it, or remove it (is there a separator at the end of each line, or a \

@@ -28,6 +28,25 @@ const LEAK_ROWS_MAX: usize = 40_000;
 /// [`NeuralError::Training`] if the options do not fit the data, the rows cannot be split, or
 /// fewer than two labels can be learnt.
 pub fn check_data(dataset: &Dataset, options: &TrainOptions) -> Result<Vec<String>, NeuralError> {
+    check_rows(dataset, options, true)
+}
+
+/// Does what [`check_data`] does, for past decisions. Two with equal inputs are no copies.
+///
+/// # Errors
+/// Those of [`check_data`].
+pub fn check_decisions(
+    dataset: &Dataset,
+    options: &TrainOptions,
+) -> Result<Vec<String>, NeuralError> {
+    check_rows(dataset, options, false)
+}
+
+fn check_rows(
+    dataset: &Dataset,
+    options: &TrainOptions,
+    may_have_copies: bool,
+) -> Result<Vec<String>, NeuralError> {
     let network = super::chosen_network(dataset, options);
     super::check(dataset, network, options)?;
     let mut notes = Vec::from_iter(find_constant_columns(dataset));
@@ -40,7 +59,9 @@ pub fn check_data(dataset: &Dataset, options: &TrainOptions) -> Result<Vec<Strin
         let split = Split::new(dataset, options)?;
         notes.extend(check_split_labels(dataset, &split)?);
         notes.extend(find_leaks(dataset).iter().map(describe_leak));
-        notes.extend(find_copies(dataset, &split));
+        if may_have_copies {
+            notes.extend(find_copies(dataset, &split));
+        }
     }
     Ok(notes)
 }

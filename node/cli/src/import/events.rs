@@ -14,7 +14,9 @@ use verdict_config::{Code, Fault, ObjectKind, TimestampMs};
 use crate::admin::changes;
 use crate::client::{HttpClient, call_with_retries};
 use crate::connect::Target;
+use crate::history::saved;
 use crate::output::Output;
+use crate::tables::Purpose;
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
 use rows::{Converter, RowReader};
 
@@ -60,6 +62,9 @@ pub struct EventsArgs {
     /// State that no event since this time is missing after the import. It ends windows_partial.
     #[arg(long, value_name = "TIME", value_parser = TimestampMs::parse)]
     complete_from: Option<TimestampMs>,
+    /// Catalogue folder whose history.yaml describes the file; default: one in this folder that names it.
+    #[arg(long, value_name = "DIR")]
+    catalogue: Option<PathBuf>,
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
@@ -159,7 +164,22 @@ impl Import {
 
 /// Imports a file. The exit status says whether rows were rejected.
 pub fn import(arguments: &EventsArgs, output: &Output) -> CommandResult {
-    let mut reader = RowReader::open(&arguments.file, &arguments.table, output)?;
+    let file = Some(arguments.file.as_path());
+    let description =
+        saved::find(arguments.catalogue.as_deref(), arguments.flow.as_deref(), file, output)?;
+    let spelling = saved::spelling(&description, &arguments.table, file)?;
+    let mut table = spelling.open(&arguments.file, Purpose::Import, output)?;
+
+    saved::note_absent(&description.decisions, &table, output);
+    let mut named = saved::columns_of(&description.decisions, file, &table);
+    named.set_time(arguments.time.as_ref(), &table);
+    named.id = arguments.id.clone().or(named.id);
+    named.set_label(arguments.label.as_ref());
+    named.label_time = arguments.label_time.clone().or(named.label_time);
+    named.outcome = arguments.outcome.clone().or(named.outcome);
+    named.apply(&mut table).map_err(|fault| vec![fault])?;
+
+    let mut reader = RowReader::new(table)?;
     let flow = arguments.flow.clone().or_else(|| reader.first_text("flow"));
     let flow = flow.ok_or_else(|| {
         Failure::new(
@@ -170,7 +190,7 @@ pub fn import(arguments: &EventsArgs, output: &Output) -> CommandResult {
     let definition: FlowDefinition =
         changes::value(&changes::read(&mut client, ObjectKind::Flow, &flow)?)?;
     let keys = crate::tables::read_keys(&mut client, &definition)?;
-    let mut converter = Converter::new(arguments, &flow, definition, &keys, &mut reader, output)?;
+    let mut converter = Converter::new(&named, &flow, definition, &keys, &mut reader, output)?;
     let mut import = Import {
         client,
         has_ids: converter.chronicle.as_ref().is_some_and(|it| it.has_ids),

@@ -1,6 +1,6 @@
 //! The command `verdict import outcomes`: sends a file of outcomes to a node, in batches.
 
-mod rows;
+pub(super) mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -18,8 +18,9 @@ use super::events::rows::RowReader;
 use super::events::{FAULTS_LISTED_MAX, serialize_faults};
 use crate::client::{HttpClient, call_with_retries};
 use crate::connect::Target;
+use crate::history::saved;
 use crate::output::Output;
-use crate::tables::{self, Meter, TableArgs};
+use crate::tables::{self, Meter, Purpose, TableArgs};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
 use rows::Converter;
 
@@ -32,8 +33,10 @@ file adds nothing. A row with an unknown id is reported, and does not stop the o
 Example: verdict import outcomes chargebacks.csv --flow payment --id tx_id --time time";
 
 /// Limits of one request, well below those of a node.
-const BATCH_OUTCOMES_MAX: usize = 500;
+pub(super) const BATCH_OUTCOMES_MAX: usize = 500;
 const BATCH_BYTES_MAX: usize = 256 << 10;
+/// The start of the id of an outcome from a column of labels. Its time may change between imports.
+pub(super) const LABEL_ID_PREFIX: &str = "label-";
 
 /// Arguments of `import outcomes`.
 #[derive(Debug, Args)]
@@ -50,6 +53,9 @@ pub struct OutcomesArgs {
     /// Column with the time of the outcome; default: at, time, timestamp or as_of.
     #[arg(long, value_name = "COLUMN")]
     time: Option<String>,
+    /// Catalogue folder whose history.yaml describes the file; default: one in this folder that names it.
+    #[arg(long, value_name = "DIR")]
+    catalogue: Option<PathBuf>,
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
@@ -58,30 +64,30 @@ pub struct OutcomesArgs {
 
 /// The result of an import.
 #[derive(Default, Serialize)]
-struct Report {
-    rows: u64,
-    imported: u64,
-    repeated: u64,
+pub(super) struct Report {
+    pub rows: u64,
+    pub imported: u64,
+    pub repeated: u64,
     /// Outcomes that wait at the node for a member that is away.
-    pending: u64,
-    rejected: u64,
+    pub pending: u64,
+    pub rejected: u64,
     /// Rejected rows whose id names no decision.
-    unknown: u64,
+    pub unknown: u64,
     /// The values of `metric` that no metric or label reads.
-    unread: BTreeSet<String>,
+    pub unread: BTreeSet<String>,
     ignored_columns: Vec<String>,
     #[serde(serialize_with = "serialize_faults")]
-    faults: Vec<Fault>,
+    pub faults: Vec<Fault>,
 }
 
 /// Outcomes, each with its line.
-type Batch = Vec<(u32, ReportedOutcome)>;
+pub(super) type Batch = Vec<(u32, ReportedOutcome)>;
 
 /// An import in progress.
-struct Import {
-    client: HttpClient,
-    file: String,
-    report: Report,
+pub(super) struct Import {
+    pub client: HttpClient,
+    pub file: String,
+    pub report: Report,
 }
 
 impl Import {
@@ -96,7 +102,7 @@ impl Import {
     }
 
     /// Sends a batch. A node refuses a whole request, so the valid outcomes go again.
-    fn send(&mut self, mut batch: Batch) -> Result<(), Failure> {
+    pub fn send(&mut self, mut batch: Batch) -> Result<(), Failure> {
         while !batch.is_empty() {
             let outcomes = batch.iter().map(|(_, outcome)| outcome.clone()).collect();
             let call = REPORT_OUTCOMES
@@ -120,6 +126,9 @@ impl Import {
                 OutcomeState::Recorded => self.report.imported += 1,
                 OutcomeState::Repeated => self.report.repeated += 1,
                 OutcomeState::Pending => self.report.pending += 1,
+                OutcomeState::Conflict if outcome.id.starts_with(LABEL_ID_PREFIX) => {
+                    self.report.repeated += 1;
+                }
                 OutcomeState::Conflict => match rows::id_with_flow(&outcome) {
                     id if id == outcome.id => {
                         let message = "an equal row was imported for another decision with this id";
@@ -198,9 +207,21 @@ impl Import {
 
 /// Imports a file. The exit status says whether rows were rejected.
 pub fn import(arguments: &OutcomesArgs, output: &Output) -> CommandResult {
-    let mut reader = RowReader::open(&arguments.file, &arguments.table, output)?;
+    let file = Some(arguments.file.as_path());
+    let description =
+        saved::find(arguments.catalogue.as_deref(), arguments.flow.as_deref(), file, output)?;
+    let spelling = saved::spelling(&description, &arguments.table, file)?;
+    let mut table = spelling.open(&arguments.file, Purpose::Import, output)?;
+
+    saved::note_absent(&description.outcomes, &table, output);
+    let mut named = saved::columns_of(&description.outcomes, file, &table);
+    named.set_time(arguments.time.as_ref(), &table);
+    named.id = arguments.id.clone().or(named.id);
+    named.apply_to_outcomes(&mut table).map_err(|fault| vec![fault])?;
+
+    let mut reader = RowReader::new(table)?;
     let mut client = arguments.target.connect()?;
-    let mut converter = Converter::new(arguments, &reader, &mut client, output)?;
+    let mut converter = Converter::new(arguments, &named, &reader, &mut client, output)?;
     let report = Report { ignored_columns: converter.ignored(&reader), ..Report::default() };
     let mut import = Import { client, file: tables::name_of(&arguments.file), report };
     let sent = import.send_rows(&mut reader, &mut converter, output);

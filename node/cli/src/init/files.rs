@@ -1,13 +1,15 @@
 //! The texts of a new catalogue's files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value as Json, json};
 use verdict_config::FieldType;
 use verdict_config::cell::NumberUnit;
+use verdict_config::definition::keep_days_for_label;
 use verdict_history_files::Metrics;
 use verdict_history_files::design::{Design, Formula};
 
+use super::reading::Found;
 use super::report::{fields, is_input, is_key, windows_by_key};
 use crate::yaml::{inline, scalar};
 
@@ -15,18 +17,72 @@ use crate::yaml::{inline, scalar};
 const GOOD_WORDS: &str =
     "false good legit legitimate genuine ok negative not_fraud cleared repaid paid";
 
+/// Metrics that say whether a payment was completed, and their values for a failure.
+const STOP_METRICS: [&str; 5] =
+    ["three_ds", "3ds", "authentication", "authorization", "authorisation"];
+const STOP_WORDS: [&str; 4] = ["failed", "abandoned", "declined", "refused"];
+/// Maximum fields with an index and a blocklist.
+const PARTIES_MAX: usize = 8;
+
 /// Returns the files by their paths.
-pub(super) fn write(name: &str, design: &Design, metrics: &Metrics) -> BTreeMap<String, Vec<u8>> {
+pub(super) fn write(found: &Found) -> BTreeMap<String, Vec<u8>> {
+    let Found { description, design, metrics, .. } = found;
+    let name = &description.flow;
     let files = [
-        (format!("flows/{name}.yaml"), "flow", flow(name, design)),
+        (format!("flows/{name}.yaml"), "flow", [flow_head(found), flow_values(design)].concat()),
         ("labels/fraud.yaml".to_owned(), "label", label(design, metrics)),
-        (format!("rules/{name}.yaml"), "rule_set", rules(name, design)),
+        (
+            format!("rules/{name}.yaml"),
+            "rule_set",
+            [rules(name, design), block_rules(design)].concat(),
+        ),
+        (format!("queues/{name}.yaml"), "queue", queue(name, design)),
     ];
     let with_schema = |(path, schema, lines): (String, &str, Vec<String>)| {
         let text = verdict_config::catalogue::schema_line(schema) + &lines.join("\n") + "\n";
         (path, text.into_bytes())
     };
-    files.into_iter().map(with_schema).collect()
+    let list = |at: usize| {
+        (format!("lists/{}.csv", blocklist(design, at)), b"value,expires,comment\n".to_vec())
+    };
+    files.into_iter().map(with_schema).chain(parties(design).into_iter().map(list)).collect()
+}
+
+/// Returns the fields by which analysts search and block, the unit first.
+fn parties(design: &Design) -> Vec<usize> {
+    let mut others = fields(design);
+    others.retain(|at| Some(*at) != design.unit && design.fields[*at].is_party());
+    others.sort_by_key(|at| !design.fields[*at].is_contact());
+    design.unit.into_iter().chain(others).take(PARTIES_MAX).collect()
+}
+
+/// Each field has its own list, because customer 17 is not terminal 17.
+fn blocklist(design: &Design, field: usize) -> String {
+    let name = |at: usize| format!("blocked_{:.48}", design.fields[at].name.to_lowercase());
+    let is_taken = (0..field).any(|other| name(other) == name(field));
+    if is_taken { format!("{}_{field}", name(field)) } else { name(field) }
+}
+
+fn queue(name: &str, design: &Design) -> Vec<String> {
+    let head = format!("queue: {}\noutcomes: [review] # these open a case\ndue: 1d", scalar(name));
+    let lists = design
+        .unit
+        .map(|unit| format!("lists: [{}] # a reviewer may add the unit", blocklist(design, unit)));
+    std::iter::once(head).chain(lists).collect()
+}
+
+fn block_rules(design: &Design) -> Vec<String> {
+    let rule = |at: usize| {
+        let list = blocklist(design, at);
+        let field = &design.fields[at].name;
+        format!(
+            "  - id: {list}\n    when: listed(\"{list}\", {field})\n    then: {{ outcome: block, reason: {} }}\n    \
+             tests:\n      - {{ given: {{ {}: not-listed }}, expect: {{ hit: false }} }}",
+            list.to_uppercase(),
+            scalar(field)
+        )
+    };
+    parties(design).into_iter().map(rule).collect()
 }
 
 fn field(design: &Design, at: usize) -> String {
@@ -40,25 +96,89 @@ fn field(design: &Design, at: usize) -> String {
     if is_readable && is_input(design, at) == is_key(design, at) {
         keys["learn"] = is_input(design, at).into();
     }
-    if let Some(column) = field.column() {
-        keys["description"] = column.into();
+
+    let is_party = parties(design).contains(&at);
+    let is_text_key = field.field_type == FieldType::Symbol && (is_party || is_key(design, at));
+    let optional = [
+        ("sensitive", json!(field.is_personal.then_some(true))),
+        ("indexed", json!(is_party.then_some(true))),
+        ("empty", json!(is_text_key.then_some("absent"))),
+        ("absent", json!(Some(field.absent_texts()).filter(|texts| !texts.is_empty()))),
+        ("max_chars", json!(field.max_chars())),
+        ("spelling", json!(field.spelling(is_key(design, at)))),
+        ("column", json!(field.column())),
+        ("description", json!(field.column())),
+    ];
+    for (key, value) in optional.into_iter().filter(|(_, value)| !value.is_null()) {
+        keys[key] = value;
     }
+
     let remark =
         if field.unit == Some(NumberUnit::Percent) { " # send 0.125 or \"12.5%\"" } else { "" };
     format!("  {}: {}{remark}", scalar(&field.name), inline(&keys))
 }
 
-fn flow(name: &str, design: &Design) -> Vec<String> {
-    let name = scalar(name);
+fn flow_head(found: &Found) -> Vec<String> {
+    let Found { description, design, columns, .. } = found;
+    let name = scalar(&description.flow);
     let mut lines = vec![format!("flow: {name}")];
+    lines.extend(description.mode.map(|mode| {
+        format!("mode: {} # shadow approves everything, and live enforces", inline(&json!(mode)))
+    }));
+
     let unit = design.unit.map(|unit| scalar(&design.fields[unit].name));
     lines.extend(unit.map(|unit| format!("unit: {unit} # whom a decision is about")));
-    lines.push(format!("label: fraud\nrules: [{name}]\n"));
-    lines.push(
-        "# What a request has. `sensitive: true` encrypts a field in the records.\n\
+    lines.push(format!("label: fraud\nrules: [{name}]\nreview: {{ queue: {name} }}"));
+    lines.push(format!("record: {}", inline(&record(found))));
+
+    let kept = fields(design);
+    let learnt =
+        kept.iter().copied().filter(|at| design.fields[*at].is_personal && design.is_learnt(*at));
+    let learnt = design.names(&learnt.collect::<Vec<_>>());
+    if !learnt.is_empty() {
+        lines.push(format!(
+            "training: {} # inputs of the model read these",
+            inline(&json!({ "sensitive": learnt }))
+        ));
+    }
+
+    let read: Vec<&str> = kept
+        .iter()
+        .map(|at| &design.fields[*at])
+        .map(|field| field.column().unwrap_or(&field.name))
+        .collect();
+    let ignored: Vec<&String> =
+        columns.iter().filter(|name| !read.contains(&name.as_str())).collect();
+    if !columns.is_empty() {
+        lines.push(format!(
+"\n# A request may be a row of the file as it is. The flow drops these columns.\nraw_rows: {}",
+inline(&json!({ "ignore": ignored }))
+));
+    }
+    lines
+}
+
+fn record(Found { description, design, .. }: &Found) -> Json {
+    let open_name = |field: usize| {
+        Some(&design.fields[field]).filter(|field| !field.is_personal).map(|field| &field.name)
+    };
+    let mut record = json!({ "keep_days": keep_days_for_label(design.mature_after) });
+
+    if let Some(amount) = design.money.and_then(open_name) {
+        record["amount"] = json!(amount);
+    }
+    if let Some(currency) = design.currency.map_or(description.currency.as_ref(), open_name) {
+        record["currency"] = json!(currency);
+    }
+    record
+}
+
+fn flow_values(design: &Design) -> Vec<String> {
+    let mut lines = vec![
+        "\n# What a request has. `sensitive: true` encrypts a field in the records.\n\
          # A model reads all but keys and times, unless `learn` says otherwise.\nfields:"
             .to_owned(),
-    );
+    ];
     lines.extend(fields(design).into_iter().map(|at| field(design, at)));
     let groups = windows_by_key(design);
     if !groups.is_empty() {
@@ -97,6 +217,7 @@ fn flow(name: &str, design: &Design) -> Vec<String> {
                 scalar(&feature.name),
                 feature.description
             ));
+            lines.extend(feature.is_domain().then(|| "    sensitive: false".to_owned()));
         }
     }
     lines.push(
@@ -106,11 +227,28 @@ fn flow(name: &str, design: &Design) -> Vec<String> {
     lines
 }
 
+/// Returns the outcomes that say that a payment failed. An application can always report `three_ds`.
+pub(super) fn stops(metrics: &Metrics) -> Json {
+    let stop = |metric: &str| {
+        let seen = metrics.get(metric).into_iter().flatten().map(String::as_str);
+        let failures =
+            seen.filter(|value| STOP_WORDS.iter().any(|word| word.eq_ignore_ascii_case(value)));
+        json!({ "outcome": metric, "values": failures.chain([STOP_WORDS[0]]).collect::<BTreeSet<_>>() })
+    };
+    STOP_METRICS
+        .into_iter()
+        .filter(|metric| *metric == STOP_METRICS[0] || metrics.contains_key(*metric))
+        .map(stop)
+        .collect()
+}
+
 /// Returns the entries of the label.
 pub(super) fn meanings(metrics: &Metrics) -> Vec<Json> {
     let is_good = |text: &str| GOOD_WORDS.split(' ').any(|word| word.eq_ignore_ascii_case(text));
     let (mut positive, mut negative) = (Vec::new(), Vec::new());
-    for (metric, values) in metrics {
+    for (metric, values) in
+        metrics.iter().filter(|(metric, _)| !STOP_METRICS.contains(&metric.as_str()))
+    {
         let metric = if metric.is_empty() { "chargeback" } else { metric };
         if is_good(metric) {
             negative.push(json!({ "outcome": metric, "means": "negative" }));
@@ -149,7 +287,11 @@ fn label(design: &Design, metrics: &Metrics) -> Vec<String> {
         design.mature_after
     );
     let rules = meanings(metrics).into_iter().map(|rule| format!("  - {}", inline(&rule)));
-    std::iter::once(head).chain(rules).collect()
+    let stops = format!(
+        "# These say that a payment failed after its decision.\nstops: {}",
+        inline(&stops(metrics))
+    );
+    std::iter::once(head).chain(rules).chain([stops]).collect()
 }
 
 fn rules(name: &str, design: &Design) -> Vec<String> {

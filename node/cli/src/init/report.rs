@@ -10,13 +10,21 @@ use crate::output::Output;
 /// Returns the fields that the flow has. Reports sum its first money, so no other precedes the main one.
 pub(super) fn fields(design: &Design) -> Vec<usize> {
     let is_kept = |at: &usize| {
-        !design.fields[*at].is_identity || design.kept().any(|it| it.fields.contains(at))
+        let field = &design.fields[*at];
+        !field.is_identity
+            || field.is_contact()
+            || design.currency == Some(*at)
+            || design.kept().any(|it| it.fields.contains(at))
     };
     let mut kept: Vec<usize> = (0..design.fields.len()).filter(is_kept).collect();
     kept.sort_by_key(|at| {
         design.fields[*at].unit == Some(NumberUnit::Money) && Some(*at) < design.money
     });
     kept
+}
+
+pub(super) fn texts(list: &Json) -> Vec<&str> {
+    list.as_array().into_iter().flatten().filter_map(Json::as_str).collect()
 }
 
 pub(super) fn is_input(design: &Design, field: usize) -> bool {
@@ -76,8 +84,22 @@ fn reasons(design: &Design) -> Vec<(&Candidate, String)> {
 }
 
 pub(super) fn warn(design: &Design, output: &Output) {
+    let mut by_cause: IndexMap<&str, Vec<String>> = IndexMap::new();
     for (column, cause) in left_out(design) {
-        output.warn(format!("The column {column:?} is left out: {cause}."));
+        by_cause.entry(cause).or_default().push(format!("{column:?}"));
+    }
+    for (cause, columns) in by_cause {
+        let subject = if columns.len() == 1 { "The column" } else { "Each of the columns" };
+        output.warn(format!("{subject} {} is left out: {cause}.", columns.join(", ")));
+    }
+
+    for field in fields(design).into_iter().map(|at| &design.fields[at]) {
+        if let Some(text) = field.absent_texts().first() {
+            output.warn(format!(
+                "In `{}`, texts such as {text:?} count as no value: its `absent` lists them.",
+                field.name
+            ));
+        }
     }
     design.warnings.iter().for_each(|warning| output.warn(warning));
 }
@@ -108,6 +130,15 @@ pub(super) fn to_json(design: &Design) -> Json {
     })
 }
 
+fn name_in_rules(candidate: &Candidate) -> String {
+    let prefix = match candidate.formula {
+        Formula::Field(_) => "",
+        Formula::Window(_) => "windows.",
+        Formula::Feature(_) => "features.",
+    };
+    format!("{prefix}{}", candidate.name)
+}
+
 pub(super) fn print(design: &Design, output: &Output) {
     let row = |at: usize| {
         let field = &design.fields[at];
@@ -115,6 +146,8 @@ pub(super) fn print(design: &Design, output: &Output) {
             (design.unit == Some(at), "unit"),
             (design.unit != Some(at) && is_key(design, at), "key of windows"),
             (design.money == Some(at), "money"),
+            (design.currency == Some(at), "currency"),
+            (field.is_personal, "sensitive"),
             (field.unit == Some(NumberUnit::Percent), "percent as a fraction"),
             (field.unit == Some(NumberUnit::Seconds), "seconds"),
             (is_input(design, at), "input of the model"),
@@ -137,7 +170,7 @@ pub(super) fn print(design: &Design, output: &Output) {
     });
     output.table(
         &["name", "why"],
-        reasons(design).into_iter().map(|(it, why)| vec![it.name.clone(), why]).collect(),
+        reasons(design).into_iter().map(|(it, why)| vec![name_in_rules(it), why]).collect(),
     );
     let row = |(key, windows, bytes): (String, usize, u64)| {
         vec![key, windows.to_string(), format!("about {bytes}")]

@@ -5,6 +5,7 @@ use std::io::{BufWriter, Write};
 
 use serde_json::{Map, Value as Json};
 use verdict_decisions::decision::REDACTED;
+use verdict_history_files::{RECORD_MEMBER, attachment_of};
 use verdict_tables::{ReadOptions, TableReader};
 
 use super::Purpose;
@@ -55,7 +56,11 @@ pub(super) fn flatten(
             Vec::from_iter(redacted).join(", ")
         ));
     }
-    Ok(TableReader::open(file, export.name(), &ReadOptions::default(), &mut |_, _| {})?)
+
+    let mut table =
+        TableReader::open(file, export.name(), &ReadOptions::default(), &mut |_, _| {})?;
+    table.detach(RECORD_MEMBER);
+    Ok(table)
 }
 
 /// Returns the fields, the ids, the time and the outcome of a record, unless it is a test.
@@ -67,6 +72,7 @@ fn request_of(record: &Map<String, Json>) -> Option<Map<String, Json>> {
             row.entry(name).or_insert_with(|| decision[name].clone());
         }
     }
+    row.insert(RECORD_MEMBER.to_owned(), attachment_of(record));
     Some(row)
 }
 

@@ -43,10 +43,10 @@ Then open ./model/card.html, measure with `verdict eval`, and serve with `verdic
 /// Arguments of `train`.
 #[derive(Debug, Args)]
 pub struct TrainArgs {
-    /// Table with a row for each example.
+    /// Table with a row for each example; default: as in the catalogue's history.yaml.
     #[arg(long, value_name = "FILE", help_heading = "Data and network")]
-    #[arg(required_unless_present = "from_titles")]
-    data: Option<PathBuf>,
+    #[arg(required_unless_present_any = ["from_titles", "catalogue"])]
+    pub(super) data: Option<PathBuf>,
     /// Table of codes with their titles or phrases, in place of examples. One row for each code is enough.
     #[arg(long, value_name = "FILE", requires = "encoder", help_heading = "Data and network")]
     #[arg(conflicts_with_all = [
@@ -58,8 +58,8 @@ pub struct TrainArgs {
     pub(super) from_titles: Option<PathBuf>,
     #[command(flatten)]
     pub(super) table: crate::tables::TableArgs,
-    /// Column with the label. Only --outcomes, --from-titles and --network forest need none.
-    #[arg(long, value_name = "COLUMN", required_unless_present_any = ["network", "outcomes", "from_titles"])]
+    /// Column with the label. Only a history, --from-titles and --network forest need none.
+    #[arg(long, value_name = "COLUMN", required_unless_present_any = ["network", "outcomes", "from_titles", "catalogue"])]
     #[arg(help_heading = "Data and network")]
     pub(super) label: Option<String>,
     /// Column with free text; can be repeated.
@@ -160,14 +160,20 @@ pub struct TrainArgs {
 }
 
 impl TrainArgs {
-    /// Returns the table of examples or titles. The parser requires one of them.
+    /// Returns the table of examples or titles. Only a history may have neither.
     pub(super) fn file(&self) -> &Path {
         self.data.as_deref().or(self.from_titles.as_deref()).unwrap_or(Path::new(""))
     }
 
     /// Returns whether the command computes windows and features.
     pub(super) const fn is_history(&self) -> bool {
-        self.history || self.past.outcomes.is_some()
+        // The catalogue's history.yaml, or an export, then has what the options lack.
+        let lacks_label =
+            self.label.is_none() && !matches!(self.network, Some(Network::IsolationForest));
+        let is_implied = self.catalogue.is_some()
+            && self.from_titles.is_none()
+            && (lacks_label || self.data.is_none());
+        self.history || self.past.outcomes.is_some() || is_implied
     }
 
     pub(super) fn model_name(&self) -> String {

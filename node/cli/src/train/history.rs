@@ -10,6 +10,7 @@ use verdict_decisions::CompiledFlow;
 use verdict_decisions::flow::{ColumnSource, FlowColumn};
 use verdict_engines::{Dataset, DatasetOptions, FeatureSelection};
 use verdict_history_files::{FeatureRows, History, Leak, Problems, TrainingCounts, TrainingRows};
+use verdict_training::Network;
 
 use super::serve::{ServingFlow, kind_of};
 use super::{Meter, TrainArgs, selection};
@@ -48,6 +49,7 @@ pub(super) struct TrainingHistory {
 
 /// What the training did with the rows of a history.
 pub(super) struct HistoryReport {
+    pub file: String,
     counts: TrainingCounts,
     warm_from: Option<TimestampMs>,
     labels_as_of: TimestampMs,
@@ -69,19 +71,29 @@ impl TrainingHistory {
     ) -> Result<Self, Failure> {
         let folder = serving.compile(&arguments.model_name())?;
         let files = HistoryFileArgs {
-            data: Some(arguments.file().to_owned()),
+            data: arguments.data.clone(),
             time: arguments.time.clone(),
             label: arguments.label.clone(),
             step: None,
             more: arguments.past.clone(),
             table: arguments.table.clone(),
+            saved: Box::default(),
         };
-        let (table, definition) = (files.open_table(output)?, folder.flow.definition());
+        let files = files.described(arguments.catalogue.as_deref(), folder.flow.name(), output)?;
+        let definition = folder.flow.definition();
+        let mut table = files.open_table(output)?;
+        table.name_columns(&definition.fields);
+
         let options = files.options(&table, |name| definition.fields.contains_key(name))?;
         let later: Vec<String> =
             [options.label, options.label_time, options.outcome].into_iter().flatten().collect();
         let is_nested = table.header().find_column("input").is_some();
-        let mut defaults = default_columns(&folder.flow);
+        let is_listed = |name: &&str| {
+            files.saved.later.iter().flatten().any(|column| table.column_of(name) == Some(column))
+        };
+        let listed: Vec<&str> =
+            definition.fields.keys().map(String::as_str).filter(is_listed).collect();
+        let mut defaults = default_columns(&folder.flow, &listed);
         defaults.retain(|name| {
             let is_given = is_nested || table.column_of(name).is_some();
             let column = &table.column_of(name).unwrap_or(name).to_owned();
@@ -97,6 +109,11 @@ impl TrainingHistory {
             folder.label.as_ref(),
             output,
         )?;
+        if !history.knowledge().labels && arguments.network != Some(Network::IsolationForest) {
+            return Err(Failure::new(
+                "the history has no labels: add --outcomes FILE or --label COLUMN",
+            ));
+        }
         Ok(Self { folder, history, defaults, later })
     }
 
@@ -148,6 +165,7 @@ impl TrainingHistory {
         set.drop_harmful_cold_rows(&columns.iter().map(|(_, kind)| *kind).collect::<Vec<_>>());
         let is_open = |name: &&str| folder.flow.column(name).is_some_and(|it| !it.is_sensitive);
         let report = HistoryReport {
+            file: rows.history.table().name().to_owned(),
             amounts: set.amounts,
             negative_weight: set.negative_weight,
             units: set.units,
@@ -213,8 +231,8 @@ fn drop_leaks(
 }
 
 /// Returns the columns that a model can read, without ids, which it would memorise, and without
-/// sensitive values that the flow keeps out of training.
-pub(super) fn default_columns(flow: &CompiledFlow) -> Vec<String> {
+/// sensitive values that the flow keeps out of training. `later` are fields that no request has.
+pub(super) fn default_columns(flow: &CompiledFlow, later: &[&str]) -> Vec<String> {
     let definition = flow.definition();
     let allowed: Vec<&String> = definition.training.iter().flat_map(|it| &it.sensitive).collect();
     let is_hidden = |slot: u32| {
@@ -244,7 +262,14 @@ pub(super) fn default_columns(flow: &CompiledFlow) -> Vec<String> {
                 );
             }
         }
-        kind_of(column.field_type).is_some() && !slots.into_iter().any(is_hidden)
+
+        let keys = windows.iter().filter_map(|at| flow.windows().get(*at));
+        let is_read = |slot: u32| {
+            slots.contains(&slot) || keys.clone().any(|read| read.key_fields().contains(&slot))
+        };
+        let is_later = later.iter().filter_map(|name| flow.schema().slot(name)).any(is_read);
+        let is_secret = column.is_sensitive && slots.iter().copied().any(is_hidden);
+        kind_of(column.field_type).is_some() && !is_later && !is_secret
     };
     flow.columns().iter().filter(is_input).map(|column| column.name.to_string()).collect()
 }
@@ -347,6 +372,7 @@ impl HistoryReport {
             used,
             positives,
             used_cold,
+            used_young,
             not_sampled,
         } = self.counts;
         let head = [
@@ -362,6 +388,12 @@ impl HistoryReport {
         let counts = [rows, invalid, replaced, not_warm, immature, unlabelled, used, positives];
         output.print(format!("History, with the labels as of {}:", self.labels_as_of));
         output.table(&head, vec![counts.map(|count| count.to_string()).into()]);
+        if used_young > 0 {
+            output.print(format!(
+"{used_young} of the used rows are not mature. Each negative among them was drawn with the \
+                 share of the labels that have arrived at its age."
+));
+        }
         if not_sampled > 0 {
             output.print(format!("The sample for --rows-max leaves out {not_sampled} negatives."));
         }

@@ -103,7 +103,7 @@ fn narrow(columns: &mut Vec<String>, flow: &CompiledFlow, output: &Output) {
         ));
         *columns = fields;
     } else {
-        let defaults = default_columns(flow);
+        let defaults = default_columns(flow, &[]);
         columns.retain(|name| defaults.contains(name));
     }
 }

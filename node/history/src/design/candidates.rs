@@ -4,6 +4,7 @@ use serde_json::{Value as Json, json};
 use verdict_config::time::DurationMs;
 
 use super::Design;
+use super::texts::TextFeature;
 
 /// Bytes of a series without buckets, of a bucket of a count, and of any other bucket.
 const SERIES_BYTES: f64 = 200.0;
@@ -77,6 +78,15 @@ pub struct Candidate {
     /// The share by which the later loss rises without it.
     pub gain: Option<f64>,
     pub(super) prior: Prior,
+    pub(super) of_texts: Option<TextFeature>,
+}
+
+impl Candidate {
+    /// Returns whether it is the domain of an e-mail address, which identifies nobody.
+    #[must_use]
+    pub const fn is_domain(&self) -> bool {
+        matches!(self.of_texts, Some(TextFeature::Domain(_)))
+    }
 }
 
 impl Design {
@@ -84,6 +94,17 @@ impl Design {
     #[must_use]
     pub fn names(&self, fields: &[usize]) -> Vec<&str> {
         fields.iter().map(|field| self.fields[*field].name.as_str()).collect()
+    }
+
+    /// Returns whether the value of a field reaches the model, also through a window or a feature.
+    #[must_use]
+    pub fn is_learnt(&self, field: usize) -> bool {
+        self.kept().any(|kept| match &kept.formula {
+            Formula::Window(window) => window.value == Some(field),
+            Formula::Field(_) | Formula::Feature(_) => {
+                kept.fields.contains(&field) && !kept.is_domain()
+            }
+        })
     }
 
     /// Returns a window as a flow has it.
@@ -163,6 +184,7 @@ impl Design {
             is_input: false,
             gain: None,
             prior,
+            of_texts: None,
         });
         position
     }

@@ -21,6 +21,13 @@ const ROUNDS: [(f64, usize); 3] = [(0.0, 100), (0.75, 60), (1.5, WINDOWS_MAX)];
 const SHARE_MIN: f64 = 0.002;
 /// With fewer later positives, a usual candidate stays unless it does harm.
 const STRONG_EVIDENCE: usize = 300;
+/// Trees that save less of the loss have a weak signal. Most of the loss is then noise, so that a useful
+/// candidate saves only a small share of it.
+const WEAK_SKILL: f64 = 0.2;
+/// The factor of the shares that candidates must save in that case.
+const WEAK_SCALE: f64 = 0.1;
+/// The gain from which the user is asked whether a request has a column.
+const DOMINANT_SHARE: f64 = 0.25;
 /// The gain from which a candidate clearly matters.
 const STRONG_SHARE: f64 = 0.05;
 /// The gain from which a feature of the request alone may leak the label.
@@ -103,18 +110,27 @@ impl Design {
         };
         let is_thin = self.judged_on < Some(STRONG_EVIDENCE);
         let mut chosen = self.with_prior(|prior| prior <= Prior::Possible);
+        let mut is_weak = None;
+        let scale = |is_weak: bool| if is_weak { WEAK_SCALE } else { 1.0 };
         for (done, (certainty_min, windows_max)) in (60..).step_by(8).zip(ROUNDS) {
             progress(done, 100);
-            let mut ranked: Vec<(usize, Gain)> =
-                chosen.iter().copied().zip(judge(&chosen).1).collect();
+            let (losses, gains) = judge(&chosen);
+            let is_weak = *is_weak.get_or_insert(!is_thin && trial.skill(&losses) < WEAK_SKILL);
+            let mut ranked: Vec<(usize, Gain)> = chosen.iter().copied().zip(gains).collect();
             ranked.retain(|(at, gain)| match self.candidates[*at].prior {
                 Prior::Free => gain.certainty > -3.0 || gain.share > -0.01,
-                Prior::Usual if is_thin => gain.certainty > -2.0,
-                _ => gain.certainty > certainty_min && gain.share > SHARE_MIN * certainty_min,
+                Prior::Usual if is_thin || (is_weak && self.is_past_of_unit(*at)) => {
+                    gain.certainty > -2.0
+                }
+                _ => {
+                    gain.certainty > certainty_min
+                        && gain.share > SHARE_MIN * scale(is_weak) * certainty_min
+                }
             });
             ranked.sort_by(|one, other| other.1.share.total_cmp(&one.1.share));
             chosen = self.keep(ranked.iter().map(|(at, _)| *at).collect(), windows_max);
         }
+        let is_weak = is_weak == Some(true);
         let (mut losses, mut gains) = judge(&chosen);
         let mut doubtful = self.with_prior(|prior| prior == Prior::Doubtful);
         doubtful.sort_by_key(|at| {
@@ -128,11 +144,15 @@ impl Design {
             let wider = [&chosen[..], &[at]].concat();
             let (new_losses, new_gains) = judge(&wider);
             // Other trees alone change the loss a little, so the column itself must matter too.
-            let is_clear =
-                |gain: Gain| gain.certainty > self.certainty_needed(at) && gain.share > 0.01;
-            if chosen.is_empty()
-                || (is_clear(Gain::of(&new_losses, &losses)) && is_clear(new_gains[chosen.len()]))
-            {
+            let needed = self.certainty_needed(at);
+            let is_clear = |gain: Gain| gain.certainty > needed && gain.share > 0.01;
+            let of_trees = Gain::of(&new_losses, &losses);
+            let of_column = new_gains[chosen.len()];
+
+            // The sample has few rows for each value of a category, and the final trees have many more.
+            let is_promising =
+                is_weak && needed < 1.0 && of_column.certainty > needed && of_trees.share > -0.01;
+            if chosen.is_empty() || is_promising || (is_clear(of_trees) && is_clear(of_column)) {
                 (chosen, losses, gains) = (wider, new_losses, new_gains);
             }
         }
@@ -142,6 +162,31 @@ impl Design {
             .for_each(|(at, gain)| self.candidates[*at].gain = Some(gain.share));
         chosen.extend(self.unjudged_frauds());
         self.keep(chosen, WINDOWS_MAX);
+        self.warn_of_strong_inputs();
+        Ok(())
+    }
+
+    /// Returns whether a candidate reads the unit's earlier decisions or labels. These grow with the history,
+    /// so the earlier half understates them.
+    fn is_past_of_unit(&self, at: usize) -> bool {
+        self.candidates[at].windows.iter().any(|window| {
+matches!(&self.candidates[*window].formula, Formula::Window(window) if window.key == self.unit.as_slice() && window.value.is_none())
+})
+    }
+
+    fn warn_of_strong_inputs(&mut self) {
+        let dominant = self.kept().filter(|kept| {
+            matches!(kept.formula, Formula::Field(field) if Some(field) != self.money)
+                && kept.gain > Some(DOMINANT_SHARE)
+        });
+        let names = dominant.map(|kept| kept.name.as_str()).collect::<Vec<_>>().join(", ");
+        if !names.is_empty() {
+            self.warnings.push(format!(
+"The model relies on {names}. If such a column is filled in or changed after the decision, \
+                 list it under `later` in history.yaml."
+));
+        }
+
         for candidate in &self.candidates {
             let is_plain =
                 matches!(candidate.formula, Formula::Feature(_)) && candidate.windows.is_empty();
@@ -149,6 +194,5 @@ impl Design {
                 self.warnings.push(Leak::doubt(&candidate.name));
             }
         }
-        Ok(())
     }
 }

@@ -1,10 +1,12 @@
 //! The fields of a new flow: which columns it has, their types, and what each is good for.
 
-use verdict_config::cell::NumberUnit;
+use verdict_config::cell::{FieldSpelling, NumberUnit};
+use verdict_config::schema::CHARS_MAX;
 use verdict_config::{Code, Fault, FieldType};
 
 use super::Design;
 use super::signs::{CATEGORY_WORDS, CODE_WORDS, KEY_WORDS, NAMED_RANK_MAX, TIME_WORDS};
+use crate::description::Description;
 use crate::leaks::{Leak, find_leak};
 use crate::survey::{ColumnSurvey, TEXTS_FROM};
 use crate::trial::{Trial, count_values};
@@ -14,6 +16,10 @@ pub const FEW_VALUES: usize = 50;
 /// Names of columns that have the label.
 const LABEL_NAMES: &str =
     "label fraud isfraud txfraud fraudulent chargeback ischargeback target class";
+/// Last words of texts that repeat, and are about no one.
+const REMARK_WORDS: &str = "description descriptor message title name subject";
+/// With more digits after the point, a number may not fit a decimal.
+const DECIMALS_MAX: usize = 18;
 /// The times that a number since 1970 can mean: 1973 to 2049.
 const EPOCHS_MS: std::ops::Range<f64> = 1e11..2.5e12;
 
@@ -30,6 +36,8 @@ pub struct FieldDesign {
     pub distinct: usize,
     /// Whether it only repeats who the unit is. It stays only if it clearly helps.
     pub is_identity: bool,
+    /// Whether it has personal data, which records must encrypt.
+    pub is_personal: bool,
     /// The number of rows with a value.
     pub(super) rows: usize,
     pub(super) cells: ColumnSurvey,
@@ -38,8 +46,16 @@ pub struct FieldDesign {
 impl FieldDesign {
     fn new(cells: ColumnSurvey) -> Self {
         let (name, field_type) = (cells.field.clone(), cells.written_type());
-        let mut field =
-            Self { name, field_type, unit: None, distinct: 0, is_identity: false, rows: 0, cells };
+        let mut field = Self {
+            name,
+            field_type,
+            unit: None,
+            distinct: 0,
+            is_identity: false,
+            is_personal: false,
+            rows: 0,
+            cells,
+        };
         field.rows = field.given().count();
         field.distinct = count_values(field.given()).len();
         field
@@ -60,6 +76,34 @@ impl FieldDesign {
     #[must_use]
     pub fn column(&self) -> Option<&str> {
         Some(self.cells.column.as_str()).filter(|column| !column.is_empty() && *column != self.name)
+    }
+
+    /// Returns whether an option or the description names the field or its column.
+    pub(super) fn is_called(&self, name: Option<&String>) -> bool {
+        name.is_some_and(|name| *name == self.cells.column || *name == self.name)
+    }
+
+    /// Returns the texts that the column has in place of a number or a time.
+    #[must_use]
+    pub fn absent_texts(&self) -> Vec<&str> {
+        let has_strays = self.field_type.is_number() || self.field_type == FieldType::Time;
+        self.cells.strays().iter().filter(|_| has_strays).map(String::as_str).collect()
+    }
+
+    /// Returns what a node must know to read the column's cells.
+    #[must_use]
+    pub fn spelling(&self, is_key: bool) -> Option<FieldSpelling> {
+        FieldSpelling::of_column(
+            self.field_type,
+            &self.cells.spelling,
+            is_key.then_some(&self.cells.evidence),
+        )
+    }
+
+    /// Returns a limit for texts that are longer than a field takes by default.
+    #[must_use]
+    pub fn max_chars(&self) -> Option<usize> {
+        (self.is_text() && self.cells.longest > CHARS_MAX as usize).then_some(self.cells.longest)
     }
 
     pub(super) const fn is_text(&self) -> bool {
@@ -118,14 +162,20 @@ impl FieldDesign {
         };
         if self.field_type.is_number() && is_time() {
             self.field_type = FieldType::Time;
-            self.cells.values.iter_mut().for_each(|value| *value = time(*value));
+            for value in self.cells.values.iter_mut().filter(|value| !value.is_nan()) {
+                let number = std::mem::replace(value, time(*value));
+                // Programs write 0 or -1 for "never".
+                if value.is_nan() && [0.0, -1.0].contains(&number) {
+                    self.cells.no_numbers.insert(number.to_string());
+                }
+            }
         }
     }
 }
 
 impl Design {
     /// Describes why a column is no field.
-    fn misfit(&mut self, field: &FieldDesign) -> Option<&'static str> {
+    fn misfit(&mut self, field: &FieldDesign, guesses_later: bool) -> Option<&'static str> {
         let letters = field.cells.column.to_lowercase().replace(['_', ' '], "");
         let has_labels = self.labelled().next().is_some();
         let rows = self.labelled().map(|(row, label)| (field.cells.values[row], label));
@@ -136,7 +186,10 @@ impl Design {
             && (!has_labels || letters.contains("fraud") || letters.contains("chargeback"))
         {
             Some("it looks like the label, which no request has. --label names that")
-        } else if let Some(Leak::Certain(cause)) = leak {
+        } else if let Some(Leak::Certain(cause)) = leak
+            && guesses_later
+        {
+            self.later.push(field.cells.column.clone());
             Some(cause)
         } else if field.field_type == FieldType::Int && field.is_row_number() {
             Some("it numbers the rows")
@@ -145,6 +198,7 @@ impl Design {
         } else if field.field_type == FieldType::Symbol
             && field.rows > FEW_VALUES
             && !field.repeats()
+            && !field.is_contact()
         {
             Some("it has another value in each row, as an id has")
         } else {
@@ -169,21 +223,42 @@ impl Design {
     pub(super) fn find_fields(
         &mut self,
         columns: Vec<ColumnSurvey>,
-        unit: Option<&str>,
+        description: &Description,
         trial: &Trial,
     ) -> Result<(), Fault> {
         let names: Vec<String> = columns.iter().map(|it| it.column.clone()).collect();
+        let unit = description.unit.as_ref();
+        let is_statement = super::later::is_statement(&names, description);
+
         for mut field in columns.into_iter().map(FieldDesign::new) {
-            if self.unit.is_none()
-                && unit.is_some_and(|unit| unit == field.cells.column || unit == field.name)
-            {
+            let listed =
+                description.personal.as_ref().map(|columns| columns.contains(&field.cells.column));
+            field.is_personal = listed.unwrap_or_else(|| field.looks_personal());
+
+            let is_listed_later =
+                description.later.iter().flatten().any(|name| *name == field.cells.column);
+            if self.unit.is_none() && field.is_called(unit) && !is_listed_later {
                 field.field_type = FieldType::Symbol;
                 self.unit = Some(self.fields.len());
                 self.fields.push(field);
                 continue;
             }
+            if field.is_called(description.money.as_ref())
+                && field.field_type.is_number()
+                && !is_listed_later
+            {
+                self.money = Some(self.fields.len());
+                self.fields.push(field);
+                continue;
+            }
+
             field.find_type();
-            match self.misfit(&field) {
+            let later = match description.later {
+                Some(_) => is_listed_later.then_some("history.yaml lists it under `later`"),
+                None => self.guess_later(&field, is_statement),
+            };
+            self.later.extend(later.map(|_| field.cells.column.clone()));
+            match later.or_else(|| self.misfit(&field, description.later.is_none())) {
                 Some(cause) => self.left_out.push((field.cells.column, cause)),
                 None => self.fields.push(field),
             }
@@ -198,16 +273,24 @@ impl Design {
                 format!("no column of the file can be a field{}", causes.collect::<String>());
             return Err(Fault::new(Code::InvalidValue, "", message));
         }
+        self.check_given_money(description)?;
         self.find_roles(trial);
-        Ok(())
+        self.find_currency(description)
     }
 
     fn find_roles(&mut self, trial: &Trial) {
         let find_unit = |fields: &[FieldDesign]| {
-            fields.iter().position(|it| it.is_key() && !it.ends_with(CATEGORY_WORDS))
+            let may_be_unit =
+                |field: &FieldDesign| field.is_key() && !field.ends_with(CATEGORY_WORDS);
+            let likely = fields
+                .iter()
+                .position(|field| may_be_unit(field) && !field.ends_with(REMARK_WORDS));
+            likely.or_else(|| fields.iter().position(may_be_unit))
         };
         self.unit = self.unit.or_else(|| find_unit(&self.fields));
-        for position in (0..self.fields.len()).filter(|it| Some(*it) != self.unit) {
+        for position in
+            (0..self.fields.len()).filter(|it| Some(*it) != self.unit && Some(*it) != self.money)
+        {
             let (field, unit) = (&self.fields[position], self.unit.map(|unit| &self.fields[unit]));
             let is_identity = unit.is_some_and(|unit| field.names_unit(unit));
             let is_named_money = field.money_rank().is_some_and(|rank| rank <= NAMED_RANK_MAX);
@@ -223,14 +306,13 @@ impl Design {
             self.fields[position].is_identity = is_identity;
         }
         self.unit = self.unit.or_else(|| find_unit(&self.fields));
-        let own = self.fields.iter().enumerate().filter(|(_, field)| !field.is_identity);
-        self.money =
-            own.filter_map(|(at, field)| Some((field.money_rank()?, at))).min().map(|it| it.1);
+        self.money = self.money.or_else(|| self.guess_money());
         for (position, field) in
             self.fields.iter_mut().enumerate().filter(|it| it.1.field_type.is_number())
         {
             let is_main = Some(position) == self.money;
             if !field.cells.has_exponent
+                && field.cells.decimals <= DECIMALS_MAX
                 && (is_main || field.money_rank().is_some_and(|rank| rank <= NAMED_RANK_MAX))
             {
                 field.field_type = FieldType::Decimal;

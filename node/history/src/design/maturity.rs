@@ -7,6 +7,12 @@ use super::Design;
 
 /// The time to maturity if nothing shows it.
 pub const USUAL: DurationMs = DurationMs(7 * DAY_MS);
+/// An assumed time is too long if it hides more of the positives. The rows show that labels come sooner.
+const HIDDEN_PERCENT_MAX: usize = 30;
+/// It is then shortened until it hides this share.
+const HIDDEN_PERCENT: usize = 5;
+/// Fewer positives show nothing.
+const POSITIVES_MIN: usize = 20;
 /// Units to which times are rounded.
 const UNITS_MS: [i64; 4] = [DAY_MS, HOUR_MS, 60_000, 1_000];
 
@@ -25,7 +31,10 @@ impl Design {
         let immature_percent = if given.or(measured).is_some() { 70 } else { 15 };
         let rows = self.rows.iter().rev().filter(|row| row.is_selected && row.label.is_some());
         let Some(row) = rows.clone().nth(rows.count() * immature_percent / 100) else { return };
-        let room = (self.newest - row.at).max(1_000);
+        let mut room = (self.newest - row.at).max(1_000);
+        if given.or(measured).is_none() {
+            room = self.room_for_positives(room.min(wanted.0)).unwrap_or(room);
+        }
         let source = match measured {
             Some(_) => format!("99 % of the outcomes arrived within {wanted}"),
             None => format!("The files do not say when labels arrive, so {wanted} is assumed"),
@@ -45,6 +54,17 @@ impl Design {
         } else if measured.is_none() {
             self.warnings.push(format!("{source}: --mature-after gives the real time."));
         }
+    }
+
+    /// Returns a shorter time to maturity, if the assumed one would hide many positives.
+    fn room_for_positives(&self, assumed_ms: i64) -> Option<i64> {
+        let positives =
+            self.rows.iter().rev().filter(|row| row.is_selected && row.label == Some(true));
+        let ages: Vec<i64> = positives.map(|row| self.newest - row.at).collect();
+        let age = |percent: usize| ages[ages.len() * percent / 100];
+
+        let hides_many = ages.len() >= POSITIVES_MIN && age(HIDDEN_PERCENT_MAX) < assumed_ms;
+        hides_many.then(|| age(HIDDEN_PERCENT).max(HOUR_MS).min(assumed_ms))
     }
 
     /// Returns a round time from which a fifth of the labelled rows, or a little more, is left for a backtest.

@@ -84,13 +84,19 @@ impl Design {
             others.for_each(|other| self.propose_pair(unit, *other));
         }
         self.propose_places(unit);
+        self.propose_texts();
     }
 
     fn propose_fields(&mut self) {
         for at in self.find(|it| !matches!(it.field_type, FieldType::Time | FieldType::Set)) {
             let field = &self.fields[at];
             let is_symbol = field.field_type == FieldType::Symbol;
-            if (is_symbol && !field.is_category())
+            // A model's file would list the values.
+            let is_secret =
+                field.is_personal && (field.cells.has_emails() || field.cells.has_card_numbers());
+            if is_secret
+                || field.rows == 0
+                || (is_symbol && !field.is_category())
                 || (field.is_identity && !is_symbol && field.is_text())
             {
                 continue;
@@ -433,7 +439,7 @@ impl Proposer<'_> {
             let is_day = over == Some(DurationMs(DAY_MS));
             self.window(
                 "sum",
-                &format!("Total {money}"),
+                &format!("Sum of the {money}"),
                 over,
                 value,
                 if is_day { Usual } else { Possible },
@@ -449,7 +455,7 @@ impl Proposer<'_> {
                 );
             }
         }
-        self.window("sum", &format!("Total {money}"), None, value, Possible);
+        self.window("sum", &format!("Sum of the {money}"), None, value, Possible);
         self.amount("last", "Last", [Possible; 2]);
         self.amount("max", "Largest", [Possible; 2]);
         let spread =

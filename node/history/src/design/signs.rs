@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use verdict_config::cell::{NumberUnit, name_words};
 
 use super::FieldDesign;
+use crate::names::{is_among, words_of};
 use crate::trial::{Gain, Trial, count_values};
 
 /// Last words of the names of things that act repeatedly.
@@ -17,7 +18,7 @@ pub const CATEGORY_WORDS: &str = "mcc code zip zipcode postcode country currency
 pub const CODE_WORDS: &str = "no nr num number bin iin address";
 pub const TIME_WORDS: &str = "time timestamp ts at date epoch created since dob";
 /// Words for money, the most telling first.
-const MONEY_WORDS: &str = "amount amt price value total cost fee balance";
+const MONEY_WORDS: &str = "amount amt gross price value total cost fee balance";
 /// The last rank of money that its name or its currency shows.
 pub const NAMED_RANK_MAX: usize = 100;
 const LATITUDE_WORDS: &str = "lat latitude";
@@ -25,9 +26,7 @@ const LONGITUDE_WORDS: &str = "lon long lng longitude";
 
 impl FieldDesign {
     pub(super) fn ends_with(&self, words: &str) -> bool {
-        // The pairs of words follow the single ones.
-        let own = name_words(&self.name);
-        own.get(own.len() / 2).is_some_and(|last| words.split(' ').any(|word| word == last))
+        words_of(&self.name).last().is_some_and(|last| is_among(last, words))
     }
 
     /// Returns whether the name is one such as `orders_per_card`.
@@ -44,7 +43,7 @@ impl FieldDesign {
         self.cells.values.iter().copied().filter(|value| !value.is_nan())
     }
 
-    fn range(&self) -> [f64; 2] {
+    pub(super) fn range(&self) -> [f64; 2] {
         self.given().fold([f64::MAX, f64::MIN], |[low, high], it| [low.min(it), high.max(it)])
     }
 

@@ -50,6 +50,11 @@ impl Design {
         for (at, candidate) in
             self.candidates.iter().enumerate().filter(|it| it.1.prior != Prior::Part)
         {
+            if let Some(feature) = candidate.of_texts {
+                columns[at] =
+                    trial.column(|row| self.text_value(feature, row), candidate.is_domain());
+                continue;
+            }
             if let Formula::Field(field) = candidate.formula {
                 let field = &self.fields[field];
                 // A quick model reads no words.

@@ -29,7 +29,7 @@ fn files(payments: &str, outcomes: &str) -> tempfile::TempDir {
 }
 
 /// Returns the cells of a written column, and the messages.
-fn read(folder: &Path, line: &str, column: &str) -> (String, String) {
+pub(super) fn read(folder: &Path, line: &str, column: &str) -> (String, String) {
     let output = run(folder, line);
     assert!(output.status.success(), "{output:?}");
     let text = fs::read_to_string(folder.join("rows.csv")).unwrap();
@@ -51,6 +51,7 @@ fn keys_ids_and_times_are_read_as_they_are_meant() {
         ("a,202601011000,c|b,202601011130,c", "", "pause", ",5400.0"),
         ("a,2026010123,c|b,2026010201,c", "", "pause", ",7200.0"),
         ("a,31.12.99,c|b,01-Jan-00,c", "", "pause", ",86400.0"),
+        ("a,2025-10-26 02:50 CEST,c|b,2025-10-26 02:10 CET,c", "", "pause", ",1200.0"),
         (hours, "--time-zone Europe/Berlin", "pause", ",1200.0,3000.0"),
         (
             "a,0,c|b,400,c|c,800,c|d,1300,c|e,1301,c",
@@ -97,4 +98,53 @@ fn decide_counts_a_repeated_id_once() {
     fs::write(folder.path().join("c/flows/pay.yaml"), format!("{FLOW}rules: [pay]")).unwrap();
     let line = FEATURES.replace("features", "decide --time time --time-unit h");
     assert_eq!(read(folder.path(), &line, "outcome").0, "approve,approve,approve,decline");
+}
+
+#[test]
+fn a_backtest_warns_of_an_empty_key_unless_its_field_says_absent() {
+    let folder = files("a,2026-01-01,|b,2026-01-02,c", "");
+    let line = "backtest --catalogue c --flow pay --data p.csv";
+    assert_eq!(succeed(folder.path(), line)["problems"]["empty_key"]["count"], 1);
+
+    let flow = FLOW.replace("type: symbol", "type: symbol, empty: absent");
+    fs::write(folder.path().join("c/flows/pay.yaml"), flow).unwrap();
+    assert_eq!(succeed(folder.path(), line)["problems"], json!({}));
+}
+
+#[test]
+fn headers_may_be_in_capitals() {
+    let folder = files("", "ID,TIME,METRIC,VALUE|a,2026-01-03,back,0|b,2026-01-04,back,1");
+    let payments = "ID,TIME,CARD NO\na,2026-01-01,c\nb,2026-01-02,c\nc,2026-02-01,c\n";
+    fs::write(folder.path().join("p.csv"), payments).unwrap();
+    assert_eq!(read(folder.path(), &format!("{FEATURES} --outcomes o.csv"), "label").0, "0,1,");
+}
+
+#[test]
+fn an_export_gives_its_labels_and_the_windows_that_have_not_changed() {
+    let folder = files("", "");
+    let folder = folder.path();
+    let flow = verdict_cli::history::FolderFlow::open(&folder.join("c"), "pay").unwrap().flow;
+    let ids = [flow.window_id(flow.column("tries").unwrap())];
+
+    let chargeback = json!([{"metric": "back", "value": true, "at": "2026-01-20T00:00:00Z"}]);
+    let mut lines = String::new();
+    for (day, outcome, observed) in
+        [(1, "approve", chargeback), (2, "approve", json!([])), (3, "decline", json!([]))]
+    {
+        let record = json!({
+            "decision": {"decision_id": day, "as_of": format!("2026-01-0{day}"), "outcome": outcome},
+            "flow_hash": "00", "input": {"card_no": "c"}, "windows": {"tries": 10},
+            "window_ids": ids, "observed": observed,
+        });
+        writeln!(lines, "{record}").unwrap();
+    }
+    fs::write(folder.join("e.jsonl"), lines).unwrap();
+
+    let line = FEATURES.replace("p.csv", "e.jsonl");
+    assert_eq!(read(folder, &line, "label").0, "1,0,");
+    assert_eq!(read(folder, &line, "tries").0, "10,10,10");
+
+    fs::write(folder.join("c/flows/pay.yaml"), FLOW.replace("over: 1d", "over: 7d")).unwrap();
+    let (cells, messages) = read(folder, &line, "tries");
+    assert!(cells == "0,1,2" && messages.contains("windows.tries"), "{cells} {messages}");
 }

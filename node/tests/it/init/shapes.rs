@@ -102,6 +102,23 @@ fn one_time_buyers_show_a_shared_device_and_a_quick_purchase() {
 }
 
 #[test]
+fn orders_show_a_domain_and_a_card_from_another_country() {
+    let walk = walk("email,billing,issuer", "", |number, day, random, rows| {
+        let kind = random.below(30);
+        let domain = if kind == 0 { 9 } else { random.below(4) };
+        let billing = random.below(40);
+        let issuer = if kind == 1 { random.below(40) } else { billing };
+        rows.push((day, format!("u{number}@d{domain}.example,l{billing},l{issuer}"), kind < 2));
+    });
+
+    let columns = walk.trained["columns"].to_string();
+    assert!(
+        columns.contains("email_domain") && columns.contains("billing_is_not_issuer"),
+        "{columns}"
+    );
+}
+
+#[test]
 fn a_short_file_trains_with_its_cold_rows() {
     let walk = walk("card,amount", "", |number, day, random, rows| {
         let is_bad = random.unit() < 0.08 && !(20.0..60.0).contains(&day);

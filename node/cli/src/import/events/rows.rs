@@ -1,7 +1,6 @@
 //! The rows of a file of events, read one at a time, and their conversion to events.
 
 use std::collections::{BTreeSet, HashMap};
-use std::path::Path;
 
 use serde_json::{Map, Value as Json};
 use sha2::{Digest, Sha256};
@@ -11,13 +10,13 @@ use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::FlowDefinition;
 use verdict_config::{Code, Fault, FieldType, TimestampMs};
 use verdict_history_files::TIME_COLUMNS;
+use verdict_history_files::description::FileDescription;
 use verdict_tables::TableReader;
 
-use super::EventsArgs;
 use crate::Failure;
 use crate::history::{Chronicle, read_chronicle};
 use crate::output::{Output, as_text};
-use crate::tables::{self, FieldReader, Purpose, TableArgs};
+use crate::tables::{self, FieldReader};
 
 /// Maximum names of ignored columns in a report. Each `input` may have other ones.
 const IGNORED_MAX: usize = 4_096;
@@ -35,8 +34,7 @@ pub struct RowReader {
 }
 
 impl RowReader {
-    pub fn open(file: &Path, table: &TableArgs, output: &Output) -> Result<Self, Failure> {
-        let table = table.open(file, Purpose::Import, output)?;
+    pub fn new(table: TableReader) -> Result<Self, Failure> {
         let mut reader = Self { columns: tables::columns(table.header()), table, first: None };
         reader.first = reader.read();
         match &reader.first {
@@ -59,6 +57,7 @@ impl RowReader {
         &mut self,
         time: &str,
         id: Option<&str>,
+        has_line_items: bool,
         output: &Output,
     ) -> Result<Option<Chronicle>, Failure> {
         let has = |name: &str| self.table.header().find_column(name).is_some();
@@ -66,7 +65,7 @@ impl RowReader {
         if !has(time) {
             return Ok(None);
         }
-        read_chronicle(self.restart(), time, id, output).map(Some)
+        read_chronicle(self.restart(), time, id, has_line_items, output).map(Some)
     }
 
     /// Returns the table for a pass that rewinds it.
@@ -86,7 +85,7 @@ impl RowReader {
             return Some(first);
         }
         let (line, mut row) = match self.table.read()? {
-            Ok(row) => (row.line, row.to_object(self.table.header())),
+            Ok(row) => (row.line, self.table.object_of(&row)),
             Err(fault) => return Some((fault.line.unwrap_or(1), Err(fault))),
         };
         if let Some(Json::Object(input)) = row.get("input").cloned() {
@@ -102,7 +101,7 @@ pub struct Converter {
     flow: String,
     definition: FlowDefinition,
     fields: FieldReader,
-    /// The columns that fields read.
+    /// The columns that fields read, or that the flow ignores on purpose.
     read: Vec<String>,
     pub chronicle: Option<Chronicle>,
     /// Whether no option has named the column `id`, which earlier releases then ignored.
@@ -114,8 +113,7 @@ pub struct Converter {
     outcome: Option<String>,
     label: Option<String>,
     label_time: Option<String>,
-    /// Number of earlier rows with the same time and input. Each of them is an event of its own.
-    seen: HashMap<[u8; 16], u32>,
+    ids: ContentIds,
     /// Columns without a meaning.
     pub ignored: BTreeSet<String>,
     /// Whether any row had a label.
@@ -124,14 +122,15 @@ pub struct Converter {
 
 impl Converter {
     pub fn new(
-        arguments: &EventsArgs,
+        named: &FileDescription,
         flow: &str,
         definition: FlowDefinition,
         keys: &[String],
         reader: &mut RowReader,
         output: &Output,
     ) -> Result<Self, Failure> {
-        let file = tables::name_of(&arguments.file);
+        reader.table.name_columns(&definition.fields);
+        let file = reader.table.name().to_owned();
         let columns = reader.columns.clone();
         let has = |name: &str| columns.iter().any(|column| column == name);
         let listed = reader.columns.join(", ");
@@ -142,16 +141,19 @@ impl Converter {
             Some(name) => Ok(Some(name.clone())),
             None => Ok((!definition.fields.contains_key(default)).then(|| default.to_owned())),
         };
-        let found = TIME_COLUMNS.into_iter().find(|name| has(name));
+        let found = TIME_COLUMNS
+            .into_iter()
+            .find(|name| has(name))
+            .or(reader.table.find_name(&TIME_COLUMNS));
         let time =
-            arguments.time.clone().or_else(|| found.map(str::to_owned)).ok_or_else(|| {
+            named.time.first().cloned().or_else(|| found.map(str::to_owned)).ok_or_else(|| {
                 Failure::new(format!(
                     "{file} has no column `as_of`: name one of {listed} with --time"
                 ))
             })?;
-        choose(&arguments.time, "")?;
+        choose(&named.time.first().cloned(), "")?;
         let column_of = |name: &String| reader.table.column_of(name).unwrap_or(name).to_owned();
-        let read: Vec<String> = definition.fields.keys().map(column_of).collect();
+        let mut read: Vec<String> = definition.fields.keys().map(column_of).collect();
         if !read.iter().any(|name| has(name)) {
             let fields: Vec<&str> = definition.fields.keys().map(String::as_str).collect();
             return Err(Failure::new(format!(
@@ -159,14 +161,16 @@ impl Converter {
                 fields.join(", ")
             )));
         }
-        let label_time = choose(&arguments.label_time, "labelled_at")?;
+        let label_time = choose(&named.label_time, "labelled_at")?;
         let spellings = [&time, label_time.as_deref().unwrap_or_default()].map(|name| {
             tables::note_zone(&reader.table, name, output);
             reader.table.spelling(name)
         });
-        let is_id_found = arguments.id.is_none() && !has("request_id") && has("id");
-        let mut id = choose(&arguments.id, if is_id_found { "id" } else { "request_id" })?;
-        let chronicle = reader.read_chronicle(&time, id.as_deref(), output)?;
+        let is_id_found = named.id.is_none() && !has("request_id") && has("id");
+        let mut id = choose(&named.id, if is_id_found { "id" } else { "request_id" })?;
+        let chronicle = reader.read_chronicle(&time, id.as_deref(), named.line_items, output)?;
+        read.extend(named.time.iter().cloned());
+        read.extend(columns.iter().filter(|name| definition.ignores_column(name)).cloned());
         id.take_if(|_| is_id_found && chronicle.as_ref().is_none_or(|it| !it.has_ids));
         let mut converter = Self {
             read,
@@ -177,11 +181,11 @@ impl Converter {
             flow: flow.to_owned(),
             time,
             id,
-            outcome: choose(&arguments.outcome, "outcome")?,
-            label: choose(&arguments.label, "label")?,
+            outcome: choose(&named.outcome, "outcome")?,
+            label: choose(&named.label, "label")?,
             label_time,
             definition,
-            seen: HashMap::new(),
+            ids: ContentIds::default(),
             ignored: BTreeSet::new(),
             has_labels: false,
         };
@@ -242,17 +246,36 @@ impl Converter {
             // The alias is the id that an earlier release has stored.
             Some((_, id)) if self.is_id_found => (read_id(id), Some(self.id_of_cells(row))),
             Some((_, id)) => (read_id(id), Some(as_text(id)).filter(|it| *it != read_id(id))),
-            None => (self.id_of_values(at, &input), Some(self.id_of_cells(row))),
+            None => (self.ids.of_values(&self.definition, at, &input), Some(self.id_of_cells(row))),
         };
         self.has_labels |= label.is_some();
         Ok(ImportedEvent { id, alias, at, input, outcome, label, labelled_at })
     }
 
+    /// Returns an id from all cells. It stays the same when the flow gets another field, and release
+    /// 39e9d03b stored it.
+    fn id_of_cells(&mut self, row: &Row) -> String {
+        let later = [&self.outcome, &self.label, &self.label_time];
+        let is_later = |column: &String| later.into_iter().flatten().any(|name| name == column);
+        let cells = row.iter().filter(|(column, _)| !is_later(column));
+        let cells: BTreeSet<_> = cells.map(|(column, value)| (column, as_text(value))).collect();
+        self.ids.count(&serde_json::to_vec(&cells).unwrap_or_default())
+    }
+}
+
+/// The source of ids for rows that have none.
+#[derive(Default)]
+pub struct ContentIds {
+    /// Number of earlier rows with the same time and input. Each of them is an event of its own.
+    seen: HashMap<[u8; 16], u32>,
+}
+
+impl ContentIds {
     /// Returns an id from what the flow reads. Other columns and spellings do not change it.
-    fn id_of_values(&mut self, at: TimestampMs, input: &Row) -> String {
+    pub fn of_values(&mut self, flow: &FlowDefinition, at: TimestampMs, input: &Row) -> String {
         let plain = |name: &str, value: &Json| {
             let text = as_text(value);
-            match self.definition.fields.get(name).map(|field| field.field_type) {
+            match flow.fields.get(name).map(|field| field.field_type) {
                 Some(FieldType::Int | FieldType::Float | FieldType::Decimal) => {
                     text.parse::<f64>().map_or(text, |it| it.to_string())
                 }
@@ -265,16 +288,6 @@ impl Converter {
         let values: BTreeSet<_> =
             input.iter().map(|(name, value)| (name, plain(name, value))).collect();
         self.count(&serde_json::to_vec(&(at, values)).unwrap_or_default())
-    }
-
-    /// Returns an id from all cells. It stays the same when the flow gets another field, and release
-    /// 39e9d03b stored it.
-    fn id_of_cells(&mut self, row: &Row) -> String {
-        let later = [&self.outcome, &self.label, &self.label_time];
-        let is_later = |column: &String| later.into_iter().flatten().any(|name| name == column);
-        let cells = row.iter().filter(|(column, _)| !is_later(column));
-        let cells: BTreeSet<_> = cells.map(|(column, value)| (column, as_text(value))).collect();
-        self.count(&serde_json::to_vec(&cells).unwrap_or_default())
     }
 
     /// Returns the hash of a content, with the number of its occurrence in the file.

@@ -10,6 +10,7 @@ use verdict_config::cell::{Spelling, parse_label};
 use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::{FlowDefinition, LabelDefinition, LabelValue};
 use verdict_config::{Code, Fault, ObjectKind};
+use verdict_history_files::description::FileDescription;
 
 use super::OutcomesArgs;
 use crate::admin::changes;
@@ -42,6 +43,7 @@ pub struct Converter {
 impl Converter {
     pub fn new(
         arguments: &OutcomesArgs,
+        named: &FileDescription,
         reader: &RowReader,
         client: &mut HttpClient,
         output: &Output,
@@ -56,11 +58,17 @@ impl Converter {
         let choose = |given: &Option<String>, option, defaults: &[&str]| match given {
             Some(name) if !has(name) => Err(lacks(name, option)),
             Some(name) => Ok(Some(name.clone())),
-            None => Ok(defaults.iter().copied().find(|name| has(name)).map(str::to_owned)),
+            None => Ok(defaults
+                .iter()
+                .copied()
+                .find(|name| has(name))
+                .or(reader.table.find_name(defaults))
+                .map(str::to_owned)),
         };
-        let id = choose(&arguments.id, "--id", &["request_id", "decision_id", "id"])?;
+        let id = choose(&named.id, "--id", &["request_id", "decision_id", "id"])?;
         let id = id.ok_or_else(|| lacks("request_id", "--id"))?;
-        let time = choose(&arguments.time, "--time", &["at", "time", "timestamp", "as_of"])?;
+        let time =
+            choose(&named.time.first().cloned(), "--time", &["at", "time", "timestamp", "as_of"])?;
         match &time {
             Some(column) => tables::note_zone(&reader.table, column, output),
             None => output.note("Note: without --time, each outcome has the time of its import."),
@@ -91,7 +99,14 @@ impl Converter {
     pub fn ignored(&self, reader: &RowReader) -> Vec<String> {
         let [id, time] = self.named();
         let used = [id, time, "flow", "metric", &self.values];
-        reader.columns.iter().filter(|column| !used.contains(&column.as_str())).cloned().collect()
+        reader
+            .columns
+            .iter()
+            .filter(|column| {
+                !used.contains(&column.as_str()) && !reader.table.is_in_reading(column)
+            })
+            .cloned()
+            .collect()
     }
 
     fn positive(
@@ -179,7 +194,7 @@ impl Converter {
 
 /// Returns an id from the content of an outcome. The first choice has no flow, so that a file counts
 /// once whether or not the command names the flow.
-fn content_id(outcome: &ReportedOutcome, flow: Option<&str>) -> String {
+pub fn content_id(outcome: &ReportedOutcome, flow: Option<&str>) -> String {
     let ReportedOutcome { decision_id, request_id, metric, value, at, .. } = outcome;
     let content = serde_json::to_vec(&(decision_id, request_id, flow, metric, value, at));
     format!("import-{}", hex::encode(&Sha256::digest(content.unwrap_or_default())[..16]))

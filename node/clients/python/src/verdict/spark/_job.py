@@ -48,7 +48,8 @@ class Job:
         self._parts = parts or max(1, math.ceil(count / PART_ROWS), min(cores, count // PART_ROWS_MIN))
         rows = self._assign_parts(rows)
         absent = data.sparkSession.range(0).select()
-        self._beside = self._assign_parts(_store(_number(absent if outcomes is None else outcomes, plan["id"])))
+        outcome_id = plan["outcome_columns"][0]
+        self._beside = self._assign_parts(_store(_number(absent if outcomes is None else outcomes, outcome_id)))
         self._compute_windows(rows)
         fields = [*rows.schema, *from_arrow_schema(self.worker.added), types.StructField("summary", types.StringType())]
         schema = types.StructType([types.StructField(it.name, it.dataType) for it in fields])
@@ -69,7 +70,7 @@ class Job:
             plan = worker.run(folder, "plan", is_silent=False)
         worker.columns = {own: name for own, name in worker.columns.items() if name in plan["read"]}
         # No part may guess another column of labels from its few outcomes.
-        names = {plan["value"]: "label"} | {name: name for name in (plan["id"], plan["time"], "metric", "value")}
+        names = {plan["value"]: "label"} | {name: name for name in (*plan["outcome_columns"], "metric", "value")}
         worker.outcome_columns = {own: names[name] for own, name in worker.outcome_columns.items() if name in names}
         kinds = [ARROW_TYPES.get(kind, "string") for _, kind in plan["added"]]
         worker.added = pyarrow.schema([(f"a{at}", kind) for at, kind in enumerate(kinds)])

@@ -1,0 +1,129 @@
+//! The parts of an exported record that are no columns: its outcomes and its recorded windows.
+//!
+//! A node's windows have counted events that the export lacks, such as older and imported ones.
+
+use serde_json::{Map, Value as Json, json};
+use verdict_config::definition::Outcome;
+use verdict_config::schema::read_value;
+use verdict_config::{Field, TimestampMs, Value};
+use verdict_decisions::decision::REDACTED;
+use verdict_decisions::{ColumnSource, CompiledFlow};
+use verdict_experiments::event::{OutcomeValue, TextHash};
+use verdict_experiments::label::Label;
+use verdict_labels::fate::Waiver;
+use verdict_tables::Row;
+
+use crate::FileOutcome;
+use crate::labelled::Labelled;
+
+/// The member of a row that has these parts.
+pub const RECORD_MEMBER: &str = "verdict:record";
+
+/// Returns the value of [`RECORD_MEMBER`] for a line of an export.
+#[must_use]
+pub fn attachment_of(record: &Map<String, Json>) -> Json {
+    let part = |name: &str| record.get(name).unwrap_or(&Json::Null);
+    let decision = part("decision");
+
+    // An imported payment had the outcome of its file, whatever the flow says.
+    let shadow_outcome = decision.get("shadow_outcome").filter(|_| decision["imported"] != true);
+    json!({
+        "observed": part("observed"),
+        "windows": part("windows"),
+        "window_ids": part("window_ids"),
+        "shadow_outcome": shadow_outcome,
+        "is_control": !decision["control_group"].is_null(),
+        "is_complete": part("observed").is_array() && *part("erased") != true && part("double_of").is_null(),
+    })
+}
+
+/// The attachment of a row.
+#[derive(Clone, Copy)]
+pub(crate) struct Record<'r>(pub &'r Json);
+
+impl<'r> Record<'r> {
+    pub fn of(row: &'r Row) -> Option<Self> {
+        row.typed.as_ref()?.get(RECORD_MEMBER).map(Self)
+    }
+
+    pub fn window_ids(self) -> impl Iterator<Item = &'r str> {
+        self.0["window_ids"].as_array().into_iter().flatten().filter_map(Json::as_str)
+    }
+
+    pub fn shadow_outcome(self) -> Option<Outcome> {
+        Outcome::ALL.iter().copied().find(|outcome| self.0["shadow_outcome"] == outcome.as_str())
+    }
+
+    pub fn waiver(self) -> Option<Waiver> {
+        if self.shadow_outcome() > Some(Outcome::Approve) {
+            return Some(Waiver::ShadowMode);
+        }
+        (self.0["is_control"] == true).then_some(Waiver::ControlGroup)
+    }
+
+    pub fn outcomes(self, line: u32, id: &str) -> Vec<FileOutcome> {
+        let read = |outcome: &Json| {
+            Some(FileOutcome {
+                line,
+                id: id.to_owned(),
+                metric: outcome["metric"].as_str()?.to_owned(),
+                value: outcome["value"].clone(),
+                at: outcome["at"].as_str().and_then(|text| TimestampMs::parse(text).ok()),
+            })
+        };
+        self.0["observed"].as_array().into_iter().flatten().filter_map(read).collect()
+    }
+
+    /// An outcome without a time arrives when its decision is mature, like a label without one.
+    pub fn labelled(self, label: &Label, as_of: TimestampMs, newest: TimestampMs) -> Labelled {
+        let mature_at = TimestampMs(as_of.0.saturating_add(label.mature_after_ms()));
+        let read = |outcome: FileOutcome| {
+            let seen = (TextHash::new(&outcome.metric), OutcomeValue::from_json(&outcome.value)?);
+            Some((outcome.at.unwrap_or(mature_at).max(as_of), seen))
+        };
+        let mut outcomes: Vec<_> = self.outcomes(0, "").into_iter().filter_map(read).collect();
+        outcomes.sort_by_key(|(at, _)| *at);
+
+        let mut labelled = Labelled::of_outcomes(label, &outcomes, newest);
+        labelled.is_complete = self.0["is_complete"] == true;
+        labelled
+    }
+}
+
+/// A named window of a flow, as records have it.
+pub(crate) struct RecordedWindow {
+    pub position: usize,
+    pub id: String,
+    name: String,
+    field: Field,
+}
+
+impl RecordedWindow {
+    pub fn all_of(flow: &CompiledFlow) -> Vec<Self> {
+        let columns = flow.computed_columns().iter();
+        let windows = columns.filter_map(|column| {
+            let ColumnSource::Window(position) = column.source else { return None };
+            let field = Field::plain(column.field_type);
+            Some(Self {
+                position,
+                id: flow.window_id(column)?,
+                name: column.name.to_string(),
+                field,
+            })
+        });
+        windows.collect()
+    }
+
+    /// Returns the recorded value of the window at a position, which may be unknown.
+    /// Returns `None` if the window must be computed.
+    pub fn value(all: &[Self], position: usize, record: Option<&Json>) -> Option<Option<Value>> {
+        let record = record?;
+        let window = all.iter().find(|window| window.position == position)?;
+        Record(record).window_ids().find(|id| *id == window.id)?;
+
+        match record["windows"].get(&window.name).filter(|value| **value != REDACTED)? {
+            Json::Null => Some(None),
+            value => read_value(&window.field, value).ok().map(Some),
+        }
+    }
+}
