@@ -5,6 +5,7 @@ from decimal import Decimal
 
 from .cluster import Node
 from .common import DAY, Json, eventually, expect, from_text, to_text
+from .figures import check_figures
 from .ledger import RETENTION, Ledger, Payment
 
 # A record goes with the newest one of its segment.
@@ -14,7 +15,7 @@ EXPIRY_SLACK = 2 * DAY
 def check_records(node: Node, ledger: Ledger, day: int) -> None:
     """Each payment of a day has one record, with its input, its outcome and the ledger's window values."""
     period = {"since": to_text(day), "until": to_text(day + DAY)}
-    records = list(node.read_pages("/v1/records", "records", scope="cluster", **period))
+    records = list(node.read_pages("/v1/records", "records", scope="cluster", flow="payment", **period))
     by_id = {record["decision"]["decision_id"]: record for record in records}
 
     payments = ledger.by_day[day]
@@ -51,6 +52,7 @@ def check_counts(node: Node, ledger: Ledger) -> None:
                 expect(f"the expired records of {to_text(day)}", found, {})
 
     eventually(check)
+    check_figures(node, ledger)
 
 
 def check_erased(node: Node, ledger: Ledger) -> None:

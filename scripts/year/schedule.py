@@ -5,7 +5,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable
 
-from . import checks, events
+from . import checks, drafts, events, imports, shadow_mode
 from .common import DAY, HOUR
 from .firm import Firm
 from .ledger import RETENTION, Payment
@@ -34,12 +34,16 @@ def events_at(day: int, hour: int, days: int) -> list[Event]:
         (6, day % month == month // 2, events.restart_nodes),
         (12, day % 7 == 2, events.apply_folder),
         (12, day % 10 == 4, events.edit_rules),
+        (12, is_after(0.2), shadow_mode.launch_payouts),
         (12, is_after(0.35), events.publish_mistake),
         (18, is_after(0.35), events.roll_back),
+        (12, day == round(days * 0.6) - 2, imports.interrupt_import),
+        (18, abs(day - round(days * 0.6)) == 2, imports.repeat_import),
         (18, True, Firm.review_cases),
         (18, day % 3 == 0, events.block_devices),
         (24, is_after(0.45), Firm.review_cases),
         (24, is_after(0.45), events.erase_account),
+        (24, is_after(0.55), drafts.propose_rule),
         (24, is_after(0.6), events.replace_volume),
         (24, is_after(0.85), events.drill_restore),
     ]

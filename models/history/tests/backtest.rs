@@ -15,6 +15,7 @@ use verdict_decisions::{
 };
 use verdict_history::backtest::{Backtest, BacktestReport, BaseKind, Case, Compared, Disposition};
 use verdict_history::{Knowledge, PastDecision, Timeline};
+use verdict_labels::fate::{Facts, Reports, SilenceMeans, Waiver};
 use verdict_rules::RuleLimits;
 
 const FRAUD: Option<LabelValue> = Some(LabelValue::Positive);
@@ -57,6 +58,7 @@ fn timeline(rules: Json, more: Json) -> Timeline {
         definitions: Default::default(),
         training_period: None,
         ranges: Vec::new(),
+        complete_columns: Vec::new(),
     };
     let flags = Arc::new(FlagSet::default());
     let parts = FlowDependencies {
@@ -98,13 +100,24 @@ fn payment(hour: i64, amount: u32) -> PastDecision {
     }
 }
 
+/// Returns a young case with the outcome of its history. A fraud has a chargeback.
+fn labelled(past: &PastDecision, label: Option<LabelValue>) -> Case<'_> {
+    let facts = Facts {
+        outcome: past.outcome.unwrap_or(Outcome::Approve),
+        waiver: None,
+        reports: Reports { label, is_charged_back: label == FRAUD, ..Reports::default() },
+        silence: SilenceMeans::TooEarly,
+    };
+    Case::new(past, facts)
+}
+
 fn add(backtest: &mut Backtest, case: Case<'_>) -> Compared {
     backtest.add(case, [&ByAmount, &ByAmount])
 }
 
 fn run(mut backtest: Backtest, rows: &[(i64, u32, Option<LabelValue>)]) -> BacktestReport {
     for &(hour, amount, label) in rows {
-        add(&mut backtest, Case::new(&payment(hour, amount), label));
+        add(&mut backtest, labelled(&payment(hour, amount), label));
     }
     backtest.finish()
 }
@@ -159,7 +172,7 @@ fn a_stricter_draft_has_its_changes_errors_money_rules_and_reviews() {
     );
     let example = report.examples.iter().find(|it| it.id == "p49").unwrap();
     assert_eq!((example.to, example.rules_after.len()), (Disposition::Decline, 2));
-    assert!(has_note(&report, "unknown or not mature: 1."), "{:?}", report.notes);
+    assert!(has_note(&report, "1 of 7 decisions are undisputed"), "{:?}", report.notes);
     assert_eq!(from_value::<BacktestReport>(document).unwrap(), report);
 }
 
@@ -200,7 +213,7 @@ fn windows_follow_the_outcomes_of_their_own_side_also_before_the_period() {
     };
     let mut backtest = start(side(100), Some(side(800)), json!({}));
     let early = PastDecision { outcome: Some(Outcome::Approve), ..payment(0, 200) };
-    add(&mut backtest, Case { is_selected: false, ..Case::new(&early, GOOD) });
+    add(&mut backtest, Case { is_selected: false, ..labelled(&early, GOOD) });
     let report = run(backtest, &[(1, 5, GOOD)]);
     let change = &report.changes[0];
     assert_eq!(
@@ -209,7 +222,7 @@ fn windows_follow_the_outcomes_of_their_own_side_also_before_the_period() {
     );
 
     let mut plain = start(declining(100), None, json!({}));
-    assert_eq!(add(&mut plain, Case { is_selected: false, ..Case::new(&early, GOOD) }).draft, None);
+    assert_eq!(add(&mut plain, Case { is_selected: false, ..labelled(&early, GOOD) }).draft, None);
 }
 
 #[test]
@@ -219,7 +232,7 @@ fn the_proof_replays_only_the_decisions_of_the_base() {
     let mut backtest = start(declining(100), Some(base), json!({}));
     for (hour, amount, decided_by) in [(0, 5, hash), (1, 200, hash), (2, 200, [0; 32])] {
         let past = PastDecision { outcome: Some(Outcome::Approve), ..payment(hour, amount) };
-        add(&mut backtest, Case { decided_by: Some(decided_by), ..Case::new(&past, None) });
+        add(&mut backtest, Case { decided_by: Some(decided_by), ..labelled(&past, None) });
     }
     let proof = backtest.finish().proof.unwrap();
     assert_eq!((proof.replayed, proof.differing, proof.not_replayed), (2, 1, 1));
@@ -236,7 +249,7 @@ fn with_control_group(limit: u32, has_base: bool, frauds: i64) -> BacktestReport
         let label = if hour < frauds * 10 { FRAUD } else { GOOD }.filter(|_| is_control);
         add(
             &mut backtest,
-            Case { control_weight: is_control.then_some(10.0), ..Case::new(&past, label) },
+            Case { control_weight: is_control.then_some(10.0), ..labelled(&past, label) },
         );
     }
     backtest.finish()
@@ -268,7 +281,7 @@ fn rejections_are_shown_and_users_texts_stay_texts() {
     for hour in 0..30 {
         let mut past = payment(hour, 5);
         past.input["country"] = format!("<b>{hour}").into();
-        add(&mut backtest, Case::new(&past, FRAUD));
+        add(&mut backtest, labelled(&past, FRAUD));
     }
     let report = backtest.finish();
     assert_eq!(
@@ -306,4 +319,112 @@ fn the_money_is_the_field_that_the_records_sum() {
     }});
     let candidate = timeline(json!([above(1, json!({"outcome": "decline"}))]), flow);
     assert_eq!(start(candidate, None, json!({})).finish().money.as_deref(), Some("total"));
+}
+
+/// Returns the cells after the first of the row with this first cell.
+fn row_of(report: &BacktestReport, name: &str) -> Vec<String> {
+    let mut rows = report.tables().into_iter().flat_map(|table| table.rows);
+    rows.find(|row| row[0] == name).unwrap().split_off(1)
+}
+
+#[test]
+fn a_young_period_has_undisputed_payments_and_unknown_false_alarms() {
+    let more = json!({"models": {"risk": {"model": "m", "points_per_logit": 100}}, "score": {"base": 200}});
+    let draft = timeline(json!([above(100, json!({"outcome": "decline"}))]), more);
+    let backtest = start(draft, None, json!({"costs": {"false_alarm": 5}}));
+    let report = run(backtest, &[(0, 200, None), (1, 300, None), (2, 400, FRAUD), (3, 500, None)]);
+
+    let impact = json!(report.impact);
+    assert_eq!(impact["undisputed_stopped"], json!({"count": 3, "money": {"": 1000.0}}));
+    assert_eq!(row_of(&report, "false alarms"), ["0", "unknown"]);
+    assert_eq!(row_of(&report, "average precision of risk_score")[1], "unknown");
+
+    let precisions: Vec<_> = report.curve.iter().map(|point| point.precision_so_far).collect();
+    assert_eq!(precisions, [Some(0.25), Some(1.0 / 3.0), Some(0.5), None]);
+    assert_eq!(report.draft.average_precision_so_far["risk_score"], 0.5);
+    assert_eq!(report.best_threshold, None);
+}
+
+#[test]
+fn a_challenge_is_no_decline_and_its_chargeback_is_a_loss() {
+    let base = timeline(json!([above(100, json!({"outcome": "challenge"}))]), json!({}));
+    let mut backtest = start(declining(100), Some(base), json!({}));
+    for (amount, label, has_failed) in [(200, GOOD, false), (300, FRAUD, false), (400, None, true)]
+    {
+        let past = PastDecision { outcome: Some(Outcome::Challenge), ..payment(0, amount) };
+        let mut case = labelled(&past, label);
+        case.facts.reports.has_failed = has_failed;
+        add(&mut backtest, case);
+    }
+
+    let impact = backtest.finish().impact.unwrap();
+    assert_eq!(impact.stopped.all.count, 3);
+    assert_eq!(json!(impact.undisputed_stopped), json!({"count": 1, "money": {"": 200.0}}));
+    assert_eq!(
+        json!(impact.lost),
+        json!([{"count": 1, "money": {"": 300.0}}, {"count": 0, "money": {}}])
+    );
+}
+
+/// Runs 100 mature payments that the flow would decline, of which ten were charged back.
+fn run_charged_back_declines(response: Outcome, waiver: Option<Waiver>) -> BacktestReport {
+    let mode = if waiver.is_some() { "shadow" } else { "live" };
+    let base = timeline(json!([above(100, json!({"outcome": "decline"}))]), json!({"mode": mode}));
+    let mut backtest = start(declining(100), Some(base), json!({}));
+
+    for hour in 0..100 {
+        let past = PastDecision { outcome: Some(Outcome::Decline), ..payment(hour, 200) };
+        let mut case = labelled(&past, FRAUD.filter(|_| hour < 10));
+        case.facts = Facts { outcome: response, waiver, silence: SilenceMeans::Good, ..case.facts };
+        add(&mut backtest, case);
+    }
+    backtest.finish()
+}
+
+#[test]
+fn ignored_declines_get_a_warning_and_shadow_mode_has_all_labels() {
+    let ignored = run_charged_back_declines(Outcome::Decline, None);
+    assert!(has_note(&ignored, "do not seem to be enforced: 10 of 100"));
+    assert_eq!(row_of(&ignored, "false alarms"), ["unknown", "unknown"]);
+    assert_eq!(ignored.impact.unwrap().lost[0].count, 10);
+
+    let shadow = run_charged_back_declines(Outcome::Approve, Some(Waiver::ShadowMode));
+    assert_eq!(row_of(&shadow, "false alarms"), ["90", "90"]);
+    assert_eq!((shadow.changed, shadow.declined, shadow.proof.unwrap().differing), (0, 0, 0));
+    assert!(shadow.impact.unwrap().warnings.is_empty());
+}
+
+/// Runs three payments in three currencies, each as a part of its own.
+fn run_currencies(record: &Json) -> BacktestReport {
+    let fields = json!({"card": {"type": "symbol"}, "amount": {"type": "decimal"}, "currency": {"type": "symbol"}});
+    let begin = || {
+        let rules = json!([above(1, json!({"outcome": "decline"}))]);
+        start(timeline(rules, json!({"fields": fields, "record": record})), None, json!({}))
+    };
+
+    let mut whole = begin();
+    for (amount, currency) in [(10, "EUR"), (20, "usd"), (4_000, "JPY")] {
+        let mut past = payment(0, amount);
+        past.input.insert("currency".to_owned(), currency.into());
+
+        let mut part = begin();
+        add(&mut part, labelled(&past, GOOD));
+        whole.merge(from_value(json!(part.into_counts())).unwrap());
+    }
+    whole.finish()
+}
+
+#[test]
+fn currencies_are_converted_or_kept_apart() {
+    let stopped = |report: &BacktestReport| json!(report.impact)["stopped"]["good"]["money"].take();
+
+    let apart = run_currencies(&json!({}));
+    assert_eq!(stopped(&apart), json!({"EUR": 10.0, "JPY": 4000.0, "USD": 20.0}));
+    assert_eq!((apart.total.amount, apart.mixes_currencies), (4_030.0, true));
+    assert!(has_note(&apart, "the currencies EUR, JPY, USD"));
+
+    let converted = run_currencies(&json!({"reporting_currency": "EUR", "rates": {"USD": 0.5}}));
+    assert_eq!(stopped(&converted), json!({"EUR": 20.0, "JPY": 4000.0}));
+    assert_eq!((converted.total.amount, converted.currency.as_deref()), (20.0, Some("EUR")));
+    assert!(has_note(&converted, "no rate for the currencies JPY"));
 }

@@ -7,7 +7,7 @@ import { draft, isKept } from "./draft";
 import { words } from "./format";
 import { kinds, loadKinds } from "./kinds";
 import { useLoad } from "./load";
-import { flows } from "./objects";
+import { flows, shadowFlows } from "./objects";
 import { ApiPage } from "./pages/api";
 import { CasePage } from "./pages/case";
 import { Reviews } from "./pages/case-verbs";
@@ -25,6 +25,7 @@ import { ObjectPage } from "./pages/object";
 import { OverviewPage } from "./pages/overview";
 import { PeoplePage } from "./pages/people";
 import { QueuePage, QueuesPage } from "./pages/queues";
+import { ReadinessPage, ReadinessOfFlows, ShadowBanners } from "./pages/readiness";
 import { RolloutPage, RolloutsPage } from "./pages/rollouts";
 import { RulePage } from "./pages/rule";
 import { RulesPage } from "./pages/rules";
@@ -42,6 +43,7 @@ type Page = [address: string, title: string, list: () => VNode, one?: (props: { 
 const PAGES: Page[] = [
   ["overview", "Overview", OverviewPage],
   ["week", "Week", WeekPage],
+  ["readiness", "Going live", ReadinessOfFlows, ReadinessPage],
   ["decisions", "Decisions", DecisionsPage, DecisionPage],
   [
     "cases",
@@ -144,7 +146,7 @@ function Banners(): VNode {
       )}
       <small>
         Times are in {words(ZONE)}.{generated != null && " Demo: the payments and chargebacks here are generated."}
-        {isFilling && ` Two months of history are ${generated}% done.`}
+        {isFilling && ` Its history is ${generated}% done.`}
       </small>
     </>
   );
@@ -187,6 +189,7 @@ function Frame(): VNode {
     units: false,
     values: false,
     rule: false,
+    readiness: shadowFlows().length > 0,
     change: mayDraft(),
     people: may("operator"),
   };
@@ -229,6 +232,7 @@ function Frame(): VNode {
         {failure && <Note tone="bad">You are still signed in. {failure.message}</Note>}
       </header>
       <main tabIndex={-1}>
+        <ShadowBanners />
         <Banners />
         <Data of={known.value ? { ...known, failure: undefined } : known}>{() => <View key={view} page={page} />}</Data>
         <Reviews />

@@ -19,11 +19,12 @@ export interface FlowWindow {
 }
 export interface Flow {
   flow: string;
+  mode?: "live" | "shadow";
   description?: string;
   unit?: string;
   label?: string;
   review?: { queue: string };
-  fields: Record<string, { type: string; description?: string; indexed?: boolean; sensitive?: boolean }>;
+  fields: Record<string, { type: string; description?: string; indexed?: boolean; sensitive?: boolean; unit?: string }>;
   windows?: Record<string, FlowWindow>;
   features?: Fields;
   models?: Fields;
@@ -64,6 +65,8 @@ export interface List {
 const known = signal<Stored<Flow>[]>([]);
 /** Returns a flow as the frame has last read it. */
 export const flowOf = (name?: string): Flow | undefined => known.value.find((it) => it.name === name)?.body;
+export const shadowFlows = (): string[] =>
+  known.value.filter((flow) => flow.body.mode === "shadow").map((flow) => flow.name);
 export const indexedFields = (flow?: Flow): string[] =>
   Object.keys(flow?.fields ?? {}).filter((name) => flow?.fields[name]?.indexed);
 
@@ -82,7 +85,11 @@ export function ruleId(flow: Flow, sets: Stored<RuleSet>[], set: string, id: str
 }
 
 export function moneyField(flow?: Flow): string {
-  return (typeof flow?.record === "object" && flow.record.amount) || "amount";
+  const numbers = Object.entries(flow?.fields ?? {}).filter(
+    ([, field]) => !field.sensitive && ["int", "decimal", "float"].includes(field.type),
+  );
+  const usual = numbers.find(([name]) => name === "amount") ?? numbers.find(([, field]) => field.unit === "money");
+  return (typeof flow?.record === "object" && flow.record.amount) || (usual?.[0] ?? "amount");
 }
 
 /** Returns why a flow's sums of money or of fraud are zero whatever happens. */

@@ -2,6 +2,8 @@
 
 #[path = "applications/events.rs"]
 mod events;
+#[path = "applications/going_live.rs"]
+mod going_live;
 #[path = "applications/guards.rs"]
 mod guards;
 #[path = "applications/retry.rs"]

@@ -55,8 +55,14 @@ export function headline(found: Explained): string {
 }
 
 export function Why({ found }: { found: Explained }): VNode {
-  const { principal_reasons = [], abstained = [], degraded = [] } = found.decision as Partial<Api["Decision"]>;
-  const sources = found.outcomes.filter((it) => it.outcome === found.outcome && !it.suppressed).map((it) => it.source);
+  const {
+    principal_reasons = [],
+    abstained = [],
+    degraded = [],
+    imported,
+  } = found.decision as Partial<Api["Decision"]>;
+  const liveOutcome = found.shadow_outcome ?? found.outcome;
+  const sources = found.outcomes.filter((it) => it.outcome === liveOutcome && !it.suppressed).map((it) => it.source);
   const causes = [
     ...sources.map((it) => describeSource(it) + (it.startsWith("rule:") ? " asks for it" : "")),
     ...abstained.map((it) => `Verdict is unsure (${words(it)})`),
@@ -70,12 +76,14 @@ export function Why({ found }: { found: Explained }): VNode {
   );
   return (
     <Card title="Why">
+      {imported && <Note>This payment is from an imported history. It was {DONE[found.outcome]} then.</Note>}
+      {found.shadow_outcome && !imported && <Note>The flow was in shadow mode, so it approved this request.</Note>}
       {degraded.length > 0 && (
         <Note tone="warn">Partial: this decision was made with {degraded.map(words).join(", ")}.</Note>
       )}
       <p>
         <strong>
-          It was {DONE[found.outcome]}
+          {found.shadow_outcome ? "Live, it would have been" : "It was"} {DONE[liveOutcome]}
           {causes.length > 0 && `, because ${causes.join(", and ")}`}.
         </strong>{" "}
         {!!found.points?.score && `Its score is ${found.points.score} of 1,000.`}
@@ -310,8 +318,9 @@ export function DecisionPage({ name }: { name: string }): VNode {
         about={
           found && (
             <>
-              <Badge word={found.outcome} /> {words(found.flow)} · <Time at={found.received_at} /> ·{" "}
-              <ValueLink to={unitOf(found)} />
+              <Badge word={found.outcome} />{" "}
+              {found.shadow_outcome && <Badge word="shadow" text={`not enforced: ${found.shadow_outcome}`} />}{" "}
+              {words(found.flow)} · <Time at={found.received_at} /> · <ValueLink to={unitOf(found)} />
               {own && (
                 <>
                   {" "}
