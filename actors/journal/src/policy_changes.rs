@@ -48,6 +48,12 @@ impl Journal {
         self.core().retention().policy.keep_days(flow, self.core().options.days_max)
     }
 
+    /// Returns the days for which the records of a flow without `keep_days` stay.
+    #[must_use]
+    pub fn default_keep_days(&self) -> u32 {
+        self.core().options.days_max
+    }
+
     /// Applies the policy now, in the background, and not at the next periodic check.
     pub fn wake_maintenance(&self) {
         self.core().maintenance.wake();
