@@ -12,11 +12,13 @@ use std::sync::Arc;
 
 use verdict_compiler::ServingState;
 use verdict_config::TimestampMs;
-use verdict_config::definition::{LabelDefinition, LabelValue};
+use verdict_config::definition::{LabelDefinition, LabelValue, Outcome};
 use verdict_config::time::DAY_MS;
+use verdict_decisions::DecisionRecord;
 use verdict_experiments::event::{OutcomeValue, TextHash, UnitId};
 use verdict_experiments::label::Label;
 use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget, Place, PlacedOutcome};
+use verdict_labels::fate::{Facts, SilenceMeans, Waiver};
 
 pub use feed::{LabelBatch, LabelFeed, LabelledDecision};
 
@@ -176,45 +178,93 @@ fn distinct(
     by_id.filter_map(move |repeats| repeats.iter().find(|outcome| counts(outcome)))
 }
 
+/// What a decision contributes to its own fate.
+#[derive(Debug, Clone, Copy)]
+pub struct Standing {
+    /// The outcome in the response.
+    pub outcome: Outcome,
+    /// Why the response approves against the flow's outcome.
+    pub waiver: Option<Waiver>,
+    /// Whether the label's `mature_after` has passed.
+    pub is_mature: bool,
+}
+
+impl Standing {
+    /// Returns the standing of a mature decision of which only the response's outcome is known.
+    #[must_use]
+    pub const fn mature(outcome: Outcome) -> Self {
+        Self { outcome, waiver: None, is_mature: true }
+    }
+
+    /// Returns the standing of a recorded decision.
+    #[must_use]
+    pub fn of_record(record: &DecisionRecord, is_mature: bool) -> Self {
+        let outcome = record.open.outcome;
+        let in_shadow = (record.open.live_outcome() != outcome).then_some(Waiver::ShadowMode);
+        let waiver = in_shadow.or_else(|| record.control_weight().map(|_| Waiver::ControlGroup));
+        Self { outcome, waiver, is_mature }
+    }
+}
+
+/// A decision's outcomes, as a label reads them.
+pub struct Reading<'a> {
+    /// What determines the decision's fate.
+    pub facts: Facts,
+    /// The label by that fate, if it gives one.
+    pub truth: Option<Truth>,
+    /// The outcome that decided the label. Among outcomes of one rank it is the latest.
+    pub deciding: Option<&'a PlacedOutcome>,
+}
+
+impl Reading<'_> {
+    /// Returns whether silence would label the decision if its payment had gone through.
+    #[must_use]
+    pub fn is_silent_stop(&self) -> bool {
+        self.truth.is_none() && self.facts.silence == SilenceMeans::Good
+    }
+}
+
 impl Outcomes {
-    /// Returns the label of the mature decision by the outcomes before `end`, and its delay in
-    /// milliseconds.
-    pub(crate) fn truth(&self, label: &Label, end: Place) -> Option<(Truth, u64)> {
-        let (truth, deciding) = self.truth_by(label, |outcome| outcome.place < end)?;
-        let delay_ms = deciding.map_or(label.mature_after_ms(), |one| {
-            one.event.received_ms.saturating_sub(self.at_ms)
-        });
-        Some((truth, delay_ms.try_into().unwrap_or(0)))
-    }
-
-    /// Returns whether the decision has a label only because no outcome before `end` matches.
-    pub(crate) fn is_labelled_by_silence(&self, label: &Label, end: Place) -> bool {
-        matches!(self.truth_by(label, |outcome| outcome.place < end), Some((_, None)))
-    }
-
-    /// Returns the label of the mature decision by the outcomes that count, with the outcome that
-    /// decided it unless silence did. Among outcomes of one rank, the latest gives the class.
-    pub fn truth_by(
+    /// Reads the outcomes that `counts` accepts.
+    pub fn read(
         &self,
         label: &Label,
-        counts: impl Fn(&PlacedOutcome) -> bool + Copy,
-    ) -> Option<(Truth, Option<&PlacedOutcome>)> {
-        let of_unit = distinct(&self.of_unit, counts).filter(|outcome| outcome.at_ms >= self.at_ms);
-        let ranked = (distinct(&self.own, counts).chain(of_unit))
-            .filter_map(|one| Some((label.rank(one.event.name, one.event.value)?, one)));
-        let (rank, deciding) = ranked
-            .min_by_key(|(rank, one)| (*rank, std::cmp::Reverse((one.at_ms, one.place))))
-            .unzip();
+        standing: Standing,
+        counts: &dyn Fn(&PlacedOutcome) -> bool,
+    ) -> Reading<'_> {
+        let own = || distinct(&self.own, counts);
+        let of_unit =
+            || distinct(&self.of_unit, counts).filter(|outcome| outcome.at_ms >= self.at_ms);
+
+        let content = |outcome: &PlacedOutcome| (outcome.event.name, outcome.event.value);
+        let facts = Facts {
+            outcome: standing.outcome,
+            waiver: standing.waiver,
+            reports: label.reports(own().map(content), of_unit().map(content)),
+            silence: label.silence_means(standing.is_mature, !self.is_incomplete),
+        };
+
+        let deciding = (own().chain(of_unit()))
+            .filter_map(|outcome| {
+                Some((label.rank(outcome.event.name, outcome.event.value)?, outcome))
+            })
+            .min_by_key(|(rank, outcome)| {
+                (*rank, std::cmp::Reverse((outcome.at_ms, outcome.place)))
+            })
+            .map(|(_, outcome)| outcome);
+
+        // A reviewer's code goes before a reported text.
         let text_of = |outcome: &PlacedOutcome| match outcome.event.value {
             OutcomeValue::Text(class) => Some(class),
             OutcomeValue::Number(_) => None,
         };
-        // A reviewer's code goes before a reported text.
         let code = TextHash::new(verdict_config::definition::CODE_OUTCOME);
-        let resolved = distinct(&self.own, counts).filter(|it| it.event.name == code);
+        let resolved = own().filter(|outcome| outcome.event.name == code);
         let class = resolved.filter_map(text_of).last().or_else(|| text_of(deciding?));
-        let positive = label.value_of(rank)? == LabelValue::Positive;
-        Some((Truth { positive, class }, deciding))
+
+        let value = facts.fate().label();
+        let truth = value.map(|value| Truth { positive: value == LabelValue::Positive, class });
+        Reading { facts, truth, deciding }
     }
 
     /// Returns the sum of the outcomes before `end` that have a name and name the decision.

@@ -10,13 +10,15 @@ use std::time::{Duration, Instant};
 
 use verdict_actors::RuntimeError;
 use verdict_actors::job_access::{ImportedRow, JobAccess, import_flow, record_error};
-use verdict_actors::labels::{OutcomeReader, Outcomes, Subject, Truth};
+use verdict_actors::labels::{OutcomeReader, Outcomes, Reading, Standing, Subject, Truth};
 use verdict_config::definition::{LabelValue, Outcome, Quarantine, SetLabel, SetQuery};
 use verdict_config::{Code, TimestampMs};
+use verdict_consensus::FATES_SINCE;
 use verdict_decisions::{DecideRequest, DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_experiments::label::Label;
 use verdict_journal::{DecisionId, Place, PlacedOutcome, Sensitive, StoredRecord};
+use verdict_labels::fate::Passage;
 use verdict_learning::set::SetRow;
 use verdict_supervision::pace::Pace;
 
@@ -36,6 +38,8 @@ const FLOWS_CACHED_MAX: usize = 16;
 /// A decision that cannot become a row, or a failure that ends the page.
 enum Stop {
     LeftOut(LeftOut),
+    /// It was imported after the query's time.
+    Later,
     Failed(RuntimeError),
 }
 
@@ -77,13 +81,19 @@ pub(super) fn read_page(
         flows: BTreeMap::new(),
         deadline: Instant::now() + PAGE_TIME,
         bytes: 0,
+        unenforced: 0,
         pace: Pace::new(Instant::now(), access.journal().records_written()),
     };
-    Ok(match request {
+    let mut page = match request {
         PageRequest::Rows { before, full_from } => reader.read_rows(before, full_from, false)?,
         PageRequest::Imports { before, full_from } => reader.read_rows(before, full_from, true)?,
         PageRequest::Events { from, since } => reader.read_events(from, since)?,
-    })
+    };
+
+    if reader.unenforced > 0 && access.log().command_version() >= FATES_SINCE {
+        page.left_out.insert(LeftOut::UnenforcedDecline, reader.unenforced);
+    }
+    Ok(page)
 }
 
 struct Reader<'a> {
@@ -98,7 +108,24 @@ struct Reader<'a> {
     flows: BTreeMap<[u8; 32], Result<Rc<Version>, LeftOut>>,
     deadline: Instant,
     bytes: usize,
+    /// The declines of the page that were charged back.
+    unenforced: u64,
     pace: Pace,
+}
+
+/// A record as an index lists it. Reading by the place needs no search through the segments.
+#[derive(Clone, Copy)]
+struct Listed {
+    place: Place,
+    id: DecisionId,
+}
+
+/// How a row came into the journal.
+#[derive(Clone, Copy)]
+enum Origin {
+    Live,
+    /// With the label that an imported event came with, and its arrival.
+    Imported(Option<(LabelValue, TimestampMs)>),
 }
 
 /// A record whose unit is not erased.
@@ -134,8 +161,8 @@ impl Reader<'_> {
                     at if at > mature_ms => Err(LeftOut::Immature.into()),
                     at if at < first_ms => Err(LeftOut::BeforeWindow.into()),
                     at if Some(TimestampMs(at)) < full_from => Err(LeftOut::BeyondRowsMax.into()),
-                    _ if of_imports => self.read_imported_row(id),
-                    _ => self.read_row(id),
+                    _ if of_imports => self.read_imported_row(Listed { place, id }),
+                    _ => self.read_row(Listed { place, id }),
                 };
                 match row {
                     Ok(row) => {
@@ -143,6 +170,7 @@ impl Reader<'_> {
                         page.rows.push(row);
                     }
                     Err(Stop::LeftOut(reason)) => *page.left_out.entry(reason).or_default() += 1,
+                    Err(Stop::Later) => {}
                     Err(Stop::Failed(error)) => return Err(error),
                 }
                 if self.is_full() {
@@ -157,18 +185,24 @@ impl Reader<'_> {
         Ok(page)
     }
 
-    fn read_stored(&mut self, id: DecisionId) -> Result<StoredRecord, Stop> {
+    fn read_stored(&mut self, listed: Listed) -> Result<StoredRecord, Stop> {
         let journal = self.access.journal();
         if let Some(pause) = self.pace.pause_due(Instant::now(), journal.records_written()) {
             std::thread::sleep(pause);
             self.pace.resume(Instant::now());
         }
-        let stored = journal.get(id).map_err(RuntimeError::from)?;
-        Ok(stored.ok_or(LeftOut::Unreadable)?)
+        let stored = journal.record_at(listed.place).map_err(RuntimeError::from)?;
+        let stored = stored.filter(|stored| stored.id == listed.id).ok_or(LeftOut::Unreadable)?;
+
+        // A later import must not change the set of a query.
+        if stored.imported_at > Some(self.query.as_of) {
+            return Err(Stop::Later);
+        }
+        Ok(stored)
     }
 
-    fn read_record(&mut self, id: DecisionId) -> Result<Recorded, Stop> {
-        let stored = self.read_stored(id)?;
+    fn read_record(&mut self, listed: Listed) -> Result<Recorded, Stop> {
+        let stored = self.read_stored(listed)?;
         let journal = self.access.journal();
         let record = self.access.decode(&stored)?;
         let unit = record.unit().map(|unit| UnitId::new(&self.unit_key, unit));
@@ -181,10 +215,10 @@ impl Reader<'_> {
     /// Returns an imported event of a flow with its unit, unless that is erased.
     fn read_import(
         &mut self,
-        id: DecisionId,
+        listed: Listed,
         flow: &str,
     ) -> Result<(ImportedRow, Option<u128>), Stop> {
-        let stored = self.read_stored(id)?;
+        let stored = self.read_stored(listed)?;
         let row = ImportedRow::decode(&stored).ok_or(LeftOut::Unreadable)?;
         let request = DecideRequest { input: row.input.clone(), ..DecideRequest::default() };
         let state = self.access.serving();
@@ -200,11 +234,12 @@ impl Reader<'_> {
         Ok((row, unit.map(|unit| u128::from_le_bytes(unit.0))))
     }
 
-    fn read_row(&mut self, id: DecisionId) -> Result<DraftRow, Stop> {
-        let recorded = self.read_record(id)?;
+    fn read_row(&mut self, listed: Listed) -> Result<DraftRow, Stop> {
+        let recorded = self.read_record(listed)?;
         let Recorded { stored, record, unit } = &recorded;
-        let subject = Subject { id, at_ms: stored.at.0, unit: *unit };
-        let mut row = self.label_row(subject, stored.outcome >= Outcome::Decline, None)?;
+        let subject = Subject { id: listed.id, at_ms: stored.at.0, unit: *unit };
+        let origin = stored.imported_at.map_or(Origin::Live, |_| Origin::Imported(None));
+        let mut row = self.label_row(subject, stored.outcome, origin)?;
         if let Some(weight) = record.control_weight() {
             (row.weight, row.declined) = (weight, true);
         }
@@ -214,12 +249,12 @@ impl Reader<'_> {
         Ok(source.draft(row, self.query, &self.columns, self.access.journal()))
     }
 
-    fn read_imported_row(&mut self, id: DecisionId) -> Result<DraftRow, Stop> {
+    fn read_imported_row(&mut self, listed: Listed) -> Result<DraftRow, Stop> {
         let query = self.query;
-        let (imported, unit) = self.read_import(id, &query.flow)?;
-        let subject = Subject { id, at_ms: imported.at.0, unit };
-        let was_stopped = imported.outcome >= Some(Outcome::Decline);
-        let row = self.label_row(subject, was_stopped, Some(&imported))?;
+        let (imported, unit) = self.read_import(listed, &query.flow)?;
+        let subject = Subject { id: listed.id, at_ms: imported.at.0, unit };
+        let outcome = imported.outcome.unwrap_or(Outcome::Approve);
+        let row = self.label_row(subject, outcome, Origin::Imported(imported.label))?;
         let source = Source { input: &imported.input, as_of: imported.at, decided: None };
         Ok(source.draft(row, query, &self.columns, self.access.journal()))
     }
@@ -228,23 +263,31 @@ impl Reader<'_> {
     fn label_row(
         &mut self,
         subject: Subject,
-        was_stopped: bool,
-        imported: Option<&ImportedRow>,
+        outcome: Outcome,
+        origin: Origin,
     ) -> Result<SetRow, Stop> {
         let outcomes = self.outcomes.read(subject).map_err(RuntimeError::from)?;
         let outcomes = outcomes.ok_or(LeftOut::Erased)?;
-        let own = imported.and_then(|row| row.label).filter(|(_, at)| *at <= self.query.as_of);
-        let (truth, deciding) = match (self.find_truth(&outcomes, was_stopped), own) {
-            (
-                Ok((_, None)) | Err(LeftOut::Unlabelled | LeftOut::DeclinedWithoutLabel),
-                Some(own),
-            ) => (Truth { positive: own.0 == LabelValue::Positive, class: None }, None),
-            (found, _) => found?,
+        let Reading { facts, truth, deciding } = self.read_outcomes(&outcomes, outcome)?;
+        self.unenforced += u64::from(facts.is_unenforced_decline());
+
+        let own = match origin {
+            Origin::Imported(label) => label.filter(|(_, at)| *at <= self.query.as_of),
+            Origin::Live => None,
         };
+        let truth = match (own.filter(|_| deciding.is_none()), truth) {
+            (Some((value, _)), _) => Truth { positive: value == LabelValue::Positive, class: None },
+            (None, Some(truth)) => truth,
+            (None, None) if facts.fate().passage == Passage::Stopped => {
+                return Err(LeftOut::DeclinedWithoutLabel.into());
+            }
+            (None, None) => return Err(LeftOut::Unlabelled.into()),
+        };
+
         // The outcomes of a past arrive all at once, which is no burst.
-        let arrival = |outcome: &PlacedOutcome| match imported {
-            Some(_) => outcome.at_ms.min(outcome.event.received_ms),
-            None => outcome.event.received_ms,
+        let arrival = |outcome: &PlacedOutcome| match origin {
+            Origin::Imported(_) => outcome.at_ms.min(outcome.event.received_ms),
+            Origin::Live => outcome.event.received_ms,
         };
         let mature_ms = subject.at_ms.saturating_add(self.label.mature_after_ms());
         let labelled_ms = deciding.map(arrival).or(own.map(|(_, at)| at.0)).unwrap_or(mature_ms);
@@ -259,17 +302,17 @@ impl Reader<'_> {
             key: sender.key,
             source: sender.source,
             weight: 1.0,
-            declined: was_stopped,
+            declined: outcome >= Outcome::Decline,
             backfilled: false,
         })
     }
 
-    /// Returns the label by the outcomes that had arrived at the query's time.
-    fn find_truth<'o>(
+    /// Reads the outcomes that had arrived at the query's time.
+    fn read_outcomes<'o>(
         &self,
         outcomes: &'o Outcomes,
-        was_stopped: bool,
-    ) -> Result<(Truth, Option<&'o PlacedOutcome>), LeftOut> {
+        response: Outcome,
+    ) -> Result<Reading<'o>, LeftOut> {
         if outcomes.is_incomplete {
             return Err(LeftOut::Unreadable);
         }
@@ -278,16 +321,16 @@ impl Reader<'_> {
         let counts = |outcome: &PlacedOutcome| {
             has_arrived(outcome) && !quarantines.iter().any(|one| covers(one, outcome))
         };
-        match outcomes.truth_by(&self.label, counts) {
-            Some(decided @ (_, Some(_))) => Ok(decided),
-            // The quarantined outcome may have been true, so silence must not take its place.
-            _ if matches!(outcomes.truth_by(&self.label, has_arrived), Some((_, Some(_)))) => {
-                Err(LeftOut::Quarantined)
-            }
-            // A declined unit had no chance to cause an outcome.
-            _ if was_stopped => Err(LeftOut::DeclinedWithoutLabel),
-            by_silence => by_silence.ok_or(LeftOut::Unlabelled),
+        let standing = Standing::mature(response);
+        let reading = outcomes.read(&self.label, standing, &counts);
+
+        // The quarantined outcome may have been true, so silence must not take its place.
+        if reading.deciding.is_none()
+            && outcomes.read(&self.label, standing, &has_arrived).deciding.is_some()
+        {
+            return Err(LeftOut::Quarantined);
         }
+        Ok(reading)
     }
 
     fn deciding_flow(&mut self, recorded: &Recorded) -> Result<Rc<Version>, Stop> {

@@ -11,7 +11,8 @@ use verdict_config::model::{ColumnKind, ModelColumn, ModelValue};
 use verdict_decisions::CompiledFlow;
 use verdict_experiments::event::UnitId;
 use verdict_journal::{JournalId, Place};
-use verdict_learning::set::TrainingSet;
+use verdict_labels::enforcement::unenforced_note;
+use verdict_learning::set::{SetRow, TrainingSet};
 
 use crate::backfill::Backfill;
 use crate::columns::Columns;
@@ -210,6 +211,17 @@ fn add_tables(
     Ok(selection)
 }
 
+/// Removes the count of charged-back declines from the reasons, and returns a warning if it is high.
+fn take_unenforced_declines(selection: &mut Selection, rows: &[SetRow]) -> Option<String> {
+    let charged_back = selection.left_out.remove(&LeftOut::UnenforcedDecline)?;
+    let silent = selection.left_out.get(&LeftOut::DeclinedWithoutLabel).copied().unwrap_or(0);
+
+    // Only a control group has weights, and its payments were approved.
+    let labelled = rows.iter().filter(|row| row.declined && row.weight <= 1.0).count() as u64;
+    let note = unenforced_note(silent.saturating_add(labelled.max(charged_back)), charged_back)?;
+    Some(note + " The set has only the declines with an outcome, so it overstates their risk.")
+}
+
 fn finish(
     access: JobAccess<'_>,
     query: SetQuery,
@@ -233,6 +245,7 @@ fn finish(
     }
     let mut labels = BTreeMap::new();
     rows.iter().for_each(|row| *labels.entry(&row.label).or_insert(0) += 1);
+    let warning = take_unenforced_declines(&mut selection, &rows);
     let left_out = selection.left_out.iter();
     let definitions = query.computed.as_ref().map(|_| columns.flow.definitions(&query.columns));
     let manifest = SetManifest {
@@ -244,6 +257,7 @@ fn finish(
         left_out: left_out.map(|(reason, count)| (reason.as_str().to_owned(), *count)).collect(),
         sources: by_node.into_iter().map(|(node, rows)| SetSource { node, rows }).collect(),
         gaps: Vec::new(),
+        warnings: warning.into_iter().collect(),
         backfilled: rows.iter().filter(|row| row.backfilled).count() as u64,
     };
     TrainingSet { manifest, rows }

@@ -21,6 +21,9 @@ pub(crate) enum LeftOut {
     WithoutClass,
     OlderOfUnit,
     ColdWindow,
+    /// No reason, but a further count in a page: the declines that have a row by their chargeback.
+    /// Nodes send it from version 13 of the cluster on.
+    UnenforcedDecline,
 }
 
 impl LeftOut {
@@ -39,6 +42,7 @@ impl LeftOut {
             Self::WithoutClass => "without_class",
             Self::OlderOfUnit => "older_of_unit",
             Self::ColdWindow => "cold_window",
+            Self::UnenforcedDecline => "unenforced_decline",
         }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use verdict_compiler::ServingState;
-use verdict_config::definition::{LabelDefinition, Outcome};
+use verdict_config::definition::LabelDefinition;
 use verdict_config::{Code, TimestampMs};
 use verdict_decisions::OpenRecord;
 use verdict_experiments::event::UnitId;
@@ -14,7 +14,7 @@ use verdict_experiments::label::Label;
 use verdict_journal::{DecisionId, LabelTarget, Place};
 
 use super::sampler::{Sampler, is_sampled};
-use super::{OutcomeReader, Outcomes, Subject, Truth, is_mature, label_of};
+use super::{OutcomeReader, Outcomes, Reading, Standing, Subject, Truth, is_mature, label_of};
 use crate::error::RuntimeError;
 use crate::recording::Recording;
 
@@ -51,7 +51,7 @@ pub struct LabelBatch {
     pub skipped: u64,
     /// Labels that may be missing: unreadable or dropped records, and outcomes of forgotten units.
     pub lost: u64,
-    /// Mature declines that are left out because they have no outcome.
+    /// Mature stopped payments that are left out because they have no outcome.
     pub declined: u64,
     /// Whether more decisions are waiting.
     pub is_behind: bool,
@@ -130,17 +130,21 @@ struct Joined {
     record: OpenRecord,
     unit: Option<u128>,
     outcomes: Outcomes,
-    was_stopped: bool,
 }
 
 impl Joined {
-    /// Returns whether silence would label a decline. Its unit had no chance to cause an outcome.
-    fn is_silent_decline(&self, label: &Label, end: Place) -> bool {
-        self.was_stopped && self.outcomes.is_labelled_by_silence(label, end)
+    fn read(&self, label: &Label, end: Place) -> Reading<'_> {
+        let standing = Standing::mature(self.record.outcome);
+        self.outcomes.read(label, standing, &|outcome| outcome.place < end)
     }
 
+    /// Returns the label by the outcomes before `end`, and its delay in milliseconds.
     fn truth(&self, label: &Label, end: Place) -> Option<(Truth, u64)> {
-        self.outcomes.truth(label, end).filter(|_| !self.is_silent_decline(label, end))
+        let reading = self.read(label, end);
+        let delay_ms = reading.deciding.map_or(label.mature_after_ms(), |outcome| {
+            outcome.event.received_ms.saturating_sub(self.outcomes.at_ms)
+        });
+        Some((reading.truth?, delay_ms.try_into().unwrap_or(0)))
     }
 }
 
@@ -149,7 +153,7 @@ impl Pass<'_> {
         self.reads_left == 0 || self.bytes_left == 0
     }
 
-    /// Reads a decision; `None` if it is of another flow, a test, erased or unreadable.
+    /// Reads a decision; `None` if it is of another flow, a test, imported, erased or unreadable.
     fn read(&mut self, id: DecisionId) -> Result<Option<Joined>, RuntimeError> {
         self.reads_left = self.reads_left.saturating_sub(1);
         match self.join(id) {
@@ -162,7 +166,7 @@ impl Pass<'_> {
     }
 
     fn join(&mut self, id: DecisionId) -> Result<Option<Joined>, RuntimeError> {
-        let stored = self.recording.journal.get(id)?;
+        let stored = self.recording.journal.get(id)?.filter(|stored| stored.imported_at.is_none());
         let Some(stored) = stored.filter(|one| one.flow == self.flow && !one.test) else {
             return Ok(None);
         };
@@ -175,8 +179,7 @@ impl Pass<'_> {
         let unit = (self.unit_key.zip(record.unit()))
             .map(|(key, unit)| u128::from_le_bytes(UnitId::new(&key, unit).0));
         let outcomes = self.outcomes.read(Subject { id, at_ms: stored.at.0, unit })?;
-        let was_stopped = stored.outcome >= Outcome::Decline;
-        Ok(outcomes.map(|outcomes| Joined { record: record.open, unit, outcomes, was_stopped }))
+        Ok(outcomes.map(|outcomes| Joined { record: record.open, unit, outcomes }))
     }
 
     fn push(
@@ -316,6 +319,9 @@ impl FlowFeed {
             }
             let page = journal.decisions_in(pass.flow, &(self.mature..self.applied))?;
             for (place, row) in page.rows {
+                if journal.is_imported(place, &row)? {
+                    continue;
+                }
                 (self.mature, self.waiting_ms) = (place, Some(row.at_ms));
                 if pass.is_full() || !is_mature(&self.label, row.at_ms, now) {
                     return Ok(!pass.is_full());
@@ -326,7 +332,7 @@ impl FlowFeed {
                     pass.batch.skipped += 1;
                 } else if let Some(joined) = pass.read(id)? {
                     self.remember(joined.unit, id);
-                    if joined.is_silent_decline(&self.label, self.applied) {
+                    if joined.read(&self.label, self.applied).is_silent_stop() {
                         pass.batch.declined += u64::from(weight);
                     }
                     let truth = joined.truth(&self.label, self.applied);

@@ -36,7 +36,7 @@ pub fn list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
 
 /// Returns the notes on rows that differ from what the model meets when it serves.
 pub fn bias_notes(set: &TrainingSet) -> Vec<String> {
-    let mut notes = Vec::new();
+    let mut notes = set.manifest.warnings.clone();
     let unlabelled = set.manifest.left_out.get("declined_without_label").copied().unwrap_or(0);
     let control = || set.rows.iter().filter(|row| row.weight > 1.0);
     if unlabelled > 0 {

@@ -11,7 +11,7 @@ use verdict_config::TimestampMs;
 use verdict_decisions::WindowEvent;
 use verdict_journal::{DecisionId, Place};
 
-use super::{Reader, Recorded, Stop};
+use super::{Listed, Reader, Recorded, Stop};
 use crate::error::SetError;
 use crate::left_out::LeftOut;
 use crate::pages::{DecisionEvents, Page};
@@ -50,16 +50,17 @@ impl Reader<'_> {
             let ((flow, windows), id) = (counted[number % counted.len()], DecisionId(entry.id));
             let is_import = *number >= counted.len();
             let at = if is_import { id.at() } else { TimestampMs(entry.at_ms) };
+            let listed = Listed { place: *place, id };
             let added = if is_import {
                 windows.iter().for_each(|window| page.gaps.add_import(*window, at));
-                self.add_import(&mut page, flow, id, since)
+                self.add_import(&mut page, flow, listed, since)
             } else {
                 let is_recent =
                     if is_plain { since <= at } else { journal.counts_event(since, at) };
-                self.add_decision(&mut page, (flow, windows), id, is_recent)
+                self.add_decision(&mut page, (flow, windows), listed, is_recent)
             };
             match added {
-                Ok(()) | Err(Stop::LeftOut(LeftOut::Erased)) => {}
+                Ok(()) | Err(Stop::Later | Stop::LeftOut(LeftOut::Erased)) => {}
                 Err(Stop::LeftOut(_)) => self.add_gap(&mut page, windows.iter().copied(), at),
                 Err(Stop::Failed(error)) => return Err(error.into()),
             }
@@ -108,14 +109,15 @@ impl Reader<'_> {
         &mut self,
         page: &mut Page,
         (flow, windows): (&str, &BTreeSet<usize>),
-        id: DecisionId,
+        listed: Listed,
         is_recent: bool,
     ) -> Result<(), Stop> {
+        let id = listed.id;
         let outcomes = self.counted_outcomes(flow, id)?;
         if !is_recent && outcomes.is_empty() {
             return Ok(());
         }
-        let recorded = self.read_record(id)?;
+        let recorded = self.read_record(listed)?;
         let version = self.deciding_flow(&recorded)?;
         let (journal, served) = (self.access.journal(), &self.columns.flow);
         let Recorded { stored, record, .. } = &recorded;
@@ -136,7 +138,8 @@ impl Reader<'_> {
         let (events, readers) = (served.window_events(record), std::slice::from_ref(served));
         let labels = label_events(readers, id, record, &outcomes);
         page.events.push(self.encode(id, as_of, &events));
-        let is_replay = stored.at.0.saturating_sub(as_of.0) >= REPLAY_MS_MIN;
+        let is_replay =
+            stored.imported_at.is_some() || stored.at.0.saturating_sub(as_of.0) >= REPLAY_MS_MIN;
         for LabelEvents { outcome, events, .. } in labels {
             let received = TimestampMs(outcomes[outcome].1.received_ms);
             let arrival = if is_replay { outcomes[outcome].0.min(received) } else { received };
@@ -149,16 +152,18 @@ impl Reader<'_> {
         &mut self,
         page: &mut Page,
         flow: &str,
-        id: DecisionId,
+        listed: Listed,
         since: TimestampMs,
     ) -> Result<(), Stop> {
+        let id = listed.id;
         if id.at() < since && self.columns.flow.counted_label(flow).is_none() {
             return Ok(());
         }
         if self.access.journal().is_taken_out(id).map_err(RuntimeError::from)? {
             return Ok(());
         }
-        let ((row, _), outcomes) = (self.read_import(id, flow)?, self.counted_outcomes(flow, id)?);
+        let ((row, _), outcomes) =
+            (self.read_import(listed, flow)?, self.counted_outcomes(flow, id)?);
         let served = &self.columns.flow;
         let (own_label, events): (Vec<_>, Vec<_>) =
             row.events(served, flow).into_iter().partition(|event| event.read.counts_labels());

@@ -82,12 +82,12 @@ impl Store {
             let Some(truth) = *truth else { continue };
             let costs = plan.costs.as_ref().map(|costs| {
                 let amount = amount.unwrap_or(0.0);
-                [decision.outcome, Outcome::Approve]
+                [decision.live_outcome(), Outcome::Approve]
                     .map(|outcome| costs.cost(outcome, truth.positive, amount))
             });
             // A control group approves what the score has detected.
             let predicted =
-                decision.outcome != Outcome::Approve || decision.control_group.is_some();
+                decision.live_outcome() != Outcome::Approve || decision.control_group.is_some();
             let label = Label {
                 weight,
                 score: score_of(&decision),

@@ -56,7 +56,8 @@ pub fn rules(condition: &str) -> Change {
 pub fn label(mature_after: &str, silence: &str) -> Change {
     let outcomes = json!([
         {"outcome": "review", "values": ["fraud"], "means": "positive"},
-        {"outcome": "review", "values": ["fine"], "means": "negative"}
+        {"outcome": "review", "values": ["fine"], "means": "negative"},
+        {"outcome": "chargeback", "means": "positive"}
     ]);
     let label = json!({
         "label": "fraud", "mature_after": mature_after, "silence": silence, "outcomes": outcomes

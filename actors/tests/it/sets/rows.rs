@@ -173,3 +173,24 @@ async fn a_resolution_labels_a_row_unless_an_outcome_of_the_label_does() {
     }
     assert_eq!(labels(&build(&node.handle, json!({})).await), ["bad", "good"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn charged_back_declines_give_a_warning_and_shadow_mode_labels_all() {
+    for (mode, rows, warnings) in [("live", 5, 1), ("shadow", 8, 0)] {
+        let node = shop(1).await;
+        let handle = &node.handle;
+        publish(handle, [flow(json!({"mode": mode})), label("0s", "negative")]).await;
+
+        for amount in 0..8 {
+            let decision = pay(handle, json!({"card": "stolen", "amount": amount})).await;
+            if amount < 5 {
+                let metric = "chargeback".to_owned();
+                report(handle, NewOutcomeInput { metric, ..review(&decision, "fraud") }).await;
+            }
+        }
+
+        let set = build(handle, json!({})).await;
+        assert_eq!((set.rows.len(), set.manifest.warnings.len()), (rows, warnings), "{mode}");
+        assert_eq!(set.manifest.left_out.values().sum::<u64>(), 8 - rows as u64);
+    }
+}

@@ -82,6 +82,9 @@ pub struct SetManifest {
     /// The definition of each window and feature among the columns.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub definitions: IndexMap<String, String>,
+    /// What makes the rows misleading. Sets have it from version 13 of the cluster on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// One node's share in a set.

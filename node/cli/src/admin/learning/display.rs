@@ -94,6 +94,9 @@ pub fn describe_set(manifest: &SetManifest) -> String {
     if !left_out.is_empty() {
         text.push_str(&format!("; left out: {}", list(&mut left_out.iter())));
     }
+    for warning in &manifest.warnings {
+        text.push_str(&format!(". {warning}"));
+    }
     text
 }
 
