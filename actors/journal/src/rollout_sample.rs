@@ -26,12 +26,16 @@ pub struct RolloutSample {
     pub canary: Option<ArmResult>,
     /// The result of the champion, or after the promotion that of the previous champion.
     pub control: Option<ArmResult>,
+    /// The outcome that the client received, if it is known. It is one byte after the frame's head,
+    /// which older programs neither write nor read.
+    #[serde(skip)]
+    pub response: Option<Outcome>,
 }
 
 /// What one arm made of a request.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ArmResult {
-    /// The outcome; `None` if the arm reached none.
+    /// The outcome that the arm gives live, also in shadow mode; `None` if the arm reached none.
     pub outcome: Option<Outcome>,
     /// Whether the request, the rules or a model failed, or only this arm rejected the input.
     pub error: bool,
@@ -53,6 +57,8 @@ pub struct ArmResult {
 impl RolloutSample {
     /// Reads the payload of a frame of [`KIND_SAMPLE`](super::frame::KIND_SAMPLE).
     pub(super) fn decode(payload: &[u8]) -> Result<Self, String> {
-        read_head(payload).map(|(sample, _)| sample)
+        let (sample, rest): (Self, _) = read_head(payload)?;
+        let response = rest.first().and_then(|byte| Outcome::ALL.get(usize::from(*byte))).copied();
+        Ok(Self { response, ..sample })
     }
 }

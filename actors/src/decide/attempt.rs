@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use verdict_compiler::ServedRollout;
 use verdict_compiler::rollouts::health::{Admission, TripCause};
+use verdict_config::definition::Outcome;
 use verdict_config::flags::RolloutArm;
 use verdict_decisions::{CompletedDecision, Features, ModelFailure, SerializedDecision, Session};
 use verdict_journal::{ArmResult, RolloutSample};
@@ -20,6 +21,11 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
+    /// Returns the outcome that a client receives from this attempt.
+    pub fn response(&self) -> Option<Outcome> {
+        self.decided.as_ref().ok().map(|(decided, _)| decided.decision.outcome)
+    }
+
     pub const fn is_rejected(&self) -> bool {
         matches!(self.decided, Err(RuntimeError::Rejected(_)))
     }
@@ -77,7 +83,7 @@ fn describe(CompletedDecision { decision, record, .. }: &CompletedDecision) -> A
     let failures = || decision.models.iter().filter_map(|model| model.failure);
     let class = decision.classification.as_ref();
     ArmResult {
-        outcome: Some(decision.outcome),
+        outcome: Some(decision.live_outcome()),
         // The flow's own cost budget skips a model on purpose.
         error: record.open.rules_failure.is_some()
             || failures().any(|failure| failure != ModelFailure::Skipped),
@@ -97,6 +103,15 @@ pub(super) struct PendingSample<'a> {
     pub arm: RolloutArm,
     pub result: Option<ArmResult>,
     pub started: Instant,
+}
+
+impl PendingSample<'_> {
+    /// Notes the attempt that the client receives.
+    pub fn set_response(&mut self, attempt: &Attempt) {
+        if let Some(sample) = &mut self.sample {
+            sample.response = attempt.response();
+        }
+    }
 }
 
 impl Drop for PendingSample<'_> {

@@ -50,7 +50,7 @@ pub(super) async fn decide<'a>(
     request: DecideRequest,
     guard: Option<RequestGuard>,
 ) -> DecisionResult {
-    let id = own.core.recording.journal.id_for(own.timing.received_at);
+    let id = own.core.recording.journal.next_id();
     let origin = RecordOrigin { request: guard, ..RecordOrigin::default() };
     let mut this = RolloutRequest { own, rollout, id, origin, exposure: None, sample: None };
     match (this.assign(&request), rollout.splits()) {
@@ -104,6 +104,7 @@ impl<'a> RolloutRequest<'a> {
             unit: unit.map(|_| u128::from_le_bytes(hash)),
             canary: None,
             control: None,
+            response: None,
         });
         assigned
     }
@@ -155,6 +156,7 @@ impl<'a> RolloutRequest<'a> {
         let attempt = self.attempt_own(request).await;
         pending.sample.take_if(|_| attempt.is_rejected());
         pending.result = Some(attempt.result.clone());
+        pending.set_response(&attempt);
         self.respond_own(attempt, None).await
     }
 
@@ -176,6 +178,7 @@ impl<'a> RolloutRequest<'a> {
         let first = challenger.attempt(session).await;
         pending.result = Some(first.result.clone());
         if !first.result.error {
+            pending.set_response(&first);
             if counts {
                 self.rollout.health.breaker.lock().record_success(admission);
             }
@@ -187,6 +190,7 @@ impl<'a> RolloutRequest<'a> {
         }
         let second = self.attempt_own(request).await;
         pending.sample.take_if(|_| second.is_rejected());
+        pending.set_response(&second);
         if pending.sample.is_some() {
             core.count_failure(self.rollout, admission, &first.result, &second.result);
         }
@@ -241,6 +245,7 @@ impl<'a> RolloutRequest<'a> {
         self.own.positive_labels = other.positive_labels;
         let attempt = self.own.attempt(own).await;
         *result_of(&mut sample, arm) = Some(attempt.result.clone());
+        sample.response = attempt.response();
         let response = self.respond_own(attempt, None).await;
         if is_valid {
             let (rollout, overlay) = (Arc::clone(rollout), Arc::clone(overlay));

@@ -147,8 +147,18 @@ fn with_facts(
     rollout: &RolloutDefinition,
 ) -> RolloutState {
     let [old, new] = [champion, challenger].map(|side| named_models(side, rollout));
+
+    // A flow in shadow mode stops no fraud, so going live cannot miss more, and waits for no label.
+    let is_shadow = |side: &Edits<'_>| {
+        rollout
+            .flow
+            .as_ref()
+            .is_some_and(|flow| side.get(ObjectKind::Flow, flow)["mode"] == "shadow")
+    };
+    let goes_live = is_shadow(champion) && !is_shadow(challenger);
+
     RolloutState {
-        has_label: label_of(champion, rollout).is_some(),
+        has_label: label_of(champion, rollout).is_some() && !goes_live,
         swaps_model: !old.is_subset(&new) && !new.is_subset(&old),
         ..state
     }

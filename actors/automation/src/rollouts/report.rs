@@ -248,10 +248,12 @@ fn add_evidence(
         report.warnings.push("the model has no suite, so only live traffic tests it".to_owned());
     }
     let guards = |measure| run.view().guardrails.iter().any(|it| it.measure == measure);
-    let judges_scores = guards(Measure::Brier) || guards(Measure::Misclassification);
-    if judges_scores && !guards(Measure::MissedRate) && total.declines[1] > 0 {
-        let warning = "a decline without an outcome may count as good, which favours a challenger \
-                       that approves what the control declines: guard `missed_rate` as well";
+    let skips_declines = guards(Measure::Brier)
+        || guards(Measure::Misclassification)
+        || guards(Measure::FalseAlarmRate);
+    if skips_declines && !guards(Measure::DeclineRate) && total.declines[0] > 0 {
+        let warning = "a decline without an outcome has no label, which favours a challenger that \
+                       declines good customers: guard `decline_rate` as well";
         report.warnings.push(warning.to_owned());
     }
     if state.traffic.is_some() {

@@ -13,7 +13,7 @@ use verdict_journal::{
 };
 use verdict_rollouts::evidence::{Action, Arm, Sample, needs_labels};
 
-use crate::labels::{OutcomeReader, Outcomes, Subject};
+use crate::labels::{OutcomeReader, Outcomes, Reading, Standing, Subject};
 
 /// The time by which this node's clock may be behind the one that dated the start of a run.
 const CLOCK_DIFFERENCE_MS: i64 = 86_400_000;
@@ -148,7 +148,16 @@ impl Measurer {
         let Joined { place, stored, outcomes } = joined;
         let end = if *place < cursor.corrected { cursor.applied } else { cursor.applying };
         let label = self.label.as_ref().filter(|_| *place < cursor.mature);
-        let truth = label.and_then(|label| Some(outcomes.as_ref()?.truth(label, end)?.0));
+
+        // Samples of older programs lack the response. They count as they did, so that a recount
+        // still confirms the verdicts of that time.
+        let standing = Standing::mature(stored.response.unwrap_or(Outcome::Approve));
+        let reading = label.zip(outcomes.as_ref()).map(|(label, outcomes)| {
+            outcomes.read(label, standing, &|outcome| outcome.place < end)
+        });
+        let truth = reading.as_ref().and_then(|reading| reading.truth);
+        let is_silent_stop = reading.as_ref().is_some_and(Reading::is_silent_stop);
+
         let sum = |name: &String| Some((name.clone(), outcomes.as_ref()?.sum(name, end)));
         let pair = stored.canary.as_ref().zip(stored.control.as_ref());
         let sample = |arm, result: &ArmResult| {
@@ -180,6 +189,7 @@ impl Measurer {
                     None => Some(truth.positive),
                 }),
                 is_plain_negative: truth.is_some_and(|it| !it.positive && it.class.is_none()),
+                is_silent_stop: is_silent_stop && result.outcome.is_some(),
                 outcomes: self.sums.iter().filter_map(sum).collect(),
             }
         };

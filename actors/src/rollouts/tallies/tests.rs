@@ -55,8 +55,18 @@ impl Node {
 
     fn decide(&self, run: u64, at_ms: i64, unit: u128, class: Option<&str>) {
         let class = class.map(|name| (name.to_owned(), 0.4));
-        let canary =
-            Some(ArmResult { outcome: Some(Outcome::Approve), class, ..ArmResult::default() });
+        let result = ArmResult { outcome: Some(Outcome::Approve), class, ..ArmResult::default() };
+        self.append(run, at_ms, unit, result, Some(Outcome::Approve));
+    }
+
+    fn append(
+        &self,
+        run: u64,
+        at_ms: i64,
+        unit: u128,
+        result: ArmResult,
+        response: Option<Outcome>,
+    ) {
         let (decision, unit) = (id(at_ms).0, Some(unit));
         let sample = RolloutSample {
             decision,
@@ -66,8 +76,9 @@ impl Node {
             segments: 0,
             group: 0,
             unit,
-            canary,
+            canary: Some(result),
             control: None,
+            response,
         };
         self.journal.append_sample(&sample).unwrap();
     }
@@ -126,6 +137,23 @@ async fn labels_count_when_mature_and_later_outcomes_correct_them() {
     assert_eq!(node.count(2_000, MISSED), (2, 3), "a retry at another node has the first time");
     node.report(200, "review", json!("good")).await;
     assert_eq!(node.count(2_000, MISSED), (1, 3));
+}
+
+#[tokio::test]
+async fn silence_labels_a_decline_only_if_the_client_got_an_approval() {
+    let mut node = Node::new();
+    let decline =
+        ArmResult { outcome: Some(Outcome::Decline), risk: Some(0.9), ..ArmResult::default() };
+
+    node.append(RUN, 100, 1, decline.clone(), Some(Outcome::Decline));
+    assert_eq!(node.count(2_000, WRONG), (0, 0));
+    assert_eq!(node.count(2_000, MISSED), (0, 1));
+
+    node.append(RUN, 200, 2, decline.clone(), Some(Outcome::Approve));
+    assert_eq!(node.count(2_000, WRONG), (1, 1), "in shadow mode");
+
+    node.append(RUN, 300, 3, decline, None);
+    assert_eq!(node.count(2_000, WRONG), (2, 2), "a sample of an older program");
 }
 
 #[tokio::test]

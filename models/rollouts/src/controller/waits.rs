@@ -14,6 +14,8 @@ const SUSPICION_ENTER: f64 = 0.2;
 const SUSPICION_LEAVE: f64 = 0.1;
 /// With fewer groups of units in an arm, the test could hardly prove even a total failure.
 const PROMOTION_GROUPS_MIN: u64 = 32;
+/// The default tolerance of `decline_rate`.
+const UNJUDGED_DECLINES_MAX: f64 = 0.05;
 
 #[derive(Default)]
 struct Waits(Vec<Wait>);
@@ -192,7 +194,36 @@ impl Round<'_> {
             if self.is_last && has_enough_labels && self.assessment.counts.positives <= 0 {
                 waits.add(kind, format!("{name}: none is positive, so their source may be broken"));
             }
+            if has_enough_labels {
+                waits.add(kind, self.find_unjudged_declines(totals.map(|arm| arm.count)));
+            }
         }
+    }
+
+    /// Describes the canary's further declines, if they lack labels and outnumber all known fraud.
+    /// A measure with labels leaves them out, so it would pass a challenger that declines good customers.
+    fn find_unjudged_declines(&self, labels: [i64; 2]) -> Option<String> {
+        if self.rollout.guardrails.iter().any(|guardrail| guardrail.measure == Measure::DeclineRate)
+        {
+            return None;
+        }
+
+        let counts = &self.assessment.counts;
+        let share = |count: i64, arm: usize| {
+            count as f64 / counts.decisions[arm].total().count.max(1) as f64
+        };
+        let more_declines = share(counts.declines[0], 0) - share(counts.declines[1], 1);
+        let fewer_labels = 1.0 - share(labels[0], 0) / share(labels[1].max(1), 1);
+        let unjudged = more_declines.min(fewer_labels);
+
+        let fraud_max = counts.positives as f64 / labels[1].max(1) as f64;
+        (unjudged > fraud_max + UNJUDGED_DECLINES_MAX).then(|| {
+            format!(
+                "the canary declines {:.0} percentage points more, which no label explains: abort \
+                 the rollout, or guard `decline_rate` with a tolerance that you accept",
+                more_declines * 100.0
+            )
+        })
     }
 
     /// Requires the proof of each margin in the last step that can measure it.

@@ -59,6 +59,8 @@ pub struct Sample {
     pub label: Option<bool>,
     /// Whether the mature label is negative and names no class, as silence gives it.
     pub is_plain_negative: bool,
+    /// Whether the mature decision has no label only because its payment was stopped.
+    pub is_silent_stop: bool,
     /// The sums of the reported outcomes, by name.
     pub outcomes: Vec<(String, f64)>,
 }
@@ -96,6 +98,8 @@ impl Sample {
             Measure::MissedRate | Measure::FalseAlarmRate if self.is_class => return None,
             Measure::Misclassification => ((score? >= 0.5) != self.label?).into(),
             Measure::EstimatedMisclassification => score?.min(1.0 - score?),
+            // No fraud went through. Leaving it out would raise the rate of the arm that stops more.
+            Measure::MissedRate if self.is_silent_stop => 0.0,
             Measure::MissedRate => (self.label? && is_approved).into(),
             Measure::FalseAlarmRate => (!self.label? && !is_approved).into(),
             Measure::Outcome(name) => {

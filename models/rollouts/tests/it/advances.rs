@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use verdict_config::definition::{RolloutAction, RolloutMode, RolloutPhase};
-use verdict_rollouts::evidence::{Arm, Check, ExperimentEvidence, Sample};
+use verdict_rollouts::evidence::{Action, Arm, Check, ExperimentEvidence, Sample};
 use verdict_rollouts::{WaitKind, findings};
 
 use crate::cluster::Cluster;
@@ -185,5 +185,21 @@ fn silence_alone_promotes_nothing() {
         assert_eq!(cluster.waits(STEP_MS), [WaitKind::Labels], "{measure}");
         cluster.send(10, |_, sample| (sample.is_class, sample.label) = (is_class, Some(true)));
         assert_eq!(cluster.waits(0), [], "{measure}");
+    }
+}
+
+#[test]
+fn declines_that_no_label_explains_hold_the_step() {
+    for (are_fraud, expected) in [(false, vec![WaitKind::Labels]), (true, vec![])] {
+        let mut cluster = canary(json!({"guardrails": [{"measure": "brier"}]}));
+        cluster.send(800, healthy);
+        cluster.send(200, |_, sample| match sample.arm {
+            Arm::Canary => {
+                sample.action = Action::Decline;
+                sample.label = None;
+            }
+            Arm::Control => sample.label = Some(are_fraud),
+        });
+        assert_eq!(cluster.waits(STEP_MS), expected);
     }
 }

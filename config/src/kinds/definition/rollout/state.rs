@@ -20,7 +20,8 @@ pub struct RolloutState {
     /// SHA-256 of the challenger's objects, with models by their content.
     #[serde(default)]
     pub challenger_hash: String,
-    /// Whether the flow had a label at the start. The default guardrails depend on it.
+    /// Whether the flow had a label at the start, and the run does not end its shadow mode.
+    /// The default guardrails depend on it.
     #[serde(default)]
     pub has_label: bool,
     /// Whether the challenger selects another model, for example by a flag.
