@@ -7,15 +7,17 @@ use verdict_actors::RuntimeError;
 use verdict_actors::backtests::{Grant, Period};
 use verdict_actors::job_access::JobAccess;
 use verdict_compiler::{CatalogueObjects, ServingState};
+use verdict_config::definition::{Currencies, Outcome};
 use verdict_config::{Code, Fault, ObjectKind};
 use verdict_consensus::{Change, ChangeRejected, Op};
 use verdict_decisions::CompiledFlow;
 use verdict_history::PastDecision;
 use verdict_history::backtest::{Backtest, BacktestOptions, Case, Compared};
+use verdict_labels::fate::{Facts, Reports, SilenceMeans};
 
 use crate::board::{Needs, Rows};
 use crate::gathering::Records;
-use crate::pages::Origin;
+use crate::pages::{Entry, NO_REVISION, Origin};
 use crate::revealing::Conditions;
 use crate::version::Version;
 use crate::windows::ComputedWindows;
@@ -57,19 +59,26 @@ fn compile(
     Version::compile(access, &current.changed(changes), flow)
 }
 
+/// The money of a recall.
+pub(super) struct MoneyField {
+    pub name: String,
+    pub currencies: Currencies,
+}
+
 /// Returns the field with the money, as a report chooses it.
 pub(super) fn amount_field(
     version: &Version,
     options: &BacktestOptions,
-) -> Result<Option<String>, RuntimeError> {
+) -> Result<Option<MoneyField>, RuntimeError> {
     let backtest = Backtest::new(version.timeline(), None, options.clone());
-    let name = backtest.map_err(|fault| invalid(fault.under("options")))?.finish().money;
-    match name {
-        Some(name) if version.flow.schema().slot(&name).is_none() => Err(RuntimeError::Invalid(
-            format!("a recall takes its money from a field, and {name} is none"),
-        )),
-        name => Ok(name),
+    let backtest = backtest.map_err(|fault| invalid(fault.under("options")))?;
+    let Some((name, currencies)) = backtest.money() else { return Ok(None) };
+
+    if version.flow.schema().slot(name).is_none() {
+        let detail = format!("a recall takes its money from a field, and {name} is none");
+        return Err(RuntimeError::Invalid(detail));
     }
+    Ok(Some(MoneyField { name: name.to_owned(), currencies: currencies.clone() }))
 }
 
 /// Returns the names of a flow's fields that are sensitive, or of those that are not.
@@ -144,9 +153,11 @@ impl Comparison {
         let models = work.handle.job_access().scorer();
         let (is_unchanged, base_hash) = (draft.is_same(&base), *base.flow.content_hash());
         let targeted_at = base.targeting.iter().map(|object| object.revision).max().unwrap_or(0);
-        let is_of_base = |it: &Origin| it.flow_hash == base_hash && it.revision >= targeted_at;
+        let is_of_base = |origin: &Origin| {
+            origin.flow_hash == base_hash && origin.revision >= targeted_at.max(NO_REVISION + 1)
+        };
         let warm_from = records.warm_from(&draft.flow).max(records.warm_from(&base.flow));
-        let (mut degraded, mut cold) = (0, 0);
+        let mut remarks = Remarks::default();
         let is_recorded = |version: &Version, origin: &Origin, at: usize| {
             let read = &version.flow.windows()[at];
             let may_differ = origin.is_partial
@@ -188,30 +199,72 @@ impl Comparison {
                 let found = values[side].as_ref()?.iter().find(|(window, _)| *window == at);
                 Some(found.map(|(_, value)| value.clone()))
             };
+            let facts = record.facts.map_or_else(|| facts_of_older(entry), |sent| sent.0);
             let case = Case {
                 control_weight: decided.control_weight,
                 // The hash of a flow does not cover its flags.
                 decided_by: Some(if is_of_base(&origin) { base_hash } else { [0; 32] }),
                 recorded: &recorded,
-                ..Case::new(&past, decided.label)
+                ..Case::new(&past, facts)
             };
             let compared = backtest.add(case, [&models, &models]);
-            degraded += u64::from(decided.is_degraded && is_of_base(&origin));
-            cold += u64::from(is_computed.get() && Some(entry.as_of) < warm_from);
+            remarks.imported += u64::from(origin.revision == NO_REVISION);
+            remarks.of_older_nodes += u64::from(record.facts.is_none());
+            remarks.degraded += u64::from(decided.is_degraded && is_of_base(&origin));
+            remarks.cold += u64::from(is_computed.get() && Some(entry.as_of) < warm_from);
             if let Some(rows) = &mut rows {
                 rows.push(layout.row(&past, &compared))?;
             }
         }
-        if degraded > 0 {
-            work.note(format!("Replayed decisions whose rules or a model failed or was skipped at the time: {degraded}."));
-        }
-        if cold > 0 {
-            work.note(format!("Decisions with a computed window that reaches back before the oldest record: {cold}."));
-        }
+        remarks.note(work);
         let mut report = backtest.finish();
         report.notes.append(&mut work.notes);
         work.job.update(|shared| (shared.status.report, shared.rows) = (Some(report), rows));
         Ok(())
+    }
+}
+
+/// The numbers of decisions that a report has a note about.
+#[derive(Default)]
+struct Remarks {
+    degraded: u64,
+    cold: u64,
+    imported: u64,
+    of_older_nodes: u64,
+}
+
+impl Remarks {
+    fn note(&self, work: &mut Work<'_>) {
+        let remarks = [
+            (
+                self.degraded,
+                "Replayed decisions whose rules or a model failed or was skipped at the time",
+            ),
+            (
+                self.cold,
+                "Decisions with a computed window that reaches back before the oldest record",
+            ),
+            (self.imported, "Imported payments, which the proof counts as made by other versions"),
+            (
+                self.of_older_nodes,
+                "Decisions from nodes of an older release, which send only the label of each",
+            ),
+        ];
+
+        for (count, subject) in remarks.into_iter().filter(|(count, _)| *count > 0) {
+            work.note(format!("{subject}: {count}."));
+        }
+    }
+}
+
+/// Returns the facts of a decision from an older program, which does not say why a label is missing.
+fn facts_of_older(entry: &Entry) -> Facts {
+    let label = entry.decided.as_ref().and_then(|decided| decided.label);
+    Facts {
+        outcome: entry.outcome.unwrap_or(Outcome::Approve),
+        waiver: None,
+        reports: Reports { label, ..Reports::default() },
+        silence: SilenceMeans::TooEarly,
     }
 }
 

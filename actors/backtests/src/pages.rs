@@ -10,7 +10,7 @@ use verdict_actors::backtests::Period;
 use verdict_actors::job_access::{
     ImportedRow, JobAccess, arrivals, import_flow, is_decided_again, record_error, stored_outcomes,
 };
-use verdict_actors::labels::{OutcomeReader, Subject, is_mature};
+use verdict_actors::labels::{OutcomeReader, Standing, Subject, is_mature};
 use verdict_config::definition::{LabelDefinition, LabelValue, Outcome};
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, TimestampMs};
@@ -19,6 +19,7 @@ use verdict_decisions::{DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_experiments::label::Label;
 use verdict_journal::{DecisionId, Place, Sensitive, StoredRecord};
+use verdict_labels::fate::{Facts, Reports, SilenceMeans, Waiver};
 use verdict_supervision::clock;
 use verdict_supervision::pace::Pace;
 
@@ -26,6 +27,9 @@ use verdict_supervision::pace::Pace;
 const PAGE_TIME: Duration = Duration::from_millis(250);
 /// A page ends with the record that makes it larger than this many bytes.
 const PAGE_BYTES: usize = 1 << 20;
+
+/// The revision of an imported payment whose outcome is that of its file. No catalogue decided it.
+pub(super) const NO_REVISION: u64 = 0;
 
 /// A request for a page.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -42,6 +46,9 @@ pub enum PageQuery {
         label: Option<Box<LabelDefinition>>,
         /// The start of the page; absent for the first.
         from: Option<Place>,
+        /// Whether the reader can decode [`Page::facts`]. Older programs ignore this field.
+        #[serde(default)]
+        wants_facts: bool,
     },
 }
 
@@ -59,6 +66,26 @@ pub struct Page {
     /// The time before which retention has dropped records.
     pub(super) retained_since: Option<TimestampMs>,
     pub(super) next: Option<Place>,
+    /// It travels beside the page, whose encoding older programs share.
+    #[serde(skip)]
+    pub facts: PageFacts,
+}
+
+/// What determines the fate of each decision of a page, by its id. Older programs send none.
+pub type PageFacts = BTreeMap<u128, SentFacts>;
+
+/// The facts of one decision in a message between nodes.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct SentFacts(#[serde(with = "FactsEncoding")] pub(super) Facts);
+
+/// The released encoding. A new field of [`Facts`] fails to compile here, and changes no message.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Facts")]
+struct FactsEncoding {
+    outcome: Outcome,
+    waiver: Option<Waiver>,
+    reports: Reports,
+    silence: SilenceMeans,
 }
 
 /// A decision or an imported event.
@@ -70,6 +97,7 @@ pub(super) struct Entry {
     pub unit: Option<Box<str>>,
     /// The input as JSON, which takes less memory than its tree.
     pub input: Box<str>,
+    /// In shadow mode, the outcome that the flow would have given live.
     pub outcome: Option<Outcome>,
     pub labels: Vec<(LabelValue, TimestampMs)>,
     /// Absent for an imported event.
@@ -81,6 +109,7 @@ pub(super) struct Entry {
 pub(super) struct Decided {
     pub flow_hash: [u8; 32],
     pub revision: u64,
+    /// All that older programs send and read of the fate.
     pub label: Option<LabelValue>,
     pub control_weight: Option<f64>,
     /// Empty if the decision read no windows.
@@ -130,8 +159,15 @@ pub(super) async fn read_page(
 fn read(access: JobAccess<'_>, query: &PageQuery) -> Result<Page, RuntimeError> {
     let outcomes = access.outcomes();
     let (units, page) = (BTreeMap::new(), Page::default());
-    let mut reader =
-        Reader { access, period: Period::default(), label: None, outcomes, units, page };
+    let mut reader = Reader {
+        access,
+        period: Period::default(),
+        definition: None,
+        label: Label::of_resolutions(),
+        outcomes,
+        units,
+        page,
+    };
     match query {
         PageQuery::Decision(id) => {
             let missing = || RuntimeError::DecisionNotFound(id.chars().take(64).collect());
@@ -140,9 +176,10 @@ fn read(access: JobAccess<'_>, query: &PageQuery) -> Result<Page, RuntimeError> 
             let entry = reader.read_decision(&stored, &access.decode(&stored)?)?;
             Ok(Page { flow: stored.flow, entries: vec![entry], ..reader.page })
         }
-        PageQuery::Records { flow, period, label, from } => {
+        PageQuery::Records { flow, period, label, from, .. } => {
             reader.period = *period;
-            reader.label = label.as_deref().map(|definition| (definition, Label::new(definition)));
+            reader.definition = label.as_deref();
+            reader.label = reader.definition.map_or_else(Label::of_resolutions, Label::new);
             reader.page.next = reader.read_records(flow, *from)?;
             Ok(Page { flow: flow.clone(), ..reader.page })
         }
@@ -152,7 +189,8 @@ fn read(access: JobAccess<'_>, query: &PageQuery) -> Result<Page, RuntimeError> 
 struct Reader<'a> {
     access: JobAccess<'a>,
     period: Period,
-    label: Option<(&'a LabelDefinition, Label)>,
+    definition: Option<&'a LabelDefinition>,
+    label: Label,
     outcomes: OutcomeReader<'a>,
     /// The unit field of each deciding flow.
     units: BTreeMap<[u8; 32], Option<String>>,
@@ -217,7 +255,15 @@ impl Reader<'_> {
         {
             return Ok(None);
         }
-        self.read_decision(&stored, &record).map(Some)
+
+        let mut entry = self.read_decision(&stored, &record)?;
+        if let Some(decided) = &mut entry.decided
+            && open.is_imported()
+            && open.shadow_outcome().is_some()
+        {
+            decided.revision = NO_REVISION;
+        }
+        Ok(Some(entry))
     }
 
     fn read_import(&mut self, stored: &StoredRecord) -> Result<Option<Entry>, RuntimeError> {
@@ -249,7 +295,7 @@ impl Reader<'_> {
         &self,
         id: DecisionId,
     ) -> Result<Vec<(LabelValue, TimestampMs)>, RuntimeError> {
-        let Some((definition, _)) = self.label else { return Ok(Vec::new()) };
+        let Some(definition) = self.definition else { return Ok(Vec::new()) };
         let outcomes = stored_outcomes(self.access.journal(), id)?;
         Ok(arrivals(definition, &outcomes).into_iter().map(|(_, value, at)| (value, at)).collect())
     }
@@ -285,6 +331,9 @@ impl Reader<'_> {
             .get(&open.flow_hash)
             .filter(|_| open.windows_read)
             .map_or(0, Vec::len);
+        let facts = self.read_facts(stored, record, unit)?;
+        self.page.facts.insert(stored.id.0, SentFacts(facts));
+
         let decided = Decided {
             flow_hash: open.flow_hash,
             revision: open.revision,
@@ -293,40 +342,35 @@ impl Reader<'_> {
             is_partial: open.windows_partial,
             is_degraded: open.rules_failure.is_some()
                 || open.calls.iter().any(|call| call.result.is_err()),
-            label: self.read_label(stored, open.as_of, unit)?,
+            label: facts.fate().label(),
         };
         Ok(Entry {
             id: stored.id.0,
             as_of: open.as_of,
             unit: own_unit.map(Into::into),
-            outcome: Some(open.outcome),
+            outcome: Some(open.counted_outcome()),
             labels: self.read_arrivals(stored.id)?,
             decided: Some(decided),
             input: Json::Object(input).to_string().into(),
         })
     }
 
-    fn read_label(
+    fn read_facts(
         &mut self,
         stored: &StoredRecord,
-        as_of: TimestampMs,
+        record: &DecisionRecord,
         unit: Option<UnitId>,
-    ) -> Result<Option<LabelValue>, RuntimeError> {
-        let Some((_, label)) = &self.label else { return Ok(None) };
+    ) -> Result<Facts, RuntimeError> {
         let subject = Subject {
             id: stored.id,
             at_ms: stored.at.0,
             unit: unit.map(|it| u128::from_le_bytes(it.0)),
         };
         let outcomes = self.outcomes.read(subject)?.ok_or(RuntimeError::UnitErased)?;
-        // Silence says nothing about a young decision, and a declined one could cause no outcome.
-        let trusts_silence = stored.outcome < Outcome::Decline
-            && !outcomes.is_incomplete
-            && is_mature(label, stored.at.min(as_of).0, clock::now());
-        let truth = outcomes.truth_by(label, |_| true);
-        let truth = truth.filter(|(_, deciding)| deciding.is_some() || trusts_silence);
-        Ok(truth.map(
-            |(truth, _)| if truth.positive { LabelValue::Positive } else { LabelValue::Negative },
-        ))
+
+        let decided_at = stored.at.min(record.open.as_of);
+        let standing =
+            Standing::of_record(record, is_mature(&self.label, decided_at.0, clock::now()));
+        Ok(outcomes.read(&self.label, standing, &|_| true).facts)
     }
 }

@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 use verdict_actors::RuntimeError;
 use verdict_actors::backtests::{Period, refusal};
 use verdict_compiler::CatalogueObjects;
-use verdict_config::definition::Outcome;
+use verdict_config::definition::{Outcome, currency_code};
 use verdict_config::{Code, ObjectId, ObjectKind, TimestampMs};
 use verdict_consensus::{Catalogue, HistoryEntry};
 use verdict_history::backtest::BacktestOptions;
@@ -17,7 +17,7 @@ use verdict_history::{Blame, PastRevision, Recall, Timeline, undo_change};
 use verdict_journal::DecisionId;
 
 use crate::board::Rows;
-use crate::compare::amount_field;
+use crate::compare::{MoneyField, amount_field};
 use crate::gathering::{Extent, Rank, Record, Records};
 use crate::pages::Origin;
 use crate::version::{Version, reach_ms};
@@ -27,6 +27,8 @@ use crate::work::Work;
 const OBJECTS_NAMED_MAX: usize = 20;
 /// The most altered decisions of a recall, about as many as the rows of a job hold.
 const ALTERED_MAX: usize = 2_500_000;
+/// The most currencies that a recall sums. The world has fewer.
+const CURRENCIES_MAX: usize = 256;
 
 fn changes_of(catalogue: &Catalogue, revision: u64) -> impl Iterator<Item = &Arc<HistoryEntry>> {
     let entries = catalogue.history_entries().skip_while(move |it| it.head.revision > revision);
@@ -149,8 +151,8 @@ pub(super) fn blame(
     if replayed != Some(outcome) {
         let replayed = replayed.map_or("no outcome", Outcome::as_str);
         work.note(format!(
-            "Its own revision gives {replayed}, so a rollout, a control group, a region or a failure \
-             gave it its outcome. The search is for the origin of {replayed}."
+            "Its own revision gives {replayed}, so a rollout, a control group, a region, a failure \
+             or an import gave it its outcome. The search is for the origin of {replayed}."
         ));
     }
     let mut revisions: Vec<u64> = catalogue.history_entries().map(|it| it.head.revision).collect();
@@ -279,7 +281,9 @@ impl RecallSearch {
         let versions: Vec<&Version> = first.iter().flatten().chain([&newest]).collect();
         let records = Records::gather(work, &versions, period)?;
         let field = amount_field(&newest, &self.options)?;
-        work.admit_fields(&field.iter().cloned().collect(), &records.hidden)?;
+        let read =
+            field.iter().flat_map(|field| field.currencies.field.iter().chain([&field.name]));
+        work.admit_fields(&read.cloned().collect(), &records.hidden)?;
         let origins = records.origins.keys().filter(|it| it.revision >= self.cause.revision);
         let origins: Vec<Origin> = origins.copied().collect();
         work.progress.total = origins.iter().map(|origin| records.origins[origin].count).sum();
@@ -310,12 +314,13 @@ impl RecallSearch {
                 "Decisions that cannot be made without the revision: {skipped}. At {error}."
             ));
         }
-        let (rows, amount) = list(work, &records, &altered, field.as_deref())?;
+        let Listing { rows, amount, money } = list(work, &records, &altered, field.as_ref())?;
         let recall = Recall {
             cause: self.cause,
             decisions: work.progress.total - skipped,
             changed: altered.len() as u64,
             amount: field.map(|_| amount),
+            money,
             notes: std::mem::take(&mut work.notes),
         };
         work.job.update(|shared| (shared.status.recall, shared.rows) = (Some(recall), Some(rows)));
@@ -358,25 +363,52 @@ fn find_altered(
     Ok(())
 }
 
+/// The altered decisions with their money.
+struct Listing {
+    rows: Rows,
+    /// The sum of the rows' amounts, whatever their currencies.
+    amount: f64,
+    money: BTreeMap<String, f64>,
+}
+
 /// Returns a row for each altered decision, and the sum of their money.
 fn list(
     work: &mut Work<'_>,
     records: &Records,
     altered: &BTreeMap<Rank, Option<Outcome>>,
-    field: Option<&str>,
-) -> Result<(Rows, f64), RuntimeError> {
+    field: Option<&MoneyField>,
+) -> Result<Listing, RuntimeError> {
     let columns = ["decision_id", "flow", "as_of", "outcome", "outcome_without", "amount"];
-    let (mut rows, mut sum) = (Rows::new(columns.map(str::to_owned).into()), 0.0);
-    let Some((first, ..)) = altered.keys().next() else { return Ok((rows, sum)) };
+    let rows = Rows::new(columns.map(str::to_owned).into());
+    let mut listing = Listing { rows, amount: 0.0, money: BTreeMap::new() };
+    let Some((first, ..)) = altered.keys().next() else { return Ok(listing) };
+
+    let mut first_code = None;
+    let mut is_mixed = false;
     for record in records.since(*first) {
         work.step()?;
         let record = record?;
         let Some(without) = altered.get(&record.rank()) else { continue };
         let past = record.to_past();
-        let money = field.and_then(|name| past.input.get(name));
+        let money = field.and_then(|field| past.input.get(&field.name));
         let money = money.and_then(|json| json.as_f64().or_else(|| json.as_str()?.parse().ok()));
-        sum += money.unwrap_or(0.0);
-        rows.push([
+
+        if let Some((MoneyField { currencies, .. }, amount)) = field.zip(money) {
+            let code = currencies.field.as_ref().and_then(|name| past.input.get(name));
+            let code = code.map(currency_code).unwrap_or_default();
+            is_mixed |= *first_code.get_or_insert_with(|| code.clone()) != code;
+            listing.amount += amount;
+
+            let converted = currencies.convert(amount, &code);
+            if listing.money.len() < CURRENCIES_MAX
+                || listing.money.contains_key(converted.currency)
+            {
+                *listing.money.entry(converted.currency.to_owned()).or_default() +=
+                    converted.amount;
+            }
+        }
+
+        listing.rows.push([
             json!(*past.id),
             json!(work.flow),
             json!(past.as_of),
@@ -385,5 +417,11 @@ fn list(
             json!(money),
         ])?;
     }
-    Ok((rows, sum))
+
+    if is_mixed {
+        let sums = listing.money.iter().map(|(currency, sum)| format!("{sum:.2} {currency}"));
+        let sums = sums.collect::<Vec<_>>().join(", ");
+        work.note(format!("The amount adds different currencies. The money is {sums}."));
+    }
+    Ok(listing)
 }

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use verdict_actors::backtests::{BacktestOrder, Grant, refusal};
 use verdict_actors::{Handle, RuntimeError};
-use verdict_backtests::{BACKTESTS_SINCE, Backtests, Page, PageQuery, Peers};
+use verdict_backtests::{BACKTESTS_SINCE, Backtests, Page, PageFacts, PageQuery, Peers};
 use verdict_cluster::keys::Caller;
 use verdict_cluster::order_format::Order;
 use verdict_cluster::orders::{invalid_proof, with_local_times};
@@ -79,7 +79,9 @@ pub async fn call(
     let request = BacktestRequest::Job { sealed, id: id.to_owned(), call };
     match cluster.request(node, &request).await? {
         BacktestResponse::Json(json) => Ok(json),
-        BacktestResponse::Page(_) => Err(ClusterError::unexpected_response()),
+        BacktestResponse::Page(_) | BacktestResponse::PageWithFacts(..) => {
+            Err(ClusterError::unexpected_response())
+        }
     }
 }
 
@@ -140,6 +142,10 @@ impl Members {
             let request = BacktestRequest::Page { sealed: self.sealed.clone(), query };
             return match cluster.ask_part(&self.runtime, part, request).await? {
                 BacktestResponse::Page(page) => Ok(page),
+                BacktestResponse::PageWithFacts(mut page, facts) => {
+                    page.facts = facts;
+                    Ok(page)
+                }
                 BacktestResponse::Json(_) => Err(ClusterError::unexpected_response()),
             };
         }
@@ -205,6 +211,8 @@ pub(crate) enum BacktestRequest {
 pub(crate) enum BacktestResponse {
     Page(Page),
     Json(Vec<u8>),
+    /// Only for a query with `wants_facts`, so that no older program receives it.
+    PageWithFacts(Page, PageFacts),
 }
 
 impl OlderForm for BacktestRequest {}
@@ -232,9 +240,16 @@ impl Topic for BacktestRequest {
             return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
         }
         Ok(match self {
-            Self::Page { query, .. } => BacktestResponse::Page(
-                Backtests::new(runtime).serve_page(query, &grant, from).await?,
-            ),
+            Self::Page { query, .. } => {
+                let wants_facts = matches!(query, PageQuery::Records { wants_facts: true, .. });
+                let mut page = Backtests::new(runtime).serve_page(query, &grant, from).await?;
+                let facts = std::mem::take(&mut page.facts);
+                if wants_facts {
+                    BacktestResponse::PageWithFacts(page, facts)
+                } else {
+                    BacktestResponse::Page(page)
+                }
+            }
             Self::Job { id, call, .. } => {
                 BacktestResponse::Json(call_here(runtime, &id, call, &grant, Some(from))?)
             }

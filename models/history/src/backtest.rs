@@ -6,6 +6,8 @@
 mod chart;
 mod curve;
 mod declines;
+mod impact;
+mod impact_tables;
 mod notes;
 mod options;
 mod page;
@@ -19,12 +21,14 @@ mod totals;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use verdict_config::definition::{LabelValue, Outcome};
+use verdict_config::definition::{Currencies, Outcome};
 use verdict_config::{Fault, Value};
 use verdict_decisions::{
     BriefDecision, CompiledFlow, ModelInterface, RequestRejected, Session, TestScorer,
 };
+use verdict_labels::fate::Facts;
 
+pub use impact_tables::{effect_table, false_alarm_text, impact_text, outcome_table};
 pub use options::{BacktestCosts, BacktestOptions};
 pub use report::{
     BacktestExample, BacktestReport, BacktestSegment, BacktestSide, BacktestTally, BaseKind,
@@ -47,8 +51,8 @@ pub type RecordedWindows<'a> = &'a dyn Fn(&CompiledFlow, usize) -> Option<Option
 pub struct Case<'a> {
     /// The request.
     pub past: &'a PastDecision,
-    /// Its label; `None` if that is unknown, or if it has no outcome and is not mature.
-    pub label: Option<LabelValue>,
+    /// What determines its fate. In shadow mode, `past` has the live outcome, and this has `approve`.
+    pub facts: Facts,
     /// Whether it is in the period. Other cases only count in windows.
     pub is_selected: bool,
     /// 100 divided by the control group's percent, if the group turned its decline into an approval.
@@ -62,9 +66,9 @@ pub struct Case<'a> {
 impl<'a> Case<'a> {
     /// Creates a case of the period that has no record.
     #[must_use]
-    pub fn new(past: &'a PastDecision, label: Option<LabelValue>) -> Self {
+    pub fn new(past: &'a PastDecision, facts: Facts) -> Self {
         let recorded = &|_: &CompiledFlow, _| None;
-        Self { past, label, is_selected: true, control_weight: None, decided_by: None, recorded }
+        Self { past, facts, is_selected: true, control_weight: None, decided_by: None, recorded }
     }
 
     /// Returns the outcome in the history, before a control group lifted it. No side draws one.
@@ -150,6 +154,12 @@ impl Backtest {
         self.base.as_ref().map(|base| &base.timeline)
     }
 
+    /// Returns the column with the money, and its conversion.
+    #[must_use]
+    pub fn money(&self) -> Option<(&str, &Currencies)> {
+        Some((self.plan.money.as_deref()?, &self.plan.currencies))
+    }
+
     /// Decides a case on both sides, with the models of the draft and of the base.
     pub fn add(&mut self, case: Case<'_>, models: [&dyn TestScorer; 2]) -> Compared {
         self.add_each(case, [Ok(case.past), Ok(case.past)], models)
@@ -172,7 +182,14 @@ impl Backtest {
         let mut compared = Compared { draft, base, base_outcome, amount: None };
         if case.is_selected {
             let sessions: Vec<&Session> = draft_session.iter().chain(&base_session).collect();
-            compared.amount = self.plan.amount_of(&sessions);
+            let code = self.plan.currency_of(&sessions);
+            let amount = self.plan.amount_of(&sessions);
+            let money = amount.map(|amount| self.plan.currencies.convert(amount, &code));
+            compared.amount = money.filter(|money| !money.lacks_rate).map(|money| money.amount);
+
+            let outcomes = [base_outcome, outcome_of(compared.draft.as_ref())];
+            self.totals.impact.add(case.facts, outcomes, money);
+            self.totals.without_amount += u64::from(amount.is_none());
             self.measure(&case, &compared, &sessions);
         }
         compared
@@ -183,7 +200,7 @@ impl Backtest {
         self.trained_on +=
             u64::from(periods.any(|[first, last]| (first..=last).contains(&case.past.as_of)));
         let seen = Observation {
-            label: case.label,
+            fate: case.facts.fate(),
             amount: compared.amount.unwrap_or(0.0),
             weight: case.control_weight.unwrap_or(1.0),
             from: compared.base_outcome.into(),
@@ -238,6 +255,9 @@ impl Backtest {
             changes: totals.changes(),
             total: all,
             money: self.plan.money.clone(),
+            currency: totals.impact.currency(&self.plan),
+            mixes_currencies: totals.impact.mixes_currencies(&self.plan),
+            impact: None,
             costs,
             base: totals.side(|from, _| from, costs),
             draft: totals.side(|_, to| to, costs),
@@ -253,8 +273,13 @@ impl Backtest {
         self.draft.complete(&mut report.draft, all);
         self.base.iter().for_each(|base| base.complete(&mut report.base, all));
         (report.curve, report.best_threshold) = self.draft.scores.curve(self.draft().flow(), costs);
-        report.notes = self.notes(&report);
-        report.notes.splice(..0, self.training_note(all.count));
+
+        let mut impact = totals.impact.report(&self.plan);
+        impact.warnings.extend(notes::label_warnings(all));
+        report.notes.extend(self.training_note(all.count));
+        report.notes.extend(impact.warnings.iter().cloned());
+        report.notes.extend(self.notes(&report));
+        report.impact = Some(Box::new(impact));
         report
     }
 

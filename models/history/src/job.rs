@@ -1,5 +1,7 @@
 //! A backtest on the records of a cluster: its state, and what blame and recall find.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
@@ -111,6 +113,9 @@ pub struct Recall {
     pub changed: u64,
     /// The sum of their amounts; `null` if the flow has no field for money.
     pub amount: Option<f64>,
+    /// That money by currency, converted by the flow's rates. An unknown currency has the empty name.
+    #[serde(default)]
+    pub money: BTreeMap<String, f64>,
     /// What the search could not know.
     pub notes: Vec<String>,
 }

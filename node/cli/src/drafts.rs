@@ -11,10 +11,12 @@ use verdict_api::{
 };
 use verdict_config::definition::{DraftBacktest, DraftedChange};
 use verdict_config::{ObjectKind, TimestampMs};
+use verdict_history::backtest::{effect_table, false_alarm_text, impact_text, outcome_table};
 
 pub use saving::Drafting;
 
 use crate::admin::changes::show_lines;
+use crate::backtest::print_table;
 use crate::backtest::records::run_job;
 use crate::client::{Client, HttpClient, call_route};
 use crate::output::{HEAD, Output, WARN, as_text};
@@ -219,14 +221,36 @@ fn show_list(list: &DraftList, output: &Output) {
 }
 
 fn describe_backtest(backtest: Option<&DraftBacktest>) -> String {
-    let Some(DraftBacktest { flow, decisions, changed, caught, false_alarms, .. }) = backtest
+    let Some(DraftBacktest { flow, decisions, changed, caught, false_alarms, impact, .. }) =
+        backtest
     else {
         return "none".to_owned();
     };
+
+    // An older backtest does not say whether labels are missing, so some may be.
+    let unlabelled = impact.as_ref().map_or([1; 2], |impact| impact.unlabelled_alarms);
+    let [before, after] =
+        [0, 1].map(|side: usize| false_alarm_text(false_alarms[side], unlabelled[side]));
+    let cost = match impact {
+        Some(impact) => impact_text(impact),
+        None => "An older release made this backtest, so it lacks outcomes and money.".to_owned(),
+    };
+
     format!(
-        "{changed} of {decisions} decisions of {flow} change; caught from {} to {}, false alarms from {} to {}",
-        caught[0], caught[1], false_alarms[0], false_alarms[1]
+        "{changed} of {decisions} decisions of {flow} change; caught from {} to {}, false alarms \
+         from {before} to {after}.\n{cost}",
+        caught[0], caught[1]
     )
+}
+
+fn show_backtest(backtest: Option<&DraftBacktest>, output: &Output) {
+    output.print(format!("Backtest: {}", describe_backtest(backtest)));
+
+    let Some(impact) = backtest.and_then(|backtest| backtest.impact.as_deref()) else { return };
+    print_table(effect_table(impact), output);
+    print_table(outcome_table(impact), output);
+    output.print("");
+    impact.warnings.iter().for_each(|warning| output.print(output.styled(WARN, warning)));
 }
 
 fn show(client: &mut dyn Client, found: &DraftView, output: &Output) {
@@ -269,7 +293,7 @@ fn show(client: &mut dyn Client, found: &DraftView, output: &Output) {
     }
     output.print(format!("Content: {:.CONTENT_CHARS$}", draft.content));
     output.print(format!("Tests that pass: {}", draft.tests_passed));
-    output.print(format!("Backtest: {}", describe_backtest(draft.backtest.as_ref())));
+    show_backtest(draft.backtest.as_ref(), output);
     draft.comments.iter().for_each(|it| output.print(format!("{} {}: {}", it.at, it.by, it.text)));
     draft
         .approvals

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json, json};
 
+use super::ChangeImpact;
 use crate::kinds::{Kind, OwnershipPlace, Properties, Restoration};
 use crate::settings::Role;
 use crate::{ObjectKind, TimestampMs};
@@ -90,7 +91,7 @@ impl DraftedChange {
 }
 
 /// The totals of a backtest. They name no decision.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct DraftBacktest {
     /// Id of the backtest.
     pub id: String,
@@ -102,10 +103,13 @@ pub struct DraftBacktest {
     pub decisions: u64,
     /// The decisions whose outcome the draft changes.
     pub changed: u64,
-    /// The positives that are stopped, without the draft and with it.
+    /// The positives that are not approved, without the draft and with it.
     pub caught: [u64; 2],
-    /// The negatives that are stopped, without the draft and with it.
+    /// The negatives that are not approved, without the draft and with it.
     pub false_alarms: [u64; 2],
+    /// Each outcome before and after, with its money. Backtests of older releases lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub impact: Option<Box<ChangeImpact>>,
 }
 
 /// A comment on a draft.

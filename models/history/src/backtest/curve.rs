@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use verdict_config::definition::LabelValue;
 use verdict_decisions::score::SCORE_MAX;
 use verdict_decisions::{BriefDecision, CompiledFlow};
+use verdict_labels::fate::Truth;
 use verdict_stats::ranking::{Cut, Mass, Ranking};
 
 use super::report::Observation;
@@ -16,22 +16,48 @@ const BINS_PER_LOGIT: f64 = 2_048.0;
 /// The bin of the decisions without a score, which no threshold flags.
 const NO_SCORE: i32 = i32::MIN;
 
-/// The number of decisions in each bin, and the four sums of the [`Mass`] of those with a label.
+/// The decisions that count as negatives.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Negatives {
+    /// Those with a negative label.
+    Labelled,
+    /// Also those that nobody has disputed so far.
+    SoFar,
+}
+
+/// The decisions with one score.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Histogram(BTreeMap<i32, (u64, [f64; 4])>);
+struct Bin {
+    count: u64,
+    unlabelled: u64,
+    /// The weight of the undisputed decisions.
+    undisputed: f64,
+    /// The four sums of the [`Mass`] of the decisions with a label.
+    mass: [f64; 4],
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Histogram(BTreeMap<i32, Bin>);
 
 impl Histogram {
-    fn add(&mut self, bin: Option<i32>, seen: Observation) {
-        let (count, mass) = self.0.entry(bin.unwrap_or(NO_SCORE)).or_default();
-        *count += 1;
-        let [positives, negatives, positive_amount, negative_amount] = mass;
-        let (weight, amount) = match seen.label {
-            Some(LabelValue::Positive) => (positives, positive_amount),
-            Some(LabelValue::Negative) => (negatives, negative_amount),
-            None => return,
-        };
-        *weight += seen.weight;
-        *amount += seen.weight * seen.amount;
+    fn add(&mut self, score: Option<i32>, seen: Observation) {
+        let bin = self.0.entry(score.unwrap_or(NO_SCORE)).or_default();
+        bin.count += 1;
+        bin.unlabelled += u64::from(seen.fate.label().is_none());
+
+        let [positives, negatives, positive_amount, negative_amount] = &mut bin.mass;
+        match seen.fate.truth {
+            Truth::Fraud => {
+                *positives += seen.weight;
+                *positive_amount += seen.weight * seen.amount;
+            }
+            Truth::Good => {
+                *negatives += seen.weight;
+                *negative_amount += seen.weight * seen.amount;
+            }
+            Truth::Undisputed => bin.undisputed += seen.weight,
+            Truth::Unknowable => {}
+        }
     }
 
     /// Returns the bins that have a score, ascending.
@@ -39,18 +65,23 @@ impl Histogram {
         self.0.keys().copied().filter(|bin| *bin != NO_SCORE)
     }
 
-    fn ranking(&self) -> Ranking {
-        Ranking::new(self.0.iter().map(|(bin, (_, mass))| {
-            let [positives, negatives, positive_amount, negative_amount] = *mass;
-            (f64::from(*bin), Mass { positives, negatives, positive_amount, negative_amount })
+    fn ranking(&self, counted: Negatives) -> Ranking {
+        Ranking::new(self.0.iter().map(|(score, bin)| {
+            let [positives, mut negatives, positive_amount, negative_amount] = bin.mass;
+            if counted == Negatives::SoFar {
+                negatives += bin.undisputed;
+            }
+            (f64::from(*score), Mass { positives, negatives, positive_amount, negative_amount })
         }))
     }
 
     fn merge(&mut self, other: Self) {
-        for (bin, (count, mass)) in other.0 {
-            let (own_count, own_mass) = self.0.entry(bin).or_default();
-            *own_count += count;
-            own_mass.iter_mut().zip(mass).for_each(|(own, sum)| *own += sum);
+        for (score, added) in other.0 {
+            let bin = self.0.entry(score).or_default();
+            bin.count += added.count;
+            bin.unlabelled += added.unlabelled;
+            bin.undisputed += added.undisputed;
+            bin.mass.iter_mut().zip(added.mass).for_each(|(own, sum)| *own += sum);
         }
     }
 }
@@ -87,12 +118,14 @@ impl Scores {
         }
     }
 
-    pub fn average_precision(&self) -> BTreeMap<String, f64> {
+    pub fn average_precision(&self, counted: Negatives) -> BTreeMap<String, f64> {
         let stages = self.stages.iter().map(|(name, histogram)| (name.as_str(), histogram));
         let all = stages.chain([("risk_score", &self.risk)]);
         let scored = all.filter(|(_, histogram)| histogram.bins().next().is_some());
         scored
-            .filter_map(|(name, it)| Some((name.to_owned(), it.ranking().average_precision()?)))
+            .filter_map(|(name, it)| {
+                Some((name.to_owned(), it.ranking(counted).average_precision()?))
+            })
             .collect()
     }
 
@@ -105,29 +138,40 @@ impl Scores {
         if self.risk.bins().nth(1).is_none() {
             return (Vec::new(), None);
         }
-        let ranking = self.risk.ranking();
+        let ranking = self.risk.ranking(Negatives::Labelled);
+        let so_far = self.risk.ranking(Negatives::SoFar);
         let point = |threshold: i32| {
             let cut @ Cut { flagged, passed } = ranking.above(f64::from(threshold) - 0.5);
             let (missed, amount_missed) = (passed.positives, passed.positive_amount);
+            let unlabelled: u64 =
+                self.risk.0.range(threshold..).map(|(_, bin)| bin.unlabelled).sum();
+            let is_known = |share: &f64| unlabelled == 0 || (*share > 0.0 && *share < 1.0);
+            let precision_so_far =
+                so_far.above(f64::from(threshold) - 0.5).precision().filter(is_known);
             ThresholdPoint {
                 threshold,
                 probability: flow.probability_at(threshold),
-                flagged: self.risk.0.range(threshold..).map(|(_, (count, _))| count).sum(),
+                flagged: self.risk.0.range(threshold..).map(|(_, bin)| bin.count).sum(),
                 caught: flagged.positives,
                 missed,
                 false_alarms: flagged.negatives,
                 amount_caught: flagged.positive_amount,
                 amount_missed,
                 precision: cut.precision(),
+                precision_so_far,
+                unlabelled,
                 recall: cut.recall(),
                 cost: costs
                     .map(|it| it.total(missed, amount_missed, flagged.negatives, flagged.weight())),
             }
         };
         let mut curve: Vec<ThresholdPoint> = self.risk.bins().map(point).collect();
-        // If flagging is free, the best threshold is always 0.
-        let has_best =
-            ranking.total().positives > 0.0 && costs.is_some_and(BacktestCosts::prices_alarms);
+        // If flagging is free, the best threshold is always 0. Flagging an undisputed decision is free.
+        let labelled = ranking.total();
+        let undisputed = so_far.total().negatives - labelled.negatives;
+        let has_best = labelled.positives > 0.0
+            && undisputed <= labelled.negatives
+            && costs.is_some_and(BacktestCosts::prices_alarms);
         let nothing = point(SCORE_MAX + 1);
         // Of equal costs the first wins, which flags the fewest decisions.
         let candidates = std::iter::once(&nothing).chain(curve.iter().rev()).filter(|_| has_best);

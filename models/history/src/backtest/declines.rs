@@ -44,7 +44,8 @@ pub(super) struct Declines {
 
 impl Declines {
     pub fn add(&mut self, case: &Case<'_>, seen: Observation, unit: &str) {
-        if case.past_outcome() < Some(Outcome::Decline) {
+        // A flow in shadow mode has declined nothing, so its labels need no estimate.
+        if case.facts.outcome < Outcome::Decline && case.control_weight.is_none() {
             return;
         }
         self.count += 1;
@@ -54,7 +55,7 @@ impl Declines {
         }
         let group = self.by_outcome.entry(seen.to).or_default();
         group.tally.add(seen);
-        let Some((weight, label)) = case.control_weight.zip(seen.label) else { return };
+        let Some((weight, label)) = case.control_weight.zip(seen.fate.label()) else { return };
         group.sample.add(seen);
         let sums = group.units.entry(SipHasher13::new().hash(unit.as_bytes()) as u16).or_default();
         for (sum, value) in sums.iter_mut().zip([weight, weight * seen.amount.max(0.0)]) {

@@ -2,7 +2,27 @@
 
 use super::segments::COUNTED_MAX;
 use super::side::Side;
-use super::{Backtest, BacktestCosts, BacktestReport, BaseKind, Disposition, LetIn};
+use super::{Backtest, BacktestCosts, BacktestReport, BacktestTally, BaseKind, Disposition, LetIn};
+
+/// Returns the warnings about decisions without a label.
+pub(super) fn label_warnings(all: BacktestTally) -> Vec<String> {
+    let BacktestTally { count, undisputed, unknowable, .. } = all;
+    let mut warnings = Vec::new();
+
+    if undisputed > 0 {
+        warnings.push(format!(
+            "{undisputed} of {count} decisions are undisputed so far, and not mature. Frauds, false \
+             alarms and costs count only the labels that have arrived."
+        ));
+    }
+    if unknowable > 0 {
+        warnings.push(format!(
+            "{unknowable} of {count} decisions have no label, and time will bring none: they were \
+             stopped, or their silence means nothing. They are neither frauds nor false alarms."
+        ));
+    }
+    warnings
+}
 
 impl Backtest {
     pub(super) fn notes(&self, report: &BacktestReport) -> Vec<String> {
@@ -26,6 +46,9 @@ impl Backtest {
         notes.push(match (report.curve.is_empty(), report.costs.is_some_and(BacktestCosts::prices_alarms)) {
             (true, _) => "The candidate's risk score does not vary, so there is no curve over thresholds.",
             (false, false) => "Give the cost of a false alarm or of a review to get the best threshold.",
+            (false, true) if report.best_threshold.is_none() => {
+                "Too few labels are known for a best threshold: choose an older or a longer period."
+            }
             (false, true) => {
                 "The best threshold fits this period, so confirm it on a later one. It leaves out \
                  the outcomes that rules demand, and charges a review for each flagged decision if \
@@ -45,19 +68,6 @@ impl Backtest {
             notes.push(format!(
                 "Decisions without a recorded outcome, which count as approved before: {assumed}."
             ));
-        }
-        match report.total.unlabelled() {
-            0 => {}
-            all if all == report.decisions => {
-                notes.push(
-                    "No decision has a mature label, so nothing counts as caught or missed.".into(),
-                );
-            }
-            some => notes.push(format!(
-                "Decisions whose label is unknown or not mature: {some}. They count neither as \
-                 caught or missed, nor as false alarms, nor in costs. A young decision with an outcome \
-                 does count, so many young ones make precision look too high."
-            )),
         }
         match (&report.money, self.totals.without_amount) {
             (None, _) => notes.push(

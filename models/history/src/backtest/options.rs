@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_config::csv::quote_excerpt;
+use verdict_config::definition::{Currencies, currency_code};
 use verdict_config::{Code, Fault, FieldType, Value};
 use verdict_decisions::{ColumnSource, CompiledFlow, FlowColumn, Session};
 
@@ -89,6 +90,9 @@ impl BacktestCosts {
 #[derive(Debug)]
 pub(super) struct Plan {
     pub money: Option<String>,
+    pub currencies: Currencies,
+    /// Whether the flow has a field for the currency that does not apply to `money`.
+    pub ignores_currency: bool,
     pub segments: Vec<String>,
     /// Whether the user has named the segments' columns.
     pub names_segments: bool,
@@ -99,6 +103,18 @@ impl Plan {
     /// `flows` has the draft, and then the base if there is one.
     pub fn new(options: BacktestOptions, flows: &[&CompiledFlow]) -> Result<Self, Fault> {
         let BacktestOptions { money, mut segments, costs } = options;
+        let of_draft = flows.first().map(|draft| draft.definition());
+        let own_money = of_draft.and_then(|draft| draft.amount_field());
+        let stated = of_draft.map(|draft| draft.currencies()).unwrap_or_default();
+
+        // Another column, such as `amount_eur`, may be converted already.
+        let is_other_money =
+            money.as_deref().zip(own_money).is_some_and(|(named, own)| named != own);
+        let is_secret = stated.field.iter().any(|field| find(flows, "money", field).is_err());
+        let applies = !is_other_money && !is_secret;
+        let ignores_currency = !applies && stated.field.is_some();
+        let currencies = if applies { stated } else { Currencies::default() };
+
         let money = match money {
             Some(name) => check_money(flows, &name).map(|()| Some(name))?,
             None => {
@@ -119,7 +135,20 @@ impl Plan {
             let open = fields.filter(|name| find(flows, "segments", name).is_ok());
             segments = money.iter().cloned().chain(open).take(SEGMENT_COLUMNS_MAX).collect();
         }
-        Ok(Self { costs: costs.check(money.is_some())?, money, segments, names_segments })
+        Ok(Self {
+            costs: costs.check(money.is_some())?,
+            money,
+            currencies,
+            ignores_currency,
+            segments,
+            names_segments,
+        })
+    }
+
+    /// Returns the code in the field of the currency, or the empty text.
+    pub fn currency_of(&self, sessions: &[&Session]) -> String {
+        let value = self.currencies.field.as_ref().and_then(|field| value_of(sessions, field));
+        value.map(|value| currency_code(&value.to_json())).unwrap_or_default()
     }
 
     pub fn amount_of(&self, sessions: &[&Session]) -> Option<f64> {

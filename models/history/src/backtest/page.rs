@@ -6,7 +6,7 @@ use verdict_html::{cells, figures, page};
 
 use super::chart::Chart;
 use super::tables::change;
-use super::{BacktestReport, DayOfReviews, ReportTable, ThresholdPoint};
+use super::{BacktestReport, DayOfReviews, ReportTable, ThresholdPoint, impact_text};
 
 const STYLE: &str = "aside { margin-top: 14px; }
 aside.proved { border-color: #009e73; background: #e9f7f2; }
@@ -38,7 +38,7 @@ impl BacktestReport {
             ("Changed", self.changed.to_string()),
             ("Positives caught", change(base.caught, draft.caught)),
             ("Positives missed", change(base.missed, draft.missed)),
-            ("False alarms", change(base.false_alarms, draft.false_alarms)),
+            ("False alarms", change(base.false_alarm_text(), draft.false_alarm_text())),
             ("Money missed", change(missed_before, missed)),
             ("Reviews a day", change(reviews_before, reviews)),
         ];
@@ -46,6 +46,7 @@ impl BacktestReport {
             aside class=[is_proved.then_some("proved")] { (self.proof_text()) }
             (table(&self.proof_table()))
             p { (self.summary_text()) " A positive is caught if its outcome is not approve." }
+            @if let Some(impact) = &self.impact { p { strong { (impact_text(impact)) } } }
             (figures(headline))
             main { (self.threshold_charts()) (self.review_chart()) }
             @if let Some(best) = self.best_text() { p { strong { (best) } } }
@@ -66,7 +67,11 @@ impl BacktestReport {
         let mark = best.map(|best| (f64::from(best.threshold), "best"));
         let chart =
             |title, hint| Chart { title, across: "threshold of the risk score", hint, mark };
-        let shares = [("precision", line(&|it| it.precision)), ("recall", line(&|it| it.recall))];
+        let precision = if self.total.unlabelled() > 0 { "precision so far" } else { "precision" };
+        let shares = [
+            (precision, line(&ThresholdPoint::shown_precision)),
+            ("recall", line(&|it| it.recall)),
+        ];
         let missed = line(&|it| it.recall.and(self.money.as_ref()).map(|_| it.amount_missed));
         let mut money =
             vec![("cost", line(&|it| it.recall.and(it.cost))), ("money missed", missed)];

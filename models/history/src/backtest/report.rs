@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
-use verdict_config::definition::{LabelValue, Outcome};
+use verdict_config::definition::{ChangeImpact, LabelValue, Outcome};
+use verdict_labels::fate::{Fate, Truth};
 
 use super::BacktestCosts;
 
@@ -33,6 +34,15 @@ pub struct BacktestReport {
     pub total: BacktestTally,
     /// The column with the money. Without one, all amounts are 0.
     pub money: Option<String>,
+    /// The currency of the costs and of all amounts outside `impact`, if they have one that is known.
+    #[serde(default)]
+    pub currency: Option<String>,
+    /// Whether these amounts add different currencies. `impact` never does.
+    #[serde(default)]
+    pub mixes_currencies: bool,
+    /// What the draft would have done to payments and their money. Older nodes do not give it.
+    #[serde(default)]
+    pub impact: Option<Box<ChangeImpact>>,
     /// The costs, if any is given.
     pub costs: Option<BacktestCosts>,
     /// The results before the change.
@@ -120,7 +130,7 @@ impl From<Option<Outcome>> for Disposition {
 /// What the counts need of one decision.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Observation {
-    pub label: Option<LabelValue>,
+    pub fate: Fate,
     pub amount: f64,
     /// The number of decisions that its label stands for.
     pub weight: f64,
@@ -137,6 +147,12 @@ pub struct BacktestTally {
     pub positives: u64,
     /// The decisions with a negative label.
     pub negatives: u64,
+    /// The decisions that are too young for a label, and that nobody has disputed so far.
+    #[serde(default)]
+    pub undisputed: u64,
+    /// The decisions that will get no label, such as declined ones.
+    #[serde(default)]
+    pub unknowable: u64,
     /// The money of all.
     pub amount: f64,
     /// The money of the positives.
@@ -152,16 +168,22 @@ impl BacktestTally {
         self.count.saturating_sub(self.positives.saturating_add(self.negatives))
     }
 
-    pub(super) fn add(&mut self, Observation { label, amount, .. }: Observation) {
+    pub(super) fn add(&mut self, Observation { fate, amount, .. }: Observation) {
         self.count += 1;
         self.amount += amount;
-        let (count, sum) = match label {
-            Some(LabelValue::Positive) => (&mut self.positives, &mut self.positive_amount),
-            Some(LabelValue::Negative) => (&mut self.negatives, &mut self.negative_amount),
-            None => return,
-        };
-        *count += 1;
-        *sum += amount;
+
+        match fate.truth {
+            Truth::Fraud => {
+                self.positives += 1;
+                self.positive_amount += amount;
+            }
+            Truth::Good => {
+                self.negatives += 1;
+                self.negative_amount += amount;
+            }
+            Truth::Undisputed => self.undisputed += 1,
+            Truth::Unknowable => self.unknowable += 1,
+        }
     }
 
     pub(super) fn merged(self, other: Self) -> Self {
@@ -169,6 +191,8 @@ impl BacktestTally {
             count: self.count + other.count,
             positives: self.positives + other.positives,
             negatives: self.negatives + other.negatives,
+            undisputed: self.undisputed + other.undisputed,
+            unknowable: self.unknowable + other.unknowable,
             amount: self.amount + other.amount,
             positive_amount: self.positive_amount + other.positive_amount,
             negative_amount: self.negative_amount + other.negative_amount,
@@ -226,6 +250,9 @@ pub struct BacktestSide {
     pub rules: Vec<RuleTally>,
     /// The average precision of `risk_score` and of each `scores.KEY`, if there are positives.
     pub average_precision: BTreeMap<String, f64>,
+    /// The same with undisputed decisions as negatives, if there are any.
+    #[serde(default)]
+    pub average_precision_so_far: BTreeMap<String, f64>,
     /// The decisions in which a model failed, so that the flow's policy decided.
     pub model_failures: u64,
 }
@@ -341,6 +368,12 @@ pub struct ThresholdPoint {
     pub amount_missed: f64,
     /// The share of positives among the flagged decisions with a label.
     pub precision: Option<f64>,
+    /// The same with undisputed decisions as negatives; `null` if missing labels make it 0 or 1.
+    #[serde(default)]
+    pub precision_so_far: Option<f64>,
+    /// The flagged decisions without a label. Each may be a false alarm.
+    #[serde(default)]
+    pub unlabelled: u64,
     /// The share of the positives that is caught.
     pub recall: Option<f64>,
     /// The cost, with a review for each flagged decision that has a label.

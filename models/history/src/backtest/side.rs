@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::definition::Outcome;
 use verdict_decisions::{RequestRejected, Session, TestScorer};
 
-use super::curve::Scores;
+use super::curve::{Negatives, Scores};
 use super::report::Observation;
 use super::{BacktestSide, BacktestTally, Case, Decided, RuleTally};
 use crate::{PastDecision, Timeline};
@@ -132,7 +132,10 @@ impl Side {
         };
         report.rules = self.rules.iter().map(complete).collect();
         report.rules.sort_by_key(|rule| std::cmp::Reverse(rule.tally.count));
-        report.average_precision = self.scores.average_precision();
+        report.average_precision = self.scores.average_precision(Negatives::Labelled);
+        if all.undisputed > 0 {
+            report.average_precision_so_far = self.scores.average_precision(Negatives::SoFar);
+        }
         report.model_failures = self.model_failures;
     }
 }

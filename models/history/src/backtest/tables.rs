@@ -7,10 +7,11 @@ use verdict_decisions::score::SCORE_MAX;
 
 use super::{
     BacktestExample, BacktestReport, BacktestSegment, BacktestSide, BacktestTally, BaseKind, LetIn,
-    ThresholdPoint,
+    ThresholdPoint, effect_table, false_alarm_text, outcome_table,
 };
 
-const NONE: &str = "–";
+pub(super) const NONE: &str = "–";
+pub(super) const UNKNOWN: &str = "unknown";
 
 /// A table of a report.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +43,40 @@ fn share(value: Option<f64>) -> String {
 /// Returns a value before and after, or once if it stays.
 pub(super) fn change<T: PartialEq + std::fmt::Display>(before: T, after: T) -> String {
     if before == after { after.to_string() } else { format!("{before} → {after}") }
+}
+
+fn false_alarms_of(flagged: BacktestTally) -> String {
+    false_alarm_text(flagged.negatives, flagged.unlabelled())
+}
+
+impl BacktestSide {
+    fn flagged(&self) -> BacktestTally {
+        let flagged = self.outcomes.iter().filter(|tally| tally.outcome.is_flagged());
+        flagged.fold(BacktestTally::default(), |sum, outcome| sum.merged(outcome.tally))
+    }
+
+    pub(super) fn false_alarm_text(&self) -> String {
+        false_alarms_of(self.flagged())
+    }
+}
+
+impl ThresholdPoint {
+    /// Returns the precision to show. Older nodes give no `precision_so_far`.
+    pub(super) const fn shown_precision(&self) -> Option<f64> {
+        if self.unlabelled == 0 { self.precision } else { self.precision_so_far }
+    }
+
+    fn precision_text(&self) -> String {
+        match (self.unlabelled, self.shown_precision()) {
+            (0, precision) => share(precision),
+            (_, None) => UNKNOWN.to_owned(),
+            (_, precision) => share(precision) + " so far",
+        }
+    }
+
+    fn false_alarm_text(&self) -> String {
+        false_alarm_text(self.false_alarms.round() as u64, self.unlabelled)
+    }
 }
 
 impl BacktestReport {
@@ -116,7 +151,15 @@ impl BacktestReport {
     /// Returns the other tables that have rows.
     #[must_use]
     pub fn tables(&self) -> Vec<ReportTable> {
-        let tally = ["decisions", "positives", "negatives", "money", "of positives"];
+        let tally = [
+            "decisions",
+            "positives",
+            "negatives",
+            "money",
+            "of positives",
+            "undisputed",
+            "unknowable",
+        ];
         let changes = self.changes.iter().map(|it| {
             [it.from, it.to]
                 .map(|it| it.as_str().to_owned())
@@ -151,9 +194,13 @@ impl BacktestReport {
             "false alarms",
             "money caught",
         ];
+        let outcomes = match self.impact.as_deref().filter(|_| self.mixes_currencies) {
+            Some(impact) => outcome_table(impact),
+            None => table("Outcomes, base → candidate", &[&["outcome"], &tally], outcomes),
+        };
         let tables = [
             table("Changes", &[&["from", "to"], &tally], changes),
-            table("Outcomes, base → candidate", &[&["outcome"], &tally], outcomes),
+            outcomes,
             self.measure_table(),
             table(
                 "Declines that the candidate lets in",
@@ -170,7 +217,12 @@ impl BacktestReport {
             ),
             self.example_table("Examples", self.examples.iter()),
         ];
-        tables.into_iter().filter(|table| !table.rows.is_empty() && self.decisions > 0).collect()
+        let effects = self.impact.as_deref().map(effect_table);
+        effects
+            .into_iter()
+            .chain(tables)
+            .filter(|table| !table.rows.is_empty() && self.decisions > 0)
+            .collect()
     }
 
     pub(super) fn money_text(&self, amount: f64) -> String {
@@ -180,7 +232,15 @@ impl BacktestReport {
     fn cells(&self, tally: BacktestTally) -> Vec<String> {
         let counts = [tally.count, tally.positives, tally.negatives].map(|it| it.to_string());
         let amounts = [tally.amount, tally.positive_amount].map(|it| self.money_text(it));
-        counts.into_iter().chain(amounts).collect()
+        let unlabelled = [tally.undisputed, tally.unknowable].map(|count| count.to_string());
+        counts.into_iter().chain(amounts).chain(unlabelled).collect()
+    }
+
+    fn false_alarm_money(&self, flagged: BacktestTally) -> String {
+        if self.money.is_some() && flagged.negatives == 0 && flagged.unlabelled() > 0 {
+            return UNKNOWN.to_owned();
+        }
+        self.money_text(flagged.negative_amount)
     }
 
     fn measure_table(&self) -> ReportTable {
@@ -190,10 +250,10 @@ impl BacktestReport {
         let mut rows = vec![
             row("positives caught", &|it| it.caught.to_string()),
             row("positives missed", &|it| it.missed.to_string()),
-            row("false alarms", &|it| it.false_alarms.to_string()),
+            row("false alarms", &BacktestSide::false_alarm_text),
             row("money caught", &|it| self.money_text(it.amount_caught)),
             row("money missed", &|it| self.money_text(it.amount_missed)),
-            row("money of false alarms", &|it| self.money_text(it.amount_false_alarms)),
+            row("money of false alarms", &|side| self.false_alarm_money(side.flagged())),
             row("cost", &|it| or_none(it.cost.map(|cost| format!("{cost:.2}")))),
             row("reviews a day, mean", &|it| format!("{:.1}", it.reviews.mean)),
             row("reviews a day, peak", &|it| match &it.reviews.peak_day {
@@ -202,9 +262,17 @@ impl BacktestReport {
             }),
         ];
         let scores = self.base.average_precision.keys().chain(self.draft.average_precision.keys());
+        // Without a negative, every score would look perfect.
+        let is_known = self.total.negatives > 0 || self.total.unlabelled() == 0;
         for name in scores.collect::<BTreeSet<_>>() {
             let title = format!("average precision of {name}");
-            rows.push(row(&title, &|it| share(it.average_precision.get(name).copied())));
+            rows.push(row(&title, &|side| match side.average_precision.get(name) {
+                Some(_) if !is_known => UNKNOWN.to_owned(),
+                value => share(value.copied()),
+            }));
+            rows.push(row("  so far, with undisputed as good", &|side| {
+                share(side.average_precision_so_far.get(name).copied())
+            }));
         }
         rows.retain(|row| row[1..].iter().any(|cell| cell != NONE));
         table("Measures", &[&["measure", "base", "candidate"]], rows)
@@ -233,15 +301,18 @@ impl BacktestReport {
     }
 
     fn rule_table(&self, title: &'static str, side: &BacktestSide) -> ReportTable {
-        let rows = side.rules.iter().map(|it| {
-            let counts =
-                [it.tally.count, it.changed, it.tally.positives, it.missed, it.tally.negatives];
-            let amounts =
-                [it.tally.positive_amount, it.tally.negative_amount].map(|it| self.money_text(it));
-            std::iter::once(it.rule.clone())
-                .chain(counts.map(|it| it.to_string()))
-                .chain(amounts)
-                .collect()
+        let rows = side.rules.iter().map(|rule| {
+            vec![
+                rule.rule.clone(),
+                rule.tally.count.to_string(),
+                rule.changed.to_string(),
+                rule.tally.positives.to_string(),
+                rule.missed.to_string(),
+                false_alarms_of(rule.tally),
+                self.money_text(rule.tally.positive_amount),
+                self.false_alarm_money(rule.tally),
+                rule.tally.undisputed.to_string(),
+            ]
         });
         let head = [
             "rule",
@@ -252,6 +323,7 @@ impl BacktestReport {
             "false alarms",
             "money caught",
             "of false alarms",
+            "undisputed",
         ];
         table(title, &[&head], rows)
     }
@@ -267,8 +339,8 @@ impl BacktestReport {
                 or_none(it.probability.map(|probability| format!("{probability:.6}"))),
                 it.flagged.to_string(),
                 format!("{:.0}", it.caught),
-                format!("{:.0}", it.false_alarms),
-                share(it.precision),
+                it.false_alarm_text(),
+                it.precision_text(),
                 share(it.recall),
                 self.money_text(it.amount_missed),
                 or_none(it.cost.map(|cost| format!("{cost:.2}"))),
@@ -297,7 +369,7 @@ impl BacktestReport {
             segment.changed.to_string(),
             segment.tally.positives.to_string(),
             change(base.positives, draft.positives),
-            change(base.negatives, draft.negatives),
+            change(false_alarms_of(base), false_alarms_of(draft)),
             change(self.money_text(base.positive_amount), self.money_text(draft.positive_amount)),
         ]
     }

@@ -9,6 +9,7 @@ use verdict_config::definition::LabelValue;
 use verdict_decisions::Session;
 
 use super::declines::Declines;
+use super::impact::ImpactCounts;
 use super::options::Plan;
 use super::report::Observation;
 use super::segments::Segments;
@@ -45,6 +46,7 @@ pub(super) struct Totals {
     pub proof: ReplayProof,
     pub segments: Segments,
     pub declines: Declines,
+    pub impact: ImpactCounts,
 }
 
 /// Returns the date of a time in UTC.
@@ -78,7 +80,7 @@ fn example(
         as_of: case.past.as_of,
         from,
         to,
-        label: case.label,
+        label: case.facts.fate().label(),
         amount,
         risk_score: decisions[1].and_then(|decided| decided.risk_score),
         rules_before,
@@ -136,7 +138,6 @@ impl Totals {
         self.pairs.entry(pair).or_default().add(seen);
         self.extend_period(at);
         self.with_outcome += u64::from(case.past.outcome.is_some());
-        self.without_amount += u64::from(compared.amount.is_none());
         if seen.from == Disposition::Review || seen.to == Disposition::Review {
             *self.reviews.entry((day_of(at), pair)).or_default() += 1;
         }
@@ -145,7 +146,7 @@ impl Totals {
         let unit = sessions.iter().rev().find_map(|session| session.unit());
         self.declines.add(case, seen, unit.unwrap_or(&case.past.id));
 
-        let is_positive = seen.label.map(|label| label == LabelValue::Positive);
+        let is_positive = seen.fate.label().map(|label| label == LabelValue::Positive);
         let is_error = is_positive.is_some_and(|is_positive| is_positive != seen.to.is_flagged());
         if seen.from != seen.to || is_error || seen.to == Disposition::Rejected {
             let kept = self.examples.entry((pair, is_positive)).or_default();
@@ -189,6 +190,7 @@ impl Totals {
         self.proof.examples.truncate(LISTED_MAX);
         self.segments.merge(other.segments);
         self.declines.merge(other.declines);
+        self.impact.merge(other.impact);
     }
 
     /// Returns the decisions whose outcomes before and after meet a condition.

@@ -1,6 +1,6 @@
 //! The report of a backtest on a terminal.
 
-use verdict_history::backtest::{BacktestReport, ReportTable};
+use verdict_history::backtest::{BacktestReport, ReportTable, impact_text};
 
 use crate::output::{BAD, FAINT, GOOD, HEAD, Output};
 
@@ -17,6 +17,10 @@ pub fn print(report: &BacktestReport, output: &Output) {
     output.print(output.styled(style, &report.proof_text()));
     print_table(report.proof_table(), output);
     output.print(format!("\n{}", report.summary_text()));
+    report.impact.iter().for_each(|impact| output.print(impact_text(impact)));
+    if let Some(currency) = report.currency.as_ref().filter(|_| report.money.is_some()) {
+        output.print(format!("Money is in {currency}."));
+    }
     report.tables().into_iter().for_each(|table| print_table(table, output));
     if let Some(best) = report.best_text() {
         output.print(format!("\n{best}"));
@@ -25,7 +29,8 @@ pub fn print(report: &BacktestReport, output: &Output) {
     report.notes.iter().for_each(|note| output.print(format!("- {note}")));
 }
 
-fn print_table(ReportTable { title, head, mut rows }: ReportTable, output: &Output) {
+/// Prints a table with its title, unless it is empty.
+pub fn print_table(ReportTable { title, head, mut rows }: ReportTable, output: &Output) {
     if rows.is_empty() {
         return;
     }

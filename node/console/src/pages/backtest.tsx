@@ -5,13 +5,14 @@ import { type Api, type Failure, failureOf, mayDraft, post, type Stored } from "
 import { useBacktest } from "../backtests";
 import { editText } from "../draft";
 import { loadEditor } from "../editor/load";
-import { count, percent, periodOf, short, signed, since } from "../format";
-import { currencyOf, money } from "../money";
+import { count, percent, periodOf, short, since } from "../format";
+import { money } from "../money";
 import type { Flow } from "../objects";
 import { go, here, link, route } from "../router";
 import { noteSaved } from "../saved-drafts";
 import { Badge, Card, Command, Failed, Input, Note, PeriodSelect, Rows, Select, Stats, Time } from "../ui/basics";
 import { Lines } from "../ui/charts";
+import { falseAlarms, Impact } from "../ui/impact";
 import { LabelBadge } from "../ui/values";
 
 type Report = Api["BacktestReport"];
@@ -19,7 +20,12 @@ interface ResultProps {
   report: Report;
   flow: Stored<Flow>;
   mayEdit: boolean;
+  /** Whether the page already shows the impact, from the draft that stores it. */
+  isStored?: boolean;
 }
+
+const currencyOf = (report: Report): string =>
+  report.mixes_currencies ? "in mixed currencies" : (report.currency ?? "");
 
 function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
   const curve = report.curve.toSorted((left, right) => left.threshold - right.threshold);
@@ -45,7 +51,11 @@ function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
     );
   };
   const series = [
-    { name: "precision", colour: "first", values: curve.map((it) => it.precision) },
+    {
+      name: curve[0]?.unlabelled ? "precision so far" : "precision",
+      colour: "first",
+      values: curve.map((point) => (point.unlabelled ? point.precision_so_far : point.precision)),
+    },
     { name: "share of fraud caught", colour: "second", values: curve.map((it) => it.recall) },
   ];
   return (
@@ -63,8 +73,9 @@ function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
       </label>
       <p>
         That stops {count(point.flagged)} decisions. It catches {count(point.caught)} frauds with{" "}
-        {money(point.amount_caught, currencyOf(flow.body))}, misses {count(point.missed)}, and raises{" "}
-        {count(point.false_alarms)} false alarms. Outcomes that rules set by themselves are not in this curve.
+        {money(point.amount_caught, currencyOf(report))}, and misses {count(point.missed)}. False alarms:{" "}
+        {falseAlarms(point.false_alarms, point.unlabelled)}. Outcomes that rules set by themselves are not in this
+        curve.
         {report.best_threshold && ` The cost is lowest at ${report.best_threshold.threshold}.`}
       </p>
       <Lines
@@ -87,13 +98,9 @@ function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
   );
 }
 
-export function Result({ report, flow, mayEdit }: ResultProps): VNode {
-  const { base, draft } = report;
-  const compared = (name: string, of: (side: Api["BacktestSide"]) => number): [string, string, string] => [
-    name,
-    signed(Math.round(of(draft) - of(base))),
-    `${count(of(base))} → ${count(of(draft))}`,
-  ];
+export function Result({ report, flow, mayEdit, isStored }: ResultProps): VNode {
+  const { base, draft, impact } = report;
+  const notes = report.notes.filter((note) => !impact?.warnings.includes(note));
   const move = ({ from, to }: { from: string; to: string }): VNode => (
     <>
       <Badge word={from} /> → <Badge word={to} />
@@ -104,14 +111,18 @@ export function Result({ report, flow, mayEdit }: ResultProps): VNode {
       <Stats
         items={[
           ["Decisions changed", count(report.changed), `of ${count(report.decisions)}`],
-          compared("Frauds caught", (side) => side.caught),
-          compared("False alarms", (side) => side.false_alarms),
-          ...(report.money ? [compared(`Money caught ${currencyOf(flow.body)}`, (side) => side.amount_caught)] : []),
-          compared("Reviews a day", (side) => side.reviews.mean),
+          ["Frauds flagged", `${count(base.caught)} → ${count(draft.caught)}`, "by any outcome but approve"],
+          [
+            "False alarms",
+            falseAlarms(draft.false_alarms, impact?.unlabelled_alarms[1]),
+            `before: ${falseAlarms(base.false_alarms, impact?.unlabelled_alarms[0])}`,
+          ],
+          ["Reviews a day", `${count(base.reviews.mean)} → ${count(draft.reviews.mean)}`],
         ]}
       />
+      {impact && !isStored && <Impact impact={impact} />}
       <ul class="bare">
-        {report.notes.map((note) => (
+        {notes.map((note) => (
           <li key={note}>
             <small>{note}</small>
           </li>
@@ -134,7 +145,9 @@ export function Result({ report, flow, mayEdit }: ResultProps): VNode {
               ["Decisions", (it) => count(it.count), "number"],
               ["Fraud", (it) => count(it.positives), "number"],
               ["Good", (it) => count(it.negatives), "number"],
-              ["Money", (it) => short(it.amount), "number"],
+              ["Undisputed", (change) => count(change.undisputed), "number"],
+              ["Unknowable", (change) => count(change.unknowable), "number"],
+              [`Money ${currencyOf(report)}`, (change) => short(change.amount), "number"],
             ]}
           />
           {report.examples.length > 0 && (
@@ -205,6 +218,7 @@ export function Backtest({
       .then(noteSaved)
       .catch((error: unknown) => setUnstored(failureOf(error)));
   }, [job?.report]);
+  const isStored = !!saved?.draft.backtest?.impact && saved.draft.backtest.id === job?.id;
   const source = saved ? ["drafts", "backtest", saved.name] : ["backtest", "--catalogue", "DIR"];
   return (
     <Card title="Backtest">
@@ -235,7 +249,7 @@ export function Backtest({
           This result may be of another change, flow or period. Run the backtest again before you rely on it.
         </Note>
       )}
-      {job?.report && <Result report={job.report} flow={flow} mayEdit={!saved && mayDraft()} />}
+      {job?.report && <Result report={job.report} flow={flow} mayEdit={!saved && mayDraft()} isStored={isStored} />}
       <Command words={[...source, "--flow", flow.name, "--since", since(period).slice(0, 10)]} />
     </Card>
   );

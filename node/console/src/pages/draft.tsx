@@ -11,6 +11,7 @@ import { noteSaved, type Saved } from "../saved-drafts";
 import { Badge, Card, Data, Facts, Fold, Heading, Note, Time } from "../ui/basics";
 import { Comments } from "../ui/comments";
 import { Diff } from "../ui/diff";
+import { falseAlarmChange, Impact } from "../ui/impact";
 import { phrase } from "../wording";
 import { Backtest } from "./backtest";
 import { DraftVerbs } from "./draft-verbs";
@@ -169,10 +170,13 @@ function Evidence({
               : "none",
           ],
           ["period", backtest?.period?.map((at) => moment(at, "minute")).join(" to ")],
-          ["frauds caught", backtest && move(backtest.caught)],
-          ["false alarms", backtest && move(backtest.false_alarms)],
+          ["frauds flagged", backtest && move(backtest.caught)],
+          ["false alarms", backtest && falseAlarmChange(backtest.false_alarms, backtest.impact)],
         ]}
       />
+      {backtest && !backtest.impact && (
+        <Note tone="warn">An older release made this backtest. Run it again to see each outcome and its money.</Note>
+      )}
     </Card>
   );
 }
@@ -223,6 +227,11 @@ function Shown({ saved }: { saved: Saved }): VNode {
       <Path at={isOpen ? (["ready", "scheduled"].includes(state) ? 3 : 2) : 4} />
       <Standing saved={saved} />
       {draft.published?.rollout && <RolloutPage name={name} isPart />}
+      {draft.backtest?.impact && (
+        <Card title="What the change would have done">
+          <Impact impact={draft.backtest.impact} />
+        </Card>
+      )}
       <div class="aside">
         <div class="stack">
           <Data of={compared}>

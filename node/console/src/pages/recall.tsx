@@ -3,11 +3,12 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type Api, get } from "../api";
 import { useBacktest } from "../backtests";
-import { count, plural, short } from "../format";
+import { count, plural } from "../format";
 import { useLoad } from "../load";
 import { flows } from "../objects";
 import { Opens } from "../ui/action";
 import { Failed, Notes, Select } from "../ui/basics";
+import { moneyList } from "../ui/impact";
 import { type Chosen, IDS_MAX, OpenCases } from "./open-cases";
 
 async function readAltered(job: string): Promise<Chosen> {
@@ -53,7 +54,7 @@ function Search({ revision, close }: { revision: number; close: () => void }): V
         <>
           <p>
             It altered {count(job.recall.changed)} of {plural(job.recall.decisions, "decision")} of {job.flow}
-            {job.recall.amount ? `, with ${short(job.recall.amount)} in money` : ""}.
+            {job.recall.amount ? `, with ${moneyList(job.recall.money ?? { "": job.recall.amount })} in money` : ""}.
           </p>
           <Notes notes={job.recall.notes} />
           {job.recall.changed > 0 && (

@@ -49,6 +49,9 @@ const tryFlow = (found: Props["found"], rest: Partial<Api["FlowTrialRequest"]>):
     ...rest,
   });
 
+/** A flow in shadow mode approves all, so trials and tests judge the outcome that it would give live. */
+const liveOutcome = (decision: Props["found"]): string => decision.shadow_outcome ?? decision.outcome;
+
 /** Reads what a person typed. The node names a text that does not fit its field. */
 function typed(text: string, type = ""): unknown {
   if (["symbol", "string", "time", "decimal"].includes(type)) return text;
@@ -116,7 +119,8 @@ function Trial({ found }: Props): VNode {
                 [
                   "Outcome",
                   <>
-                    <Badge word={found.outcome} /> → <Badge word={now.outcome} />
+                    <Badge word={liveOutcome(found)} /> → <Badge word={liveOutcome(now)} />
+                    {now.shadow_outcome && <small> if the flow were live</small>}
                   </>,
                 ],
                 ["Score", `${found.points?.score ?? NONE} → ${now.points?.score ?? NONE}`],
@@ -135,12 +139,13 @@ function Trial({ found }: Props): VNode {
           )}
         </Data>
       </div>
-      {unchanged && (unchanged.outcome !== found.outcome || unchanged.points?.score !== found.points?.score) && (
-        <Note tone="warn">
-          Even the unchanged input now gives {unchanged.outcome} at {unchanged.points?.score}. A later change, an
-          experiment, a rollout, a kill switch or a hidden value can cause that.
-        </Note>
-      )}
+      {unchanged &&
+        (liveOutcome(unchanged) !== liveOutcome(found) || unchanged.points?.score !== found.points?.score) && (
+          <Note tone="warn">
+            Even the unchanged input now gives {liveOutcome(unchanged)} at {unchanged.points?.score}. A later change, an
+            experiment, a rollout, a kill switch or a hidden value can cause that.
+          </Note>
+        )}
       {draft.value.length > 0 && (
         <Select
           label="Decide with"
@@ -179,7 +184,7 @@ export const WhatIf = ({ found }: Props): VNode => (
 
 function TestForm({ found, close }: Props & { close: () => void }): VNode {
   const [description, setDescription] = useState("");
-  const [outcome, setOutcome] = useState<string>(found.outcome);
+  const [outcome, setOutcome] = useState(liveOutcome(found));
   const add = async (): Promise<void> => {
     const [editor, flow] = await Promise.all([
       loadEditor(),

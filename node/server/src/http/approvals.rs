@@ -106,6 +106,7 @@ pub(super) async fn attach_backtest(
         changed: report.changed,
         caught: [report.base.caught, report.draft.caught],
         false_alarms: [report.base.false_alarms, report.draft.false_alarms],
+        impact: report.impact,
     };
     step(&services, &target, &(content, totals)).await
 }

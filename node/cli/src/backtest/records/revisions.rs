@@ -123,11 +123,12 @@ pub(super) fn recall(
         failures.into_iter().map(|(flow, text)| format!("The flow {flow} is missing: {text}")),
     );
     file.map(OutFile::finish).transpose()?;
-    let Recall { cause, decisions, changed, amount, notes } = all;
+    let Recall { cause, decisions, changed, amount, money, notes } = all;
     if output.is_json() {
         let mut document = json!(cause);
         (document["decisions"], document["changed"]) = (json!(decisions), json!(changed));
         (document["amount"], document["notes"]) = (json!(amount), json!(notes));
+        document["money"] = json!(money);
         document["altered"] = json!(arguments.out.is_none().then_some(listed));
         output.json(&document);
         return Ok(());
@@ -136,7 +137,15 @@ pub(super) fn recall(
         let rows = listed.iter().map(|row| row.values().map(as_text).collect()).collect();
         output.table(&columns.iter().map(String::as_str).collect::<Vec<_>>(), rows);
     }
-    let money = amount.map(|sum| format!(", with an amount of {sum:.2}")).unwrap_or_default();
+
+    let sums: Vec<String> = money
+        .iter()
+        .map(|(currency, sum)| format!("{sum:.2} {currency}").trim_end().to_owned())
+        .collect();
+    // An older node gives only the plain amount.
+    let sums =
+        if sums.is_empty() { amount.map(|sum| format!("{sum:.2}")) } else { Some(sums.join(", ")) };
+    let money = sums.map(|sums| format!(", with an amount of {sums}")).unwrap_or_default();
     show(
         &format!("{}\nIt altered {changed} of {decisions} decisions{money}.", describe(&cause)),
         &notes,
@@ -150,6 +159,9 @@ fn merge(mut known: Recall, found: Recall) -> Recall {
     known.decisions += found.decisions;
     known.changed += found.changed;
     known.amount = known.amount.into_iter().chain(found.amount).reduce(|left, right| left + right);
+    for (currency, sum) in found.money {
+        *known.money.entry(currency).or_default() += sum;
+    }
     known.notes.extend(found.notes);
     known
 }
