@@ -1,8 +1,13 @@
-//! Build script that embeds the files of the demo catalogue, the commit and the profile.
+//! Build script that embeds the files of the demo catalogue, the commit and the profile, and
+//! chooses an option of the linker.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+/// Generic functions often compile to the same code for many types. lld can keep one copy, and GNU ld
+/// rejects the option.
+const FOLD_IDENTICAL_CODE: &str = "-Wl,--icf=all";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?).join("demo");
@@ -23,7 +28,28 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::fs::write(out.join("demo_files.rs"), table)?;
     println!("cargo::rustc-env=BUILD_COMMIT={}", commit().as_deref().unwrap_or("unknown"));
     println!("cargo::rustc-env=BUILD_PROFILE={}", profile(&out).unwrap_or("unknown"));
+
+    if linker_accepts(FOLD_IDENTICAL_CODE, &out).unwrap_or(false) {
+        println!("cargo::rustc-link-arg-bins={FOLD_IDENTICAL_CODE}");
+    }
     Ok(())
+}
+
+/// Links an empty program with an option, as cargo will link ours.
+fn linker_accepts(option: &str, out: &Path) -> Result<bool, Box<dyn std::error::Error>> {
+    let source = out.join("linker_probe.rs");
+    std::fs::write(&source, "fn main() {}")?;
+
+    let mut rustc = Command::new(std::env::var("RUSTC")?);
+    rustc.arg(source).arg("--out-dir").arg(out);
+    rustc.arg("--target").arg(std::env::var("TARGET")?);
+    rustc.arg(format!("-Clink-arg={option}"));
+    rustc.args(std::env::var("CARGO_ENCODED_RUSTFLAGS")?.split_terminator('\x1f'));
+    if let Ok(linker) = std::env::var("RUSTC_LINKER") {
+        rustc.arg(format!("-Clinker={linker}"));
+    }
+
+    Ok(rustc.output()?.status.success())
 }
 
 fn git(arguments: &[&str]) -> Option<String> {
