@@ -1,7 +1,8 @@
 //! Tests of windows and features as columns of sets and exports, and of imported events as rows.
 
 use serde_json::{Value as Json, json};
-use verdict_actors::{EventImport, Handle, PastEvent};
+use verdict_actors::{EventImport, Handle, HistoryImport, PastEvent, PastRequest};
+use verdict_config::definition::Outcome;
 use verdict_config::model::{ColumnKind, ModelColumn};
 use verdict_config::{Code, TimestampMs};
 use verdict_learning::set::TrainingSet;
@@ -123,4 +124,32 @@ async fn a_feature_of_a_sensitive_field_is_sensitive_and_a_key_is_not() {
     assert_eq!(export(false).await[1]["is_ada"], verdict_decisions::decision::REDACTED);
     handle.outcomes().erase_unit("a").await.unwrap();
     assert_eq!(export(true).await[1], json!({"twice": 4}));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_imported_history_matures_from_its_own_time_and_changes_no_earlier_set() {
+    let node = shop(1).await;
+    let handle = &node.handle;
+    let windows = json!({"payments": {"of": "count", "over": "5h", "key": "card"}});
+    handle.windows().install_window_key([7; 32]).await.unwrap();
+    publish(handle, [label("12h", "negative"), flow(json!({"windows": windows}))]).await;
+    let earlier = plan(handle, json!({})).await.unwrap();
+    boundary().await;
+
+    let start = now().0 - 40 * HOUR_MS;
+    let row = |hour: i64| PastRequest {
+        request_id: hour.to_string(),
+        at: TimestampMs(start + hour * HOUR_MS),
+        input: request(json!({"card": "a", "amount": hour})).input,
+        outcome: Some(if hour == 2 { Outcome::Decline } else { Outcome::Approve }),
+        ..PastRequest::default()
+    };
+    let rows = [1, 2, 3, 39].map(row).into();
+    let import = HistoryImport { flow: "shop".to_owned(), rows, ..HistoryImport::default() };
+    handle.windows().import_history(import, Vec::new()).await.unwrap();
+
+    let set = build_for(handle, &["payments"], json!({})).await;
+    assert_eq!((column(&set, 0), column(&set, 1)), (json!([1, 3]), json!([0, 2])));
+    assert_eq!(left_out(&set), json!({"immature": 1, "declined_without_label": 1}));
+    assert!(gather(handle, &earlier).await.rows.is_empty());
 }

@@ -237,10 +237,12 @@ pub(super) const fn operation(op: Op) -> Operation {
 pub(super) const FINDINGS_MAX: usize = 200;
 
 /// Kinds of findings that a change can cause in objects it does not touch.
-const INDIRECT_FINDINGS: [&str; 3] = ["windows_partial", "model_misfit", "ineffective"];
+const INDIRECT_FINDINGS: [&str; 4] =
+    ["windows_partial", "model_misfit", "ineffective", "short_retention"];
 
 /// Kinds of findings that also the response to an applied change has.
-const APPLIED_FINDINGS: [&str; 7] = [
+const APPLIED_FINDINGS: [&str; 8] = [
+    "short_retention",
     "shadow_mode",
     "undone_patches",
     "model_unverified",
