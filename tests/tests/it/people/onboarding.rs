@@ -111,6 +111,20 @@ fn a_dismissal_clears_one_hit_until_the_party_or_the_entry_changes() {
 }
 
 #[test]
+fn hits_from_shadow_mode_get_their_cases_when_the_flow_goes_live() {
+    let mut shadow = flow();
+    shadow["mode"] = json!("shadow");
+    let team = start(&["eu"], &shadow);
+    assert_eq!(apply(&team, 0, "listed", &NAMES[..1], false)["shadow_outcome"], "review");
+    assert_eq!(apply(&team, 0, "listed later", &NAMES[2..], false)["shadow_outcome"], "approve");
+    team.put(&[put("list", "names", &list(3))]);
+
+    team.put(&[put("flow", "join", &flow())]);
+    assert_eq!(last_screening(&team, 3)["new_hits"], 2);
+    team.wait_for_open(2);
+}
+
+#[test]
 fn each_new_hit_gets_one_case_although_the_leader_dies() {
     let mut team = start(&["eu", "eu", "eu"], &flow());
     for (node, shop) in [(0, "quiet"), (1, "sold"), (2, "ended"), (0, "erased")] {
