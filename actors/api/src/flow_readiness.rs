@@ -1,4 +1,4 @@
-//! Whether a flow can go live.
+//! The report on whether a flow can go live.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

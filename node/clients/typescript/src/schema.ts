@@ -172,6 +172,21 @@ export interface components {
             total: components["schemas"]["BacktestTally"];
             /** @description The column with the money. Without one, all amounts are 0. */
             money: string | null;
+            /**
+             * @description The currency of the costs and of all amounts outside `impact`, if they have one that is known.
+             * @default null
+             */
+            currency: string | null;
+            /**
+             * @description Whether these amounts add different currencies. `impact` never does.
+             * @default false
+             */
+            mixes_currencies: boolean;
+            /**
+             * @description What the draft would have done to payments and their money. Older nodes do not give it.
+             * @default null
+             */
+            impact: components["schemas"]["ChangeImpact"] | null;
             /** @description The costs, if any is given. */
             costs: components["schemas"]["BacktestCosts"] | null;
             /** @description The results before the change. */
@@ -247,6 +262,16 @@ export interface components {
             positives: number;
             /** @description The decisions with a negative label. */
             negatives: number;
+            /**
+             * @description The decisions that are too young for a label, and that nobody has disputed so far.
+             * @default 0
+             */
+            undisputed: number;
+            /**
+             * @description The decisions that will get no label, such as declined ones.
+             * @default 0
+             */
+            unknowable: number;
             /** @description The money of all. */
             amount: number;
             /** @description The money of the positives. */
@@ -286,6 +311,13 @@ export interface components {
             average_precision: {
                 [key: string]: number;
             };
+            /**
+             * @description The same with undisputed decisions as negatives, if there are any.
+             * @default {}
+             */
+            average_precision_so_far: {
+                [key: string]: number;
+            };
             /** @description The decisions in which a model failed, so that the flow's policy decided. */
             model_failures: number;
         };
@@ -302,6 +334,16 @@ export interface components {
             positives: number;
             /** @description The decisions with a negative label. */
             negatives: number;
+            /**
+             * @description The decisions that are too young for a label, and that nobody has disputed so far.
+             * @default 0
+             */
+            undisputed: number;
+            /**
+             * @description The decisions that will get no label, such as declined ones.
+             * @default 0
+             */
+            unknowable: number;
             /** @description The money of all. */
             amount: number;
             /** @description The money of the positives. */
@@ -553,6 +595,25 @@ export interface components {
              */
             published: components["schemas"]["Publication"] | null;
         };
+        /** @description What a change would have done to payments and their money. Pairs are before and after the change. */
+        ChangeImpact: {
+            /** @description Each outcome that occurs before or after the change. */
+            outcomes: components["schemas"]["OutcomeImpact"][];
+            /** @description The payments that are declined, blocked or rejected only after the change. */
+            stopped: components["schemas"]["ImpactGroup"];
+            /** @description Those of them that nobody stopped at the time, and that are not known as fraud. */
+            undisputed_stopped: components["schemas"]["ImpactSum"];
+            /** @description The payments that are challenged or reviewed after the change, and approved before. */
+            delayed: components["schemas"]["ImpactGroup"];
+            /** @description The payments that are declined, blocked or rejected only before the change. */
+            released: components["schemas"]["ImpactGroup"];
+            /** @description The known fraud that goes through. */
+            lost: components["schemas"]["ImpactSum"][];
+            /** @description The decisions that are not approved and have no label. Each may be a false alarm. */
+            unlabelled_alarms: number[];
+            /** @description What makes these figures incomplete or misleading. */
+            warnings: string[];
+        };
         /** @description Classification of a decision. */
         Classification: {
             /** @description The label. */
@@ -631,6 +692,11 @@ export interface components {
             /** @description The draft's reviews. */
             draft: number;
         };
+        /**
+         * @description Who let a payment through or stopped it.
+         * @enum {string}
+         */
+        Decider: "flow" | "shadow_mode" | "control_group" | "reviewer" | "application";
         /** @description A decision as clients receive it. */
         Decision: {
             /** @description ID of the decision, assigned by the node that made it. */
@@ -702,6 +768,15 @@ export interface components {
              *     Present only if there are any.
              */
             repaired_fields?: string[];
+            /** @description Present, and `true`, only for a payment of an imported history. */
+            imported?: boolean | null;
+            /**
+             * @description Present, and `false`, only if `outcome` is not the flow's. It is then `approve` in shadow mode,
+             *     and that of the file for an imported payment.
+             */
+            enforced?: boolean | null;
+            /** @description The outcome that the flow would have given live. Present only beside `enforced`. */
+            shadow_outcome?: components["schemas"]["Outcome"] | null;
         };
         /** @description A page of decisions, newest first. */
         DecisionPage: {
@@ -784,10 +859,12 @@ export interface components {
             decisions: number;
             /** @description The decisions whose outcome the draft changes. */
             changed: number;
-            /** @description The positives that are stopped, without the draft and with it. */
+            /** @description The positives that are not approved, without the draft and with it. */
             caught: number[];
-            /** @description The negatives that are stopped, without the draft and with it. */
+            /** @description The negatives that are not approved, without the draft and with it. */
             false_alarms: number[];
+            /** @description Each outcome before and after, with its money. Backtests of older releases lack it. */
+            impact?: components["schemas"]["ChangeImpact"] | null;
         };
         /** @description The result of a draft's check. */
         DraftCheck: {
@@ -1026,6 +1103,8 @@ export interface components {
             outcomes: components["schemas"]["OutcomeTrace"][];
             /** @description The outcome of the decision. */
             outcome: components["schemas"]["Outcome"];
+            /** @description The outcome that the flow would have given live. Present only if it was not enforced. */
+            shadow_outcome?: components["schemas"]["Outcome"] | null;
             /** @description Contributions to the result of each model that responded. */
             models: components["schemas"]["ModelContributions"][];
             /** @description Outcomes that were reported for the decision, oldest first. */
@@ -1062,6 +1141,15 @@ export interface components {
          * @enum {string}
          */
         ExposureKind: "experiment" | "rollout";
+        /** @description What became of a decision. */
+        Fate: {
+            /** @description Whether the payment went through. */
+            passage: components["schemas"]["Passage"];
+            /** @description Who let it through or stopped it. */
+            by: components["schemas"]["Decider"];
+            /** @description Whether it was fraud. */
+            truth: components["schemas"]["Truth"];
+        };
         /** @description A fault and its location. */
         Fault: {
             /** @description Path to the value: keys joined by dots, positions in brackets. */
@@ -1125,6 +1213,12 @@ export interface components {
             revision?: number | null;
             /** @description The label. */
             label?: components["schemas"]["FoundLabel"] | null;
+            /** @description What became of the decision. */
+            fate?: components["schemas"]["Fate"] | null;
+            /** @description The outcome that the flow would have given, if it did not enforce it. */
+            shadow_outcome?: components["schemas"]["Outcome"] | null;
+            /** @description Whether it is from an imported history; absent if not. */
+            imported?: boolean | null;
             /** @description Whether the unit was erased. */
             erased?: boolean | null;
             /** @description The input. Sensitive fields are redacted without the scope `sensitive`, and absent if `erased`. */
@@ -1171,6 +1265,28 @@ export interface components {
             /** @description Whether it applies. A node that doubts its clock ends no hold. */
             active: boolean;
         };
+        /** @description Payments by what became of them. */
+        ImpactGroup: {
+            /** @description All of them. */
+            all: components["schemas"]["ImpactSum"];
+            /** @description Those with a positive label. */
+            fraud: components["schemas"]["ImpactSum"];
+            /** @description Those with a negative label. */
+            good: components["schemas"]["ImpactSum"];
+            /** @description Those that are too young for a label, and that nobody has disputed so far. */
+            undisputed: components["schemas"]["ImpactSum"];
+            /** @description Those that will get no label, such as declined ones. */
+            unknowable: components["schemas"]["ImpactSum"];
+        };
+        /** @description A number of payments with their money. */
+        ImpactSum: {
+            /** @description The number of payments. */
+            count: number;
+            /** @description Their money by currency. An unknown currency has the empty name. */
+            money: {
+                [key: string]: number;
+            };
+        };
         /**
          * @description The value of a label.
          * @enum {string}
@@ -1199,6 +1315,16 @@ export interface components {
             positives: number;
             /** @description The decisions with a negative label. */
             negatives: number;
+            /**
+             * @description The decisions that are too young for a label, and that nobody has disputed so far.
+             * @default 0
+             */
+            undisputed: number;
+            /**
+             * @description The decisions that will get no label, such as declined ones.
+             * @default 0
+             */
+            unknowable: number;
             /** @description The money of all. */
             amount: number;
             /** @description The money of the positives. */
@@ -1420,12 +1546,31 @@ export interface components {
             positives: number;
             /** @description The decisions with a negative label. */
             negatives: number;
+            /**
+             * @description The decisions that are too young for a label, and that nobody has disputed so far.
+             * @default 0
+             */
+            undisputed: number;
+            /**
+             * @description The decisions that will get no label, such as declined ones.
+             * @default 0
+             */
+            unknowable: number;
             /** @description The money of all. */
             amount: number;
             /** @description The money of the positives. */
             positive_amount: number;
             /** @description The money of the negatives. */
             negative_amount: number;
+        };
+        /** @description The payments with one outcome. */
+        OutcomeImpact: {
+            /** @description The outcome, or `rejected`. */
+            outcome: string;
+            /** @description The payments before the change. */
+            before: components["schemas"]["ImpactGroup"];
+            /** @description The payments after the change. */
+            after: components["schemas"]["ImpactGroup"];
         };
         /** @description Result for one reported outcome. */
         OutcomeResult: {
@@ -1449,6 +1594,16 @@ export interface components {
             positives: number;
             /** @description The decisions with a negative label. */
             negatives: number;
+            /**
+             * @description The decisions that are too young for a label, and that nobody has disputed so far.
+             * @default 0
+             */
+            undisputed: number;
+            /**
+             * @description The decisions that will get no label, such as declined ones.
+             * @default 0
+             */
+            unknowable: number;
             /** @description The money of all. */
             amount: number;
             /** @description The money of the positives. */
@@ -1478,6 +1633,11 @@ export interface components {
             /** @description The outcomes that the node has not taken. Only a request with `partial=true` has the field. */
             refused?: components["schemas"]["RefusedOutcome"][];
         };
+        /**
+         * @description Whether a payment went through.
+         * @enum {string}
+         */
+        Passage: "went_through" | "stopped" | "in_review";
         /** @description A revision of the catalogue. */
         PastRevision: {
             /** @description Its number. */
@@ -1655,6 +1815,13 @@ export interface components {
             changed: number;
             /** @description The sum of their amounts; `null` if the flow has no field for money. */
             amount: number | null;
+            /**
+             * @description That money by currency, converted by the flow's rates. An unknown currency has the empty name.
+             * @default {}
+             */
+            money: {
+                [key: string]: number;
+            };
             /** @description What the search could not know. */
             notes: string[];
         };
@@ -1798,6 +1965,16 @@ export interface components {
             positives: number;
             /** @description The decisions with a negative label. */
             negatives: number;
+            /**
+             * @description The decisions that are too young for a label, and that nobody has disputed so far.
+             * @default 0
+             */
+            undisputed: number;
+            /**
+             * @description The decisions that will get no label, such as declined ones.
+             * @default 0
+             */
+            unknowable: number;
             /** @description The money of all. */
             amount: number;
             /** @description The money of the positives. */
@@ -1930,12 +2107,27 @@ export interface components {
             amount_missed: number;
             /** @description The share of positives among the flagged decisions with a label. */
             precision: number | null;
+            /**
+             * @description The same with undisputed decisions as negatives; `null` if missing labels make it 0 or 1.
+             * @default null
+             */
+            precision_so_far: number | null;
+            /**
+             * @description The flagged decisions without a label. Each may be a false alarm.
+             * @default 0
+             */
+            unlabelled: number;
             /** @description The share of the positives that is caught. */
             recall: number | null;
             /** @description The cost, with a review for each flagged decision that has a label. */
             cost: number | null;
         };
         Timestamp: string;
+        /**
+         * @description Whether a payment was fraud.
+         * @enum {string}
+         */
+        Truth: "fraud" | "good" | "undisputed" | "unknowable";
         /** @description A decision of a unit. */
         UnitDecision: {
             /** @description Id of the decision. */

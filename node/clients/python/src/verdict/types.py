@@ -49,6 +49,8 @@ class BacktestTally(TypedDict):
     count: int
     positives: int
     negatives: int
+    undisputed: int
+    unknowable: int
     amount: float
     positive_amount: float
     negative_amount: float
@@ -61,6 +63,9 @@ CaseState: TypeAlias = Literal["open", "second_review", "disputed", "resolved"]
 
 
 Category: TypeAlias = Literal["illegal", "prohibited", "high_risk", "tbml", "sanctions", "fraud"]
+
+
+UnlabelledAlarm: TypeAlias = int
 
 
 class ClauseTrace(TypedDict):
@@ -98,6 +103,9 @@ class DayOfReviews(TypedDict):
     day: str
     base: int
     draft: int
+
+
+Decider: TypeAlias = Literal["flow", "shadow_mode", "control_group", "reviewer", "application"]
 
 
 Disposition: TypeAlias = Literal["approve", "challenge", "review", "decline", "block", "rejected"]
@@ -157,6 +165,11 @@ class HitChoice(TypedDict):
     field: NotRequired[str | None]
 
 
+class ImpactSum(TypedDict):
+    count: int
+    money: dict[str, float]
+
+
 LabelValue: TypeAlias = Literal["positive", "negative"]
 
 
@@ -165,6 +178,8 @@ class LetIn(TypedDict):
     count: int
     positives: int
     negatives: int
+    undisputed: int
+    unknowable: int
     amount: float
     positive_amount: float
     negative_amount: float
@@ -283,6 +298,8 @@ OutcomeChange = TypedDict(
         "count": int,
         "positives": int,
         "negatives": int,
+        "undisputed": int,
+        "unknowable": int,
         "amount": float,
         "positive_amount": float,
         "negative_amount": float,
@@ -298,6 +315,8 @@ class OutcomeTally(TypedDict):
     count: int
     positives: int
     negatives: int
+    undisputed: int
+    unknowable: int
     amount: float
     positive_amount: float
     negative_amount: float
@@ -307,6 +326,9 @@ class OutcomeTrace(TypedDict):
     source: str
     outcome: Outcome
     suppressed: bool
+
+
+Passage: TypeAlias = Literal["went_through", "stopped", "in_review"]
 
 
 class PointsPart(TypedDict):
@@ -374,6 +396,8 @@ class RuleTally(TypedDict):
     count: int
     positives: int
     negatives: int
+    undisputed: int
+    unknowable: int
     amount: float
     positive_amount: float
     negative_amount: float
@@ -422,11 +446,16 @@ class ThresholdPoint(TypedDict):
     amount_caught: float
     amount_missed: float
     precision: float | None
+    precision_so_far: float | None
+    unlabelled: int
     recall: float | None
     cost: float | None
 
 
 Timestamp: TypeAlias = str
+
+
+Truth: TypeAlias = Literal["fraud", "good", "undisputed", "unknowable"]
 
 
 class UnitDecision(TypedDict):
@@ -516,6 +545,8 @@ class BacktestSegment(TypedDict):
     count: int
     positives: int
     negatives: int
+    undisputed: int
+    unknowable: int
     amount: float
     positive_amount: float
     negative_amount: float
@@ -536,6 +567,7 @@ class BacktestSide(TypedDict):
     reviews: ReviewLoad
     rules: list[RuleTally]
     average_precision: dict[str, float]
+    average_precision_so_far: dict[str, float]
     model_failures: int
 
 
@@ -586,16 +618,6 @@ class DraftApproval(TypedDict):
     content: str
 
 
-class DraftBacktest(TypedDict):
-    id: str
-    flow: str
-    period: list[Timestamp] | None
-    decisions: int
-    changed: int
-    caught: list[CaughtItem]
-    false_alarms: list[FalseAlarm]
-
-
 class DraftComment(TypedDict):
     by: str
     at: Timestamp
@@ -644,6 +666,12 @@ class Exposure(TypedDict):
     forced: bool
 
 
+class Fate(TypedDict):
+    passage: Passage
+    by: Decider
+    truth: Truth
+
+
 class FoundDecision(TypedDict):
     decision_id: str
     at: Timestamp
@@ -656,6 +684,9 @@ class FoundDecision(TypedDict):
     score: NotRequired[int | None]
     revision: NotRequired[int | None]
     label: NotRequired[FoundLabel | None]
+    fate: NotRequired[Fate | None]
+    shadow_outcome: NotRequired[Outcome | None]
+    imported: NotRequired[bool | None]
     erased: NotRequired[bool | None]
     input: NotRequired[dict[str, Any] | None]
     unit_alias: NotRequired[str | None]
@@ -670,6 +701,14 @@ class Hold(TypedDict):
     author: str
     until: Timestamp
     active: bool
+
+
+class ImpactGroup(TypedDict):
+    all: ImpactSum
+    fraud: ImpactSum
+    good: ImpactSum
+    undisputed: ImpactSum
+    unknowable: ImpactSum
 
 
 class Lease(TypedDict):
@@ -724,6 +763,12 @@ class ObjectFinding(TypedDict):
     message: str
 
 
+class OutcomeImpact(TypedDict):
+    outcome: str
+    before: ImpactGroup
+    after: ImpactGroup
+
+
 class OutcomeResult(TypedDict):
     id: str
     state: OutcomeState
@@ -772,6 +817,7 @@ class Recall(TypedDict):
     decisions: int
     changed: int
     amount: float | None
+    money: dict[str, float]
     notes: list[str]
 
 
@@ -854,30 +900,6 @@ class Applied(TypedDict):
     findings: NotRequired[list[ObjectFinding]]
 
 
-class BacktestReport(TypedDict):
-    flow: str
-    base_kind: BaseKind
-    proof: ReplayProof | None
-    period: list[Timestamp] | None
-    decisions: int
-    trained_on: int
-    changed: int
-    changes: list[OutcomeChange]
-    total: BacktestTally
-    money: str | None
-    costs: BacktestCosts | None
-    base: BacktestSide
-    draft: BacktestSide
-    reviews: list[DayOfReviews]
-    examples: list[BacktestExample]
-    segments: list[BacktestSegment]
-    curve: list[ThresholdPoint]
-    best_threshold: ThresholdPoint | None
-    declined: int
-    let_in: list[LetIn]
-    notes: list[str]
-
-
 class BacktestRequest(TypedDict):
     flow: NotRequired[str | None]
     since: NotRequired[Timestamp | None]
@@ -952,6 +974,77 @@ class CaseList(TypedDict):
     summaries: NotRequired[list[FoundDecision]]
 
 
+class ChangeImpact(TypedDict):
+    outcomes: list[OutcomeImpact]
+    stopped: ImpactGroup
+    undisputed_stopped: ImpactSum
+    delayed: ImpactGroup
+    released: ImpactGroup
+    lost: list[ImpactSum]
+    unlabelled_alarms: list[UnlabelledAlarm]
+    warnings: list[str]
+
+
+class DecisionPage(TypedDict):
+    decisions: list[FoundDecision]
+    next: str | None
+    silent: NotRequired[list[int] | None]
+    missing: NotRequired[list[int] | None]
+    flows_left_out: NotRequired[dict[str, str]]
+    complete_since: NotRequired[Timestamp | None]
+
+
+class DraftBacktest(TypedDict):
+    id: str
+    flow: str
+    period: list[Timestamp] | None
+    decisions: int
+    changed: int
+    caught: list[CaughtItem]
+    false_alarms: list[FalseAlarm]
+    impact: NotRequired[ChangeImpact | None]
+
+
+class DraftCheck(TypedDict):
+    changes: list[ObjectChange]
+    faults: list[DraftRemark]
+    findings: list[DraftRemark]
+    conflicts: list[ObjectReference]
+    tests_run: int
+    untested: list[str]
+
+
+class NextCase(TypedDict):
+    case: Case | None
+
+
+class BacktestReport(TypedDict):
+    flow: str
+    base_kind: BaseKind
+    proof: ReplayProof | None
+    period: list[Timestamp] | None
+    decisions: int
+    trained_on: int
+    changed: int
+    changes: list[OutcomeChange]
+    total: BacktestTally
+    money: str | None
+    currency: str | None
+    mixes_currencies: bool
+    impact: ChangeImpact | None
+    costs: BacktestCosts | None
+    base: BacktestSide
+    draft: BacktestSide
+    reviews: list[DayOfReviews]
+    examples: list[BacktestExample]
+    segments: list[BacktestSegment]
+    curve: list[ThresholdPoint]
+    best_threshold: ThresholdPoint | None
+    declined: int
+    let_in: list[LetIn]
+    notes: list[str]
+
+
 class ChangeDraft(TypedDict):
     why: str
     authors: list[str]
@@ -966,24 +1059,6 @@ class ChangeDraft(TypedDict):
     published: Publication | None
 
 
-class DecisionPage(TypedDict):
-    decisions: list[FoundDecision]
-    next: str | None
-    silent: NotRequired[list[int] | None]
-    missing: NotRequired[list[int] | None]
-    flows_left_out: NotRequired[dict[str, str]]
-    complete_since: NotRequired[Timestamp | None]
-
-
-class DraftCheck(TypedDict):
-    changes: list[ObjectChange]
-    faults: list[DraftRemark]
-    findings: list[DraftRemark]
-    conflicts: list[ObjectReference]
-    tests_run: int
-    untested: list[str]
-
-
 class DraftView(TypedDict):
     name: str
     revision: int
@@ -991,10 +1066,6 @@ class DraftView(TypedDict):
     needs: Role | None
     conflicts: list[ObjectReference]
     draft: ChangeDraft
-
-
-class NextCase(TypedDict):
-    case: Case | None
 
 
 class BacktestJob(TypedDict):
@@ -1055,6 +1126,9 @@ class Decision(TypedDict):
     control_group: NotRequired[ControlGroup | None]
     ignored_fields: NotRequired[list[str]]
     repaired_fields: NotRequired[list[str]]
+    imported: NotRequired[bool | None]
+    enforced: NotRequired[bool | None]
+    shadow_outcome: NotRequired[Outcome | None]
 
 
 class Evidence1(TypedDict):
@@ -1128,6 +1202,7 @@ class ExplainedDecision(TypedDict):
     points: PointsTrace
     outcomes: list[OutcomeTrace]
     outcome: Outcome
+    shadow_outcome: NotRequired[Outcome | None]
     models: list[ModelContributions]
     observed: list[ReportedOutcome]
     double_of: NotRequired[str | None]
