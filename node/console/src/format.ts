@@ -1,6 +1,7 @@
 // Numbers, times and values as people read them.
 type Maybe = number | null | undefined;
 export const NONE = "–";
+export const UNKNOWN = "unknown";
 
 export const count = (value: Maybe): string => (value == null ? NONE : Math.round(value).toLocaleString("en"));
 export const short = (value: Maybe): string =>
@@ -62,6 +63,7 @@ export const PERIODS = {
   "7d": { title: "Last 7 days", ms: 168 * HOUR, interval: "3h" },
   "30d": { title: "Last 30 days", ms: 720 * HOUR, interval: "1d" },
   "90d": { title: "Last 90 days", ms: 2_160 * HOUR, interval: "1d" },
+  "52w": { title: "Last 52 weeks", ms: 52 * 168 * HOUR, interval: "7d" },
 };
 export type Period = keyof typeof PERIODS;
 

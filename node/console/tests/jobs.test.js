@@ -202,13 +202,16 @@ const JOBS = {
     const page = await as("lead", "/");
     await pay({ currency: "CHF", card_id: "TOK_STOLEN_0001" });
     for (let later = 0; later < 210; later++) await pay({ card_id: `later-${later}`, account_id: `later-${later}` });
-    const asking = page.waitForRequest(/interval=7d.*field\.currency=EUR/);
+    // A young week has few chargebacks of its own.
+    const { decision_id } = await pay({ card_id: "disputed", account_id: "disputed" });
+    await api("outcomes", { outcomes: [{ id: "of-this-week", decision_id, metric: "chargeback", value: 61.5 }] });
+    const asking = page.waitForRequest(/interval=7d.*estimate=true/);
     await menu(page, "Week");
     const week = new URL((await asking).url()).searchParams;
     await sees(page, "62 CHF");
     const lost = await page.locator(".stats .card", { hasText: "Fraud lost" }).innerText();
     const { decisions } = await api(
-      `decisions?flow=payment&outcome=approve&label=positive&input=true&limit=1000&since=${week.get("since")}&until=${week.get("until")}`,
+      `decisions?flow=payment&passage=went_through&label=positive&input=true&limit=1000&since=${week.get("since")}&until=${week.get("until")}`,
     );
     const sum = (all) =>
       all.filter((it) => it.input.currency === "EUR").reduce((total, it) => total + Number(it.input.amount), 0);

@@ -207,7 +207,7 @@ test("a reviewer signs on, resolves five cases by keyboard, and the rule's preci
     .getByRole("row", { name: /^Large/ })
     .getByRole("link", { name: "6" })
     .waitFor();
-  await precision("–");
+  await precision("unknown");
   await as("ann", "/cases");
   await check(page);
   const press = async (...keys) => {
@@ -270,7 +270,7 @@ test("a reviewer signs on, resolves five cases by keyboard, and the rule's preci
   await as("ann", "/cases/desk?tab=reviewers");
   await page.getByRole("row", { name: "ann@example.com 5" }).waitFor();
   await as("ann", "/rules");
-  await precision("66.7%");
+  await precision("57.1%");
   assert.equal((await pay("card-1", 1, { test: true })).outcome, "block");
 });
 

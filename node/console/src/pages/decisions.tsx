@@ -41,6 +41,10 @@ const FILTERS = [
   "score_min",
   "score_max",
   "revision",
+  "passage",
+  "truth",
+  "shadow_outcome",
+  "imported",
 ];
 const SAMPLE = 300;
 const PAGE = 30;
@@ -231,10 +235,10 @@ export function DecisionsPage(): VNode {
   return (
     <>
       <Heading title="Decisions" about={counts.value ? plural(counts.value.total.count, "decision") : "Of all nodes"}>
-        <a class="button" href={here({ outcome: "approve", label: "positive", cursor: null })}>
+        <a class="button" href={here({ outcome: null, passage: "went_through", label: "positive", cursor: null })}>
           Missed fraud
         </a>
-        <a class="button" href={here({ outcome: "review", label: "negative", cursor: null })}>
+        <a class="button" href={here({ outcome: "review", passage: null, label: "negative", cursor: null })}>
           Needless reviews
         </a>
         {may("editor") && (

@@ -1,69 +1,94 @@
 // The overview: how one flow is doing, and what is going on in the cluster.
 import type { VNode } from "preact";
 import { type Api, get, objects } from "../api";
-import { frauds, fraudShare, useCounts } from "../counts";
-import { count, percent, type Period, periodOf, plural, words } from "../format";
+import { useCounts } from "../counts";
+import { count, percent, type Period, periodOf, plural, since, UNKNOWN, words } from "../format";
 import { hasEditor } from "../kinds";
 import { useLoad } from "../load";
-import { findCurrencies } from "../money";
-import { blindSpots, type Flow, flowOf, flows } from "../objects";
+import { blindSpots, flowOf, flows } from "../objects";
 import { go, here, link, route } from "../router";
 import { awaitingMe } from "../saved-drafts";
-import {
-  Badge,
-  Card,
-  Data,
-  Empty,
-  Gaps,
-  Heading,
-  Note,
-  Notes,
-  PeriodSelect,
-  Rows,
-  Select,
-  Stats,
-  Time,
-} from "../ui/basics";
-import { Bars, intervalsOf, OutcomeBars, OUTCOMES } from "../ui/charts";
+import { search } from "../search";
+import { Badge, Card, Data, Empty, Heading, Note, Notes, PeriodSelect, Rows, Select, Stats, Time } from "../ui/basics";
+import { Bars, intervalsOf, OutcomeBars } from "../ui/charts";
+import { Caveats, fraudRate, ShadowOutcomes } from "../ui/fates";
 import { isLive } from "../ui/rivals";
 import { authorOf, capital } from "../wording";
 import { Alerts } from "./cluster";
 import { byRevision } from "./history";
 
+/** A period with fewer decisions may have only a newcomer's first requests. */
+const FEW_DECISIONS = 20;
+
+/** A pointer to the decisions before a nearly empty period, such as an old imported history. */
+function EarlierDecisions({ flow, period }: { flow: string; period: Period }): VNode | null {
+  const earlier = useLoad(() => search({ flow, until: since(period), limit: 1, input: false }), [flow, period], {
+    isFixed: true,
+  });
+  const newest = earlier.value?.decisions[0];
+  if (!newest) return null;
+
+  return (
+    <Note>
+      There are <a href={link(["decisions"], { flow, to: since(period).slice(0, 10) })}>earlier decisions</a>, until{" "}
+      <Time at={newest.at} />.
+    </Note>
+  );
+}
+
+function FraudBars({ counts, period }: { counts: Api["DecisionCounts"]; period: Period }): VNode {
+  const currencies = counts.currencies ?? [];
+  const currency = currencies.find((code) => code === route.value.query.currency) ?? currencies[0] ?? "";
+  const { labels, found } = intervalsOf(counts, period);
+  const series = [
+    { name: "lost", colour: "decline", values: found.map((interval) => interval?.lost?.money[currency]) },
+    { name: "stopped", colour: "approve", values: found.map((interval) => interval?.fraud_stopped?.money[currency]) },
+  ];
+
+  const choice = currencies.length > 1 && (
+    <Select label="Currency" value={currency} options={currencies} onChange={(currency) => go(here({ currency }))} />
+  );
+  return (
+    <Card title={`Known fraud so far${currency && ` (${currency})`}`} side={choice}>
+      {counts.fates?.decided.fraud.count ? (
+        <Bars name="Money in fraud over time" labels={labels} series={series} />
+      ) : (
+        <Empty>{counts.fates ? "No fraud is known in this period." : "These sums are unknown."}</Empty>
+      )}
+    </Card>
+  );
+}
+
 function Figures({ flow, period }: { flow: string; period: Period }): VNode {
   const counts = useCounts({ flow }, period);
-  const main = useLoad(() => findCurrencies(flowOf(flow) as Flow, [{}]), [flow], { isFixed: true }).value?.[0];
-  const ofMain = useCounts({ flow, ...main?.[1] }, period).value;
   const queue = useLoad(() => get("/v1/queues"), [], { everyMs: 15_000 }).value?.queues.find(
     (it) => it.definition.queue === flowOf(flow)?.review?.queue,
   );
   return (
     <Data of={counts}>
       {(found) => {
-        const { total } = found;
-        const share = (outcome: string): string => percent((total.outcomes[outcome]?.count ?? 0) / total.count);
-        const { labels, found: intervals } = intervalsOf(ofMain ?? found, period);
-        const series = OUTCOMES.map((outcome) => ({
-          name: outcome,
-          colour: outcome,
-          values: intervals.map(
-            (it) => it?.groups.find((group) => group.label === "positive" && group.outcome === outcome)?.amount,
-          ),
-        }));
-        const missed = link(["decisions"], { flow, period, outcome: "approve", label: "positive" });
+        const { total, fates } = found;
+        const share = (outcome: string): string => percent(fates?.outcome_rates[outcome]);
+        const lost = flowOf(flow)?.label ? fates?.lost : undefined;
+        const missed = link(["decisions"], { flow, period, passage: "went_through", label: "positive" });
         return (
           <>
-            <Gaps of={found} />
+            <Caveats of={found} />
+            {total.count < FEW_DECISIONS && <EarlierDecisions flow={flow} period={period} />}
             <Stats
               items={[
                 ["Decisions", count(total.count), <a href={link(["week"], { flow })}>The money of this week</a>],
                 ["Approval rate", share("approve"), `${share("decline")} declined`],
                 ["Review rate", share("review"), `${share("challenge")} challenged`],
-                ["Fraud rate", percent(fraudShare(total.labels)), "of labelled decisions"],
                 [
-                  "Frauds missed",
-                  percent(frauds(total, true, "count") / (total.labels.positive?.count ?? 0)),
-                  <a href={missed}>{plural(frauds(total, true, "count"), "missed fraud")}</a>,
+                  "Fraud rate so far",
+                  fraudRate(fates?.decided),
+                  fates && `of all; ${count(fates.decided.undisputed.count)} undisputed`,
+                ],
+                [
+                  "Frauds missed so far",
+                  lost ? count(lost.count) : UNKNOWN,
+                  lost && <a href={missed}>Show {plural(lost.count, "missed fraud")}</a>,
                 ],
                 [
                   "Open cases",
@@ -72,19 +97,12 @@ function Figures({ flow, period }: { flow: string; period: Period }): VNode {
                 ],
               ]}
             />
+            {fates && <ShadowOutcomes fates={fates} filters={{ flow, period }} />}
             <div class="columns">
               <Card title="Decisions" side={<a href={link(["decisions"], { flow, period })}>Search</a>}>
                 <OutcomeBars counts={found} period={period} />
               </Card>
-              <Card title={`Fraud by its outcome${main?.[0] ? ` (${main[0]})` : ""}`}>
-                {!main || !ofMain ? (
-                  <div class="loading" />
-                ) : total.labels.positive ? (
-                  <Bars name="Money in fraud over time" labels={labels} series={series} />
-                ) : (
-                  <Empty>No fraud is known in this period.</Empty>
-                )}
-              </Card>
+              <FraudBars counts={found} period={period} />
             </div>
           </>
         );
@@ -162,9 +180,12 @@ export function OverviewPage(): VNode {
             <Figures flow={flow} period={period} />
           ) : (
             <Card>
-              <Empty>
-                There is no flow yet. Write one under <a href="#/rules">Rules</a>.
-              </Empty>
+              <p>There is no flow yet. Stop this node, and start from your own payments and chargebacks:</p>
+              <pre tabIndex={0}>verdict quickstart shop --data payments.csv --outcomes chargebacks.csv</pre>
+              <p>
+                It writes a flow, trains a model, imports the past and starts a node in shadow mode. Or write a flow
+                under <a href="#/rules">Rules</a>.
+              </p>
             </Card>
           )
         }

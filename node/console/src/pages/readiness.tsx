@@ -33,8 +33,8 @@ export const ShadowBanners = (): VNode => (
   <>
     {shadowFlows().map((flow) => (
       <Note key={flow} tone="warn">
-        <strong>The flow {flow} is in shadow mode.</strong> It approves every request and opens no case.{" "}
-        <a href={link(["readiness", flow])}>Can it go live?</a>
+        <strong>The flow {flow} is in shadow mode.</strong> Outside a rollout, it approves every request and opens no
+        case. <a href={link(["readiness", flow])}>Can it go live?</a>
       </Note>
     ))}
   </>

@@ -14,21 +14,9 @@ import { go, here, link, objectLink, route, ruleLink } from "../router";
 import { NAME_PATTERN, newName, storeDraft } from "../saved-drafts";
 import { setTyped, typed } from "../typed";
 import { Form } from "../ui/action";
-import {
-  Badge,
-  Card,
-  Data,
-  Empty,
-  Failed,
-  Gaps,
-  Heading,
-  Input,
-  Note,
-  Notes,
-  PeriodSelect,
-  Select,
-} from "../ui/basics";
+import { Badge, Card, Data, Empty, Failed, Heading, Input, Note, Notes, PeriodSelect, Select } from "../ui/basics";
 import { OutcomeBars, OUTCOMES } from "../ui/charts";
+import { Caveats } from "../ui/fates";
 import { capital, phrase } from "../wording";
 import { Result } from "./backtest";
 import { DraftPage, Path } from "./draft";
@@ -144,7 +132,8 @@ function Preview({ flow, id, changes }: { flow: Stored<Flow>; id: string; change
             <strong>
               It hits {count(hits?.count ?? 0)} of {plural(report.decisions, "decision")}:
             </strong>{" "}
-            {plural(hits?.positives ?? 0, "fraud")}, and {count(hits?.negatives ?? 0)} known to be good.
+            {plural(hits?.positives ?? 0, "fraud")}, and {count(hits?.negatives ?? 0)} known to be good. Undisputed so
+            far: {count(hits?.undisputed ?? 0)}.
           </p>
           <Result report={report} flow={flow} mayEdit={false} />
         </>
@@ -163,9 +152,11 @@ function Hits({ flow, id }: { flow: string; id: string }): VNode {
       <Data of={counts}>
         {(found) => (
           <>
-            <Gaps of={found} />
+            <Caveats of={found} />
             <p>
               {plural(found.total.count, "hit")}, with {plural(found.total.labels.positive?.count ?? 0, "known fraud")}.
+              {found.fates &&
+                ` Undisputed so far: ${count(found.fates.decided.undisputed.count)}. Unknowable: ${count(found.fates.decided.unknowable.count)}.`}
             </p>
             <OutcomeBars counts={found} period="7d" />
           </>

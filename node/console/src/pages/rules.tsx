@@ -2,12 +2,11 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type Kind, mayDraft, objects, type Stored } from "../api";
-import { fraudShare, useCounts } from "../counts";
+import { useCounts } from "../counts";
 import { findEdit } from "../draft";
-import { count, percent, periodOf, short, sum, words } from "../format";
+import { count, NONE, periodOf, words } from "../format";
 import { kindsWithTab } from "../kinds";
 import { useLoad } from "../load";
-import { currencyOf } from "../money";
 import { blindSpots, type Flow, flows, ruleId, type RuleSet } from "../objects";
 import { go, here, link, objectLink, route, ruleLink } from "../router";
 import { Form, Opens } from "../ui/action";
@@ -17,7 +16,6 @@ import {
   Data,
   Empty,
   Failed,
-  Gaps,
   Heading,
   Input,
   Notes,
@@ -26,6 +24,7 @@ import {
   Select,
   Tabs,
 } from "../ui/basics";
+import { Caveats, fraudRate, Sums } from "../ui/fates";
 import { phrase } from "../wording";
 import { NewRule } from "./rule";
 
@@ -39,7 +38,7 @@ function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
       <Input label="Filter by name, description or condition" type="search" value={filter} onChange={setFilter} />
       <Notes tone="warn" notes={blindSpots(flow)} />
       <Failed failure={counts.failure} />
-      {counts.value && <Gaps of={counts.value} />}
+      {counts.value && <Caveats of={counts.value} />}
       <Data of={sets}>
         {(found) => {
           const rules = found
@@ -47,10 +46,9 @@ function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
             .flatMap((set) =>
               set.body.rules.map((rule) => {
                 const key = ruleId(flow.body, found, set.name, rule.id);
-                const labels = counts.value?.rules?.[key];
-                const total = (part: "count" | "amount"): number | undefined =>
-                  counts.value && sum(Object.values(labels ?? {}).map((it) => it[part]));
-                return { ...rule, key, set: set.name, labels, hits: total("count"), money: total("amount") };
+                const counted = counts.value?.rule_fates;
+                const fates = counted?.[key];
+                return { ...rule, key, set: set.name, fates, hits: counted ? (fates?.all.count ?? 0) : undefined };
               }),
             );
           const rows = rules.filter((rule) =>
@@ -97,14 +95,16 @@ function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
                     ),
                     "number",
                   ],
-                  ["Precision", (rule) => percent(fraudShare(rule.labels)), "number"],
-                  [`Money ${currencyOf(flow.body)}`, (rule) => short(rule.money), "number"],
-                  ["Of it in fraud", (rule) => short(rule.labels?.positive?.amount), "number"],
+                  ["Fraud so far", (rule) => (rule.fates ? fraudRate(rule.fates) : NONE), "number"],
+                  ["Undisputed", (rule) => count(rule.fates?.undisputed.count), "number"],
+                  ["Money", (rule) => <Sums of={rule.fates?.all} />, "number"],
+                  ["Of it known fraud", (rule) => <Sums of={rule.fates?.fraud} />, "number"],
                 ]}
               />
               <small>
-                {rows.length > 300 && `The first 300 of ${count(rows.length)} are shown. `}Precision is the share of
-                fraud among the hits with a label. A decline has a label only if somebody reported one.
+                {rows.length > 300 && `The first 300 of ${count(rows.length)} are shown. `}Fraud so far is the share of
+                known fraud in all hits. It grows as undisputed payments get chargebacks. A declined payment gets none,
+                so the share of a rule that declines is usually unknown.
               </small>
             </>
           );

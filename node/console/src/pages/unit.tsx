@@ -3,10 +3,9 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type Api, get } from "../api";
 import { casesOf } from "../cases";
-import { frauds } from "../counts";
-import { count, groupBy, show, sum } from "../format";
+import { count, groupBy, show } from "../format";
 import { useLoad } from "../load";
-import { currencyField, sumsOf } from "../money";
+import { currencyField, moneyOf } from "../money";
 import { flowOf, indexedFields } from "../objects";
 import { go, link } from "../router";
 import { type Found, type Search, searchAll } from "../search";
@@ -114,29 +113,19 @@ function Cases({ decisions }: { decisions: Found[] }): VNode {
   );
 }
 
-function Totals({ filter, sample }: { filter: Search; sample: Api["DecisionPage"] }): VNode {
+function Totals({ filter }: { filter: Search }): VNode {
   const counts = useLoad(() => get("/v1/decision-counts", { ...filter, scope: "cluster", interval: "30d" }), [], {
     isFixed: true,
   });
-  const stopped = ["decline", "block"];
-  const sums = (keeps: (it: Found) => boolean): string => sumsOf(sample.decisions.filter(keeps));
   return (
     <Data of={counts}>
-      {({ total }) => (
+      {({ total, fates }) => (
         <Stats
           items={[
-            ["Decisions", count(total.count), sums(() => true)],
-            [
-              "Declined or blocked",
-              count(sum(stopped.map((it) => total.outcomes[it]?.count ?? 0))),
-              sums((it) => stopped.includes(it.outcome)),
-            ],
-            ["Frauds", count(total.labels.positive?.count ?? 0), sums(isFraud)],
-            [
-              "Frauds that were approved",
-              count(frauds(total, true, "count")),
-              sums((it) => isFraud(it) && it.outcome === "approve"),
-            ],
+            ["Decisions", count(total.count), moneyOf(fates?.decided.all)],
+            ["Stopped", count(fates?.stopped.all.count), moneyOf(fates?.stopped.all)],
+            ["Frauds", count(fates?.decided.fraud.count), moneyOf(fates?.decided.fraud)],
+            ["Frauds that went through", count(fates?.lost.count), moneyOf(fates?.lost)],
           ]}
         />
       )}
@@ -165,8 +154,8 @@ export function UnitPage({ name, field }: { name: string; field?: string }): VNo
         {(sample) => (
           <>
             <Gaps of={sample} />
-            <Totals filter={filter} sample={sample} />
-            {sample.next && <small>Sums, links and cases are those of the newest {SAMPLE} decisions.</small>}
+            <Totals filter={filter} />
+            {sample.next && <small>Links and cases are those of the newest {SAMPLE} decisions.</small>}
             <div class="columns">
               {field ? <Sharers value={own} decisions={sample.decisions} /> : <OfUnit name={name} />}
               <Cases decisions={sample.decisions} />

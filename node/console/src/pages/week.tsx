@@ -2,42 +2,36 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type Api, get, objects } from "../api";
-import { fraudShare } from "../counts";
-import { count, duration, moment, percent, sum } from "../format";
+import { count, duration, moment, UNKNOWN } from "../format";
 import { useLoad } from "../load";
-import { currencyField, findCurrencies, MIXED, money } from "../money";
+import { currencyOf, money, moneyIn } from "../money";
 import { blindSpots, type Flow, flows, ruleId, type RuleSet } from "../objects";
 import { go, here, link, route, ruleLink } from "../router";
 import { Card, type Column, Data, Empty, Gaps, Heading, Note, Notes, Rows, Select, Stats } from "../ui/basics";
-import { OUTCOMES } from "../ui/charts";
+import { Caveats, fraudRate, Passages, ShadowOutcomes } from "../ui/fates";
 import { phrase } from "../wording";
 
-type Total = Api["Counted"];
 interface Week {
   since: string;
   until: string;
 }
-interface Row {
-  currency: string;
-  now: Total;
-  before: Total;
-}
 const WEEK_MS = 7 * 86_400_000;
-const DECLINES = ["decline", "block"];
-/** Only frauds and declines count in the figures, so the currencies are sought among these. */
-const COUNTED = [{ label: "positive" }, { outcome: "decline" }, { outcome: "block" }] as const;
-const SOUGHT_MAX = 3_000;
 
-const countedIn = ({ groups }: Total): number =>
-  sum(groups.filter((it) => it.label === "positive" || DECLINES.includes(it.outcome)).map((it) => it.count));
+type Figure = (counts: Api["DecisionCounts"], currency: string) => string;
 
-const amountIn = (total: Total, outcomes: readonly string[], labels: string[]): number =>
-  sum(total.groups.filter((it) => outcomes.includes(it.outcome) && labels.includes(it.label)).map((it) => it.amount));
+const finalLoss: Figure = ({ estimate }, currency) => {
+  const range = estimate?.money[currency];
+  if (!range) return UNKNOWN;
+  return range.low === range.high
+    ? money(range.high, currency)
+    : `${count(range.low)} to ${money(range.high, currency)}`;
+};
 
-const FIGURES: [title: string, caveat: string, of: (total: Total) => number][] = [
-  ["Fraud stopped", "estimate", (total) => amountIn(total, OUTCOMES.slice(1), ["positive"])],
-  ["Fraud lost", "so far", (total) => amountIn(total, ["approve"], ["positive"])],
-  ["Wrongly declined", "estimate, at most", (total) => amountIn(total, DECLINES, ["negative", "unknown"])],
+const FIGURES: [title: string, show: Figure][] = [
+  ["Fraud lost (so far)", ({ fates }, currency) => moneyIn(fates?.lost, currency)],
+  ["Final loss (estimate)", finalLoss],
+  ["Fraud stopped (known)", ({ fates }, currency) => moneyIn(fates?.stopped.fraud, currency)],
+  ["Stopped, truth unknown", ({ fates }, currency) => moneyIn(fates?.stopped.unknowable, currency)],
 ];
 
 function weekOf(back: number, now: number): Week {
@@ -48,80 +42,75 @@ function weekOf(back: number, now: number): Week {
 const countIn = (flow: Flow, week: Week, more: object = {}): Promise<Api["DecisionCounts"]> =>
   get("/v1/decision-counts", { flow: flow.flow, scope: "cluster", interval: "7d", ...week, ...more });
 
-async function readMoney(flow: Flow, week: Week, earlier: Week): Promise<{ rows: Row[]; gaps: Api["DecisionCounts"] }> {
-  const both = { ...week, since: earlier.since };
-  const gaps = await countIn(flow, both);
-  const searches = countedIn(gaps.total) ? COUNTED.map((it) => ({ ...it, ...both })) : [{ until: week.until }];
-  const rows: Row[] = [];
-  for (const [currency, filter] of await findCurrencies(flow, searches, SOUGHT_MAX)) {
-    const [now, before] = await Promise.all([countIn(flow, week, filter), countIn(flow, earlier, filter)]);
-    gaps.missing = [...new Set([gaps, now, before].flatMap((it) => it.missing ?? []))];
-    rows.push({ currency, now: now.total, before: before.total });
-  }
-  rows.sort((left, right) => right.now.count + right.before.count - left.now.count - left.before.count);
-  return { rows, gaps };
+function describeEstimate({ estimate }: Api["DecisionCounts"], currency: string): string {
+  if (!estimate?.count) return `The final loss is unknown. ${estimate?.why_unknown ?? ""}`;
+  if (estimate.median_delay_ms == null) return "";
+
+  const { low, high } = estimate.count;
+  const expected = estimate.money[currency]?.expected;
+  return [
+    `Half of the chargebacks arrive within ${duration(estimate.median_delay_ms)}.`,
+    `Expect ${count(low)} to ${count(high)} lost payments in the end${expected ? `, and about ${money(expected, currency)}` : ""}.`,
+    "A range holds the final value nine times in ten, unless a new attack has begun.",
+  ].join(" ");
 }
 
 function Money({ flow, week, earlier }: { flow: Flow; week: Week; earlier: Week }): VNode {
-  const loaded = useLoad(() => readMoney(flow, week, earlier), [flow.flow, week.until], { isFixed: true });
+  const loaded = useLoad(
+    () => Promise.all([countIn(flow, week, { estimate: true }), countIn(flow, earlier, { estimate: true })]),
+    [flow.flow, week.until],
+    { isFixed: true },
+  );
   return (
     <Data of={loaded}>
-      {({ rows, gaps }) => {
-        const [main, ...others] = rows as [Row, ...Row[]];
-        const left = countedIn(gaps.total) - sum(rows.map((it) => countedIn(it.now) + countedIn(it.before)));
-        const cell =
-          (of: (total: Total) => number) =>
-          (it: Row): VNode => (
+      {([now, before]) => {
+        const [main = "", ...others] = new Set([now, before].flatMap((counts) => counts.currencies ?? []));
+        const missing = [...new Set([now, before].flatMap((counts) => counts.missing ?? []))];
+        const column = ([title, show]: [string, Figure]): Column<string> => [
+          title,
+          (currency) => (
             <>
-              {money(of(it.now), it.currency)} <small>({count(of(it.before))} before)</small>
+              {show(now, currency)}
+              <br />
+              <small>{show(before, currency)} before</small>
             </>
-          );
+          ),
+          "number",
+        ];
         return (
           <>
-            <Gaps of={gaps} />
-            {main.currency === MIXED && gaps.total.count > 0 && (
-              <Note tone="warn">
-                These sums add up all currencies. To see each, give the field {currencyField(flow)}{" "}
-                <code>indexed: true</code> in the flow.
-              </Note>
-            )}
-            {!main.currency && (
+            <Caveats of={{ ...now, missing, complete_since: before.complete_since }} />
+            {!main && !currencyOf(flow) && (
               <Note tone="plain">
                 The flow names no currency. Add <code>record: {"{ currency: EUR }"}</code> to it.
               </Note>
             )}
-            {left > 0 && (
-              <Note tone="warn">
-                The sums are too low. They leave out {count(left)} of {count(countedIn(gaps.total))} frauds and
-                declines, whose currency is absent or rare.
-              </Note>
-            )}
             <Stats
-              items={FIGURES.map(([title, caveat, of]) => [
-                `${title} (${caveat})`,
-                money(of(main.now), main.currency),
-                `${money(of(main.before), main.currency)} in the week before`,
+              items={FIGURES.map(([title, show]) => [
+                title,
+                show(now, main),
+                `${show(before, main)} in the week before`,
               ])}
             />
+            <p class="faint">
+              Lost is known fraud that went through, also after a review or a challenge. {describeEstimate(now, main)} A
+              declined payment gets no chargeback, so its truth stays unknown unless somebody reports it. Declined and
+              later reported as good: {moneyIn(now.fates?.stopped.good, main)}.
+            </p>
             {others.length > 0 && (
               <Card title="Other currencies">
                 <Rows
                   name="Other currencies"
                   rows={others}
-                  columns={[
-                    ["Currency", (it) => it.currency],
-                    ...FIGURES.map(([title, , of]): Column<Row> => [title, cell(of), "number"]),
-                  ]}
+                  columns={[["Currency", (currency) => currency || UNKNOWN], ...FIGURES.map(column)]}
                 />
+                <small>
+                  For one sum, give the flow <code>record.reporting_currency</code> and <code>record.rates</code>.
+                </small>
               </Card>
             )}
-            <p class="faint">
-              Stopped is known fraud that was declined, reviewed or challenged, though some of it may have passed later.
-              Lost is known fraud that was approved: it grows as chargebacks arrive, so the newer week looks better than
-              it is. Nobody learns how a declined payment would have ended, so wrongly declined counts every decline
-              that is not known as fraud. Of that, {money(amountIn(main.now, DECLINES, ["negative"]), main.currency)} is
-              known to be good.
-            </p>
+            {now.fates && <Passages fates={now.fates} />}
+            {now.fates && <ShadowOutcomes fates={now.fates} />}
           </>
         );
       }}
@@ -170,16 +159,18 @@ function Worth({ flow, week }: { flow: Flow; week: Week }): VNode {
           .filter((set) => flow.rules?.includes(set.name))
           .flatMap((set) =>
             set.body.rules.map(({ id }) => {
-              const [hits, labels] = [all, reviewed].map((it) => it.rules?.[`${set.name}/${id}`] ?? it.rules?.[id]);
+              const hits = all.rules?.[`${set.name}/${id}`] ?? all.rules?.[id];
+              const reviews = reviewed.rule_fates?.[`${set.name}/${id}`] ?? reviewed.rule_fates?.[id];
               const title = <a href={ruleLink(flow.flow, set.name, id)}>{phrase(ruleId(flow, sets, set.name, id))}</a>;
-              return { title, hits, labels, reviews: sum(Object.values(labels ?? {}).map((it) => it.count)) };
+              return { title, hits, reviews };
             }),
           );
         const rows = rules
           .filter((it) => it.reviews)
           .sort(
             (left, right) =>
-              (fraudShare(right.labels) || 0) - (fraudShare(left.labels) || 0) || right.reviews - left.reviews,
+              (right.reviews?.fraud_rate_so_far ?? 0) - (left.reviews?.fraud_rate_so_far ?? 0) ||
+              (right.reviews?.all.count ?? 0) - (left.reviews?.all.count ?? 0),
           );
         const idle = rules.filter((it) => !it.hits);
         return (
@@ -189,15 +180,15 @@ function Worth({ flow, week }: { flow: Flow; week: Week }): VNode {
               <Rows
                 name="Rules in reviews"
                 rows={rows}
-                empty="No rule hit in a review."
+                empty={reviewed.rule_fates ? "No rule hit in a review." : "These figures are unknown."}
                 columns={[
                   ["Rule", (it) => it.title],
-                  ["Reviews", (it) => count(it.reviews), "number"],
-                  ["Frauds", (it) => count(it.labels?.positive?.count ?? 0), "number"],
-                  ["Share of known", (it) => percent(fraudShare(it.labels)), "number"],
+                  ["Reviews", (it) => count(it.reviews?.all.count), "number"],
+                  ["Frauds", (it) => count(it.reviews?.fraud.count), "number"],
+                  ["Fraud so far", (it) => fraudRate(it.reviews), "number"],
                 ]}
               />
-              <small>A review counts for every rule that hit in it. The share is of those with a known result.</small>
+              <small>A review counts for every rule that hit in it. The share is of all its reviews.</small>
             </Card>
             <Card title="Rules that never hit in this week">
               {idle.length ? (

@@ -50,7 +50,8 @@ const tryFlow = (found: Props["found"], rest: Partial<Api["FlowTrialRequest"]>):
   });
 
 /** A flow in shadow mode approves all, so trials and tests judge the outcome that it would give live. */
-const liveOutcome = (decision: Props["found"]): string => decision.shadow_outcome ?? decision.outcome;
+const liveOutcome = (decision: Pick<Props["found"], "outcome" | "shadow_outcome">): string =>
+  decision.shadow_outcome ?? decision.outcome;
 
 /** Reads what a person typed. The node names a text that does not fit its field. */
 function typed(text: string, type = ""): unknown {

@@ -86,6 +86,16 @@ export function InputFacts({ of, fields = Object.keys(of.input ?? {}) }: { of: D
   );
 }
 
+function Outcomes({ of }: { of: Found }): VNode {
+  return (
+    <>
+      <Badge word={of.outcome} />
+      {of.shadow_outcome && of.shadow_outcome !== of.outcome && <small> would {of.shadow_outcome}</small>}
+      {of.imported && <small> (imported)</small>}
+    </>
+  );
+}
+
 /** `fields` take the place of the unit. */
 export function DecisionRows({
   name,
@@ -119,7 +129,7 @@ export function DecisionRows({
           ),
         ],
         ...flow,
-        ["Outcome", (it) => <Badge word={it.outcome} />],
+        ["Outcome", (it) => <Outcomes of={it} />],
         ...who,
         ["Amount", (it) => amountOf(flowOf(it.flow), it.input), "number"],
         ["Score", (it) => it.score ?? NONE, "number"],
