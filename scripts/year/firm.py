@@ -10,6 +10,9 @@ from .ledger import RETENTION, Ledger, Payment
 from .report import Report
 
 RETRY_SHARE = 0.005
+# The shares of thieves and of honest customers who fail 3-D Secure.
+THIEF_FAILURES = 0.6
+HONEST_FAILURES = 0.1
 # No payment is sent in the last seconds of a day, so that its day is certain.
 MIDNIGHT_MARGIN = 30_000
 PROBE = {"amount": 1, "currency": "EUR", "card_id": "probe", "device_id": "probe", "device_age_days": 100}
@@ -57,6 +60,19 @@ class Firm:
         if self.random.random() < RETRY_SHARE:
             retried = node.post("/v1/decisions/payment", request)
             expect(f"the retry of {payment.request_id}", retried["decision_id"], payment.decision_id)
+
+        if payment.outcome == "challenge":
+            self.challenge(node, payment)
+
+    def challenge(self, node: Node, payment: Payment) -> None:
+        payment.has_failed_challenge = self.random.random() < (THIEF_FAILURES if payment.fraud else HONEST_FAILURES)
+        outcome = {
+            "id": f"three-ds-{payment.request_id}",
+            "decision_id": payment.decision_id,
+            "metric": "three_ds",
+            "value": "failed" if payment.has_failed_challenge else "passed",
+        }
+        node.post("/v1/outcomes", {"outcomes": [outcome]})
 
     def decide(self, node: Node, request: Json) -> Json:
         sent = time.monotonic()

@@ -15,7 +15,7 @@ CHARGEBACK_EVERY = 50
 
 
 def interrupt_import(firm: Firm) -> None:
-    """Writes the shop's files, and kills their import after its first records. All rows are older than the retention."""
+    """Writes the shop's files, and kills their import after its first records. All rows predate the retention."""
     flow = {
         "flow": FLOW,
         "label": "fraud",

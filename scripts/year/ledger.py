@@ -15,6 +15,7 @@ RETENTION = 90 * DAY
 MATURE_AFTER = 60 * DAY
 WINDOW_BUCKETS = 60
 GENERATED_START = from_text("2026-01-01T00:00:00Z")
+EURO_RATES = {"EUR": Decimal(1), "USD": Decimal("0.92"), "GBP": Decimal("1.17")}
 
 Windows = dict[str, Decimal | None]
 
@@ -37,6 +38,7 @@ class Payment:
     outcome: str = ""
     resolution: str | None = None
     has_chargeback: bool = False
+    has_failed_challenge: bool = False
     is_erased: bool = False
 
     @property
@@ -44,12 +46,18 @@ class Payment:
         return Decimal(self.input["amount"])
 
     @property
+    def reported_money(self) -> tuple[str, Decimal]:
+        """The currency and the amount that reports must show."""
+        currency = self.input["currency"]
+        return ("EUR", self.amount * EURO_RATES[currency]) if currency in EURO_RATES else (currency, self.amount)
+
+    @property
     def account(self) -> str | None:
         return self.input.get("account_id")
 
     @property
     def is_stopped(self) -> bool:
-        return self.outcome in ("decline", "block") or self.resolution == "fraud"
+        return self.outcome in ("decline", "block") or self.resolution == "fraud" or self.has_failed_challenge
 
     def label(self, now: int) -> str:
         if self.has_chargeback or self.resolution == "fraud":

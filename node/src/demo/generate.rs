@@ -118,4 +118,6 @@ pub fn firm_payments(days: u16, seed: u64) -> impl Iterator<Item = GeneratedPaym
 }
 
 #[cfg(test)]
+mod estimate_tests;
+#[cfg(test)]
 mod tests;
