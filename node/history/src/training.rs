@@ -1,8 +1,11 @@
 //! The rows of a history that a model may learn from, with the cells that a node would give it.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use verdict_config::Fault;
+use verdict_config::definition::{Money, currency_code};
 use verdict_config::model::{ColumnKind, ModelRow, ModelValue};
 use verdict_decisions::flow::{ColumnSource, FlowColumn, cell};
 use verdict_experiments::label::LabelState;
@@ -57,6 +60,8 @@ pub struct TrainingRows {
     pub times: Vec<f64>,
     /// The money of each row, or 1 if the flow has none.
     pub amounts: Vec<f64>,
+    /// The first two currencies of that money, after the flow's rates.
+    pub currencies: BTreeSet<String>,
     /// A hash of the unit of each row.
     pub units: Vec<Option<u64>>,
     /// The SHA-256 of all cells, labels and times.
@@ -87,6 +92,8 @@ impl FeatureRows<'_> {
             .and_then(|name| flow.column(name))
             .filter(|it| !it.is_sensitive);
         let unit = flow.definition().unit.as_ref().and_then(|name| flow.column(name));
+        let rates = flow.definition().currencies();
+        let currency = rates.field.as_ref().and_then(|name| flow.column(name));
         let mut arrivals = Arrivals::default();
         while let Some(FeatureRow { row, session, is_warm }) = self.read(progress)? {
             let counts = &mut set.counts;
@@ -123,8 +130,10 @@ impl FeatureRows<'_> {
             hash.update([u8::from(is_positive)]);
             set.rows.push(cells);
             set.labels.extend(has_labels.then_some(u32::from(is_positive)));
-            set.amounts
-                .push(money.map_or(Some(1.0), |it| session.value(it)?.as_f64()).unwrap_or(0.0));
+            let amount = money.map_or(Some(1.0), |it| session.value(it)?.as_f64()).unwrap_or(0.0);
+            let code = money.and(currency).and_then(|column| session.value(column));
+            let code = code.map(|code| currency_code(&code.to_json())).unwrap_or_default();
+            set.add_money(rates.convert(amount, &code));
             let unit = unit.and_then(|it| session.value(it));
             set.units.push(unit.map(|it| number_of_text(&it.to_json().to_string()).to_bits()));
             set.lines.push(row.row.line);
@@ -173,6 +182,13 @@ impl FeatureRows<'_> {
 }
 
 impl TrainingRows {
+    fn add_money(&mut self, money: Money<'_>) {
+        self.amounts.push(money.amount);
+        if self.currencies.len() < 2 && !money.currency.is_empty() {
+            self.currencies.insert(money.currency.to_owned());
+        }
+    }
+
     fn value(&self, row: usize, column: usize) -> f64 {
         match &self.rows[row][column] {
             ModelValue::Number(number) => *number,

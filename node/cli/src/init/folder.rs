@@ -93,7 +93,8 @@ pub(super) fn write(dir: &Path, files: &Files, output: &Output) -> Result<Change
     let proposals = dir.join(PROPOSALS_FOLDER);
     for path in &changes.withheld {
         output.warn(format!(
-            "{} was edited since `init` wrote it, and stays. Take what you need from {}.",
+            "{} stays, because you or `train` have edited it. Its new version is {}: take what you \
+             need, or delete the edited file and update again.",
             dir.join(path).display(),
             proposals.join(path).display()
         ));

@@ -160,6 +160,12 @@ impl TrainingHistory {
         set.negative_weight *= arguments.sample.negative_weight.unwrap_or(1.0);
         drop(meter);
         report_evictions(&rows.counter.timeline, output);
+        if set.currencies.len() > 1 {
+            output.warn(
+                "The money at each threshold adds different currencies: give the flow's `record` a \
+                 `reporting_currency`, and `rates` for all others.",
+            );
+        }
         let is_chosen = options.features != FeatureSelection::Columns(defaults);
         drop_leaks(&mut set, &mut columns, &folder.flow, is_chosen, output);
         set.drop_harmful_cold_rows(&columns.iter().map(|(_, kind)| *kind).collect::<Vec<_>>());

@@ -282,9 +282,9 @@ impl Design {
         let find_unit = |fields: &[FieldDesign]| {
             let may_be_unit =
                 |field: &FieldDesign| field.is_key() && !field.ends_with(CATEGORY_WORDS);
-            let likely = fields
-                .iter()
-                .position(|field| may_be_unit(field) && !field.ends_with(REMARK_WORDS));
+            let likely = fields.iter().position(|field| {
+                may_be_unit(field) && !field.ends_with(REMARK_WORDS) && !field.is_end_of_card()
+            });
             likely.or_else(|| fields.iter().position(may_be_unit))
         };
         self.unit = self.unit.or_else(|| find_unit(&self.fields));
@@ -292,7 +292,8 @@ impl Design {
             (0..self.fields.len()).filter(|it| Some(*it) != self.unit && Some(*it) != self.money)
         {
             let (field, unit) = (&self.fields[position], self.unit.map(|unit| &self.fields[unit]));
-            let is_identity = unit.is_some_and(|unit| field.names_unit(unit));
+            let is_identity =
+                unit.is_some_and(|unit| field.names_unit(unit) && !field.knows_guests(unit));
             let is_named_money = field.money_rank().is_some_and(|rank| rank <= NAMED_RANK_MAX);
             let may_be_code = field.field_type == FieldType::Int
                 && field.cells.unit.is_none()
