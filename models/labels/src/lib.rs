@@ -1,4 +1,4 @@
-//! What became of a decision, and how long its label takes to arrive.
+//! The fate of a decision, and the time that its label takes to arrive.
 //!
 //! A flow only advises. Reviewers, the customer and the application then let a payment through or
 //! stop it, and a chargeback may follow months later. Every report and training set asks
