@@ -56,6 +56,7 @@ use crate::recording::{
 };
 use crate::serving::{ServedFlow, ServingState};
 use crate::windows::readings::Reading;
+pub(crate) use models::ModelCaller;
 pub(crate) use shadow::shadow_child;
 pub use timing::Timing;
 
@@ -292,7 +293,7 @@ impl<'a> Decision<'a> {
                         session,
                         calls,
                         self.timing.deadline,
-                        self.is_shadow(),
+                        if self.is_shadow() { ModelCaller::Shadow } else { ModelCaller::Request },
                         &mut self.durations.calls,
                     )
                     .await;

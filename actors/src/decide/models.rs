@@ -17,6 +17,16 @@ use crate::observation::CallTimes;
 /// Maximum rounds of calls: selected models, then fallbacks. More are never needed.
 const ROUNDS_MAX: usize = 3;
 
+/// The kind of decision that calls models.
+#[derive(Clone, Copy)]
+pub(crate) enum ModelCaller {
+    Request,
+    /// The shadow run of a rollout, which must take no place in a queue.
+    Shadow,
+    /// An imported row. It may wait until its deadline, and causes no warning about live inputs.
+    Import,
+}
+
 impl RuntimeCore {
     /// Fails the calls of overloaded models at once.
     ///
@@ -53,7 +63,7 @@ impl RuntimeCore {
         mut session: Box<Session>,
         mut calls: Vec<ModelCall>,
         deadline: Instant,
-        in_shadow: bool,
+        caller: ModelCaller,
         times: &mut CallTimes,
     ) -> Box<Session> {
         for _ in 0..ROUNDS_MAX {
@@ -63,12 +73,15 @@ impl RuntimeCore {
             let running = calls.into_iter().map(|call| async move {
                 let started = Instant::now();
                 let until = step_deadline(started, deadline, self.options.model_timeout);
-                let output = if in_shadow {
-                    Box::pin(self.inference.infer_aside(&call.content_hash, call.row, until)).await
-                } else {
-                    self.inference
-                        .infer_counted(&call.model, &call.content_hash, call.row, until)
-                        .await
+                let hash = &call.content_hash;
+                let output = match caller {
+                    ModelCaller::Request => {
+                        self.inference.infer_counted(&call.model, hash, call.row, until).await
+                    }
+                    ModelCaller::Shadow => {
+                        Box::pin(self.inference.infer_aside(hash, call.row, until)).await
+                    }
+                    ModelCaller::Import => self.inference.infer(hash, call.row, deadline).await,
                 };
                 let is_cached = output.as_ref().is_ok_and(TimedOutput::is_cached);
                 let output = output.and_then(|timed| scores(timed.output)).and_then(require_finite);

@@ -75,10 +75,11 @@ pub fn import(arguments: &ImportHistoryArgs, output: &Output) -> CommandResult {
     let mut sender = Sender::new(client, &arguments.flow, &files, template);
 
     let sent = send_all(&mut history, &mut converter, &mut sender, output);
-    if sent.is_err() && sender.report.imported > 0 {
+    if sent.is_err() {
         let count = sender.report.imported;
-        output
-            .warn(format!("the import stopped after {count} rows: run it again, they count once"));
+        output.warn(format!(
+            "the import stopped after {count} new rows. A second run adds only what is missing"
+        ));
     }
     sent?;
 

@@ -8,6 +8,7 @@ mod evaluation;
 mod storing;
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use futures::future::join_all;
 use serde_json::{Map, Value as Json};
@@ -123,6 +124,7 @@ struct Batch {
     state: Arc<ServingState>,
     served: Arc<ServedFlow>,
     elsewhere: Vec<KnownEvents>,
+    received: Instant,
 }
 
 impl Windows<'_> {
@@ -178,7 +180,7 @@ impl Windows<'_> {
         let served = self.flow_of_history(&state, &import)?;
 
         let mut rows = std::mem::take(&mut import.rows).into_iter();
-        let batch = Arc::new(Batch { import, state, served, elsewhere });
+        let batch = Arc::new(Batch { import, state, served, elsewhere, received: Instant::now() });
 
         let mut results = Vec::with_capacity(rows.len());
         while !rows.as_slice().is_empty() {

@@ -30,6 +30,8 @@ pub struct Sender {
     parameters: ImportParameters,
     /// The last request. Only its decisions change.
     request: HistoryImportRequest,
+    /// The most rows of a request. It halves with each timeout, such as that of a slow model.
+    rows_max: usize,
     file: String,
     outcomes: outcomes::Import,
     /// The ids of the rows that the node has left out. Their outcomes must label no other row.
@@ -50,6 +52,7 @@ impl Sender {
             report: Report { flow: flow.to_owned(), ..Report::default() },
             parameters: ImportParameters { key: flow.to_owned() },
             request,
+            rows_max: usize::MAX,
             file,
             outcomes: outcomes::Import { client, file: of_outcomes, report: Default::default() },
             left_out: HashSet::new(),
@@ -58,7 +61,28 @@ impl Sender {
 
     /// Sends decisions, and then their labels.
     pub fn send(&mut self, batch: Batch) -> Result<(), Failure> {
-        self.request.decisions = batch.decisions;
+        let Batch { mut decisions, mut lines, labels, .. } = batch;
+
+        while !decisions.is_empty() {
+            let count = decisions.len().min(self.rows_max);
+            self.request.decisions = decisions.drain(..count).collect();
+
+            match self.send_request(&lines) {
+                Ok(()) => lines = lines.split_off(count),
+                Err(Failure::Failed(text))
+                    if count > 1 && text.starts_with(Code::DeadlineExceeded.as_str()) =>
+                {
+                    self.rows_max = count / 2;
+                    decisions.splice(..0, self.request.decisions.drain(..));
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
+
+        self.send_outcomes(labels)
+    }
+
+    fn send_request(&mut self, lines: &[u32]) -> Result<(), Failure> {
         let call = IMPORT_HISTORY.call(&self.parameters).body(&self.request);
         let response = call_with_retries(&self.outcomes.client, &call)?.read()?;
         self.report.add(&response);
@@ -69,7 +93,7 @@ impl Sender {
         self.left_out.extend(decisions.map(|decision| decision.request_id.clone()));
 
         for rejected in response.rejected {
-            let line = batch.lines.get(rejected.position).copied().unwrap_or(1);
+            let line = lines.get(rejected.position).copied().unwrap_or(1);
             for fault in rejected.faults {
                 let code = Code::from_text(&fault.code).unwrap_or(Code::Internal);
                 let fault = Fault::new(code, fault.path, fault.message);
@@ -77,8 +101,7 @@ impl Sender {
             }
         }
         self.report.faults.truncate(FAULTS_LISTED_MAX);
-
-        self.send_outcomes(batch.labels)
+        Ok(())
     }
 
     /// Sends outcomes under the ids that `import outcomes` gives them, so that each counts once.

@@ -14,16 +14,20 @@ use super::super::ID_CHARS_MAX;
 use super::earlier::Earlier;
 use super::{Batch, PastRequest, RowKey, RowResult};
 use crate::core::RuntimeCore;
+use crate::decide::ModelCaller;
 use crate::error::RuntimeError;
 use crate::observation::CallTimes;
+use crate::recording::ReadSeries;
 
-/// The time for the models of a row and for their explanations. Each also has its own limit.
+/// The time for the models of a row and for their explanations.
 const MODELS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A row on its way to the journal.
 pub(super) struct PendingRow<Stage> {
     pub key: RowKey,
     pub earlier: Earlier,
+    /// The series of its windows, which cost one hash for each key.
+    pub series: ReadSeries,
     /// Its session or its decision, or the reason why it gets no record.
     pub stage: Result<Box<Stage>, RowResult>,
 }
@@ -46,11 +50,13 @@ pub(super) fn begin_all(
             Some(result) => Err(result),
             None => begin(core, batch, key, row).map_err(RowResult::Rejected),
         };
+        let mut series = ReadSeries::new();
         if let Ok(session) = &mut stage {
+            series = core.recording.series_of_session(session);
             session.run_rules(&mut scratch);
         }
 
-        pending.push(PendingRow { key, earlier, stage });
+        pending.push(PendingRow { key, earlier, series, stage });
     }
 
     Ok(pending)
@@ -120,17 +126,18 @@ pub(super) async fn conclude(
     core: &RuntimeCore,
     row: PendingRow<Session>,
 ) -> PendingRow<CompletedDecision> {
-    let PendingRow { key, earlier, stage } = row;
+    let PendingRow { key, earlier, series, stage } = row;
     let mut session = match stage {
         Ok(session) => session,
-        Err(result) => return PendingRow { key, earlier, stage: Err(result) },
+        Err(result) => return PendingRow { key, earlier, series, stage: Err(result) },
     };
 
     let deadline = Instant::now() + MODELS_TIMEOUT;
     let calls = session.model_calls();
-    let session = core.ask_models(session, calls, deadline, false, &mut CallTimes::default()).await;
+    let times = &mut CallTimes::default();
+    let session = core.ask_models(session, calls, deadline, ModelCaller::Import, times).await;
 
     let mut decided = Box::new(session.conclude(&mut Scratch::new()));
     core.complete_reasons(&mut decided, deadline).await;
-    PendingRow { key, earlier, stage: Ok(decided) }
+    PendingRow { key, earlier, series, stage: Ok(decided) }
 }

@@ -9,7 +9,7 @@ use super::evaluation::PendingRow;
 use super::{Batch, RowKey, RowResult};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::recording::{RecordOptions, RecordOrigin};
+use crate::recording::{ReadSeries, RecordOptions, RecordOrigin};
 
 /// Writes the records of rows, and takes out the imported events that they replace. Blocking.
 pub(super) fn store_all(
@@ -58,9 +58,9 @@ fn store_row(
     row: PendingRow<CompletedDecision>,
     live_since_ms: Option<i64>,
 ) -> Result<RowResult, RuntimeError> {
-    let PendingRow { key, mut earlier, stage } = row;
+    let PendingRow { key, mut earlier, series, stage } = row;
     let mut result = match stage {
-        Ok(decided) => append(core, batch, key, *decided)?,
+        Ok(decided) => append(core, batch, key, series, *decided)?,
         Err(result) => result,
     };
 
@@ -92,6 +92,7 @@ fn append(
     core: &RuntimeCore,
     batch: &Batch,
     key: RowKey,
+    series: ReadSeries,
     mut decided: CompletedDecision,
 ) -> Result<RowResult, RuntimeError> {
     let journal = &core.recording.journal;
@@ -105,7 +106,7 @@ fn append(
 
     let id = journal.imported_decision_id(key.request, key.at);
     let outcome = decided.decision.outcome;
-    let origin = RecordOrigin { request: Some(guard), ..RecordOrigin::default() };
+    let mut origin = RecordOrigin { request: Some(guard), series, ..RecordOrigin::default() };
     let options = RecordOptions {
         took_us: 0,
         stale: false,
@@ -118,6 +119,9 @@ fn append(
     // No window may start between the choice of the events and their record.
     let plan = core.filling.plan();
     plan.complete_events(&decided.record, &mut decided.window_events);
+    if plan.has_renamed_since(batch.received) {
+        origin.series.clear();
+    }
     core.recording.append(id, decided, origin, options)?;
 
     Ok(RowResult::Imported { id, outcome, replaces_event: false, is_overlapping: false })
