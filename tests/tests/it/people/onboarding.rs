@@ -52,7 +52,7 @@ fn wait_for_hits(team: &Team, shop: &str, names: &[&str], entries: &[&str]) {
 }
 
 fn last_screening(team: &Team, entries: u64) -> Json {
-    let read = || team.get("ann", "/v1/screenings/join")["screenings"][0].take();
+    let read = || team.get("ann", "/v1/screenings/join")["screenings"][0].clone();
     eventually(read, |it| it["lists"][0]["entries"] == entries && it["finished_at"].is_string())
 }
 
