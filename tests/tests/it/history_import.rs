@@ -30,11 +30,11 @@ const LABEL: &str =
     "label: fraud\nmature_after: 30d\noutcomes: [{ outcome: chargeback, means: positive }]\n";
 
 const PAYMENTS: &str = "id,time,card,amount,result
-p1,2024-01-01T10:00:00Z,a,10,approve
-p3,2024-01-05T10:00:00Z,a,500,approve
-p2,2024-01-02T10:00:00Z,a,10,review
-gone,2024-01-06T10:00:00Z,erased,10,approve
-live,2024-01-07T10:00:00Z,a,10,approve
+p1,MONTH-01T10:00:00Z,a,10,approve
+p3,MONTH-05T10:00:00Z,a,500,approve
+p2,MONTH-02T10:00:00Z,a,10,review
+gone,MONTH-06T10:00:00Z,erased,10,approve
+live,MONTH-07T10:00:00Z,a,10,approve
 ";
 const IMPORT: &str = "history --data payments.csv --outcomes chargebacks.csv --outcome result";
 
@@ -49,12 +49,17 @@ fn a_history_counts_once_beside_events_and_live_decisions() {
     let folder = tempfile::tempdir().unwrap();
     let files = [
         ("payments.csv", PAYMENTS),
-        ("events.csv", "id,time,card,amount\np1,2024-01-01T10:00:00Z,a,10\n"),
-        ("chargebacks.csv", "id,time\np1,2024-01-03T10:00:00Z\n"),
-        ("later.csv", "id,time\np1,2024-01-03T10:00:00Z\np3,2024-02-01T10:00:00Z\n"),
+        ("events.csv", "id,time,card,amount\np1,MONTH-01T10:00:00Z,a,10\n"),
+        ("chargebacks.csv", "id,time\np1,MONTH-03T10:00:00Z\n"),
+        ("later.csv", "id,time\np1,MONTH-03T10:00:00Z\np3,MONTH-20T10:00:00Z\n"),
         ("other.csv", "id,time,card,amount,fraud\np2,2023-01-01T10:00:00Z,b,10,1\n"),
     ];
-    write_files(folder.path(), &files);
+
+    // The rows are older than the retention, and younger than the memory of `ever`.
+    let past = TimestampMs(verdict_supervision::clock::now().0 - 200 * DAY_MS).to_string();
+    for (name, text) in files {
+        write_files(folder.path(), &[(name, &text.replace("MONTH", &past[.."2026-01".len()]))]);
+    }
 
     let import = |words: &str, status: i32| -> Json {
         let line = format!("--json import {words} --flow pay --url {}", node.http);

@@ -11,6 +11,7 @@ use std::sync::mpsc::sync_channel;
 use clap::Args;
 use verdict_api::HistoryImportRequest;
 use verdict_compiler::{CatalogueObjects, CompileOptions, compile};
+use verdict_config::time::DAY_MS;
 use verdict_config::{Faults, ObjectKind, TimestampMs};
 use verdict_history_files::History;
 use verdict_rules::RuleLimits;
@@ -31,6 +32,9 @@ searches, charts, backtests and training sets. They open no case and send no web
 interruption, run the command again: it adds only what is missing.
 
 Example: verdict import history --flow payment --data payments.csv --outcomes chargebacks.csv";
+
+/// A history that ended this many days ago gets a note, because it leaves short windows empty.
+const STALE_DAYS_MIN: i64 = 2;
 
 /// Arguments of `import history`.
 #[derive(Debug, Args)]
@@ -87,6 +91,15 @@ pub fn import(arguments: &ImportHistoryArgs, output: &Output) -> CommandResult {
     sender.report.rejected += converter.invalid_rows;
     if let Some(from) = arguments.complete_from {
         sender.state_complete(from, output)?;
+    }
+
+    let age_ms = history.span.map_or(0, |[_, last]| verdict_supervision::clock::now().0 - last.0);
+    if age_ms >= STALE_DAYS_MIN * DAY_MS {
+        output.note(format!(
+            "The history ends {} days ago. Windows lack any later payments that Verdict has not \
+             seen, and the console may need an earlier period to show these.",
+            age_ms / DAY_MS
+        ));
     }
 
     report_evictions(&converter.timeline, output);
