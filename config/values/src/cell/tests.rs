@@ -127,7 +127,7 @@ fn times_are_read_as_programs_write_them() {
         }
     }
     assert_eq!(Spelling::default().time("Dec-2011").unwrap().to_string(), "2011-12-01T00:00:00Z");
-    for cell in ["", "20260132", "2026-02-30", "12:00", "2026-01-31 12:00 EST", "1.2.24"] {
+    for cell in ["", "20260132", "2026-02-30", "12:00", "2026-01-31 12:00 CST", "1.2.24"] {
         assert!(Spelling::default().time(cell).is_err(), "{cell}");
     }
 }
