@@ -181,5 +181,8 @@ fn read_array<const N: usize>(file: &mut impl Read) -> Option<[u8; N]> {
 fn read_part(journal: &Journal, file: &mut impl Read) -> Option<Vec<u8>> {
     let (length, mut sealed) = (u32::from_le_bytes(read_array(file)?), Vec::new());
     file.take(length.into()).read_to_end(&mut sealed).ok()?;
+    if sealed.len() != length as usize {
+        return None;
+    }
     journal.unseal(&sealed, &MAGIC)
 }
