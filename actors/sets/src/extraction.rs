@@ -90,7 +90,7 @@ pub(super) fn read_page(
         PageRequest::Events { from, since } => reader.read_events(from, since)?,
     };
 
-    if reader.unenforced > 0 && access.log().command_version() >= FATES_SINCE {
+    if reader.unenforced > 0 && access.log().catalogue().version() >= FATES_SINCE {
         page.left_out.insert(LeftOut::UnenforcedDecline, reader.unenforced);
     }
     Ok(page)

@@ -149,7 +149,7 @@ impl Windows<'_> {
         }
 
         // An older program would expire the records by their own time, and open cases for them.
-        if self.core.log.command_version() < FATES_SINCE {
+        if self.core.log.catalogue().version() < FATES_SINCE {
             return Err(RuntimeError::Invalid(format!(
                 "an imported history needs version {FATES_SINCE} of the cluster: upgrade every node first"
             )));
