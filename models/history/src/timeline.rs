@@ -1,6 +1,7 @@
 //! The windows of one flow while past decisions pass in the order of time.
 
 mod by_key;
+mod import;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

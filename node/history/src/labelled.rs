@@ -1,4 +1,4 @@
-//! What the files say about one decision, as the facts that determine its fate.
+//! The facts that the files have about one decision, which determine its fate.
 
 use verdict_config::TimestampMs;
 use verdict_config::definition::{LabelValue, Outcome};
