@@ -47,7 +47,7 @@ pub enum PageQuery {
         /// The start of the page; absent for the first.
         from: Option<Place>,
         /// Whether the reader can decode [`Page::facts`]. Older programs ignore this field.
-        #[serde(default)]
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         wants_facts: bool,
     },
 }
