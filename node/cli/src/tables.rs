@@ -165,7 +165,9 @@ impl TableArgs {
             "time_origin" => &mut self.time_origin,
             "sheet" => &mut self.sheet,
             _ => {
-                return Err("write decimal, date_order, time_zone, time_unit, time_origin or sheet");
+                return Err(
+                    "write decimal, date_order, time_zone, time_unit, time_origin or sheet",
+                );
             }
         };
         text.get_or_insert_with(|| value.to_owned());

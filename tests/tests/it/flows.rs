@@ -21,13 +21,18 @@ pub fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Requests a decision from the demo. Checks that all models responded and that nothing is
-/// degraded.
+/// Requests a decision from the demo. Checks that all models responded and that the only marks
+/// are for fields that the input lacks.
 pub fn decided(node: &Node, flow: &str, input: &Json) -> Json {
     let answer = node.post(&format!("/v1/decisions/{flow}"), &json!({ "input": input }));
     assert_eq!(answer.status, 200, "{flow} {input}: {}", answer.text);
     let answer = answer.json();
-    assert_eq!(answer["degraded"], json!([]), "{flow} {input}: {answer}");
+
+    for mark in answer["degraded"].as_array().expect("a list") {
+        let absent = mark.as_str().and_then(|mark| mark.strip_prefix("absent_input:"));
+        assert!(absent.is_some_and(|field| input[field].is_null()), "{flow} {input}: {answer}");
+    }
+
     for kind in ["models", "shadow"] {
         for model in answer[kind].as_array().expect("a list") {
             assert_eq!(model["failure"], json!(null), "{flow} {input}: {model}");

@@ -202,13 +202,13 @@ fn assert_as_printed(actual: &Json, text: &str, heading: &str) {
 }
 
 #[test]
-fn seven_printed_commands_lead_from_two_files_to_a_backtest_and_a_served_model() {
+fn the_printed_commands_lead_from_two_files_to_a_backtest_and_a_served_model() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
     let text = std::fs::read_to_string(root.join(HISTORY_TUTORIAL)).expect(HISTORY_TUTORIAL);
     let headings =
         ["## Get two files", "## Write a catalogue", "## Train", "## Backtest", "## Serve"];
     let printed: Vec<String> = headings.iter().flat_map(|it| commands(&text, it)).collect();
-    let [generate, init, copy, train, backtest, dev, ask] = &printed[..] else {
+    let [generate, init, copy, train, backtest, dev, import, ask] = &printed[..] else {
         panic!("{printed:?}")
     };
     let readme_run = ReadmeRun::without_checkout();
@@ -227,7 +227,11 @@ fn seven_printed_commands_lead_from_two_files_to_a_backtest_and_a_served_model()
     assert!(frauds >= 20 && frauds * 2 > count, "{compared}");
 
     let _node = readme_run.serve(dev);
-    let decision = readme_run.ask(ask);
+    assert_eq!(readme_run.ask(ask)["degraded"], serde_json::json!(["windows_young:risk"]));
+
+    readme_run.run(import);
+    let is_unmarked = |decision: &Json| decision["degraded"] == serde_json::json!([]);
+    let decision = verdict_test_support::eventually(|| readme_run.ask(ask), is_unmarked);
     assert!(decision["models"][0]["score"].is_number(), "{decision}");
 }
 

@@ -126,6 +126,9 @@ fn check_new_decisions(node: &Node) {
         // The model of the refunds was reported as absent, and is now reported as unfit.
         let degraded = match flow {
             "refunds" => json!(["model_unfit:order-risk", "without_model:scores.risk"]),
+            _ if input["amount"].is_null() && decided["models"] != json!([]) => {
+                json!(["absent_input:amount"])
+            }
             _ => before["degraded"].clone(),
         };
         assert_eq!(decided["degraded"], degraded, "{body}");

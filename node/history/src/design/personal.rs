@@ -37,7 +37,7 @@ impl FieldDesign {
         self.cells.longest == 4 && self.ends_with("last pan")
     }
 
-    /// Returns whether it distinguishes the many rows that have no unit, as the card of a guest does.
+    /// Returns whether it distinguishes the many rows that have no unit, as their cards do.
     pub(super) fn knows_guests(&self, unit: &Self) -> bool {
         let pairs = self.cells.values.iter().zip(&unit.cells.values);
         let guests = pairs.filter(|(own, unit)| !own.is_nan() && unit.is_nan()).count();
