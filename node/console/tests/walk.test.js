@@ -164,7 +164,7 @@ test("an analyst gets from a missed fraud to a rollout and back, while the node 
 
   await button("Add to my edits").click();
   await button("Run the backtest").click();
-  await page.getByRole("row", { name: "approve → review 3 3 0 150" }).waitFor();
+  await page.getByRole("row", { name: "approve → review 3 3 0 0 0 150" }).waitFor();
 
   process.kill(cluster.nodes[0].pid, "SIGKILL");
   await eventually(async () => cluster.nodes[0].isAway, "the page to ask again");
