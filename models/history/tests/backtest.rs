@@ -262,6 +262,7 @@ fn a_control_group_is_no_change_and_estimates_what_a_looser_draft_lets_in() {
     assert_eq!(with_control_group(100, false, 3).changed, 0);
 
     let looser = with_control_group(800, true, 3);
+    assert!(looser.impact.as_ref().unwrap().warnings.concat().contains("By the control group"));
     let estimate = looser.let_in[0].estimate.as_ref().unwrap();
     assert_eq!((looser.declined, looser.let_in[0].tally.unlabelled()), (200, 180));
     assert_eq!((estimate.stands_for, estimate.positives, estimate.amount), (200.0, 30.0, 9_000.0));
@@ -364,6 +365,33 @@ fn a_challenge_is_no_decline_and_its_chargeback_is_a_loss() {
         json!(impact.lost),
         json!([{"count": 1, "money": {"": 300.0}}, {"count": 0, "money": {}}])
     );
+}
+
+#[test]
+fn a_saving_that_depends_on_reviewers_gets_a_warning() {
+    let draft = timeline(json!([above(100, json!({"outcome": "review"}))]), json!({}));
+    let mut backtest = start(draft, Some(declining(1_000)), json!({}));
+    for amount in [50, 300] {
+        add(&mut backtest, labelled(&payment(0, amount), FRAUD));
+    }
+
+    let report = backtest.finish();
+    assert!(has_note(&report, "sends 1 of the lost frauds to review"));
+    assert_eq!(report.impact.unwrap().lost.map(|lost| lost.count), [2, 1]);
+}
+
+#[test]
+fn the_removal_of_a_challenge_names_the_payments_that_it_had_stopped() {
+    let base = timeline(json!([above(100, json!({"outcome": "challenge"}))]), json!({}));
+    let mut backtest = start(declining(1_000), Some(base), json!({}));
+    let past = PastDecision { outcome: Some(Outcome::Challenge), ..payment(0, 200) };
+    for has_failed in [false, true] {
+        let mut case = labelled(&past, None);
+        case.facts.reports.has_failed = has_failed;
+        add(&mut backtest, case);
+    }
+
+    assert!(has_note(&backtest.finish(), "approves 1 payments that were stopped"));
 }
 
 /// Runs 100 mature payments that the flow would decline, of which ten were charged back.

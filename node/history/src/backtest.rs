@@ -8,7 +8,7 @@ use verdict_history::{PastDecision, Timeline};
 use verdict_tables::{Fields, Progress, Row, TableWriter};
 
 use crate::column::Column;
-use crate::export::RecordedWindow;
+use crate::export::{Record, RecordedWindow};
 use crate::{History, HistoryRow, ProblemKind, ResultFile};
 
 /// A history on its way through a draft and a base.
@@ -137,7 +137,13 @@ impl FileBacktest {
                 }
             }
         };
-        let case = Case { is_selected: row.is_selected, recorded, ..Case::new(&past, row.facts) };
+        let control_weight = row.record.as_ref().map(Record).and_then(Record::control_weight);
+        let case = Case {
+            is_selected: row.is_selected,
+            control_weight,
+            recorded,
+            ..Case::new(&past, row.facts)
+        };
         let compared = self.backtest.add_each(case, requests, models);
         self.add_problems(&row.row, &compared);
         Some(compared)

@@ -32,7 +32,7 @@ pub fn attachment_of(record: &Map<String, Json>) -> Json {
         "windows": part("windows"),
         "window_ids": part("window_ids"),
         "shadow_outcome": shadow_outcome,
-        "is_control": !decision["control_group"].is_null(),
+        "control_percent": decision["control_group"]["percent"],
         "is_complete": part("observed").is_array() && *part("erased") != true && part("double_of").is_null(),
     })
 }
@@ -58,7 +58,12 @@ impl<'r> Record<'r> {
         if self.shadow_outcome() > Some(Outcome::Approve) {
             return Some(Waiver::ShadowMode);
         }
-        (self.0["is_control"] == true).then_some(Waiver::ControlGroup)
+        self.control_weight().map(|_| Waiver::ControlGroup)
+    }
+
+    pub fn control_weight(self) -> Option<f64> {
+        let percent = self.0["control_percent"].as_f64()?;
+        (percent > 0.0).then(|| 100.0 / percent)
     }
 
     pub fn outcomes(self, line: u32, id: &str) -> Vec<FileOutcome> {

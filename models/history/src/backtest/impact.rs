@@ -133,6 +133,8 @@ impl ImpactCounts {
         impact.warnings.extend(unenforced_note(self.declines, self.unenforced).map(|note| {
             note + " Declines without a chargeback have no label, so precision looks too high."
         }));
+        impact.warnings.extend(self.review_warning());
+        impact.warnings.extend(self.unchecked_warning());
         impact.warnings.extend(currency_warning(plan, &shown));
         if self.by_currency.len() > shown.len() {
             impact.warnings.push(format!(
@@ -140,6 +142,42 @@ impl ImpactCounts {
             ));
         }
         impact
+    }
+
+    /// Nobody knows what a reviewer would have done with a payment that had no review.
+    fn review_warning(&self) -> Option<String> {
+        let count = self
+            .count(|kind| kind.is_loss == [true, false] && kind.outcomes[1] == Disposition::Review);
+
+        (count > 0).then(|| {
+            format!(
+                "The change sends {count} of the lost frauds to review. They count as saved, but \
+                 each one that a reviewer passes is still lost."
+            )
+        })
+    }
+
+    /// A payment that failed its challenge has no label, so the losses cannot show what the challenge saves.
+    fn unchecked_warning(&self) -> Option<String> {
+        let count = self.count(|kind| {
+            let is_unchecked = matches!(
+                kind.outcomes,
+                [Disposition::Challenge | Disposition::Review, Disposition::Approve]
+            );
+            is_unchecked && kind.was_stopped && kind.truth == Truth::Unknowable
+        });
+
+        (count > 0).then(|| {
+            format!(
+                "The change approves {count} payments that were stopped after a challenge or a \
+                 review. They have no label, so their frauds are missing from these losses."
+            )
+        })
+    }
+
+    fn count(&self, counts: fn(Kind) -> bool) -> u64 {
+        let cells = self.by_currency.values().flatten().chain(&self.without_money);
+        cells.filter(|cell| counts(cell.kind)).map(|cell| cell.count).sum()
     }
 
     fn frequent_currencies(&self) -> Vec<&str> {

@@ -22,7 +22,8 @@ pub fn false_alarm_text(known: u64, unlabelled: u64) -> String {
 #[must_use]
 pub fn impact_text(impact: &ChangeImpact) -> String {
     format!(
-        "Undisputed payments that the change would stop: {}.\nFraud lost so far: {}.",
+        "Undisputed payments that the change would stop, good ones included: {}.\n\
+         Known fraud that would go through: {}.",
         sum_text(&impact.undisputed_stopped),
         change(sum_text(&impact.lost[0]), sum_text(&impact.lost[1])),
     )

@@ -24,6 +24,31 @@ pub(super) fn label_warnings(all: BacktestTally) -> Vec<String> {
     warnings
 }
 
+/// Returns the warnings about the declines that a candidate lets in.
+pub(super) fn let_in_warnings(let_in: &[LetIn]) -> Vec<String> {
+    let unlabelled: u64 = let_in.iter().map(|group| group.tally.unlabelled()).sum();
+    if unlabelled == 0 {
+        return Vec::new();
+    }
+
+    let mut warnings = vec![format!(
+        "Declined requests have no label. The candidate lets in {unlabelled} such requests, and \
+         their positives are not among the missed ones."
+    )];
+    for LetIn { outcome, estimate, .. } in let_in {
+        let Some(estimate) = estimate else { continue };
+        let [low, high] = estimate.positives_interval;
+        warnings.push(format!(
+            "By the control group, the declines that become {} have about {:.0} frauds so far \
+             ({low:.0} to {high:.0}), with an amount of {:.2}.",
+            outcome.as_str(),
+            estimate.positives,
+            estimate.amount
+        ));
+    }
+    warnings
+}
+
 impl Backtest {
     pub(super) fn notes(&self, report: &BacktestReport) -> Vec<String> {
         if report.decisions == 0 {
@@ -92,13 +117,6 @@ impl Backtest {
                     .into(),
             );
         }
-        let unlabelled: u64 = report.let_in.iter().map(|it| it.tally.unlabelled()).sum();
-        if unlabelled > 0 {
-            notes.push(format!(
-                "Declined requests have no label. The candidate lets in {unlabelled} such requests, and \
-                 their positives are not among the missed ones."
-            ));
-        }
         let lacks_estimate = |it: &LetIn| it.estimate.is_none() && it.tally.unlabelled() > 0;
         for LetIn { outcome, .. } in report.let_in.iter().filter(|it| lacks_estimate(it)) {
             notes.push(format!(
@@ -109,7 +127,7 @@ impl Backtest {
         }
         if report.let_in.iter().any(|it| it.estimate.is_some()) {
             notes.push(
-                "The estimate covers declines by the score whose labels are mature. A control group \
+                "The estimate covers declines by the score, with the labels so far. A control group \
                  shows nothing about declines that a rule demanded.".into(),
             );
         }

@@ -51,7 +51,7 @@ fn rows_of(fates: &Fates, currencies: &[String]) -> Vec<Vec<String>> {
     };
 
     add("went through", &fates.went_through);
-    add("in review", &fates.in_review);
+    add("sent to review, no result known", &fates.in_review);
     for (by, payments) in &fates.stopped_by {
         add(&format!("stopped by the {by}"), payments);
     }

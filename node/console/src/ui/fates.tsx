@@ -37,7 +37,7 @@ export function Caveats({ of }: { of: Api["DecisionCounts"] }): VNode {
 export function Passages({ fates }: { fates: Api["Fates"] }): VNode {
   const rows: [title: string, payments: Api["Payments"] | undefined][] = [
     ["Went through", fates.went_through],
-    ["In review", fates.in_review],
+    ["Sent to review, no result known", fates.in_review],
     ["Declined or blocked", fates.stopped_by.flow],
     ["Rejected by a reviewer", fates.stopped_by.reviewer],
     ["Failed in the application", fates.stopped_by.application],

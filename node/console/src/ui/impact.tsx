@@ -81,7 +81,7 @@ export function Impact({ impact }: { impact: Api["ChangeImpact"] }): VNode {
         items={[
           tile("Undisputed payments that it would stop", [impact.undisputed_stopped]),
           tile("Frauds that it would stop", [impact.stopped.fraud]),
-          tile("Fraud lost so far", impact.lost),
+          tile("Known fraud that would go through", impact.lost),
         ]}
       />
       {effects.length > 0 && (

@@ -132,7 +132,8 @@ fn an_export_gives_its_labels_and_the_windows_that_have_not_changed() {
         [(1, "approve", chargeback), (2, "approve", json!([])), (3, "decline", json!([]))]
     {
         let record = json!({
-            "decision": {"decision_id": day, "as_of": format!("2026-01-0{day}"), "outcome": outcome},
+            "decision": {"decision_id": day, "as_of": format!("2026-01-0{day}"), "outcome": outcome,
+                "control_group": (day == 1).then(|| json!({"percent": 10}))},
             "flow_hash": "00", "input": {"card_no": "c"}, "windows": {"tries": 10},
             "window_ids": ids, "observed": observed,
         });
@@ -143,6 +144,9 @@ fn an_export_gives_its_labels_and_the_windows_that_have_not_changed() {
     let line = FEATURES.replace("p.csv", "e.jsonl");
     assert_eq!(read(folder, &line, "label").0, "1,0,");
     assert_eq!(read(folder, &line, "tries").0, "10,10,10");
+
+    let report = succeed(folder, "backtest --catalogue c --flow pay --data e.jsonl");
+    assert_eq!(report["let_in"][0]["estimate"]["stands_for"], 10.0, "{report}");
 
     fs::write(folder.join("c/flows/pay.yaml"), FLOW.replace("over: 1d", "over: 7d")).unwrap();
     let (cells, messages) = read(folder, &line, "tries");
