@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use verdict_config::TimestampMs;
 use verdict_labels::estimate::EstimatedRange;
 
 /// A number of payments with their money.
@@ -68,6 +69,8 @@ pub struct LossEstimate {
     pub money: BTreeMap<String, EstimatedRange>,
     /// The median time from a lost payment to its label.
     pub median_delay_ms: Option<i64>,
+    /// The time of the newest label, if the pause since then is unusual. The estimate takes later ones as missing.
+    pub labels_until: Option<TimestampMs>,
     /// Why `count` is unknown.
     pub why_unknown: Option<String>,
 }

@@ -4,6 +4,8 @@
 //! The Lynden-Bell estimator corrects this right truncation: it compares each delay only with the
 //! payments that are old enough to have shown it. It assumes no shape of the distribution.
 
+use verdict_config::time::DAY_MS;
+
 /// The fewest positives that must be old enough to show a delay.
 const POSITIVES_MIN: u64 = 10;
 /// Data that is younger than the label's maturity must cover this share of it.
@@ -11,6 +13,10 @@ const MATURITY_SHARE_MIN: f64 = 1.0 / 3.0;
 /// Such data must also show that labels have ebbed: the early part of its time brought nearly all.
 const EARLY_PART: f64 = 2.0 / 3.0;
 const EARLY_SHARE_MIN: f64 = 0.9;
+/// A pause of this many usual gaps between labels has a chance below 1 %.
+const PAUSE_GAPS_MIN: f64 = 5.0;
+/// Providers send no chargebacks over a long weekend.
+const PAUSE_MS_MIN: i64 = 4 * DAY_MS;
 
 /// A positive label that has arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,6 +25,21 @@ pub struct Arrival {
     pub delay_ms: i64,
     /// The time from the decision to the end of the data.
     pub age_ms: i64,
+}
+
+/// Returns the time since the newest label, if chance cannot explain it. The labels then end there,
+/// as those of an old export do. Each arrival stands for a number of positives.
+#[must_use]
+pub fn pause_ms(arrivals: &[(Arrival, u64)]) -> Option<i64> {
+    let ages = arrivals.iter().map(|(arrival, _)| arrival.age_ms.saturating_sub(arrival.delay_ms));
+    let newest_ms = ages.clone().min()?;
+    let oldest_ms = ages.max()?;
+
+    let count: u64 = arrivals.iter().map(|(_, count)| count).sum();
+    let usual_gap_ms = oldest_ms.saturating_sub(newest_ms) as f64 / count as f64;
+    let is_long = newest_ms >= PAUSE_MS_MIN && newest_ms as f64 >= PAUSE_GAPS_MIN * usual_gap_ms;
+
+    (count >= POSITIVES_MIN && is_long).then_some(newest_ms)
 }
 
 /// The share of positive labels that have arrived by each age of a decision.

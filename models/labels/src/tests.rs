@@ -2,8 +2,9 @@
 
 use verdict_config::definition::LabelValue::{Negative, Positive};
 use verdict_config::definition::Outcome::{self, Approve, Block, Challenge, Decline, Review};
+use verdict_config::time::DAY_MS;
 
-use crate::delays::{Arrival, Delays};
+use crate::delays::{Arrival, Delays, pause_ms};
 use crate::enforcement::unenforced_note;
 use crate::estimate::Measure::Payments;
 use crate::estimate::{Cohort, EstimatedRange, pending_losses};
@@ -108,4 +109,19 @@ fn an_estimate_borrows_the_earlier_rate_and_follows_an_attack() {
 
     assert_eq!(pending_losses(&[cohort(0)], &history[..5], &delays, Payments), None);
     assert_eq!(pending_losses(&[cohort(0)], &history, &Delays::default(), Payments), None);
+}
+
+#[test]
+fn labels_end_only_after_an_unusual_pause() {
+    for (gap_days, newest_days, has_ended) in
+        [(2, 61, true), (2, 6, false), (20, 61, false), (0, 3, false)]
+    {
+        let arrival = |number: i64| {
+            let age_ms = (25 + newest_days + number * gap_days) * DAY_MS;
+            (Arrival { delay_ms: 25 * DAY_MS, age_ms }, 1)
+        };
+        let arrivals: Vec<_> = (0..30).map(arrival).collect();
+
+        assert_eq!(pause_ms(&arrivals), has_ended.then_some(newest_days * DAY_MS));
+    }
 }

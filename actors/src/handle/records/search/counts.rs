@@ -152,7 +152,7 @@ pub(super) fn count(
         let row = FateRow { start_ms: *start_ms, currency: traits.currency, class, tally };
         counts.add_fate(found, row, search.by_rule);
         if class.fate.is_loss()
-            && let Some(delay_ms) = labels.delay_ms(found)
+            && let Some(delay_ms) = labels.delay_ms(found, class.is_imported)
         {
             counts.fates.add_delay(*start_ms, delay_ms, interval_ms);
         }

@@ -213,14 +213,21 @@ impl Labels {
         Facts { outcome, waiver, reports, silence }
     }
 
-    /// Returns the time from a decision to its first positive outcome.
-    pub fn delay_ms(&self, found: &Match<'_>) -> Option<i64> {
+    /// Returns the time from a decision to its first positive outcome, if that is known.
+    pub fn delay_ms(&self, found: &Match<'_>, is_imported: bool) -> Option<i64> {
         let label = self.by_flow.get(found.flow)?;
         let own = self.own_outcomes(found).iter().flatten();
         let outcomes = own.chain(self.unit_outcomes(found.unit, found.at_ms));
 
         let positives = outcomes.filter(|(_, event)| label.is_positive(event.name, event.value));
-        let first_ms = positives.map(|(at_ms, event)| event.received_ms.min(*at_ms)).min()?;
+
+        // An import dates a label without a time at its maturity, or else at its receipt.
+        let mature_ms = found.at_ms.saturating_add(label.mature_after_ms());
+        let dated = positives.filter(|(at_ms, event)| {
+            !is_imported || ![mature_ms, event.received_ms].contains(at_ms)
+        });
+
+        let first_ms = dated.map(|(at_ms, event)| event.received_ms.min(*at_ms)).min()?;
         Some(first_ms.saturating_sub(found.at_ms).max(0))
     }
 

@@ -8,7 +8,7 @@ use verdict_actors::search::{Counts, Search};
 use verdict_api::{Fates, LossEstimate};
 use verdict_config::TimestampMs;
 use verdict_config::time::{DAY_MS, HOUR_MS};
-use verdict_labels::delays::{Arrival, Delays};
+use verdict_labels::delays::{Arrival, Delays, pause_ms};
 use verdict_labels::estimate::{Cohort, EstimatedRange, Measure, pending_losses};
 use verdict_labels::fate::Passage;
 use verdict_records::search::Searcher;
@@ -23,6 +23,7 @@ const CENTS: f64 = 100.0;
 /// The times of an estimate.
 #[derive(Clone, Copy)]
 struct Calendar {
+    /// The end of the labels.
     now_ms: i64,
     mature_after_ms: i64,
     /// Whole hours, so that counts can read the summaries of segments.
@@ -64,11 +65,11 @@ impl Calendar {
         cohorts.into_values().collect()
     }
 
-    fn delays(self, past: &Counts) -> Delays {
+    fn arrivals(self, past: &Counts) -> Vec<(Arrival, u64)> {
         let arrivals = past.fates.delays.iter().map(|(&(start_ms, delay_ms), &count)| {
             (Arrival { delay_ms, age_ms: self.age_ms(start_ms) }, count)
         });
-        Delays::fit_counted(&arrivals.collect::<Vec<_>>(), self.mature_after_ms)
+        arrivals.collect()
     }
 }
 
@@ -107,18 +108,32 @@ pub(super) async fn estimate(
     }
 }
 
+/// Returns the note of a count whose labels have ended.
+pub(super) fn pause_note(estimate: &LossEstimate) -> Option<String> {
+    estimate.labels_until.map(|until| {
+        format!(
+            "No chargeback has arrived since about {until}, so losses may be too low. The estimate \
+             assumes that later ones are missing: import them, or check their feed."
+        )
+    })
+}
+
 fn unknown(why: &str) -> LossEstimate {
     LossEstimate { why_unknown: Some(why.to_owned()), ..LossEstimate::default() }
 }
 
 fn extrapolate(
     runtime: &Handle,
-    calendar: Calendar,
+    mut calendar: Calendar,
     known: &Fates,
     period: &Counts,
     past: &Counts,
 ) -> LossEstimate {
-    let delays = calendar.delays(past);
+    let pause_ms = pause_ms(&calendar.arrivals(past));
+    calendar.now_ms -= pause_ms.unwrap_or(0);
+    let labels_until = pause_ms.map(|_| TimestampMs(calendar.now_ms));
+
+    let delays = Delays::fit_counted(&calendar.arrivals(past), calendar.mature_after_ms);
     let period = Report::new(runtime, period);
     let past = Report::new(runtime, past);
 
@@ -133,7 +148,8 @@ fn extrapolate(
     };
 
     let Some(count) = pending(None) else {
-        return unknown("Too few earlier chargebacks show how many are still to come.");
+        let why = "Too few earlier chargebacks with a time show how many are still to come.";
+        return LossEstimate { labels_until, ..unknown(why) };
     };
 
     let mut money = BTreeMap::new();
@@ -148,6 +164,7 @@ fn extrapolate(
         count: Some(count.plus(known.lost.count as f64, 1.0)),
         money,
         median_delay_ms: delays.quantile_ms(0.5),
+        labels_until,
         why_unknown: None,
     }
 }

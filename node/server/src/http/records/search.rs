@@ -13,7 +13,7 @@ use verdict_config::{Code, TimestampMs};
 use verdict_journal::{AMOUNT_SCALE, SearchQuery};
 use verdict_records::search::{Gaps, Searcher};
 
-use super::estimate::estimate;
+use super::estimate::{estimate, pause_note};
 use super::fates::Report;
 use crate::http::admin::records;
 use crate::http::keys::Caller;
@@ -82,6 +82,9 @@ pub(in crate::http) async fn count(
         None
     };
 
+    let mut notes = report.notes(!asked.search.reads_outcomes());
+    notes.extend(estimate.as_ref().and_then(pause_note));
+
     let mut total = Bucket::default();
     for bucket in counts.buckets.values() {
         let sums = total.iter_mut().flatten().zip(bucket.iter().flatten());
@@ -109,7 +112,7 @@ pub(in crate::http) async fn count(
         rule_fates: report.rules().filter(|_| asked.search.by_rule),
         currencies: report.currencies(),
         estimate,
-        notes: report.notes(!asked.search.reads_outcomes()),
+        notes,
         amount_warning: report.amount_warning(),
         coverage: asked.coverage(searcher.gaps, counts.left_out.clone()),
     })
