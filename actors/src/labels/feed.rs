@@ -53,6 +53,8 @@ pub struct LabelBatch {
     pub lost: u64,
     /// Mature stopped payments that are left out because they have no outcome.
     pub declined: u64,
+    /// Declined payments that had a chargeback when they matured.
+    pub unenforced: u64,
     /// Whether more decisions are waiting.
     pub is_behind: bool,
 }
@@ -332,8 +334,11 @@ impl FlowFeed {
                     pass.batch.skipped += 1;
                 } else if let Some(joined) = pass.read(id)? {
                     self.remember(joined.unit, id);
-                    if joined.read(&self.label, self.applied).is_silent_stop() {
+                    let reading = joined.read(&self.label, self.applied);
+                    if reading.is_silent_stop() {
                         pass.batch.declined += u64::from(weight);
+                    } else if reading.facts.is_unenforced_decline() {
+                        pass.batch.unenforced += u64::from(weight);
                     }
                     let truth = joined.truth(&self.label, self.applied);
                     pass.push(joined.record, None, truth, weight);

@@ -6,10 +6,12 @@ use verdict_config::TimestampMs;
 use verdict_config::model::{ModelRow, ModelScores, ModelValue};
 use verdict_config::settings::MonitoringSettings;
 use verdict_drift::{Alarm, Baseline, DriftReport, Profile, Reference, Thresholds, compare};
+use verdict_labels::enforcement::unenforced_note;
 
 use crate::report::{
-    Breakdown, FlagMeasures, FlowMonitoring, Measures, ModelHealth, ModelMonitoring,
-    MonitoredWindow, MonitoringCoverage, MonitoringOverview, RuleMeasures,
+    Breakdown, DECLINED_WITH_CHARGEBACK, DECLINED_WITHOUT_LABEL, FlagMeasures, FlowMonitoring,
+    Measures, ModelHealth, ModelMonitoring, MonitoredWindow, MonitoringCoverage,
+    MonitoringOverview, RuleMeasures,
 };
 use crate::statistics::Statistics;
 use crate::summary::{DRIFT_WINDOWS_MAX, DriftRows, Query, Subject, Summary, Sums};
@@ -101,6 +103,12 @@ impl Gathered {
                 settings.windows
             ));
         }
+
+        let charged_back = sums.dropped.remove(DECLINED_WITH_CHARGEBACK).unwrap_or(0);
+        let silent = sums.dropped.get(DECLINED_WITHOUT_LABEL).copied().unwrap_or(0);
+        let unenforced = unenforced_note(silent.saturating_add(charged_back), charged_back);
+        coverage.notes.extend(unenforced.map(|note| note + " These numbers cover all flows."));
+
         coverage.dropped = std::mem::take(&mut sums.dropped);
         if sums.drift.rejected > 0 {
             coverage.dropped.insert("drift_unfit".to_owned(), sums.drift.rejected);

@@ -117,6 +117,14 @@ impl FlowFacts {
         self.check_outcomes(&mut checks);
         self.check_labels(&mut checks);
         self.check_history(&mut checks);
+        if self.models.is_empty() {
+            checks.add(
+                "model",
+                ReadinessResult::Warning,
+                "only rules decide, so no input is compared with a training set".to_owned(),
+                "If the flow should have a model, run `verdict train` with --catalogue and --flow.",
+            );
+        }
         for model in &self.models {
             self.check_model(model, &mut checks);
         }
@@ -168,6 +176,15 @@ impl FlowFacts {
         let Self { shadow_decisions, declines, reviews, .. } = *self;
         if shadow_decisions == 0 {
             return;
+        }
+
+        if shadow_decisions < DECISIONS_MIN.min(self.decisions) {
+            checks.add(
+                "traffic",
+                ReadinessResult::Warning,
+                format!("only {shadow_decisions} decisions were made in shadow mode"),
+                &format!("Wait for {DECISIONS_MIN}."),
+            );
         }
 
         let stopped = share(declines + reviews, shadow_decisions);

@@ -13,6 +13,9 @@ pub use retraining::*;
 
 /// The reason in `dropped` for declines that matured without an outcome.
 pub const DECLINED_WITHOUT_LABEL: &str = "declined_without_label";
+/// The counter of the other declines, with a chargeback. Windows store it beside that reason, and
+/// reports turn it into a note.
+pub const DECLINED_WITH_CHARGEBACK: &str = "declined_with_chargeback";
 
 /// The monitoring of one model version over the whole cluster.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]

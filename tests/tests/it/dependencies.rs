@@ -22,7 +22,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("kernels", ""),
     ("labels", "config"),
     ("learning", "config drift engines stats suites training"),
-    ("monitoring", "config drift html stats"),
+    ("monitoring", "config drift html labels stats"),
     ("rollouts", "config stats"),
     ("rules", "config"),
     ("stats", ""),

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use verdict_config::TimestampMs;
 use verdict_config::settings::MonitoringSettings;
 use verdict_consensus::{Log, ROLLOUTS_SINCE};
-use verdict_monitoring::report::DECLINED_WITHOUT_LABEL;
+use verdict_monitoring::report::{DECLINED_WITH_CHARGEBACK, DECLINED_WITHOUT_LABEL};
 use verdict_monitoring::{
     Counts, DIRECT_CALLS, Gathered, Merge, ModelKey, Name, Query, ReportScope, Summary, Usage,
     Windows,
@@ -144,6 +144,9 @@ impl Store {
         let labels = self.labels.take(&self.plans.state, self.sources.log.unit_key(), now);
         self.count_dropped("labels_lost", labels.lost, now);
         self.count_dropped(DECLINED_WITHOUT_LABEL, labels.declined, now);
+        if labels.unenforced > 0 {
+            self.windows.at(now).count_dropped(DECLINED_WITH_CHARGEBACK, labels.unenforced);
+        }
         labels.decisions.iter().for_each(|labelled| self.add_labelled(labelled, now));
         if labels.is_behind {
             intake.filling.notify_one();

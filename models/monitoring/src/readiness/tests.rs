@@ -82,3 +82,12 @@ fn each_missing_part_fails_its_own_check() {
     facts.models.remove(0);
     assert_eq!(failed(&facts), ["inputs"]);
 }
+
+#[test]
+fn a_flow_without_a_model_and_with_little_shadow_traffic_gets_warnings() {
+    let facts = FlowFacts { decisions: 500, shadow_decisions: 5, ..FlowFacts::default() };
+
+    let warnings =
+        facts.checks().into_iter().filter(|check| check.result == ReadinessResult::Warning);
+    assert_eq!(Vec::from_iter(warnings.map(|check| check.check)), ["traffic", "labels", "model"]);
+}

@@ -143,3 +143,17 @@ fn only_what_every_node_watched_is_called_unused() {
     first.1.follow_removals(12, TimestampMs(7_000));
     assert!(names(&[Some(&first)]).is_empty());
 }
+
+#[test]
+fn many_declines_with_chargebacks_become_a_note() {
+    let mut node = node();
+    let window = node.0.at(TimestampMs(9_000));
+    window.count_dropped("declined_without_label", 90);
+    window.count_dropped("declined_with_chargeback", 10);
+
+    let gathered = gather(Subject::Flow("pay".into()), ReportScope::default(), &[Some(&node)]);
+    let coverage = gathered.flow("pay").coverage;
+
+    assert!(coverage.notes.concat().contains("do not seem to be enforced: 10 of 100"));
+    assert_eq!(Vec::from_iter(coverage.dropped.keys()), ["declined_without_label"]);
+}
