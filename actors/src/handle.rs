@@ -61,8 +61,10 @@ pub use records::{events, reviews, screening, search};
 pub use regions::HomesOfDecisions;
 pub use windows::exact::WindowParts;
 pub(crate) use windows::filling::filling_child;
-pub use windows::imports::history::{HistoryImport, PastRequest, RowResult};
-pub use windows::imports::{EventImport, EventMark, ImportResult, KnownEvents, PastEvent};
+pub use windows::imports::history::{HistoryImport, KnownRows, PastRequest, RowResult};
+pub use windows::imports::{
+    Elsewhere, EventImport, EventMark, ImportResult, KnownEvents, PastEvent,
+};
 
 /// Options of a decision request.
 #[derive(Debug, Clone, Copy)]

@@ -44,13 +44,13 @@ pub use decide::Timing;
 pub use error::{RuntimeError, StartError};
 pub use fitness::{Cause, FitnessLimits, Unfit};
 pub use handle::{
-    Changes, DecideOptions, EventImport, EventMark, EventPage, EventQuery, Experiments, Explained,
-    ExposurePage, Fingerprint, Handle, Health, HistoryImport, HomesOfDecisions, IdMatch, IdQuery,
-    ImportResult, Inferred, Journals, KnownEvents, ModelContributions, Models, NewOutcomeInput,
-    NodeBlobs, NodeReadiness, OUTCOMES_MAX, Outcomes, OwnId, ParsedRequest, PastEvent, PastRequest,
-    PreparedOutcome, Proposal, Proposed, Readiness, Records, Regions, ReplayReport, Rollback,
-    Rollouts, RowError, RowResult, RuntimeStatus, Snapshot, WindowParts, Windows, apply_offline,
-    job_access, search, too_many_outcomes,
+    Changes, DecideOptions, Elsewhere, EventImport, EventMark, EventPage, EventQuery, Experiments,
+    Explained, ExposurePage, Fingerprint, Handle, Health, HistoryImport, HomesOfDecisions, IdMatch,
+    IdQuery, ImportResult, Inferred, Journals, KnownEvents, KnownRows, ModelContributions, Models,
+    NewOutcomeInput, NodeBlobs, NodeReadiness, OUTCOMES_MAX, Outcomes, OwnId, ParsedRequest,
+    PastEvent, PastRequest, PreparedOutcome, Proposal, Proposed, Readiness, Records, Regions,
+    ReplayReport, Rollback, Rollouts, RowError, RowResult, RuntimeStatus, Snapshot, WindowParts,
+    Windows, apply_offline, job_access, search, too_many_outcomes,
 };
 pub use handle::{NOTE_CHARS_MAX, UnitPage, UnitRecord, events, reviews, screening};
 pub use monitoring::descriptions::describe_metrics;

@@ -2,6 +2,7 @@
 
 import subprocess
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 
 from .cluster import Node
 from .common import DAY, HOUR, eventually, expect, to_text
@@ -47,9 +48,20 @@ def interrupt_import(firm: Firm) -> None:
 
 
 def repeat_import(firm: Firm) -> None:
-    """Imports the same files at any node. Each row and each chargeback must then count once."""
-    firm.any_node().run(*import_words())
+    """Imports the same files at all nodes at once. Each row and each chargeback must then count once."""
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda node: node.run(*import_words()), firm.cluster.nodes))
+
     eventually(lambda: check_imported(firm.any_node()))
+
+
+def import_expired(firm: Firm) -> None:
+    """Imports the files after their records have expired. The window still has the rows, and must not grow."""
+    node = firm.any_node()
+    node.run(*import_words())
+
+    expect("the records of an import after their expiry", node.get("/v1/decisions", flow=FLOW)["decisions"], [])
+    check_window(node)
 
 
 def import_words() -> list[str]:
@@ -63,7 +75,10 @@ def check_imported(node: Node) -> None:
 
     expected = Counter((f"b{row}", row // CARDS, int(row % CHARGEBACK_EVERY == 0)) for row in range(ROWS))
     expect("the imported records by id, window and number of chargebacks", found, expected)
+    check_window(node)
 
+
+def check_window(node: Node) -> None:
     probe = node.post(f"/v1/decisions/{FLOW}", {"input": {"card": "c0"}, "test": True})
     tests = node.get("/v1/records", flow=FLOW, test="true", limit=1)["records"]
     expect("the newest record", tests[0]["decision"]["decision_id"], probe["decision_id"])

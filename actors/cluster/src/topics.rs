@@ -12,7 +12,7 @@ use crate::orders::OrderRequest;
 use crate::topic::{TopicRow, row};
 use crate::windows::exact::ExactRequest;
 use crate::windows::exchange::{RetryRequest, WindowRequest};
-use crate::windows::imports::ImportRequest;
+use crate::windows::imports::{HistoryRequest, ImportRequest};
 
 /// Every topic of this crate, in each version that this program reads.
 pub(crate) const TOPICS: &[TopicRow<Cluster>] = &[
@@ -23,6 +23,7 @@ pub(crate) const TOPICS: &[TopicRow<Cluster>] = &[
     row::<ExactRequest>(),
     row::<FitnessRequest>(),
     row::<ImportRequest>(),
+    row::<HistoryRequest>(),
     row::<JournalRequest>(),
     row::<MemberRequest>(),
     row::<OrderRequest>(),

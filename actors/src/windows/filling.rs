@@ -12,6 +12,7 @@
 //! an older program. [`WindowAges`] then applies.
 
 mod book;
+pub(crate) mod claims;
 mod coverage;
 mod first_events;
 pub(crate) mod imported;
@@ -40,6 +41,7 @@ use verdict_supervision::clock;
 use crate::windows::ages::WindowAges;
 use crate::windows::peers::{WindowPeer, WindowPeers};
 use book::Book;
+use claims::ImportClaims;
 use coverage::{COMPLETE, Coverages, FILLING};
 use first_events::FirstEvents;
 use imported::FirstDecisions;
@@ -55,6 +57,7 @@ const WAIT_INTERVAL: Duration = Duration::from_millis(1);
 pub(crate) struct Filling {
     /// Held while imported events are stored, so that each is stored once.
     pub import_turn: Mutex<FirstDecisions>,
+    pub import_claims: ImportClaims,
     /// Held during a step of the scan, and during a change of the key. It has the last window's id.
     turn: Mutex<u64>,
     known: Mutex<Known>,
@@ -111,6 +114,7 @@ impl Filling {
         }
         let this = Self {
             import_turn: Mutex::default(),
+            import_claims: ImportClaims::default(),
             turn: Mutex::new(0),
             known: Mutex::default(),
             plan: RwLock::default(),
@@ -336,6 +340,13 @@ impl Filling {
     /// Returns whether a gap may be open.
     pub(crate) fn is_busy(&self) -> bool {
         self.is_busy.load(Ordering::SeqCst)
+    }
+
+    /// Returns the time before which retention has dropped records of a flow, if it has. Blocking.
+    pub(crate) fn expired_before(&self, flow: &str) -> Option<TimestampMs> {
+        let known = self.known.lock();
+        let start = known.book.as_ref()?.ledger.flows.get(flow).copied().unwrap_or_default();
+        self.journal.dropped_after(flow, start.place)
     }
 
     /// Records the time of the oldest event of an import. Blocking.

@@ -8,8 +8,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 use verdict_actors::placement::PlacedMember;
-use verdict_actors::{EventImport, Handle, PastEvent, Proposed, Rollback, Runtime, RuntimeOptions};
-use verdict_config::{ObjectKind, TimestampMs, Value};
+use verdict_actors::{
+    Elsewhere, EventImport, Handle, HistoryImport, PastEvent, PastRequest, Proposed, Rollback,
+    RowResult, Runtime, RuntimeOptions,
+};
+use verdict_config::{Code, ObjectKind, TimestampMs, Value};
 use verdict_consensus::{Author, Catalogue, MemoryLog};
 use verdict_decisions::DecideRequest;
 use verdict_journal::SearchQuery;
@@ -145,7 +148,8 @@ impl Node {
     async fn import(&self, events: Vec<PastEvent>, complete_from: Option<TimestampMs>) -> [u64; 3] {
         let import =
             EventImport { flow: "payment".to_owned(), events, complete_from, replace: false };
-        let result = self.handle.windows().import_events(import, Vec::new()).await.unwrap();
+        let result =
+            self.handle.windows().import_events(import, Elsewhere::default()).await.unwrap();
         [result.imported, result.repeated, result.rejected.len() as u64]
     }
 }
@@ -470,4 +474,41 @@ async fn the_label_of_an_erased_unit_adds_nothing(node: &Node) {
     node.handle.outcomes().record_outcomes(chargebacks).await.unwrap();
     until("the other label counts", || node.value("windows.frauds", "kept") == 1.0).await;
     assert_eq!(node.value("windows.frauds", "erased"), 0.0);
+}
+
+fn history(at: TimestampMs) -> HistoryImport {
+    let input = request(json!({"card": "a", "amount": 1})).input;
+    let row = PastRequest { request_id: "1".to_owned(), at, input, ..PastRequest::default() };
+    HistoryImport { flow: "payment".to_owned(), rows: vec![row], ..HistoryImport::default() }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_history_is_not_counted_again_after_its_records_have_expired() {
+    let node = Node::start(short_journal, &[COUNT]).await;
+    let import = |history| node.handle.windows().import_history(history, Elsewhere::default());
+    let history = history(TimestampMs(now().0 - 60_000));
+
+    import(history.clone()).await.unwrap();
+    node.outlast_journal().await;
+
+    assert_eq!(import(history.clone()).await.unwrap(), [RowResult::Expired]);
+    assert_eq!(node.value(COUNT, "a"), 1.0);
+
+    import(HistoryImport { include_expired: true, ..history }).await.unwrap();
+    assert_eq!(node.value(COUNT, "a"), 2.0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_must_wait_for_rows_that_this_node_is_importing() {
+    let node = Node::start(defaults, &[COUNT]).await;
+    let windows = node.handle.windows();
+    let history = history(now());
+    let ask = || windows.known_events("payment".to_owned(), history.marks());
+    let before = ask().await.unwrap();
+
+    let claim = windows.claim_import(&history.marks());
+    assert_eq!(ask().await.unwrap_err().code(), Code::Overloaded);
+
+    windows.import_history(history.clone(), claim).await.unwrap();
+    assert_ne!(ask().await.unwrap(), before);
 }

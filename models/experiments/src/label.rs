@@ -11,6 +11,16 @@ use verdict_labels::fate::{Reports, SilenceMeans};
 
 use crate::event::{OutcomeValue, TextHash};
 
+/// The value of a stopping outcome for an attempt that succeeded. It takes failed attempts back.
+pub const PASSED: &str = "passed";
+
+/// The entries of a label's `stops` at which a payment has failed or passed, each as a bit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Attempts {
+    failed: u64,
+    passed: u64,
+}
+
 /// A compiled label object.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Label {
@@ -120,19 +130,40 @@ impl Label {
         let mut reports = Reports::default();
         let mut best = of_unit.into_iter().filter_map(|(name, value)| self.rank(name, value)).min();
 
+        let mut attempts = Attempts::default();
+
         for (name, value) in own {
             best = best.into_iter().chain(self.rank(name, value)).min();
             self.read_passage(name, value, &mut reports);
+
+            let Attempts { failed, passed } = self.attempts(name, value);
+            attempts.failed |= failed;
+            attempts.passed |= passed;
         }
 
+        reports.has_failed = attempts.failed & !attempts.passed != 0;
         reports.label = best.and_then(|rank| self.value_of(Some(rank)));
         reports
     }
 
+    /// Returns what one outcome says about the label's `stops`.
+    #[must_use]
+    pub fn attempts(&self, name: TextHash, value: OutcomeValue) -> Attempts {
+        let mut attempts = Attempts::default();
+
+        for (bit, stop) in (0..u64::BITS).zip(&self.stops).filter(|(_, stop)| stop.name == name) {
+            if value == OutcomeValue::Text(TextHash::new(PASSED)) {
+                attempts.passed |= 1 << bit;
+            } else if is_among(value, &stop.values) {
+                attempts.failed |= 1 << bit;
+            }
+        }
+
+        attempts
+    }
+
     fn read_passage(&self, name: TextHash, value: OutcomeValue, reports: &mut Reports) {
         reports.is_charged_back |= self.proofs.iter().any(|rule| rule.matches(name, value));
-        reports.has_failed |=
-            self.stops.iter().any(|stop| stop.name == name && is_among(value, &stop.values));
 
         if let Some(rule) = self.resolutions.iter().find(|rule| rule.matches(name, value))
             && reports.resolution != Some(LabelValue::Positive)
@@ -238,7 +269,7 @@ mod tests {
                 {"outcome": "recall", "means": "positive", "went_through": true},
                 {"outcome": "analyst", "means": "positive"},
             ],
-            "stops": [{"outcome": "three_ds", "values": [0]}],
+            "stops": [{"outcome": "three_ds", "values": [0]}, {"outcome": "refusal"}],
         });
         let label = Label::new(&serde_json::from_value(definition).unwrap());
         let outcome = |name: &str, value| [(TextHash::new(name), OutcomeValue::Number(value))];
@@ -258,5 +289,9 @@ mod tests {
             let of_unit = Reports { label: expected.label, ..silent };
             assert_eq!(label.reports([], outcome(name, value)), of_unit, "{name}");
         }
+
+        let passed = [(TextHash::new("three_ds"), OutcomeValue::Text(TextHash::new(PASSED)))];
+        assert!(!label.reports([outcome("three_ds", 0.0), passed].concat(), []).has_failed);
+        assert!(label.reports([outcome("refusal", 1.0), passed].concat(), []).has_failed);
     }
 }

@@ -167,10 +167,10 @@ impl FolderFlow {
         let computed: Vec<&str> = computed.map(|(_, read)| read.text.as_str()).collect();
         if history.is_export() && !computed.is_empty() {
             output.warn(format!(
-"Some records lack these windows as the flow defines them: {}. They count only the export's \
+                "Some records lack these windows as the flow defines them: {}. They count only the export's \
                  rows, and differ from a node's if that has older or imported events.",
-computed.join(", ")
-));
+                computed.join(", ")
+            ));
         }
 
         Timeline::new(Arc::clone(flow), Arc::clone(&self.flags), knowledge)
@@ -414,9 +414,9 @@ impl HistoryFileArgs {
         for column in flow.fields.keys().filter_map(|name| table.column_of(name)) {
             if self.saved.later.iter().flatten().any(|later| later == column) {
                 output.warn(format!(
-"history.yaml lists {column:?} under `later`, and the flow still has its field: run \
+                    "history.yaml lists {column:?} under `later`, and the flow still has its field: run \
                      `verdict init --update`, or remove the field."
-));
+                ));
             }
         }
 

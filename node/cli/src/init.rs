@@ -7,7 +7,7 @@ mod next;
 mod reading;
 mod report;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::{Value as Json, json};
@@ -22,6 +22,7 @@ use crate::admin::monitor::parse_duration;
 use crate::history::{HistoryFileArgs, saved};
 use crate::output::{GOOD, Output};
 use crate::{CommandResult, EXIT_OK, Failure, data};
+pub use folder::has_lost_model;
 
 const DEFAULT_FLOW: &str = "payment";
 
@@ -140,7 +141,11 @@ fn design_and_write(
     if found.description.decisions.file.is_some() {
         files.insert(HISTORY_FILE.to_owned(), description::write(&found.description, dir)?);
     }
+    let had_catalogue = dir.join("labels").is_dir();
     let changes = folder::write(dir, &files, output)?;
+    if had_catalogue && changes.written.iter().any(|path| folder::is_flow(path)) {
+        warn_of_new_flow(dir, &found.description, output);
+    }
     crate::objects::write_schemas(dir)?;
 
     let mut written = next::plan(dir, &found);
@@ -150,6 +155,23 @@ fn design_and_write(
     written.report["not_updated"] = json!(changes.withheld);
     written.report["description"] = json!(found.description);
     Ok((written, found.design))
+}
+
+/// Says what a flow that is written again means for a node that serves the earlier one.
+fn warn_of_new_flow(dir: &Path, description: &Description, output: &Output) {
+    if has_lost_model(dir) {
+        output.warn("The new flow has no model until `train` or `quickstart` has run again.");
+    }
+    if description.mode == Some(FlowMode::Shadow) {
+        output.warn(format!(
+            "The new flow is in shadow mode, as {HISTORY_FILE} says, and stops nothing. If you have \
+             gone live, write `mode: live` in both files."
+        ));
+    }
+    output.note(
+        "Rows that a node has imported keep their unit, fields and outcomes. To import them anew in a \
+         trial, delete the node's state, such as verdict-dev.",
+    );
 }
 
 /// Returns what the options say, and for an update what the folder says.

@@ -13,6 +13,8 @@ use crate::column::Column;
 
 /// The meaning of a word that says nothing, or that nobody has explained yet.
 pub const UNKNOWN: &str = "unknown";
+/// The meaning of a word whose row of outcomes does not count, such as the notice of a dispute.
+pub const IGNORE: &str = "ignore";
 
 /// The content of `history.yaml`. It names columns as their files do.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -97,10 +99,11 @@ impl Description {
         }
 
         let labels = ["positive", "negative"];
+        let of_outcomes = ["positive", "negative", IGNORE];
         let names: Vec<&str> = Outcome::ALL.iter().map(|outcome| outcome.as_str()).collect();
         check_words("decisions.outcome_words", &decisions.outcome_words, &names)
             .or_else(|| check_words("decisions.label_words", &decisions.label_words, &labels))
-            .or_else(|| check_words("outcomes.label_words", &outcomes.label_words, &labels))
+            .or_else(|| check_words("outcomes.label_words", &outcomes.label_words, &of_outcomes))
     }
 
     /// Refuses later and personal columns that the decisions lack. A typo would leave one in use, or open.

@@ -8,7 +8,7 @@ use verdict_config::Fault;
 use verdict_config::cell::is_missing;
 use verdict_tables::{Row, TableReader};
 
-use crate::description::Description;
+use crate::description::{Description, FileDescription};
 use crate::names::has_word;
 
 pub use words::add_words;
@@ -94,6 +94,17 @@ pub fn add_columns(
     let own = &mut description.decisions;
     own.line_items = own.id.as_ref().is_some_and(|id| decisions.has_line_items(id));
     Ok(warnings)
+}
+
+/// Returns a description with only the column of the decisions' outcomes and its words, if there is one.
+///
+/// # Errors
+/// The file cannot be read.
+pub fn status(table: &mut TableReader, label: Option<&str>) -> Result<FileDescription, Fault> {
+    let outcome = Sample::read(table, 1)?.find_status(label);
+    let mut description = FileDescription { outcome, ..FileDescription::default() };
+    add_words(&mut description, table)?;
+    Ok(description)
 }
 
 fn describe_outcomes(description: &mut Description, sample: &Sample<'_>) -> Vec<String> {

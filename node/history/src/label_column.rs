@@ -7,6 +7,7 @@ use verdict_config::{Code, Fault};
 use verdict_tables::TableReader;
 
 use crate::column::{Column, key_of};
+use crate::description::IGNORE;
 
 /// Maximum rows of the file, which the memory must hold.
 const OUTCOMES_MAX: u64 = 10_000_000;
@@ -59,7 +60,8 @@ pub fn value_column<'t>(
     }
 }
 
-/// Returns the lines whose label is not that of the newest row with their id, and rewinds the table.
+/// Returns the lines whose label is not that of the newest row with their id, and those to ignore.
+/// It rewinds the table.
 /// Outcomes with a `metric` or a `value` have none, because the label's ranks settle those.
 ///
 /// # Errors
@@ -75,7 +77,13 @@ pub fn corrected_lines(
     let (Some(label), Some(id), None) = (label, id, metric) else { return Ok(HashSet::new()) };
     check_size(table)?;
     let (count, flow) = (table.rows() as usize, Column::find(table, "flow"));
+    let mut ignored = Vec::new();
     let rows = std::iter::from_fn(|| table.read()).flatten().take(count).filter_map(|row| {
+        if label.text(&row) == Some(IGNORE) {
+            ignored.push(row.line);
+            return None;
+        }
+
         let at = time.as_ref().and_then(|time| time.time(&row).ok());
         let flow = flow.as_ref().and_then(|flow| flow.text(&row)).map_or(0, key_of);
         Some((key_of(id.value(&row)?) ^ flow, at, row.line, label.text(&row).and_then(parse_label)))
@@ -84,7 +92,7 @@ pub fn corrected_lines(
     rows.sort_unstable();
     let versions = rows.chunk_by(|one, next| one.0 == next.0);
     let corrected = versions.flat_map(|all| all.iter().filter(|row| row.3 != all[all.len() - 1].3));
-    table.rewind().map(|()| corrected.map(|row| row.2).collect())
+    table.rewind().map(|()| corrected.map(|row| row.2).chain(ignored).collect())
 }
 
 /// Refuses a file of outcomes that the memory may not hold.

@@ -9,11 +9,12 @@ use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::{LabelDefinition, LabelValue};
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_experiments::event::{OutcomeValue, TextHash};
-use verdict_experiments::label::Label;
+use verdict_experiments::label::{Attempts, Label};
 use verdict_labels::fate::Reports;
 use verdict_tables::{Row, TableReader};
 
 use crate::column::{Column, key_of};
+use crate::description::IGNORE;
 use crate::label_column::{check_size, corrected_lines, value_column};
 use crate::labelled::{Labelled, Observation};
 use crate::spread::Spread;
@@ -124,7 +125,8 @@ impl Outcomes {
 
     fn kind_of(&mut self, seen: Observation) -> usize {
         let effect = |(name, value): Observation| {
-            (self.label.rank(name, value), self.label.reports([(name, value)], []))
+            let reports = self.label.reports([(name, value)], []);
+            (self.label.rank(name, value), reports, self.label.attempts(name, value))
         };
         let known =
             self.kinds.iter().position(|kind| *kind == seen || effect(*kind) == effect(seen));
@@ -169,7 +171,11 @@ impl Outcomes {
         let (metric, value) = self.content(row)?;
         let seen = OutcomeValue::from_json(&value).map(|value| (TextHash::new(metric), value));
 
-        seen.filter(|seen| self.label.reports([*seen], []) != Reports::default()).ok_or_else(|| {
+        let is_read = |&(name, value): &Observation| {
+            self.label.reports([(name, value)], []) != Reports::default()
+                || self.label.attempts(name, value) != Attempts::default()
+        };
+        seen.filter(is_read).ok_or_else(|| {
             let text = self.value.as_ref().and_then(|column| column.text(row)).unwrap_or("true");
             format!(
                 "the label has no entry for {} with the value {}",
@@ -245,6 +251,9 @@ impl Outcomes {
         };
         let (kind, column, message) = match (self.observe(row), self.time.time(row)) {
             _ if self.corrected.contains(&row.line) => {
+                if self.value.as_ref()?.text(row) == Some(IGNORE) {
+                    return None;
+                }
                 (Kind::RepeatedId, &self.id, format!("a newer row of {id} says the opposite"))
             }
             (_, Err(_)) if self.flag(row) == Some(Some(false)) => return None,

@@ -34,12 +34,16 @@ pub struct QuickstartArgs {
 
 /// Writes and trains a catalogue unless the folder has one, and serves it with its history.
 pub fn quickstart(arguments: QuickstartArgs, output: &Output) -> CommandResult {
-    let QuickstartArgs { node, init } = arguments;
+    let QuickstartArgs { node, mut init } = arguments;
 
     // With --json, the only document is that of the ready node.
     let steps = if output.is_json() { Output::silent() } else { output.clone() };
 
     let mut plan = Plan::open(&node.state_dir, &init.dir)?;
+    if plan.commands.is_empty() && init::has_lost_model(&init.dir) {
+        init.update = true;
+    }
+
     if plan.needs_init || init.update {
         write_catalogue(&init, &mut plan, &steps)?;
     } else {
@@ -115,6 +119,7 @@ fn import(init: InitArgs, url: String, key_file: PathBuf, output: &Output) {
         flow: init.flow,
         catalogue: Some(init.dir),
         complete_from: None,
+        include_expired: false,
         target: Target { url: Some(url), key: Some(key_file), api_key: None, ca: None },
         files,
     };
@@ -130,7 +135,7 @@ fn describe_next_steps(flow: &str, catalogue: &Path) -> String {
     format!(
         "  1. Send your real requests. In shadow mode the flow approves all, and returns its own view as shadow_outcome.\n  \
          2. Run `verdict readiness {flow}`, which says whether to go live.\n  \
-         3. To go live, write `mode: live` in {}.",
+         3. To go live, write `mode: live` in {} and in history.yaml.",
         file.display()
     )
 }

@@ -110,6 +110,93 @@ fn a_history_counts_once_beside_events_and_live_decisions() {
     assert!(case.text.contains(reviewed["decision"]["decision_id"].as_str().unwrap()), "{case:?}");
 }
 
+/// A node whose label reads failures, and a folder for exports.
+struct Shop {
+    node: Node,
+    folder: tempfile::TempDir,
+}
+
+impl Shop {
+    fn start() -> Self {
+        let node = Node::start(&[
+            ("flows/pay.yaml", FLOW),
+            ("rules/pay.yaml", RULES),
+            ("labels/fraud.yaml", &format!("{LABEL}stops: [{{ outcome: payment_failed }}]\n")),
+            ("queues/desk.yaml", "queue: desk\n"),
+        ]);
+        Self { node, folder: tempfile::tempdir().unwrap() }
+    }
+
+    fn import(&self, payments: &str, options: &str) -> Json {
+        write_files(self.folder.path(), &[("payments.csv", payments)]);
+        let line = format!(
+            "--json import history --data payments.csv {options} --flow pay --url {}",
+            self.node.http
+        );
+
+        let output = run(self.folder.path(), KEY, &line.split(' ').collect::<Vec<_>>());
+        assert!(output.status.success(), "{output:?}");
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+
+    fn counts(&self) -> Json {
+        self.node.get("/v1/decision-counts?flow=pay&estimate=true").json()
+    }
+}
+
+#[test]
+fn a_newer_export_stops_failed_payments_and_names_corrections_without_effect() {
+    let shop = Shop::start();
+    let input = json!({ "card": "a", "amount": 10 });
+    shop.node.post("/v1/decisions/pay", &json!({ "request_id": "live", "input": input }));
+
+    let first = "id,time,card,amount,status,fraud
+p1,2025-01-01T10:00:30Z,a,10,Paid,1
+p2,2025-01-02T10:00:30Z,a,10,Failed,0
+";
+    shop.import(first, "--label fraud");
+
+    let corrected = first.replace(":30Z", ":00Z").replace("Paid,1", "Paid,0");
+    let report =
+        shop.import(&(corrected + "live,2025-01-03T10:00:00Z,a,10,Failed,0\n"), "--label fraud");
+    assert_eq!(report["repeated"], 3, "{report}");
+    assert_eq!(report["still_frauds"], json!(["p1"]));
+
+    let stopped_by = &shop.counts()["fates"]["stopped_by"];
+    assert_eq!([&stopped_by["flow"]["count"], &stopped_by["application"]["count"]], [1, 1]);
+}
+
+#[test]
+fn an_estimate_needs_labels_with_times_and_adds_what_an_old_export_lacks() {
+    let shop = Shop::start();
+    let now_ms = verdict_supervision::clock::now().0;
+    let days_ago = |days: i64| TimestampMs(now_ms - days * DAY_MS);
+
+    // Each of 60 days has one fraud. Its chargeback takes ten days, and the export is 20 days old.
+    let mut payments = "id,time,card,amount,fraud\n".to_owned();
+    let mut chargebacks = "id,time\n".to_owned();
+    for row in 200..800 {
+        let age = row / 10;
+        let is_known = row % 10 == 0 && age >= 30;
+
+        payments += &format!("p{row},{},c{row},10,{}\n", days_ago(age), u8::from(is_known));
+        if is_known {
+            chargebacks += &format!("p{row},{}\n", days_ago(age - 10));
+        }
+    }
+
+    shop.import(&payments, "--label fraud");
+    assert!(shop.counts()["estimate"]["why_unknown"].is_string(), "{}", shop.counts());
+
+    write_files(shop.folder.path(), &[("chargebacks.csv", &chargebacks)]);
+    shop.import(&payments, "--outcomes chargebacks.csv");
+
+    let counts = shop.counts();
+    assert_eq!(counts["fates"]["lost"]["count"], 50);
+    assert_eq!(counts["estimate"]["count"]["expected"], 60.0, "{counts}");
+    assert!(counts["notes"].to_string().contains("No chargeback has arrived"), "{counts}");
+}
+
 /// Runs `quickstart` until a line has a text, and returns the process with its output so far.
 fn quickstart_until(folder: &Path, addresses: &[String; 3], text: &str) -> (Process, String) {
     let mut command = Command::new(VERDICT);

@@ -27,6 +27,10 @@ pub struct HistoryImportRequest {
     /// Whether a later import of events must recognise each `event_id`.
     #[serde(default)]
     pub remember_event_ids: bool,
+    /// Whether to store decisions of a time whose records have expired. Windows count them twice if the
+    /// cluster had them before, and erasures of that time no longer apply.
+    #[serde(default)]
+    pub include_expired: bool,
 }
 
 /// A request that another system decided.
@@ -69,8 +73,13 @@ pub struct HistoryImportResponse {
     pub elsewhere: u64,
     /// Those of them that stay imported events on this node.
     pub kept_events: u64,
+    /// The positions of those that are declined here, and that a member has decided live and let through.
+    /// Report their failure as an outcome that the label lists in `stops`.
+    pub failed_later: Vec<usize>,
     /// The positions of the decisions that were left out, because their unit was erased since.
     pub erased: Vec<usize>,
+    /// The positions of the decisions that were left out, because the records of their time have expired.
+    pub expired: Vec<usize>,
     /// Decisions that were left out, because they are not valid.
     pub rejected: Vec<RejectedEvent>,
 }

@@ -1,14 +1,21 @@
 //! Imports of past events. The node that receives them stores them, and the exchange spreads the
 //! counts. It first asks the other members which events they have, so that each counts once.
 
+use std::time::{Duration, Instant};
+
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
-use verdict_actors::{EventImport, EventMark, Handle, ImportResult, KnownEvents};
+use verdict_actors::{
+    Elsewhere, EventImport, EventMark, Handle, HistoryImport, ImportResult, KnownEvents, KnownRows,
+};
 use verdict_config::Code;
-use verdict_consensus::REGIONS_SINCE;
+use verdict_consensus::{FATES_SINCE, REGIONS_SINCE};
 
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::{Cluster, ClusterError};
+
+/// The head start of the member with the lower id, if two import the same rows.
+const YIELD_TIME: Duration = Duration::from_millis(200);
 
 /// The requests of imports. They change nothing, so they need no proof of a person.
 #[derive(Serialize, Deserialize)]
@@ -34,6 +41,36 @@ impl Topic for ImportRequest {
         let Self::Known { flow, marks } = self;
         incoming.cluster.check_importer(incoming.runtime, &flow, incoming.from)?;
         Ok(incoming.runtime.windows().known_events(flow, marks).await?)
+    }
+}
+
+/// The second version of the topic. It adds what only the import of a history needs.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct HistoryRequest {
+    flow: String,
+    marks: Vec<EventMark>,
+    failed: Vec<u128>,
+}
+
+impl OlderForm for HistoryRequest {}
+
+impl Topic for HistoryRequest {
+    type Feature = Cluster;
+    const NAME: &'static str = ImportRequest::NAME;
+    const VERSION: u16 = 2;
+    const SINCE: u16 = FATES_SINCE;
+    type Response = (KnownEvents, KnownRows);
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Self { flow, marks, failed } = self;
+        let windows = incoming.runtime.windows();
+
+        let known = ImportRequest::Known { flow: flow.clone(), marks }.handle(incoming).await?;
+        Ok((known, windows.known_rows(flow, failed).await?))
     }
 }
 
@@ -69,36 +106,82 @@ impl Cluster {
         import: EventImport,
     ) -> Result<ImportResult, ClusterError> {
         runtime.windows().check_import(&import)?;
-        let known = self.known_elsewhere(runtime, &import.flow, import.marks()).await?;
-        Ok(runtime.windows().import_events(import, known).await?)
+
+        let marks = import.marks();
+        let elsewhere = runtime.windows().claim_import(&marks);
+        let request = ImportRequest::Known { flow: import.flow.clone(), marks };
+        let (mut elsewhere, known) =
+            self.ask_importers(runtime, &import.flow, &request, elsewhere).await?;
+        elsewhere.known = known;
+
+        Ok(runtime.windows().import_events(import, elsewhere).await?)
     }
 
-    /// Returns which of some events or decisions each other member has.
+    /// Returns what the other members have of the rows of a history.
     ///
     /// # Errors
     /// This node does not serve the flow, or a member that serves it does not respond.
-    pub async fn known_elsewhere(
+    pub async fn history_elsewhere(
+        &self,
+        runtime: &Handle,
+        import: &HistoryImport,
+    ) -> Result<Elsewhere, ClusterError> {
+        let marks = import.marks();
+        let elsewhere = runtime.windows().claim_import(&marks);
+        let request =
+            HistoryRequest { flow: import.flow.clone(), marks, failed: import.failed_requests() };
+        let (mut elsewhere, responses) =
+            self.ask_importers(runtime, &import.flow, &request, elsewhere).await?;
+
+        for (known, rows) in responses {
+            elsewhere.known.push(known);
+            elsewhere.rows.push(rows);
+        }
+        Ok(elsewhere)
+    }
+
+    /// Sends a request to the other members that serve a flow. A failure ends the claim.
+    async fn ask_importers<Request: OlderForm>(
         &self,
         runtime: &Handle,
         flow: &str,
-        marks: Vec<EventMark>,
-    ) -> Result<Vec<KnownEvents>, ClusterError> {
+        request: &Request,
+        claim: Elsewhere,
+    ) -> Result<(Elsewhere, Vec<Request::Response>), ClusterError> {
         let mut others = self.check_importer(runtime, flow, self.node_id())?;
         others.retain(|node_id| *node_id != self.node_id());
-        let request = &ImportRequest::Known { flow: flow.to_owned(), marks };
-        let ask = |node_id| async move {
-            self.request(node_id, request).await.map_err(|error| {
-                if error.code == Code::RequestInvalid {
-                    return error;
+
+        let started = Instant::now();
+        let results = join_all(others.iter().map(|node_id| self.request(*node_id, request))).await;
+
+        let mut responses = Vec::new();
+        for (node_id, result) in others.into_iter().zip(results) {
+            match result {
+                Ok(response) => responses.push(response),
+                Err(error) => {
+                    drop(claim);
+
+                    // Two nodes that have refused each other must not get their retries together.
+                    if error.code == Code::Overloaded && node_id < self.node_id() {
+                        tokio::time::sleep(started.elapsed() + YIELD_TIME).await;
+                    }
+                    return Err(explain_failure(node_id, error));
                 }
-                let detail = format!(
-                    "node {node_id} may have some of these events, and cannot be asked: {}. Import \
-                     again when it is back or removed",
-                    error.detail
-                );
-                ClusterError { detail, ..error }
-            })
-        };
-        join_all(others.into_iter().map(ask)).await.into_iter().collect()
+            }
+        }
+        Ok((claim, responses))
     }
+}
+
+fn explain_failure(node_id: u64, error: ClusterError) -> ClusterError {
+    let detail = match error.code {
+        Code::RequestInvalid => return error,
+        Code::Overloaded => format!("node {node_id} is busy: {}", error.detail),
+        _ => format!(
+            "node {node_id} may have some of these events, and cannot be asked: {}. Import again \
+             when it is back or removed",
+            error.detail
+        ),
+    };
+    ClusterError { detail, ..error }
 }

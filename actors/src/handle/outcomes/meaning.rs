@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 use verdict_config::definition::{CODE_OUTCOME, MetricDefinition, MetricType, RESOLUTION_OUTCOME};
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_experiments::event::OutcomeValue;
+use verdict_experiments::label::PASSED;
 
 use super::NewOutcomeInput;
 use crate::serving::ServingState;
@@ -100,6 +101,7 @@ pub(super) fn is_value_read(state: &ServingState, outcome: &NewOutcomeInput) -> 
         *name == outcome.metric && (values.is_empty() || is_zero || is_listed())
     };
     let mut rules = state.experiments.labels.values().flat_map(|label| &label.outcomes);
+    let mut stops = state.experiments.labels.values().flat_map(|label| &label.stops);
     let is_read_by = |metric: &Arc<MetricDefinition>| {
         // In a mean, a value that is not listed counts as 0.
         let takes_all = matches!(metric.r#type, MetricType::Mean | MetricType::Quantile);
@@ -112,6 +114,9 @@ pub(super) fn is_value_read(state: &ServingState, outcome: &NewOutcomeInput) -> 
     };
     [RESOLUTION_OUTCOME, CODE_OUTCOME].contains(&outcome.metric.as_str())
         || rules.any(|rule| takes(&rule.outcome, &rule.values))
+        || stops.any(|stop| {
+            takes(&stop.outcome, &stop.values) || takes(&stop.outcome, &[PASSED.into()])
+        })
         || state.experiments.metrics.values().any(is_read_by)
 }
 

@@ -16,6 +16,7 @@ use verdict_supervision::clock;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
+use crate::windows::filling::claims::ImportClaim;
 use crate::windows::filling::imported::{ImportedRow, import_flow};
 
 /// Maximum events of one import request.
@@ -95,6 +96,16 @@ pub struct KnownEvents {
     first_decision_ms: Option<i64>,
 }
 
+/// What the other members have of an import. While it exists, none of them imports the same ids.
+#[derive(Debug, Default)]
+pub struct Elsewhere {
+    /// The response of each member.
+    pub known: Vec<KnownEvents>,
+    /// The rest of each response, for a history.
+    pub rows: Vec<history::KnownRows>,
+    _claim: ImportClaim,
+}
+
 /// The result of an import.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ImportResult {
@@ -142,10 +153,17 @@ impl Windows<'_> {
         })
     }
 
+    /// Claims the ids of an import. The caller then adds the responses of the other members.
+    #[must_use]
+    pub fn claim_import(self, marks: &[EventMark]) -> Elsewhere {
+        let requests = marks.iter().map(|mark| mark.request).collect();
+        Elsewhere { _claim: self.core.filling.import_claims.add(requests), ..Elsewhere::default() }
+    }
+
     /// Returns which events this node has imported or decided.
     ///
     /// # Errors
-    /// There are too many marks, or an index cannot be read.
+    /// There are too many marks, this node is importing some of them, or an index cannot be read.
     pub async fn known_events(
         self,
         flow: String,
@@ -156,6 +174,13 @@ impl Windows<'_> {
         if !self.handle.serving().flows.contains_key(&flow) {
             return Err(RuntimeError::FlowNotFound(flow.chars().take(80).collect()));
         }
+
+        // The claims come first, because a claim ends only after its records are written.
+        let requests = marks.iter().map(|mark| mark.request).collect();
+        if self.core.filling.import_claims.contains_any(&requests) {
+            return Err(RuntimeError::Overloaded("an import of the same rows"));
+        }
+
         self.handle
             .blocking("import", move |core| {
                 let journal = &core.recording.journal;
@@ -180,7 +205,7 @@ impl Windows<'_> {
     pub async fn import_events(
         self,
         import: EventImport,
-        elsewhere: Vec<KnownEvents>,
+        elsewhere: Elsewhere,
     ) -> Result<ImportResult, RuntimeError> {
         let _admitted = self.handle.admit()?;
         self.check_import(&import)?;
@@ -235,8 +260,10 @@ fn has_event(core: &RuntimeCore, mark: EventMark) -> Result<bool, RuntimeError> 
 fn store(
     core: &RuntimeCore,
     import: EventImport,
-    elsewhere: &[KnownEvents],
+    elsewhere: &Elsewhere,
 ) -> Result<ImportResult, RuntimeError> {
+    let elsewhere = &elsewhere.known;
+
     // A client that repeats a request may overtake its first one.
     let mut turn = core.filling.import_turn.lock();
     let (state, marks) = (core.serving.state(), import.marks());

@@ -1,7 +1,7 @@
 //! Tests of windows and features as columns of sets and exports, and of imported events as rows.
 
 use serde_json::{Value as Json, json};
-use verdict_actors::{EventImport, Handle, HistoryImport, PastEvent, PastRequest};
+use verdict_actors::{Elsewhere, EventImport, Handle, HistoryImport, PastEvent, PastRequest};
 use verdict_config::definition::Outcome;
 use verdict_config::model::{ColumnKind, ModelColumn};
 use verdict_config::{Code, TimestampMs};
@@ -83,7 +83,7 @@ async fn imported_events_are_rows_once_they_are_warm_and_mature() {
     let events = [14, 0, 39, 10, 2, 12].map(event).into();
     let import =
         EventImport { flow: "shop".to_owned(), events, complete_from: None, replace: false };
-    handle.windows().import_events(import, Vec::new()).await.unwrap();
+    handle.windows().import_events(import, Elsewhere::default()).await.unwrap();
 
     let set = build_for(handle, &["payments", "frauds"], json!({})).await;
     assert_eq!((column(&set, 0), labels(&set)), (json!([10, 12, 14]), vec!["bad", "good", "good"]));
@@ -146,7 +146,7 @@ async fn an_imported_history_matures_from_its_own_time_and_changes_no_earlier_se
     };
     let rows = [1, 2, 3, 39].map(row).into();
     let import = HistoryImport { flow: "shop".to_owned(), rows, ..HistoryImport::default() };
-    handle.windows().import_history(import, Vec::new()).await.unwrap();
+    handle.windows().import_history(import, Elsewhere::default()).await.unwrap();
 
     let set = build_for(handle, &["payments"], json!({})).await;
     assert_eq!((column(&set, 0), column(&set, 1)), (json!([1, 3]), json!([0, 2])));

@@ -127,7 +127,8 @@ impl CompiledFlow {
         let open = &record.open;
         let counts = !open.test && self.counted_flows.contains(&open.flow);
         let Some(input) = counts.then(|| record.input().ok()).flatten() else { return Vec::new() };
-        let (flow, outcome) = (&*open.flow, Some(open.counted_outcome()));
+        let flow = &*open.flow;
+        let outcome = Some(open.counted_outcome());
         let decision = CountedDecision { flow, input: &input, as_of: open.as_of, outcome, label };
         self.window_events_of(&decision)
     }

@@ -86,7 +86,8 @@ pub(super) fn note_outcome_columns(
     output: &Output,
 ) -> Result<(), Failure> {
     let values = find_values(table, options.outcome_columns(), output)?;
-    let (file, optional) = (table.name(), ["metric", values]);
+    let file = table.name();
+    let optional = ["metric", values];
     if table.rows() == 0 {
         output.warn(format!("{file} has no outcomes, so no decision is positive."));
     }

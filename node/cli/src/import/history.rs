@@ -1,5 +1,6 @@
 //! The command `verdict import history`: sends past decisions and their outcomes to a node.
 
+mod corrections;
 mod report;
 mod rows;
 mod sender;
@@ -11,10 +12,12 @@ use std::sync::mpsc::sync_channel;
 use clap::Args;
 use verdict_api::HistoryImportRequest;
 use verdict_compiler::{CatalogueObjects, CompileOptions, compile};
+use verdict_config::definition::FlowDefinition;
 use verdict_config::time::DAY_MS;
 use verdict_config::{Faults, ObjectKind, TimestampMs};
-use verdict_history_files::History;
+use verdict_history_files::{History, ProblemKind, guess};
 use verdict_rules::RuleLimits;
+use verdict_tables::TableReader;
 
 use crate::check::FolderModels;
 use crate::client::HttpClient;
@@ -22,6 +25,7 @@ use crate::connect::Target;
 use crate::history::{FolderFlow, HistoryFileArgs, report_evictions, report_problems};
 use crate::output::Output;
 use crate::{CommandResult, EXIT_FAULTS, Failure, objects};
+use corrections::Corrections;
 use rows::Converter;
 use sender::Sender;
 
@@ -33,6 +37,8 @@ interruption, run the command again: it adds only what is missing.
 
 Example: verdict import history --flow payment --data payments.csv --outcomes chargebacks.csv";
 
+/// The outcome that says that a live decision has failed, by the status in a history.
+pub(crate) const FAILURE_OUTCOME: &str = "payment_failed";
 /// A history that ended this many days ago gets a note, because it leaves short windows empty.
 const STALE_DAYS_MIN: i64 = 2;
 
@@ -48,6 +54,9 @@ pub struct ImportHistoryArgs {
     /// State that no decision since this time is missing after the import. It ends windows_partial.
     #[arg(long, value_name = "TIME", value_parser = TimestampMs::parse)]
     pub complete_from: Option<TimestampMs>,
+    /// Also import rows of a time whose records have expired. Use it only for rows that Verdict never had.
+    #[arg(long)]
+    pub include_expired: bool,
     /// The node.
     #[command(flatten)]
     pub target: Target,
@@ -64,10 +73,14 @@ pub fn import(arguments: &ImportHistoryArgs, output: &Output) -> CommandResult {
     let mut client = arguments.target.connect()?;
     let served = read_served_flow(&mut client, &arguments.flow)?;
 
-    let files =
+    let mut files =
         arguments.files.described(arguments.catalogue.as_deref(), &arguments.flow, output)?;
+    let mut table = files.open_table(output)?;
+    guess_status(&mut files, &mut table, served.flow.definition(), output)?;
+
     let keys = served.flow.key_fields();
-    let mut history = files.open(served.flow.definition(), &keys, served.label.as_ref(), output)?;
+    let mut history =
+        files.open_from(table, served.flow.definition(), &keys, served.label.as_ref(), output)?;
     let mut converter = Converter::new(&served, &history, output)?;
 
     let template = HistoryImportRequest {
@@ -75,8 +88,14 @@ pub fn import(arguments: &ImportHistoryArgs, output: &Output) -> CommandResult {
         windows: converter.timeline.window_texts(),
         has_outcomes: history.knowledge().labels,
         remember_event_ids: !history.has_ids(),
+        include_expired: arguments.include_expired,
     };
-    let mut sender = Sender::new(client, &arguments.flow, &files, template);
+    let corrections = if history.knowledge().labels {
+        Corrections::read(&mut client, &arguments.flow, output)
+    } else {
+        Corrections::default()
+    };
+    let mut sender = Sender::new(client, &served, &files, template, corrections);
 
     let sent = send_all(&mut history, &mut converter, &mut sender, output);
     if sent.is_err() {
@@ -102,11 +121,42 @@ pub fn import(arguments: &ImportHistoryArgs, output: &Output) -> CommandResult {
         ));
     }
 
+    // The node may have these decisions, and the report counts those that it lacks.
+    history.problems.0.remove(&ProblemKind::UnknownId);
+
     report_evictions(&converter.timeline, output);
     let status = report_problems(&history.problems, output);
-    let report = sender.finish();
+    let report = sender.finish(output);
     report.print(output);
     Ok(if report.has_errors() { EXIT_FAULTS } else { status })
+}
+
+/// Finds the status of a file without a description, because no later import corrects a row's outcome.
+fn guess_status(
+    files: &mut HistoryFileArgs,
+    table: &mut TableReader,
+    flow: &FlowDefinition,
+    output: &Output,
+) -> Result<(), Failure> {
+    if !files.saved.flow.is_empty() || files.more.outcome.is_some() || table.has_attachment() {
+        return Ok(());
+    }
+
+    table.name_columns(&flow.fields);
+    let guessed = guess::status(table, files.label.as_deref()).map_err(|fault| vec![fault])?;
+    let is_field =
+        |column: &str| flow.fields.keys().any(|name| table.column_of(name) == Some(column));
+    let Some(column) = guessed.outcome.as_ref().filter(|column| !is_field(column)) else {
+        return Ok(());
+    };
+
+    output.note(format!(
+        "The column {column:?} gives the outcomes: {:?}. `unknown` counts as approved.",
+        guessed.outcome_words
+    ));
+    guessed.apply(table).map_err(|fault| vec![fault])?;
+    files.saved.decisions = guessed;
+    Ok(())
 }
 
 /// Compiles the flow that the node serves, so that the windows of the rows are the node's.

@@ -177,7 +177,7 @@ impl Import {
             corrected_lines(reader.restart(), converter.named()).map_err(|it| vec![it])?;
         if !corrected.is_empty() {
             output.warn(format!(
-                "rows that a newer one with their id corrects are left out: {}",
+                "ignored rows, and rows that a newer one with their id corrects are left out: {}",
                 corrected.len()
             ));
         }

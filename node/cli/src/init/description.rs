@@ -15,7 +15,8 @@ const HEAD: &str = "\
 # What `verdict init` has guessed about your files. Correct it, and run `verdict init` with --update.
 # train, backtest, features and the imports read it too. Their options override it.
 ";
-const COMMENTS: [(&str, &str); 16] = [
+const COMMENTS: [(&str, &str); 17] = [
+    ("mode", "that of a flow that init writes again: change it too when you go live"),
     ("decisions", "one row for each past request. Paths begin at this folder"),
     ("outcomes", "what was reported later, such as chargebacks"),
     ("id", "the id of the decision"),
@@ -23,7 +24,7 @@ const COMMENTS: [(&str, &str); 16] = [
     ("line_items", "only the first row of an id counts"),
     ("outcome", "what happened to the request"),
     ("outcome_words", "approve, challenge, review, decline, block or unknown"),
-    ("label_words", "positive, negative or unknown"),
+    ("label_words", "positive, negative or unknown; for outcomes also ignore"),
     ("label_time", "when the label arrived"),
     ("ignore", "these have yes and no, and are no labels"),
     ("unit", "whom a decision is about"),
@@ -73,7 +74,7 @@ fn push_members(text: &mut String, object: &Json, depth: usize) {
     for (key, value) in object.as_object().into_iter().flatten() {
         // Below the second level, keys are the user's words.
         let comment = COMMENTS.iter().find(|(name, _)| name == key && depth < 2);
-        let invites_value = depth == 0 && comment.is_some() && !value.is_object();
+        let invites_value = depth == 0 && key != "mode" && comment.is_some() && !value.is_object();
         if is_empty(value) && !invites_value {
             continue;
         }

@@ -11,6 +11,7 @@ use verdict_history_files::design::{Design, Formula};
 
 use super::reading::Found;
 use super::report::{fields, is_input, is_key, windows_by_key};
+use crate::import::history::FAILURE_OUTCOME;
 use crate::yaml::{inline, scalar};
 
 /// Metrics and values that say that a decision was good.
@@ -151,9 +152,10 @@ fn flow_head(found: &Found) -> Vec<String> {
         columns.iter().filter(|name| !read.contains(&name.as_str())).collect();
     if !columns.is_empty() {
         lines.push(format!(
-"\n# A request may be a row of the file as it is. The flow drops these columns.\nraw_rows: {}",
-inline(&json!({ "ignore": ignored }))
-));
+            "\n# A request may be a row of the file as it is. The flow drops these columns.\n\
+             raw_rows: {}",
+            inline(&json!({ "ignore": ignored }))
+        ));
     }
     lines
 }
@@ -239,6 +241,7 @@ pub(super) fn stops(metrics: &Metrics) -> Json {
         .into_iter()
         .filter(|metric| *metric == STOP_METRICS[0] || metrics.contains_key(*metric))
         .map(stop)
+        .chain([json!({ "outcome": FAILURE_OUTCOME })])
         .collect()
 }
 
@@ -246,9 +249,9 @@ pub(super) fn stops(metrics: &Metrics) -> Json {
 pub(super) fn meanings(metrics: &Metrics) -> Vec<Json> {
     let is_good = |text: &str| GOOD_WORDS.split(' ').any(|word| word.eq_ignore_ascii_case(text));
     let (mut positive, mut negative) = (Vec::new(), Vec::new());
-    for (metric, values) in
-        metrics.iter().filter(|(metric, _)| !STOP_METRICS.contains(&metric.as_str()))
-    {
+    for (metric, values) in metrics.iter().filter(|(metric, _)| {
+        !STOP_METRICS.contains(&metric.as_str()) && *metric != FAILURE_OUTCOME
+    }) {
         let metric = if metric.is_empty() { "chargeback" } else { metric };
         if is_good(metric) {
             negative.push(json!({ "outcome": metric, "means": "negative" }));

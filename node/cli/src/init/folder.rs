@@ -38,9 +38,26 @@ fn read_checksums(dir: &Path) -> BTreeMap<String, String> {
         .unwrap_or_default()
 }
 
+fn is_edited(dir: &Path, path: &str) -> bool {
+    std::fs::read(dir.join(path))
+        .is_ok_and(|bytes| read_checksums(dir).get(path) != Some(&checksum(&bytes)))
+}
+
 pub(super) fn is_description_edited(dir: &Path) -> bool {
-    std::fs::read(dir.join(HISTORY_FILE))
-        .is_ok_and(|bytes| read_checksums(dir).get(HISTORY_FILE) != Some(&checksum(&bytes)))
+    is_edited(dir, HISTORY_FILE)
+}
+
+/// Returns whether the flow that served the folder's model was written again without it.
+#[must_use]
+pub fn has_lost_model(dir: &Path) -> bool {
+    let checksums = read_checksums(dir);
+    let mut flows = checksums.keys().filter(|path| is_flow(path));
+    dir.join("models/risk").is_dir()
+        && flows.any(|path| dir.join(path).is_file() && !is_edited(dir, path))
+}
+
+pub(super) fn is_flow(path: &str) -> bool {
+    path.starts_with("flows/")
 }
 
 /// Refuses a folder with files. The untouched description of a failed run does not count.
@@ -105,6 +122,16 @@ pub(super) fn write(dir: &Path, files: &Files, output: &Output) -> Result<Change
             proposals.display()
         ));
         changes.withheld.append(&mut changes.written);
+    }
+
+    // The label, the queue and the rules repeat the flow's delays and its unit.
+    if changes.withheld.iter().any(|path| is_flow(path)) {
+        let dependents: Vec<String> =
+            changes.written.extract_if(.., |path| path != HISTORY_FILE).collect();
+        if !dependents.is_empty() {
+            output.warn(format!("These files wait for the new flow: {}.", dependents.join(", ")));
+        }
+        changes.withheld.extend(dependents);
     }
 
     checksums.extend(changes.written.iter().map(|path| (path.clone(), checksum(&files[path]))));

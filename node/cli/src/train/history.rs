@@ -396,9 +396,9 @@ impl HistoryReport {
         output.table(&head, vec![counts.map(|count| count.to_string()).into()]);
         if used_young > 0 {
             output.print(format!(
-"{used_young} of the used rows are not mature. Each negative among them was drawn with the \
+                "{used_young} of the used rows are not mature. Each negative among them was drawn with the \
                  share of the labels that have arrived at its age."
-));
+            ));
         }
         if not_sampled > 0 {
             output.print(format!("The sample for --rows-max leaves out {not_sampled} negatives."));

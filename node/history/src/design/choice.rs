@@ -170,8 +170,9 @@ impl Design {
     /// so the earlier half understates them.
     fn is_past_of_unit(&self, at: usize) -> bool {
         self.candidates[at].windows.iter().any(|window| {
-matches!(&self.candidates[*window].formula, Formula::Window(window) if window.key == self.unit.as_slice() && window.value.is_none())
-})
+            let Formula::Window(window) = &self.candidates[*window].formula else { return false };
+            window.key == self.unit.as_slice() && window.value.is_none()
+        })
     }
 
     fn warn_of_strong_inputs(&mut self) {
@@ -182,9 +183,9 @@ matches!(&self.candidates[*window].formula, Formula::Window(window) if window.ke
         let names = dominant.map(|kept| kept.name.as_str()).collect::<Vec<_>>().join(", ");
         if !names.is_empty() {
             self.warnings.push(format!(
-"The model relies on {names}. If such a column is filled in or changed after the decision, \
+                "The model relies on {names}. If such a column is filled in or changed after the decision, \
                  list it under `later` in history.yaml."
-));
+            ));
         }
 
         for candidate in &self.candidates {

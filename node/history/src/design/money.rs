@@ -35,7 +35,10 @@ impl Design {
     }
 
     pub(super) fn check_given_money(&self, description: &Description) -> Result<(), Fault> {
-        let (Some(name), None) = (&description.money, self.money) else { return Ok(()) };
+        let Some(name) = &description.money else { return Ok(()) };
+        if self.money.is_some() {
+            return Ok(());
+        }
 
         let numbers = self.fields.iter().filter(|field| field.field_type.is_number());
         let names: Vec<&str> = numbers.map(|field| field.cells.column.as_str()).collect();

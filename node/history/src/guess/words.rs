@@ -14,6 +14,8 @@ use crate::names::{has_word, is_named};
 const WORDS_MAX: usize = 64;
 const STATUS_NAMES: &str =
     "status outcome result paymentstatus transactionstatus financialstatus acquirerresponse";
+/// These show the status of a payment, whatever its other words are.
+const FAILURE_WORDS: &str = "failed declined refused";
 /// A payment that was refunded or disputed had gone through.
 const OUTCOMES: [(&str, &str); 5] = [
     (
@@ -25,9 +27,9 @@ const OUTCOMES: [(&str, &str); 5] = [
     (
         "decline",
         "decline declined failed failure refused denied rejected error canceled cancelled voided \
-         expired incomplete abgelehnt fehlgeschlagen",
+         expired incomplete notenoughbalance insufficientfunds abgelehnt fehlgeschlagen",
     ),
-    ("block", "block blocked"),
+    ("block", "block blocked blockcard"),
     ("review", "review inreview manualreview held onhold"),
     ("challenge", "challenge challenged"),
 ];
@@ -48,8 +50,14 @@ impl Sample<'_> {
     pub(super) fn find_status(&self, label: Option<&str>) -> Option<String> {
         let is_known =
             |cell: &str| meaning_of(cell, &OUTCOMES) != UNKNOWN || is_named(cell, "pending");
+        let has_failures = |name: &str| {
+            let words: BTreeSet<&str> = self.cells(name).into_iter().collect();
+            words.len() <= WORDS_MAX && words.iter().any(|word| is_named(word, FAILURE_WORDS))
+        };
         let is_status = |name: &&str| {
-            Some(*name) != label && is_named(name, STATUS_NAMES) && self.are_most(name, &is_known)
+            Some(*name) != label
+                && is_named(name, STATUS_NAMES)
+                && (self.are_most(name, &is_known) || has_failures(name))
         };
         self.names().into_iter().find(is_status).map(str::to_owned)
     }

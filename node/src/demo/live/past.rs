@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use verdict_actors::{HistoryImport, PastRequest, RowResult, RuntimeError};
+use verdict_actors::{Elsewhere, HistoryImport, PastRequest, RowResult, RuntimeError};
 use verdict_config::definition::Outcome;
 use verdict_history::{Knowledge, PastDecision, Timeline};
 use verdict_supervision::clock::now;
@@ -44,7 +44,7 @@ pub(super) async fn import(
         let rows = payments.iter().map(|payment| to_row(payment, &mut timeline)).collect();
         let windows = timeline.window_texts();
         let import = HistoryImport { flow: FLOW.to_owned(), rows, windows, ..Default::default() };
-        let results = shop.runtime.windows().import_history(import, Vec::new()).await?;
+        let results = shop.runtime.windows().import_history(import, Elsewhere::default()).await?;
 
         for (payment, result) in payments.into_iter().zip(results) {
             if let RowResult::Imported { id, outcome, .. } = result {

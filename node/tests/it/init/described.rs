@@ -45,7 +45,7 @@ fn the_exports_of_a_provider_need_no_option() {
         writeln!(disputes, "dp_{row},{},{},ch_{row},{reason},false", time(row), time(row + 8))
             .unwrap();
     }
-    fs::write(folder.join("o.csv"), disputes).unwrap();
+    fs::write(folder.join("o.csv"), &disputes).unwrap();
 
     let written = succeed(folder, &format!("init c {HISTORY}"));
     let description = &written["description"];
@@ -64,11 +64,33 @@ fn the_exports_of_a_provider_need_no_option() {
     let path = folder.join("c/history.yaml");
     edit(&path, "  ignore:", "  label: Reason\n  label_words: { duplicate: negative }\n  ignore:");
     assert_eq!(succeed(folder, FEATURES)["positives"], 10);
+
+    let notice = format!("dp_0,{},{},ch_0,notice,false\n", time(0), time(8));
+    fs::write(folder.join("o.csv"), disputes + &notice).unwrap();
+    edit(&path, "{ duplicate", "{ notice: ignore, duplicate");
+    assert_eq!(succeed(folder, FEATURES)["positives"], 10);
+
     edit(&path, "duplicate: negative", "duplicate: fine");
     assert_refused(folder, FEATURES, "write positive, negative");
 
     fs::write(folder.join("o.csv"), "id,time\ndp_1,2026-02-01\n").unwrap();
     assert_refused(folder, &format!("init d {HISTORY}"), "--outcomes-id");
+}
+
+#[test]
+fn a_status_with_failures_is_no_input_although_its_main_word_is_unknown() {
+    let folder = payments("time,amount,Status", |row| {
+        format!(
+            "{},{}.50,{}",
+            time(row),
+            row % 37,
+            if row % 10 == 0 { "Failed" } else { "Betaald" }
+        )
+    });
+
+    let written = succeed(folder.path(), "init c --data p.csv");
+    let words = &written["description"]["decisions"]["outcome_words"];
+    assert_eq!(*words, json!({"Betaald": "unknown", "Failed": "decline"}));
 }
 
 #[test]
@@ -113,6 +135,15 @@ fn an_update_follows_the_description_and_overwrites_no_edit() {
 
     let trained = succeed(folder, &format!("{TRAIN} --out c/models/risk"));
     assert!(!trained["columns"].to_string().contains("size"), "{}", trained["columns"]);
+
+    edit(&description, "mature_after: null", "mature_after: 3d");
+    let updated = succeed(folder, "init c --update");
+    assert_eq!(updated["not_updated"], json!(["flows/payment.yaml", "labels/fraud.yaml"]));
+
+    assert!(!verdict_cli::init::has_lost_model(&folder.join("c")));
+    fs::remove_file(&flow).unwrap();
+    succeed(folder, "init c --update");
+    assert!(verdict_cli::init::has_lost_model(&folder.join("c")));
 
     edit(&description, "size]", "sise]");
     assert_refused(folder, "init c --update", "sise");

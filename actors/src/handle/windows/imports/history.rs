@@ -11,13 +11,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures::future::join_all;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::Outcome;
 use verdict_config::{Faults, TimestampMs};
 use verdict_consensus::FATES_SINCE;
 use verdict_journal::{DecisionId, request_hash};
 
-use super::{ANY_TIME, EVENTS_MAX, EventMark, KnownEvents};
+use super::{ANY_TIME, EVENTS_MAX, Elsewhere, EventMark};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
@@ -58,6 +59,8 @@ pub struct HistoryImport {
     pub has_outcomes: bool,
     /// Whether a later import of events must recognise each `event_id`.
     pub remember_event_ids: bool,
+    /// Whether to import rows of a time whose records have expired.
+    pub include_expired: bool,
 }
 
 /// The result of importing one row.
@@ -76,12 +79,16 @@ pub enum RowResult {
     },
     /// This node has imported or decided it before.
     Repeated,
+    /// A node has decided it and did not decline it, but the row says that it failed.
+    FailedLater,
     /// Another node has it, as a decision or as an event.
     Elsewhere,
     /// This node has it as an imported event that cannot be replaced.
     KeptEvent,
     /// Its unit was erased after its time.
     Erased,
+    /// The records of its time have expired, so the cluster may have counted or erased it before.
+    Expired,
     /// It is not valid.
     Rejected(Faults),
 }
@@ -115,6 +122,22 @@ impl HistoryImport {
         let hashes = keys.flat_map(|key| [key.request, key.event.unwrap_or(key.request)]);
         hashes.map(|request| EventMark { request, at_ms: ANY_TIME }).collect()
     }
+
+    /// Returns the hashes of the requests whose rows were declined or blocked.
+    #[must_use]
+    pub fn failed_requests(&self) -> Vec<u128> {
+        let failed = self.rows.iter().filter(|row| row.outcome >= Some(Outcome::Decline));
+        failed.map(|row| request_hash(&self.flow, &row.request_id)).collect()
+    }
+}
+
+/// What one node has of the rows of a history, beside its [`super::KnownEvents`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct KnownRows {
+    /// The time before which its retention has dropped records of the flow.
+    expired_before_ms: Option<i64>,
+    /// The hashes of the requests that it has decided live, and has not declined.
+    passed: Vec<u128>,
 }
 
 /// What the rows of one request share.
@@ -123,7 +146,11 @@ struct Batch {
     import: HistoryImport,
     state: Arc<ServingState>,
     served: Arc<ServedFlow>,
-    elsewhere: Vec<KnownEvents>,
+    elsewhere: Elsewhere,
+    /// The time before which a row that no journal has may still count in windows.
+    expired_before: Option<TimestampMs>,
+    /// The requests of failed rows that any node has let through.
+    passed: Vec<u128>,
     received: Instant,
 }
 
@@ -165,6 +192,24 @@ impl Windows<'_> {
         Ok(Arc::clone(served))
     }
 
+    /// Returns what this node has of a flow, and of the rows with [`HistoryImport::failed_requests`].
+    ///
+    /// # Errors
+    /// There are too many requests, or a record cannot be read.
+    pub async fn known_rows(
+        self,
+        flow: String,
+        failed: Vec<u128>,
+    ) -> Result<KnownRows, RuntimeError> {
+        super::check_size(failed.len())?;
+
+        let find = move |core: &RuntimeCore| {
+            let expired_before_ms = core.filling.expired_before(&flow).map(|time| time.0);
+            Ok(KnownRows { expired_before_ms, passed: earlier::find_passed(core, &failed)? })
+        };
+        self.handle.blocking("import", find).await
+    }
+
     /// Stores the valid rows that neither this node nor one of `elsewhere` has. Returns the result of
     /// each row when they are durable.
     ///
@@ -173,14 +218,28 @@ impl Windows<'_> {
     pub async fn import_history(
         self,
         mut import: HistoryImport,
-        elsewhere: Vec<KnownEvents>,
+        elsewhere: Elsewhere,
     ) -> Result<Vec<RowResult>, RuntimeError> {
         let _admitted = self.handle.admit()?;
         let state = self.handle.serving();
         let served = self.flow_of_history(&state, &import)?;
 
+        let here = self.known_rows(import.flow.clone(), import.failed_requests()).await?;
+        let nodes = elsewhere.rows.iter().chain([&here]);
+        let passed = nodes.clone().flat_map(|node| &node.passed).copied().collect();
+        let expired_before_ms = nodes.filter_map(|node| node.expired_before_ms).max();
+        let expired_before = expired_before_ms.filter(|_| !import.include_expired).map(TimestampMs);
+
         let mut rows = std::mem::take(&mut import.rows).into_iter();
-        let batch = Arc::new(Batch { import, state, served, elsewhere, received: Instant::now() });
+        let batch = Arc::new(Batch {
+            import,
+            state,
+            served,
+            elsewhere,
+            expired_before,
+            passed,
+            received: Instant::now(),
+        });
 
         let mut results = Vec::with_capacity(rows.len());
         while !rows.as_slice().is_empty() {

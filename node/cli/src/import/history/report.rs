@@ -20,6 +20,7 @@ pub struct Report {
     pub elsewhere: u64,
     pub kept_events: u64,
     pub erased: u64,
+    pub expired: u64,
     pub rejected: u64,
     pub complete_from: Option<TimestampMs>,
     #[serde(serialize_with = "serialize_faults")]
@@ -27,6 +28,10 @@ pub struct Report {
     pub outcomes: outcomes::Report,
     /// Resolutions and notes of an export, which no client may report.
     pub case_outcomes: u64,
+    /// Live decisions that have failed by the file, and whose label reads no such outcome.
+    pub unreported_failures: u64,
+    /// The ids that the files call good, and that the node labels as fraud.
+    pub still_frauds: Vec<String>,
 }
 
 impl Report {
@@ -38,6 +43,7 @@ impl Report {
         self.elsewhere += response.elsewhere;
         self.kept_events += response.kept_events;
         self.erased += response.erased.len() as u64;
+        self.expired += response.expired.len() as u64;
         self.rejected += response.rejected.len() as u64;
     }
 
@@ -89,6 +95,16 @@ impl Report {
 
         let warnings = [
             (self.erased, "rows are left out, because their unit was erased"),
+            (
+                self.expired,
+                "rows are left out, because the flow's records of their time have expired. They could \
+                 count twice, or bring back an erased unit. If Verdict never had them, add --include-expired",
+            ),
+            (
+                self.unreported_failures,
+                "rows have failed after Verdict let them through. For reports to count them as \
+                 stopped, add `{ outcome: payment_failed }` to the label's `stops`, and import again",
+            ),
             (self.outcomes.unknown, "outcomes are left out, because no decision has their id"),
             (
                 self.case_outcomes,
@@ -107,6 +123,16 @@ impl Report {
         ];
         for (count, text) in warnings.into_iter().filter(|(count, _)| *count > 0) {
             output.warn(format!("{count} {text}."));
+        }
+
+        if let Some(id) = self.still_frauds.first() {
+            output.warn(format!(
+                "{} payments, such as {id:?}, are good in the files and stay frauds at the node, which \
+                 has an earlier outcome of a higher rank. To take a chargeback back, begin the label's \
+                 outcomes with `{{ outcome: chargeback, values: [false], means: negative }}`, and \
+                 report it as false.",
+                self.still_frauds.len()
+            ));
         }
 
         for name in &self.outcomes.unread {

@@ -31,6 +31,8 @@ pub struct Batch {
     pub lines: Vec<u32>,
     /// The outcomes that stand for their cells in a column of labels.
     pub labels: outcomes::Batch,
+    /// The ids that have a 0 in that column.
+    pub good_ids: Vec<String>,
     bytes: usize,
 }
 
@@ -132,6 +134,9 @@ impl Converter {
         }
 
         for (value, arrival) in labels {
+            if value == LabelValue::Negative && self.label.is_some() {
+                batch.good_ids.push(decision.request_id.clone());
+            }
             let outcome = self.outcome_of_label(&decision.request_id, value, arrival);
             batch.labels.extend(outcome.map(|outcome| (line, outcome)));
         }

@@ -6,13 +6,16 @@ use verdict_api::{
     HistoryImportRequest, IMPORT_EVENTS, IMPORT_HISTORY, ImportParameters, ImportRequest,
     ReportedOutcome,
 };
+use verdict_config::definition::LabelDefinition;
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_history_files::FileOutcome;
 
+use super::FAILURE_OUTCOME;
+use super::corrections::Corrections;
 use super::report::Report;
 use super::rows::Batch;
 use crate::client::{HttpClient, call_with_retries};
-use crate::history::HistoryFileArgs;
+use crate::history::{FolderFlow, HistoryFileArgs};
 use crate::import::events::FAULTS_LISTED_MAX;
 use crate::import::events::rows::read_id;
 use crate::import::outcomes::rows::content_id;
@@ -36,15 +39,19 @@ pub struct Sender {
     outcomes: outcomes::Import,
     /// The ids of the rows that the node has left out. Their outcomes must label no other row.
     left_out: HashSet<String>,
+    label: Option<LabelDefinition>,
+    corrections: Corrections,
 }
 
 impl Sender {
     pub fn new(
         client: HttpClient,
-        flow: &str,
+        served: &FolderFlow,
         files: &HistoryFileArgs,
         request: HistoryImportRequest,
+        corrections: Corrections,
     ) -> Self {
+        let flow: &str = served.flow.name();
         let file = files.data.as_deref().map(tables::name_of).unwrap_or_default();
         let of_outcomes = files.more.outcomes.as_deref().map_or(file.clone(), tables::name_of);
 
@@ -56,12 +63,15 @@ impl Sender {
             file,
             outcomes: outcomes::Import { client, file: of_outcomes, report: Default::default() },
             left_out: HashSet::new(),
+            label: served.label.clone(),
+            corrections,
         }
     }
 
     /// Sends decisions, and then their labels.
     pub fn send(&mut self, batch: Batch) -> Result<(), Failure> {
-        let Batch { mut decisions, mut lines, labels, .. } = batch;
+        let Batch { mut decisions, mut lines, labels, good_ids, .. } = batch;
+        good_ids.iter().for_each(|id| self.corrections.add_good(id));
 
         while !decisions.is_empty() {
             let count = decisions.len().min(self.rows_max);
@@ -88,7 +98,7 @@ impl Sender {
         self.report.add(&response);
 
         let rejected = response.rejected.iter().map(|rejected| rejected.position);
-        let positions = rejected.chain(response.erased);
+        let positions = rejected.chain(response.erased).chain(response.expired);
         let decisions = positions.filter_map(|position| self.request.decisions.get(position));
         self.left_out.extend(decisions.map(|decision| decision.request_id.clone()));
 
@@ -101,7 +111,46 @@ impl Sender {
             }
         }
         self.report.faults.truncate(FAULTS_LISTED_MAX);
-        Ok(())
+
+        self.send_failures(&response.failed_later, lines)
+    }
+
+    /// Reports that live decisions have failed, by their positions in the last request.
+    fn send_failures(&mut self, positions: &[usize], lines: &[u32]) -> Result<(), Failure> {
+        let mut stops = self.label.iter().flat_map(|label| &label.stops);
+        if !stops.any(|stop| stop.outcome == FAILURE_OUTCOME) {
+            self.report.unreported_failures += positions.len() as u64;
+            return Ok(());
+        }
+
+        let failure = |position: &usize| {
+            let decision = self.request.decisions.get(*position)?;
+            Some(self.to_reported(FileOutcome {
+                line: *lines.get(*position)?,
+                id: decision.request_id.clone(),
+                metric: FAILURE_OUTCOME.to_owned(),
+                value: true.into(),
+                at: None,
+            }))
+        };
+        let batch = positions.iter().filter_map(failure).collect();
+        self.send_outcomes(batch)
+    }
+
+    fn to_reported(&self, outcome: FileOutcome) -> (u32, ReportedOutcome) {
+        let FileOutcome { line, id, metric, value, at } = outcome;
+        let outcome = ReportedOutcome {
+            id: String::new(),
+            decision_id: None,
+            request_id: Some(read_id(&id.into())),
+            flow: Some(self.report.flow.clone()),
+            unit: None,
+            metric,
+            value,
+            at,
+            source: None,
+        };
+        (line, ReportedOutcome { id: content_id(&outcome, None), ..outcome })
     }
 
     /// Sends outcomes under the ids that `import outcomes` gives them, so that each counts once.
@@ -110,29 +159,21 @@ impl Sender {
         all: Vec<FileOutcome>,
         output: &Output,
     ) -> Result<(), Failure> {
+        if let Some(label) = &self.label {
+            self.corrections.add_outcomes(&all, label);
+        }
+
         let mut meter = Meter::new(output, "importing outcomes");
         let count = all.len() as u64;
         let mut batch = outcomes::Batch::new();
 
-        for (done, FileOutcome { line, id, metric, value, at }) in (1..).zip(all) {
-            if metric.starts_with(OWN_OUTCOME_PREFIX) {
+        for (done, outcome) in (1..).zip(all) {
+            if outcome.metric.starts_with(OWN_OUTCOME_PREFIX) {
                 self.report.case_outcomes += 1;
                 continue;
             }
 
-            let outcome = ReportedOutcome {
-                id: String::new(),
-                decision_id: None,
-                request_id: Some(read_id(&id.into())),
-                flow: Some(self.report.flow.clone()),
-                unit: None,
-                metric,
-                value,
-                at,
-                source: None,
-            };
-            batch.push((line, ReportedOutcome { id: content_id(&outcome, None), ..outcome }));
-
+            batch.push(self.to_reported(outcome));
             if batch.len() == BATCH_OUTCOMES_MAX {
                 self.send_outcomes(std::mem::take(&mut batch))?;
                 meter.update(done, count, "");
@@ -159,6 +200,12 @@ impl Sender {
             );
             return Ok(());
         }
+        if self.report.expired > 0 {
+            output.warn(
+                "--complete-from had no effect, because rows of an expired time are left out",
+            );
+            return Ok(());
+        }
 
         let request = ImportRequest { complete_from: Some(from), ..ImportRequest::default() };
         let call = IMPORT_EVENTS.call(&self.parameters).body(&request);
@@ -168,7 +215,9 @@ impl Sender {
         Ok(())
     }
 
-    pub fn finish(self) -> Report {
-        Report { outcomes: self.outcomes.report, ..self.report }
+    pub fn finish(mut self, output: &Output) -> Report {
+        let still_frauds =
+            self.corrections.without_effect(&mut self.outcomes.client, &self.report.flow, output);
+        Report { outcomes: self.outcomes.report, still_frauds, ..self.report }
     }
 }

@@ -1,7 +1,7 @@
 //! The route `/v1/past-decisions/{key}`.
 
 use axum::extract::State;
-use verdict_actors::{HistoryImport, PastRequest, RowResult};
+use verdict_actors::{Elsewhere, HistoryImport, PastRequest, RowResult};
 use verdict_api::{
     self as api, HistoryImportRequest, HistoryImportResponse, ImportedDecision, RejectedEvent,
 };
@@ -20,17 +20,28 @@ pub(in crate::http) async fn post(
     caller.require_flow(&flow)?;
     faults.finish()?;
 
-    let HistoryImportRequest { decisions, windows, has_outcomes, remember_event_ids } =
-        body::json(request, services.http.body_bytes_max, &services.http).await?;
+    let HistoryImportRequest {
+        decisions,
+        windows,
+        has_outcomes,
+        remember_event_ids,
+        include_expired,
+    } = body::json(request, services.http.body_bytes_max, &services.http).await?;
     let rows = decisions.into_iter().map(to_row).collect();
-    let import =
-        HistoryImport { flow: flow.clone(), rows, windows, has_outcomes, remember_event_ids };
+    let import = HistoryImport {
+        flow: flow.clone(),
+        rows,
+        windows,
+        has_outcomes,
+        remember_event_ids,
+        include_expired,
+    };
 
     let runtime = &services.runtime;
     runtime.windows().check_history(&import).map_err(|error| problem_of(&error))?;
     let elsewhere = match &services.cluster {
-        Some(cluster) => cluster.known_elsewhere(runtime, &flow, import.marks()).await?,
-        None => Vec::new(),
+        Some(cluster) => cluster.history_elsewhere(runtime, &import).await?,
+        None => Elsewhere::default(),
     };
     let results = runtime.windows().import_history(import, elsewhere).await;
 
@@ -56,9 +67,11 @@ fn summarise(results: Vec<RowResult>) -> HistoryImportResponse {
                 response.overlapping += u64::from(is_overlapping);
             }
             RowResult::Repeated => response.repeated += 1,
+            RowResult::FailedLater => response.failed_later.push(position),
             RowResult::Elsewhere => response.elsewhere += 1,
             RowResult::KeptEvent => response.kept_events += 1,
             RowResult::Erased => response.erased.push(position),
+            RowResult::Expired => response.expired.push(position),
             RowResult::Rejected(faults) => {
                 let faults = faults.iter().map(Into::into).collect();
                 response.rejected.push(RejectedEvent { position, faults });
@@ -66,6 +79,7 @@ fn summarise(results: Vec<RowResult>) -> HistoryImportResponse {
         }
     }
 
-    response.repeated += response.elsewhere + response.kept_events;
+    response.repeated +=
+        response.elsewhere + response.kept_events + response.failed_later.len() as u64;
     response
 }

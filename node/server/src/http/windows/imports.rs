@@ -1,7 +1,7 @@
 //! The route `/v1/events/{key}`.
 
 use axum::extract::State;
-use verdict_actors::{EventImport, PastEvent};
+use verdict_actors::{Elsewhere, EventImport, PastEvent};
 use verdict_api::{self as api, ImportRequest, ImportResponse, ImportedEvent, RejectedEvent};
 
 use crate::http::runtime_errors::problem_of;
@@ -30,7 +30,7 @@ pub(in crate::http) async fn post(
         Some(cluster) => cluster.import_events(runtime, import).await?,
         None => runtime
             .windows()
-            .import_events(import, Vec::new())
+            .import_events(import, Elsewhere::default())
             .await
             .map_err(|it| problem_of(&it))?,
     };

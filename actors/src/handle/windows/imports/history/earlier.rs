@@ -1,5 +1,6 @@
 //! The search for what the cluster already has of a history's row.
 
+use verdict_config::definition::Outcome;
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_journal::{DecisionId, JournalRole, StoredRecord};
 
@@ -7,6 +8,28 @@ use super::{Batch, RowKey, RowResult};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::windows::filling::imported::ImportedRow;
+
+/// A spreadsheet may save times without their seconds.
+const TIME_TOLERANCE_MS: u64 = 60_000;
+
+/// Returns the requests that this node has decided live, and has not declined. Blocking.
+pub(super) fn find_passed(
+    core: &RuntimeCore,
+    requests: &[u128],
+) -> Result<Vec<u128>, RuntimeError> {
+    let has_passed = |stored: StoredRecord| stored.is_live() && stored.outcome < Outcome::Decline;
+    let mut passed = Vec::new();
+
+    for journal in core.journals.owned() {
+        for &request in requests {
+            for id in journal.records_of_request(request)? {
+                passed.extend(journal.get(id)?.is_some_and(has_passed).then_some(request));
+            }
+        }
+    }
+
+    Ok(passed)
+}
 
 /// What the cluster has of a row.
 #[derive(Default)]
@@ -40,8 +63,12 @@ impl Earlier {
         position: usize,
         key: RowKey,
     ) -> Result<Self, RuntimeError> {
-        let mut marks =
-            batch.elsewhere.iter().flat_map(|known| known.has.iter().skip(2 * position).take(2));
+        if batch.passed.contains(&key.request) {
+            return Ok(Self::ending_with(RowResult::FailedLater));
+        }
+
+        let members = batch.elsewhere.known.iter();
+        let mut marks = members.flat_map(|known| known.has.iter().skip(2 * position).take(2));
         if marks.any(|is_known| *is_known) {
             return Ok(Self::ending_with(RowResult::Elsewhere));
         }
@@ -59,7 +86,7 @@ impl Earlier {
                 let Some(stored) = journal.get(id)?.filter(|stored| !stored.test) else { continue };
 
                 if stored.imported_at.is_some() {
-                    if stored.at != key.at {
+                    if stored.at.0.abs_diff(key.at.0) >= TIME_TOLERANCE_MS {
                         return Ok(Self::at_other_time(stored.at));
                     }
                     earlier.record = Some(id);
@@ -86,6 +113,10 @@ impl Earlier {
                 }
                 earlier.events.push((stored, event));
             }
+        }
+
+        if earlier.events.is_empty() && Some(key.at) < batch.expired_before {
+            earlier.result.get_or_insert(RowResult::Expired);
         }
 
         Ok(earlier)

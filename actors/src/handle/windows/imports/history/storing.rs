@@ -22,7 +22,7 @@ pub(super) fn store_all(
     // A client that repeats a request may overtake its first one.
     let mut turn = core.filling.import_turn.lock();
     let own_first_ms = turn.find(&core.recording.journal, flow)?;
-    let others_first_ms = batch.elsewhere.iter().filter_map(|known| known.first_decision_ms);
+    let others_first_ms = batch.elsewhere.known.iter().filter_map(|known| known.first_decision_ms);
     let live_since_ms = others_first_ms.chain(own_first_ms).min();
 
     for row in rows.iter().filter(|row| row.stage.is_ok() && row.earlier.events.is_empty()) {
