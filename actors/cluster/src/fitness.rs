@@ -19,7 +19,7 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use verdict_actors::{Cause, Handle, Unfit};
-use verdict_config::TimestampMs;
+use verdict_config::{Code, TimestampMs};
 use verdict_consensus::{Log, MemberCommand, NAMED_LOSSES_SINCE, PeerChannel};
 use verdict_supervision::clock::{self, CheckedTime};
 use verdict_time::CalendarInstant;
@@ -133,7 +133,8 @@ impl Cluster {
     /// completes its copy, because no member takes its records afterwards.
     ///
     /// # Errors
-    /// Those of the removal. The member then returns to the service.
+    /// Those of the removal. The member returns to the service at once if the removal has certainly
+    /// failed, and else after a timeout.
     pub async fn retire(
         &self,
         runtime: &Handle,
@@ -152,9 +153,47 @@ impl Cluster {
             tokio::time::sleep(runtime.windows().window_peers().last_counts_wait()).await;
         }
         let removed = removal.await;
-        if is_asked && removed.is_err() {
+        if is_asked
+            && let Err(error) = &removed
+            && self.is_staying(node_id, error).await
+        {
             self.request_fitness(runtime, node_id, FitnessRequest::Stay).await;
         }
         removed
+    }
+
+    /// A removal with an error may still take effect, and so may an earlier attempt of its client.
+    async fn is_staying(&self, node_id: u64, error: &ClusterError) -> bool {
+        if matches!(error.code, Code::OutcomeUnknown | Code::ChangeConflict) {
+            return false;
+        }
+
+        match self.log().plan_members(MemberCommand::Remove { node_id }).await {
+            Ok(plan) => plan.is_none_or(|plan| !plan.is_done()),
+            Err(refusal) => !refusal.is_retryable() && self.member(node_id).is_ok(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use verdict_consensus::MembershipError;
+
+    use super::*;
+    use crate::test_node::start_node;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_member_returns_to_the_service_only_if_its_removal_has_certainly_failed() {
+        let folder = tempfile::tempdir().unwrap();
+        let (cluster, _runtime) = start_node(folder.path()).await.unwrap();
+        let member = cluster.node_id();
+
+        let refused = ClusterError::refused("its copy is not whole");
+        assert!(cluster.is_staying(member, &refused).await);
+        assert!(!cluster.is_staying(member + 1, &refused).await, "it is no member");
+
+        for error in [MembershipError::OutcomeUnknown, MembershipError::InProgress] {
+            assert!(!cluster.is_staying(member, &error.into()).await);
+        }
     }
 }
