@@ -1,5 +1,6 @@
 """The figures of the console's overview and week, compared with what the firm's own books say."""
 
+import re
 from collections import defaultdict
 from decimal import Decimal
 from functools import partial
@@ -42,7 +43,15 @@ def check_period(node: Node, ledger: Ledger, since: int, until: int) -> None:
         expect(f"the stopped fraud of {interval['at']}", interval.get("fraud_stopped", total([])), total(rejected))
 
     lacks_rate = any(payment.input["currency"] not in EURO_RATES for payment in payments)
-    expect(f"{what}, notes", ["no rate for SEK" in note for note in counts["notes"]], [True] * lacks_rate)
+    labels_until = counts["estimate"]["labels_until"]
+    notes = ["There is no rate for SEK"] * lacks_rate + ["No chargeback has arrived"] * bool(labels_until)
+    expect(f"{what}, notes", [re.split(", | since", note)[0] for note in counts["notes"]], notes)
+
+    if labels_until:
+        retained = ledger.payments_since(now - RETENTION + DAY)
+        arrivals = [payment.chargeback_at or 0 for payment in retained if payment.has_chargeback]
+        later = [at for at in arrivals if at > from_text(labels_until) + DAY]
+        expect(f"{what}, the chargebacks after the end of the labels", later, [])
 
     estimate = counts["estimate"]["count"]
     if estimate:

@@ -148,8 +148,7 @@ fn extrapolate(
     };
 
     let Some(count) = pending(None) else {
-        let why = "Too few earlier chargebacks with a time show how many are still to come.";
-        return LossEstimate { labels_until, ..unknown(why) };
+        return unknown("Too few earlier chargebacks with a time show how many are still to come.");
     };
 
     let mut money = BTreeMap::new();
@@ -164,7 +163,8 @@ fn extrapolate(
         count: Some(count.plus(known.lost.count as f64, 1.0)),
         money,
         median_delay_ms: delays.quantile_ms(0.5),
-        labels_until,
+        // Chargebacks also end when their payments have all had theirs.
+        labels_until: labels_until.filter(|_| count.expected >= 1.0),
         why_unknown: None,
     }
 }
