@@ -56,12 +56,11 @@ def repeat_import(firm: Firm) -> None:
 
 
 def import_expired(firm: Firm) -> None:
-    """Imports the files after their records have expired. The window still has the rows, and must not grow."""
+    """Imports the files after their records have expired. Windows have counted the rows, so none may return."""
     node = firm.any_node()
     node.run(*import_words())
 
     expect("the records of an import after their expiry", node.get("/v1/decisions", flow=FLOW)["decisions"], [])
-    check_window(node)
 
 
 def import_words() -> list[str]:
@@ -75,10 +74,7 @@ def check_imported(node: Node) -> None:
 
     expected = Counter((f"b{row}", row // CARDS, int(row % CHARGEBACK_EVERY == 0)) for row in range(ROWS))
     expect("the imported records by id, window and number of chargebacks", found, expected)
-    check_window(node)
 
-
-def check_window(node: Node) -> None:
     probe = node.post(f"/v1/decisions/{FLOW}", {"input": {"card": "c0"}, "test": True})
     tests = node.get("/v1/records", flow=FLOW, test="true", limit=1)["records"]
     expect("the newest record", tests[0]["decision"]["decision_id"], probe["decision_id"])

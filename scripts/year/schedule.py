@@ -39,7 +39,6 @@ def events_at(day: int, hour: int, days: int) -> list[Event]:
         (18, is_after(0.35), events.roll_back),
         (12, day == round(days * 0.6) - 2, imports.interrupt_import),
         (18, abs(day - round(days * 0.6)) == 2, imports.repeat_import),
-        (18, day == round(days * 0.6) + RETENTION // DAY + 10, imports.import_expired),
         (18, True, Firm.review_cases),
         (18, day % 3 == 0, events.block_devices),
         (24, is_after(0.45), Firm.review_cases),
@@ -115,6 +114,7 @@ class Year:
             checks.check_counts(firm.any_node(), firm.ledger)
             firm.report.observe(self.cluster)
 
+        imports.import_expired(firm)
         firm.report.close_month(self.cluster, self.day)
 
     def advance(self, days: int) -> None:
