@@ -343,7 +343,15 @@ impl Filling {
     }
 
     /// Returns the time before which retention has dropped records of a flow, if it has. Blocking.
-    pub(crate) fn expired_before(&self, flow: &str) -> Option<TimestampMs> {
+    pub(crate) fn expired_before(&self, flow: &str, inherited: &[Journal]) -> Option<TimestampMs> {
+        // An inherited journal does not say when a flow began, so it counts if it has the flow at all.
+        let with_flow = inherited.iter().filter(|old| book::last_record_ms(old, flow).is_some());
+        let dropped = with_flow.filter_map(|old| old.dropped_after(flow, Place::default()));
+
+        dropped.chain(self.own_expired_before(flow)).max()
+    }
+
+    fn own_expired_before(&self, flow: &str) -> Option<TimestampMs> {
         let known = self.known.lock();
         let start = known.book.as_ref()?.ledger.flows.get(flow).copied().unwrap_or_default();
         self.journal.dropped_after(flow, start.place)

@@ -499,6 +499,24 @@ async fn a_history_is_not_counted_again_after_its_records_have_expired() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_history_stays_expired_in_an_inherited_journal() {
+    let node = Node::start(short_journal, &[COUNT]).await;
+    let history = history(TimestampMs(now().0 - 60_000));
+    node.handle.windows().import_history(history.clone(), Elsewhere::default()).await.unwrap();
+    node.outlast_journal().await;
+
+    let journal = node.handle.windows().window_journal();
+    let folder = tempfile::tempdir().unwrap();
+    let inherited = folder.path().join(verdict_actors::journals::INHERITED_FOLDER);
+    copy_folder(journal.folder(), &inherited.join(journal.id().to_string()));
+    let heir = Node::open(folder, node.handle.log().catalogue(), defaults).await;
+    heir.install(KEY).await;
+
+    let results = heir.handle.windows().import_history(history, Elsewhere::default()).await;
+    assert_eq!(results.unwrap(), [RowResult::Expired]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_must_wait_for_rows_that_this_node_is_importing() {
     let node = Node::start(defaults, &[COUNT]).await;
     let windows = node.handle.windows();

@@ -18,6 +18,17 @@ const PAUSE_GAPS_MIN: f64 = 5.0;
 /// Providers send no chargebacks over a long weekend.
 const PAUSE_MS_MIN: i64 = 4 * DAY_MS;
 
+/// An import dates a label without a time this long before its maturity. Stored outcomes have no room
+/// for a mark, and the label's `mature_after` may change later.
+pub const UNDATED_LEAD_MS: i64 = 1;
+
+/// Returns whether the delay of an imported label has the mark of [`UNDATED_LEAD_MS`]. Of true delays in
+/// milliseconds, one in 1,000 has it too. Leaving those out does not shift the distribution.
+#[must_use]
+pub const fn is_undated(delay_ms: i64) -> bool {
+    delay_ms.saturating_add(UNDATED_LEAD_MS) % 1000 == 0
+}
+
 /// A positive label that has arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Arrival {

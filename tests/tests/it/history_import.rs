@@ -188,6 +188,13 @@ fn an_estimate_needs_labels_with_times_and_adds_what_an_old_export_lacks() {
     shop.import(&payments, "--label fraud");
     assert!(shop.counts()["estimate"]["why_unknown"].is_string(), "{}", shop.counts());
 
+    let outcomes = json!([{ "outcome": "chargeback", "means": "positive" }]);
+    let longer = json!({ "label": "fraud", "mature_after": "31d", "outcomes": outcomes });
+    let changes = json!([{ "kind": "label", "name": "fraud", "op": "put", "body": longer }]);
+    let edit = json!({ "request_id": "longer", "why": "late chargebacks", "changes": changes });
+    assert_eq!(shop.node.post("/v1/changes", &edit).status, 200);
+    assert!(shop.counts()["estimate"]["why_unknown"].is_string(), "{}", shop.counts());
+
     write_files(shop.folder.path(), &[("chargebacks.csv", &chargebacks)]);
     shop.import(&payments, "--outcomes chargebacks.csv");
 

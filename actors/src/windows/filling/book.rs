@@ -273,7 +273,7 @@ impl Book {
 }
 
 /// Returns the time of a flow's newest decision or import; the present if the journal is unreadable.
-fn last_record_ms(journal: &Journal, flow: &str) -> Option<i64> {
+pub(super) fn last_record_ms(journal: &Journal, flow: &str) -> Option<i64> {
     let last_ms = |name: &str| {
         let mut before = Place(u64::MAX);
         loop {

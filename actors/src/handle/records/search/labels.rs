@@ -9,6 +9,7 @@ use verdict_config::{Code, TimestampMs};
 use verdict_experiments::event::{OutcomeEvent, UnitId};
 use verdict_experiments::label::Label;
 use verdict_journal::{LabelTarget, Match, SearchQuery, TimedOutcome, Traits};
+use verdict_labels::delays::is_undated;
 use verdict_labels::fate::{Facts, Fate, Reports, SilenceMeans, Waiver};
 
 use super::fates::FateClass;
@@ -221,10 +222,11 @@ impl Labels {
 
         let positives = outcomes.filter(|(_, event)| label.is_positive(event.name, event.value));
 
-        // An import dates a label without a time at its maturity, or else at its receipt.
-        let mature_ms = found.at_ms.saturating_add(label.mature_after_ms());
+        // An import dates a young label without a time at its receipt.
         let dated = positives.filter(|(at_ms, event)| {
-            !is_imported || ![mature_ms, event.received_ms].contains(at_ms)
+            let has_time =
+                *at_ms != event.received_ms && !is_undated(at_ms.saturating_sub(found.at_ms));
+            has_time || !is_imported
         });
 
         let first_ms = dated.map(|(at_ms, event)| event.received_ms.min(*at_ms)).min()?;

@@ -204,7 +204,10 @@ impl Windows<'_> {
         super::check_size(failed.len())?;
 
         let find = move |core: &RuntimeCore| {
-            let expired_before_ms = core.filling.expired_before(&flow).map(|time| time.0);
+            let inherited = core.journals.owned().split_off(1);
+            let expired_before = core.filling.expired_before(&flow, &inherited);
+            let expired_before_ms = expired_before.map(|time| time.0);
+
             Ok(KnownRows { expired_before_ms, passed: earlier::find_passed(core, &failed)? })
         };
         self.handle.blocking("import", find).await

@@ -10,6 +10,7 @@ use verdict_config::definition::{LabelDefinition, LabelValue, Silence};
 use verdict_config::{Code, Fault};
 use verdict_history::{PastDecision, Timeline};
 use verdict_history_files::{History, ProblemKind};
+use verdict_labels::delays::UNDATED_LEAD_MS;
 
 use crate::Failure;
 use crate::history::FolderFlow;
@@ -188,6 +189,8 @@ impl Converter {
         };
 
         // A label without a time arrives at maturity, but the file proves that it is known by now.
+        let is_undated = arrival.0.saturating_sub(self.at.0) == label.mature_after.0;
+        let arrival = if is_undated { TimestampMs(arrival.0 - UNDATED_LEAD_MS) } else { arrival };
         let at = Some(arrival).filter(|at| *at <= verdict_supervision::clock::now());
         let id = format!("{LABEL_ID_PREFIX}{}", id_with_flow(&timeless));
         Some(ReportedOutcome { id, at, ..timeless })
