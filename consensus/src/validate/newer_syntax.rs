@@ -2,13 +2,14 @@
 
 use serde_json::Value as Json;
 use verdict_config::kinds::ExpressionNames;
+use verdict_config::name::is_plain_name;
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 
 use crate::catalogue::Catalogue;
 use crate::command::FATES_SINCE;
 
 /// The new YAML fields of each kind. A `*` stands for any name or position.
-const NEW_FIELDS: [(ObjectKind, &str); 11] = [
+const NEW_FIELDS: [(ObjectKind, &str); 15] = [
     (ObjectKind::Flow, "mode"),
     (ObjectKind::Flow, "raw_rows"),
     (ObjectKind::Flow, "fields.*.empty"),
@@ -20,6 +21,10 @@ const NEW_FIELDS: [(ObjectKind, &str); 11] = [
     (ObjectKind::Flow, "record.rates"),
     (ObjectKind::Label, "stops"),
     (ObjectKind::Label, "outcomes.*.went_through"),
+    (ObjectKind::Learning, "thresholds"),
+    (ObjectKind::Learning, "paused"),
+    (ObjectKind::Learning, "schedule"),
+    (ObjectKind::Learning, "gates.declines_let_in_max"),
 ];
 
 /// Rejects the new syntax, also in the challenger of a rollout, until the cluster has the version.
@@ -51,14 +56,52 @@ fn has_new_syntax(kind: ObjectKind) -> bool {
 }
 
 fn find_new_syntax(kind: ObjectKind, value: &Json) -> Option<&'static str> {
+    let plan = if kind == ObjectKind::Learning { &value["rollout"] } else { value };
+    if children(&plan["guardrails"]).any(|guardrail| guardrail["measure"] == "lost_declines") {
+        return Some("lost_declines");
+    }
+
     if kind == ObjectKind::Rollout {
+        if has_path(value, "predicted") {
+            return Some("predicted");
+        }
+        let is_score =
+            |level: &Json| level.as_i64().is_some_and(|level| i32::try_from(level).is_ok());
+        if !children(&value["levels"]).all(is_score) {
+            return Some("levels as probabilities");
+        }
         return children(&value["changes"]).find_map(|change| {
             find_new_syntax(serde_json::from_value(change["kind"].clone()).ok()?, &change["body"])
         });
     }
 
+    if kind == ObjectKind::Learning
+        && let Some(field) = find_wider_learning_value(value)
+    {
+        return Some(field);
+    }
+
     let field = NEW_FIELDS.iter().find(|(known, path)| *known == kind && has_path(value, path));
     field.map(|(_, path)| *path).or_else(|| calls_email_domain(value).then_some("email_domain"))
+}
+
+/// Returns a field of a learning object whose value older programs reject.
+fn find_wider_learning_value(value: &Json) -> Option<&'static str> {
+    /// The default of `data.recent_rows` in older programs. It must not exceed `data.rows_max`.
+    const RECENT_ROWS: u64 = 5_000;
+
+    let data = &value["data"];
+    let is_small = data["rows_max"].as_u64().is_some_and(|rows| rows < RECENT_ROWS);
+    if is_small && data["recent_rows"].is_null() {
+        return Some("data.rows_max");
+    }
+    if !children(&value["approvers"]).filter_map(Json::as_str).all(is_plain_name) {
+        return Some("approvers");
+    }
+
+    let numbers = [("data", "recent_rows"), ("data", "replay"), ("gates", "gain_min")];
+    let is_null = |(parent, name): &(&str, &str)| value[*parent].get(*name) == Some(&Json::Null);
+    numbers.iter().any(is_null).then_some("null")
 }
 
 fn children(value: &Json) -> impl Iterator<Item = &Json> {

@@ -8,6 +8,8 @@ mod lineage;
 mod manifest;
 mod method;
 mod plan;
+mod schedule;
+mod thresholds;
 
 pub use data::*;
 pub use gates::*;
@@ -17,3 +19,5 @@ pub use lineage::*;
 pub use manifest::*;
 pub use method::*;
 pub use plan::*;
+pub use schedule::*;
+pub use thresholds::*;

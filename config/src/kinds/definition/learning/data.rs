@@ -18,10 +18,12 @@ pub struct DataPlan {
     pub window: DurationMs,
     /// The most rows of the set, 1 to 2,000,000. The set has the newest ones.
     pub rows_max: u64,
-    /// How many of the newest rows are recent. The others are old.
-    pub recent_rows: u64,
-    /// The share of old rows in the training part, 0.2 to 0.5.
-    pub replay: f64,
+    /// How many of the newest rows are recent. The others are old. Without it a job counts positives.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recent_rows: Option<u64>,
+    /// The share of old rows in the training part, 0.2 to 0.5; default 0.3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replay: Option<f64>,
     /// Tables of the catalogue that add columns or old rows; at most 8.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<DataFile>,
@@ -35,8 +37,8 @@ impl Default for DataPlan {
         Self {
             window: DurationMs(90 * DAY_MS),
             rows_max: 100_000,
-            recent_rows: 5_000,
-            replay: 0.3,
+            recent_rows: None,
+            replay: None,
             files: Vec::new(),
             imported: None,
         }
@@ -54,9 +56,12 @@ impl DataPlan {
         require(self.window.0 > 0, "window", "write a duration above 0, such as 90d");
         let message = format!("write a number from 1 to {SET_ROWS_MAX}");
         require((1..=SET_ROWS_MAX).contains(&self.rows_max), "rows_max", &message);
-        let message = format!("got {}: write a number from 1 to rows_max", self.recent_rows);
-        require((1..=self.rows_max).contains(&self.recent_rows), "recent_rows", &message);
-        require((0.2..=0.5).contains(&self.replay), "replay", "write a share from 0.2 to 0.5");
+        let recent_rows = self.recent_rows.unwrap_or(self.rows_max);
+        let message = format!("got {recent_rows}: write a number from 1 to rows_max");
+        let fits = self.recent_rows != Some(0) && recent_rows <= self.rows_max;
+        require(fits, "recent_rows", &message);
+        let is_share = self.replay.is_none_or(|share| (0.2..=0.5).contains(&share));
+        require(is_share, "replay", "write a share from 0.2 to 0.5");
         let message = format!("list at most {FILES_MAX} tables");
         require(self.files.len() <= FILES_MAX, "files", &message);
         for (position, file) in self.files.iter().enumerate().take(FILES_MAX) {

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::DecisionComparison;
 use crate::definition::DetectionLimits;
 use crate::{Code, Fault, Faults};
 
@@ -24,8 +25,10 @@ pub struct LearningGates {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub strong_columns: Vec<String>,
     /// The margin by which the challenger's Brier score must be below the champion's. A negative one
-    /// accepts a challenger that is slightly worse.
-    pub gain_min: f64,
+    /// accepts a challenger that is slightly worse. Without it the margin is 0, but a job that fits on
+    /// all rows after the test only asks for no significant loss.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gain_min: Option<f64>,
     /// The one-sided confidence in gains over champion and base rate, 0.5 to 0.999.
     pub confidence: f64,
     /// The largest calibration error beyond chance, unless the champion's is larger.
@@ -46,6 +49,9 @@ pub struct LearningGates {
     /// Limits of the challenger's average precision, precision, recall and money on the test rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detection: Option<DetectionLimits>,
+    /// The largest share of the champion's unlabelled declines that the challenger approves; default 0.1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub declines_let_in_max: Option<f64>,
 }
 
 impl Default for LearningGates {
@@ -55,7 +61,7 @@ impl Default for LearningGates {
             class_labels_min: 30,
             duplicates_max: 0.5,
             strong_columns: Vec::new(),
-            gain_min: 0.0,
+            gain_min: None,
             confidence: 0.9,
             calibration_max: 0.05,
             champion_auc_min: 0.5,
@@ -64,6 +70,7 @@ impl Default for LearningGates {
             forgetting_max: 0.2,
             average_precision_gain_min: None,
             detection: None,
+            declines_let_in_max: None,
         }
     }
 }
@@ -86,7 +93,8 @@ impl LearningGates {
         }
         for (path, value, low, high) in [
             ("duplicates_max", self.duplicates_max, 0.0, 1.0),
-            ("gain_min", self.gain_min, -0.1, 1.0),
+            ("gain_min", self.gain_min.unwrap_or(0.0), -0.1, 1.0),
+            ("declines_let_in_max", self.declines_let_in_max.unwrap_or(0.0), 0.0, 1.0),
             ("confidence", self.confidence, 0.5, 0.999),
             ("calibration_max", self.calibration_max, 0.0, 1.0),
             ("champion_auc_min", self.champion_auc_min, 0.0, 0.5),
@@ -131,6 +139,9 @@ pub struct LearningReport {
     /// What a reader must know, such as the bias from declined units.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// The backtest of the decisions, if the model's score sets the flow's levels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comparison: Option<DecisionComparison>,
 }
 
 /// The result of a check or a gate.

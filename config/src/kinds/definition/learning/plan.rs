@@ -4,10 +4,11 @@ use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
-use super::{DataPlan, LabelLimits, LearningGates, LearningMethod, MethodOptions};
+use super::{
+    DataPlan, LabelLimits, LearningGates, LearningMethod, MethodOptions, Schedule, ThresholdPlan,
+};
 use crate::kinds::definition::{RolloutDefinition, TriggerKind, validate_own_name};
 use crate::kinds::{FileFormat, FileSpelling, Kind, PartsOf, Properties, Reference};
-use crate::name::is_plain_name;
 use crate::settings::Role;
 use crate::time::{DurationMs, HOUR_MS};
 use crate::{Code, Date, Fault, Faults, ObjectKind};
@@ -16,6 +17,8 @@ use crate::{Code, Date, Fault, Faults, ObjectKind};
 const NAME_BYTES_MAX: usize = 52;
 /// The most approvers.
 const APPROVERS_MAX: usize = 32;
+/// The longest name of an approver.
+const APPROVER_BYTES_MAX: usize = 256;
 /// The most jobs of one model in a day.
 pub const JOBS_PER_DAY_MAX: u32 = 48;
 /// The largest `rollout` in bytes. Every job has a copy.
@@ -56,6 +59,9 @@ pub struct LearningDefinition {
     /// The triggers that start a job; all if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub triggers: Option<Vec<TriggerKind>>,
+    /// The interval of jobs: `auto` or a duration. Without it only triggers start jobs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<Schedule>,
     /// The method.
     #[serde(default)]
     pub method: LearningMethod,
@@ -74,7 +80,13 @@ pub struct LearningDefinition {
     /// What a challenger must pass before its rollout.
     #[serde(default)]
     pub gates: LearningGates,
-    /// Keys of which one must approve a challenger. Without any, this object is the approval.
+    /// The review share, the costs, and whether thresholds move with the model.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thresholds: Option<ThresholdPlan>,
+    /// Whether a person has stopped automatic jobs and promotions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused: Option<bool>,
+    /// API keys or people of whom one must approve a challenger. Without any, this object is the approval.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub approvers: Vec<String>,
     /// The time for which the first validation of a version holds; default 365 days.
@@ -119,6 +131,10 @@ impl LearningDefinition {
     }
 }
 
+fn is_approver(name: &str) -> bool {
+    (1..=APPROVER_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control)
+}
+
 fn invalid(path: &str, message: &str) -> Fault {
     Fault::new(Code::LearningInvalid, path, message)
 }
@@ -128,7 +144,7 @@ impl Kind for LearningDefinition {
     const PROPERTIES: Properties = Properties {
         title: "Learning",
         since: 9,
-        first_text: Some("learning: $NAME\nflow: $FLOW\nmethod: warm_start\n"),
+        first_text: Some("learning: $NAME\nflow: $FLOW\n"),
         role: Role::Releaser,
         refers_to: &[ObjectKind::Flow, ObjectKind::Model, ObjectKind::Alias],
         creation_order: 9,
@@ -140,10 +156,10 @@ impl Kind for LearningDefinition {
     fn validate(&self, name: &str) -> Faults {
         let mut faults = Faults::from_iter(validate_own_name(name, &self.learning, "learning"));
         let are_keys = self.approvers.len() <= APPROVERS_MAX
-            && self.approvers.iter().all(|it| is_plain_name(it));
+            && self.approvers.iter().all(|name| is_approver(name));
         let requirements = [
             ("learning", name.len() <= NAME_BYTES_MAX, "use an alias of at most 52 characters"),
-            ("approvers", are_keys, "list at most 32 names of keys"),
+            ("approvers", are_keys, "list at most 32 API keys or people"),
             ("valid_for", self.valid_for.0 >= 1_000, "write at least \"1s\""),
         ];
         let unmet = requirements.into_iter().filter(|(_, holds, _)| !holds);
@@ -155,6 +171,7 @@ impl Kind for LearningDefinition {
             ("data", self.data.faults()),
             ("labels", self.labels.faults()),
             ("gates", self.gates.faults()),
+            ("thresholds", self.thresholds.unwrap_or_default().faults()),
         ] {
             faults.extend(found.into_iter().map(|fault| fault.under(path)));
         }
