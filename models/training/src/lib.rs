@@ -28,13 +28,19 @@
 mod card;
 pub mod compression;
 pub mod import;
+pub mod levels;
 mod retraining;
 mod split;
+mod stored_options;
 mod trainers;
 
 pub use card::{CardCuts, ModelCard};
-pub use retraining::{LabelledRows, Retrained, Retraining, resolve_method, retrain};
+pub use retraining::{
+    LabelledRows, Retrained, Retraining, Sampling, resolve_method, retrain, retrain_on_sample,
+    with_traffic_profile,
+};
 pub use split::{is_in_part, row_hash};
+pub use stored_options::StoredOptions;
 pub use trainers::TreeOptions;
 pub use trainers::ensemble::{EnsembleMember, EnsembleMethod, EnsembleOptions};
 pub use trainers::head::HeadOptions;

@@ -10,6 +10,7 @@ mod full;
 mod method;
 mod online;
 mod rows;
+mod sampled;
 mod trees;
 mod warm_start;
 
@@ -17,8 +18,10 @@ use verdict_config::kinds::definition::{LearningMethod, MethodOptions};
 use verdict_config::model::{ModelManifest, ModelScores};
 use verdict_engines::{Model, NeuralError};
 
+pub use finish::with_traffic_profile;
 pub use method::resolve_method;
 pub use rows::LabelledRows;
+pub use sampled::{Sampling, retrain_on_sample};
 
 use crate::TrainHost;
 

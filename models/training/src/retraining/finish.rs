@@ -8,7 +8,7 @@ use verdict_engines::{Dataset, Model, ModelFiles, NeuralError};
 use verdict_stats::calibration::{Calibration, CalibrationMethod};
 
 use super::rows::{draw, empty_dataset, replicate, select};
-use super::{Challenger, Job};
+use super::{Challenger, Job, LabelledRows};
 use crate::compression::{CompressionOptions, compress};
 use crate::trainers::head::advance;
 use crate::trainers::set_metrics;
@@ -182,15 +182,40 @@ fn describe(job: &Job<'_>, model: &Model, outputs: &[ModelScores]) -> Profile {
     task.train
         .append_to(&mut recent, &Vec::from_iter(new_rows.iter().map(|at| at + task.old_rows)));
 
+    build_profile(model, &recent, &scored, &outputs)
+}
+
+/// Replaces a model's reference profile by that of recent traffic. `outputs` has one for each row.
+#[must_use]
+pub fn with_traffic_profile(
+    model: Model,
+    traffic: &LabelledRows,
+    outputs: &[ModelScores],
+) -> Model {
+    let positions = draw(&traffic.weights, PROFILED_ROWS_MAX);
+    let mut rows = empty_dataset(model.manifest());
+    traffic.append_to(&mut rows, &positions);
+
+    let profile = build_profile(&model, &rows, &rows, &select(outputs, &positions));
+    model.with_reference_profile(profile.to_json())
+}
+
+fn build_profile(
+    model: &Model,
+    recent: &Dataset,
+    scored: &Dataset,
+    outputs: &[ModelScores],
+) -> Profile {
+    let manifest = model.manifest();
     let mut profile = Profile::of_rows(&manifest.columns, &recent.rows);
     let mut counts = vec![0; manifest.labels.len()];
     recent.labels.iter().for_each(|label| counts[*label as usize] += 1);
     profile.labels = manifest.labels.iter().cloned().zip(counts).collect();
-    profile.set_outputs(manifest, &outputs);
-    profile.set_embeddings(&embed(model, &recent));
+    profile.set_outputs(manifest, outputs);
+    profile.set_embeddings(&embed(model, recent));
     profile.set_importances(&match &manifest.columns[..] {
         [only] => vec![(only.name.clone(), 1.0)],
-        _ => ModelCard::importances(model, &scored, &outputs),
+        _ => ModelCard::importances(model, scored, outputs),
     });
     profile
 }

@@ -12,7 +12,7 @@ use verdict_engines::{Model, NeuralError};
 use super::method::can_get_head;
 use super::rows::{empty_dataset, replicate};
 use super::{Challenger, Job, LabelledRows, Retraining, combiner, online};
-use crate::{Network, Recipe, ScopedHost, TrainHost, TrainOptions, train_with};
+use crate::{Network, Recipe, ScopedHost, StoredOptions, TrainHost, TrainOptions, train_with};
 
 /// Trains the network of the options, or else the champion's.
 pub(super) fn train(
@@ -86,24 +86,8 @@ fn train_network(
     // With only two times, a trainer divides the rows between them, whatever its share is.
     dataset.times = [vec![0.0; learnt.len()], vec![1.0; validating.len()]].concat();
     let share = validating.len() as f64 / dataset.rows.len() as f64;
-    let mut options = TrainOptions {
-        name: job.manifest.name.clone(),
-        version: job.manifest.version.clone(),
-        network: Some(network),
-        seed: job.task.seed,
-        validation_share: share.clamp(0.05, 0.5),
-        refit: false,
-        positive_label: job.manifest.positive_label.clone(),
-        ..TrainOptions::default()
-    };
-    match network {
-        Network::Trees => set_trees(job, &mut options),
-        Network::Scorecard => set_scorecard(job, &mut options),
-        _ => {
-            (options.epochs_max, options.learning_rate) =
-                (job.read_epochs(), job.read_learning_rate());
-        }
-    }
+    let mut options = options_for(job, network);
+    options.validation_share = share.clamp(0.05, 0.5);
     match network {
         Network::EncoderHead => set_head(job, &mut options)?,
         Network::Bag | Network::NgramMlp | Network::TabularMlp | Network::JoinedMlp => {
@@ -124,6 +108,33 @@ fn train_network(
     Ok(model)
 }
 
+/// Returns the options of the learning object, and else those of the champion's training.
+pub(super) fn options_for(job: &mut Job<'_>, network: Network) -> TrainOptions {
+    let stored = StoredOptions::read_for(job.task.champion.manifest(), network.as_str());
+    let mut options = TrainOptions {
+        name: job.manifest.name.clone(),
+        version: job.manifest.version.clone(),
+        network: Some(network),
+        seed: job.task.seed,
+        refit: false,
+        positive_label: job.manifest.positive_label.clone(),
+        trees: stored.trees.for_network(network),
+        ..TrainOptions::default()
+    };
+
+    match network {
+        Network::Trees => set_trees(job, &stored, &mut options),
+        Network::Scorecard => set_scorecard(job, &mut options),
+        _ => {
+            options.epochs_max = job.read_epochs().or(stored.epochs);
+            options.learning_rate = job.read_learning_rate().or(stored.learning_rate);
+            options.batch_size = stored.batch_size;
+            options.patience = stored.patience;
+        }
+    }
+    options
+}
+
 fn with_champion_shape(recipe: Recipe, champion: &Model) -> Recipe {
     let classifier =
         champion.engine_as::<Classifier>().filter(|_| champion.manifest().network != LINEAR);
@@ -131,10 +142,12 @@ fn with_champion_shape(recipe: Recipe, champion: &Model) -> Recipe {
     Recipe { members: shape.members, hidden: shape.hidden, depth: shape.depth, ..recipe }
 }
 
-fn set_trees(job: &mut Job<'_>, options: &mut TrainOptions) {
+fn set_trees(job: &mut Job<'_>, stored: &StoredOptions, options: &mut TrainOptions) {
     let labels = job.manifest.labels.len();
-    options.trees.rounds = job.read_rounds(if labels == 2 { 1 } else { labels });
-    options.learning_rate = job.read_learning_rate();
+    let rounds = job.read_rounds(if labels == 2 { 1 } else { labels });
+    options.trees.rounds = rounds.or(stored.trees.rounds).or(stored.epochs);
+    options.learning_rate = job.read_learning_rate().or(stored.learning_rate);
+    options.patience = stored.patience;
     let champion = job.task.champion.engine_as::<TreeModel>();
     options.trees.derive = champion.is_some_and(|trees| !trees.inputs.derived.is_empty());
 }

@@ -83,6 +83,11 @@ pub(super) fn draw(weights: &[f64], count_max: usize) -> Vec<usize> {
     resample(weights, weights.iter().sum::<f64>() / weights.len().min(count_max).max(1) as f64)
 }
 
+/// Returns each position as often as its weight says, or in proportion if that exceeds `count_max`.
+pub(super) fn draw_many(weights: &[f64], count_max: f64) -> Vec<usize> {
+    resample(weights, (weights.iter().sum::<f64>() / count_max).max(1.0))
+}
+
 /// Takes one position for each `unit` of weight (systematic resampling, Kitagawa 1996).
 fn resample(weights: &[f64], unit: f64) -> Vec<usize> {
     let (mut positions, mut due) = (Vec::new(), 0.5);

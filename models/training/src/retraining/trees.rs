@@ -10,8 +10,10 @@ use verdict_trees::inputs::Encoding;
 use verdict_trees::{Column, Forest, Table};
 
 use super::{Job, Retraining};
-use crate::trainers::trees::{add_rounds, boost_options, default_patience, training_error};
-use crate::{TrainHost, TrainOptions};
+use crate::trainers::trees::{
+    add_rounds, boost_options, default_patience, find_trend, training_error,
+};
+use crate::{StoredOptions, TrainHost, TrainOptions};
 
 /// Default for the maximum number of rounds that a job adds.
 const DEFAULT_ROUNDS: u32 = 100;
@@ -31,8 +33,10 @@ pub(super) fn extend(
     let margins = engine.forest.parts().base.len();
     let rounds = job.read_rounds(margins).unwrap_or(DEFAULT_ROUNDS) as usize;
     let learning_rate = Some(job.read_learning_rate().unwrap_or(DEFAULT_RATE));
-    let options = TrainOptions { seed, learning_rate, ..TrainOptions::default() };
+    let trees = StoredOptions::read(champion.manifest()).trees;
+    let options = TrainOptions { seed, learning_rate, trees, ..TrainOptions::default() };
     let options = boost_options(&options, train.rows.len());
+    options.check().map_err(training_error)?;
     if let Some(obstacle) = find_obstacle(&engine.forest, rounds, &options) {
         job.notes.push(format!("{obstacle}, so the trees were trained from the start"));
         return Ok(None);
@@ -90,6 +94,13 @@ fn build_table(job: &Job<'_>, engine: &TreeModel) -> Result<Table, NeuralError> 
             column.categories = (count <= CATEGORIES_MAX).then(|| vec![String::new(); count]);
         }
     }
+
+    // A sum of monotone trees is monotone.
+    let monotone = StoredOptions::read(job.task.champion.manifest()).trees.monotone;
+    for (column, input) in columns.iter_mut().zip(&job.manifest.columns) {
+        column.trend = find_trend(&monotone, &input.name, &job.manifest);
+    }
+
     let labels = [&train.labels[..], &calibration.labels].concat();
     Ok(Table { columns, labels, label_weights: vec![1.0; job.manifest.labels.len()] })
 }

@@ -21,6 +21,7 @@ use super::{
 };
 pub use options::{TreeOptions, boost_options, check};
 pub use scorecard::train as train_scorecard;
+pub use table::find_trend;
 
 /// Default for the maximum number of rounds.
 const ROUNDS_MAX: u32 = 2_000;

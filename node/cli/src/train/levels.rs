@@ -7,20 +7,16 @@ use clap::Args;
 use serde::Serialize;
 use verdict_engines::Dataset;
 use verdict_stats::ranking::{Mass, Ranking};
-use verdict_training::HeldOut;
+use verdict_training::levels::{
+    FALSE_DECLINE_FRAUDS, POSITIVES_MIN, REVIEW_SHARE, decline_level, review_levels, threshold_for,
+};
+use verdict_training::{HeldOut, StoredOptions, TrainOptions};
 
 use super::history::HistoryReport;
 use crate::output::Output;
 
-const REVIEW_SHARE: f64 = 0.01;
-/// The default cost of a false decline in mean frauds. A decline then needs a probability of about 0.8.
-const FALSE_DECLINE_FRAUDS: f64 = 4.0;
-/// Minimum positives from which levels are taken.
-const POSITIVES_MIN: f64 = 10.0;
 /// The shares of the rows that the table flags.
 const SHARES: [f64; 7] = [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1];
-/// The lowest and the highest level.
-const LEVELS: [f64; 2] = [1e-7, 0.999_999];
 
 /// The options that choose the levels.
 #[derive(Debug, Args)]
@@ -39,6 +35,15 @@ fn parse(text: &str, limit: f64) -> Result<f64, String> {
 }
 
 impl LevelArgs {
+    /// Returns these options and those of the training, as a learning job repeats them.
+    pub(super) fn to_stored(&self, options: &TrainOptions) -> StoredOptions {
+        StoredOptions {
+            review_share: self.review_share,
+            cost_false_decline: self.cost_false_decline,
+            ..StoredOptions::of_training(options)
+        }
+    }
+
     pub const fn are_given(&self) -> bool {
         self.review_share.is_some() || self.cost_false_decline.is_some()
     }
@@ -79,35 +84,6 @@ pub(super) struct Validation {
     unseen_units: Quality,
 }
 
-/// Returns the threshold that flags the first `count` scores, halfway to the next one in log-odds.
-fn threshold(ranking: &Ranking, count: usize) -> f64 {
-    let [lowest, highest] = LEVELS;
-    let scores =
-        std::iter::once(highest).chain(ranking.curve().map(|(score, _)| score)).chain([lowest]);
-    let both = scores.skip(count).take(2).map(|score| score.clamp(lowest, highest));
-    let odds = both.map(|score| score / (1.0 - score)).product::<f64>().sqrt();
-    round(odds / (1.0 + odds))
-}
-
-fn round(level: f64) -> f64 {
-    let digits = if level > 0.999 { 6 } else { 3 };
-    format!("{level:.digits$e}").parse().unwrap_or(level)
-}
-
-/// Returns the lowest threshold that flags at most so many rows.
-fn threshold_for(ranking: &Ranking, rows: f64) -> f64 {
-    threshold(ranking, ranking.curve().take_while(|(_, cut)| cut.flagged.weight() <= rows).count())
-}
-
-/// Returns the threshold from which declines save the most.
-fn cheapest_threshold(ranking: &Ranking, cost: f64) -> f64 {
-    let savings =
-        ranking.curve().map(|(_, cut)| cut.flagged.positive_amount - cost * cut.flagged.negatives);
-    let best =
-        savings.zip(1..).fold((0.0, 0), |best, next| if next.0 > best.0 { next } else { best });
-    threshold(ranking, best.1)
-}
-
 impl Validation {
     /// Returns `None` for a model without labels.
     pub(super) fn new(
@@ -145,18 +121,9 @@ impl Validation {
             .max(1e-9);
         let cost = arguments.cost_false_decline.unwrap_or(FALSE_DECLINE_FRAUDS * fraud);
         let is_decline_measured = total.positives >= POSITIVES_MIN;
-        let break_even = |gain: f64| (cost / (cost + gain)).clamp(LEVELS[0], LEVELS[1]);
-        // A few lucky rows must not bring the level far below what the cost demands.
-        let critical = round(if is_decline_measured {
-            cheapest_threshold(&ranking, cost).max(break_even(4.0 * fraud))
-        } else {
-            break_even(fraud)
-        });
         let review_share = arguments.review_share.unwrap_or(REVIEW_SHARE);
-        let declined = ranking.above(critical).flagged.weight();
-        let [medium, high] = [4.0, 1.0].map(|times| {
-            threshold_for(&ranking, declined + times * review_share * total.weight()).min(critical)
-        });
+        let [medium, high, critical] =
+            review_levels(&ranking, decline_level(&ranking, cost, fraud), review_share);
         let mut thresholds = [
             &SHARES.map(|share| threshold_for(&ranking, share * total.weight()))[..],
             &[high, critical],

@@ -6,13 +6,23 @@ use verdict_engines::features::category::CategoryValues;
 use verdict_engines::features::text;
 use verdict_engines::{Dataset, NeuralError};
 use verdict_trees::inputs::{Encoding, Inputs};
-use verdict_trees::{Column, Table};
+use verdict_trees::{Column, Table, Trend};
 
 use crate::trainers::{TrainOptions, label_weights};
 
 /// Returns the position of the positive one of two labels.
 pub fn positive_label(manifest: &ModelManifest) -> usize {
     usize::from(manifest.positive_label.as_ref() != manifest.labels.first())
+}
+
+/// Returns the constraint of a column on the second label, which the trees predict.
+pub fn find_trend(
+    monotone: &[(String, Trend)],
+    column: &str,
+    manifest: &ModelManifest,
+) -> Option<Trend> {
+    let (_, trend) = monotone.iter().find(|(name, _)| name == column)?;
+    Some(if positive_label(manifest) == 1 { *trend } else { trend.reversed() })
 }
 
 /// Encodes all rows by the categories of the rows `train`.
@@ -38,11 +48,7 @@ pub fn build(
             }
         };
         let values = dataset.rows.iter().map(|row| encode(&encoding, &row[index])).collect();
-        let constraint = options.trees.monotone.iter().find(|(name, _)| *name == column.name);
-        let trend =
-            constraint.map(
-                |(_, trend)| if positive_label(manifest) == 1 { *trend } else { trend.reversed() },
-            );
+        let trend = find_trend(&options.trees.monotone, &column.name, manifest);
         columns.push(Column { values, categories, trend });
         inputs.columns.push(encoding);
     }
