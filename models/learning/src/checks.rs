@@ -7,7 +7,7 @@ use verdict_config::model::{ModelRow, ModelValue};
 use verdict_drift::measures::total_variation;
 use verdict_drift::{Accumulator, Profile, Reference, Thresholds, compare};
 use verdict_engines::Dataset;
-use verdict_training::{find_leaks, row_hash};
+use verdict_training::{Leak, find_leaks, row_hash};
 
 use crate::report::{list, measured, result};
 use crate::rows::{Row, Table, thin};
@@ -50,9 +50,11 @@ fn check_labels(table: &Table<'_>, limits: &LearningGates) -> GateResult {
 /// A label is any text of a client, so the sentence does not quote the unknown ones.
 fn check_known_labels(table: &Table<'_>) -> GateResult {
     let since = table.old().last().map(|row| row.stored.at);
-    let recent = table.set.rows.iter().filter(|row| Some(row.at) > since).count();
-    let unknown = table.set.rows.len() - table.rows.len();
-    let known = table.recent().iter().filter(|row| Some(row.stored.at) > since).count();
+    let labels: BTreeSet<&String> = table.champion.labels.iter().collect();
+    let recent_rows = table.set.rows.iter().filter(|row| Some(row.at) > since);
+    let recent = recent_rows.clone().count();
+    let unknown = table.set.rows.iter().filter(|row| !labels.contains(&row.label)).count();
+    let known = recent_rows.filter(|row| labels.contains(&row.label)).count();
     let share = (recent - known) as f64 / recent.max(1) as f64;
     let detail = match unknown {
         0 => "The champion has every label of the set.".to_owned(),
@@ -107,19 +109,43 @@ fn check_split(table: &Table<'_>, split: &Split<'_>, limits: &LearningGates) -> 
     }
 }
 
-fn check_leaks(table: &Table<'_>, limits: &LearningGates) -> GateResult {
-    let rows = thin(table.recent(), SAMPLE_MAX);
-    let labelled = table.labelled(&rows);
-    let mut leaks = find_leaks(&Dataset {
+fn find_strong_columns(table: &Table<'_>, rows: &[Row<'_>]) -> Vec<Leak> {
+    if rows.is_empty() {
+        return Vec::new();
+    }
+
+    let labelled = table.labelled(&thin(rows, SAMPLE_MAX));
+    find_leaks(&Dataset {
         columns: table.champion.columns.clone(),
         rows: labelled.rows,
         label_names: table.champion.labels.clone(),
         labels: labelled.labels,
         ..Dataset::default()
-    });
+    })
+}
+
+/// A cell that a node recorded with its decision is older than the label, and so cannot leak it. A
+/// plain attack often shows in one such column.
+fn check_leaks(table: &Table<'_>, limits: &LearningGates) -> GateResult {
+    let is_added = |row: &Row<'_>| row.stored.backfilled || row.stored.context.is_imported;
+    let recorded: Vec<_> = table.recent().iter().copied().filter(|row| !is_added(row)).collect();
+
+    let mut leaks = find_strong_columns(table, table.recent());
     leaks.retain(|leak| !limits.strong_columns.contains(&leak.column));
+    if !leaks.is_empty() {
+        let proven = find_strong_columns(table, &recorded);
+        leaks.retain(|leak| proven.iter().all(|strong| strong.column != leak.column));
+    }
+
+    // A set computes windows and features as of each row.
+    leaks.retain(|leak| !table.set.manifest.definitions.contains_key(&leak.column));
+
     let Some(first) = leaks.first() else {
-        return result("leaks", true, "No unexpected column predicts the label alone.");
+        return result(
+            "leaks",
+            true,
+            "No column that was added after the decisions predicts the label alone.",
+        );
     };
     let detail = format!(
         "Columns that predict the label alone: {} (the first in {} of {} rows). If a decision \

@@ -1,6 +1,7 @@
 //! The gates of a challenger. Each compares weighted Brier scores on the same rows, unless it says
 //! otherwise.
 
+mod decisions;
 mod detection;
 mod measures;
 mod slices;
@@ -15,16 +16,25 @@ use verdict_training::row_hash;
 
 use crate::error::LearningError;
 use crate::report::{measured, result};
-use crate::rows::{Row, Table};
+use crate::rows::{Row, Scores, Table};
 use crate::split::Split;
+pub use decisions::{Backtest, Rivals};
 pub use detection::amounts;
-use measures::{Scores, brier_loss, brier_losses, weighted_mean};
+use measures::{brier_loss, brier_losses, weighted_mean};
 use slices::{GROUP_ROWS_MIN, Group};
 
 /// The chance that one slice stops a challenger that is no worse in any of its groups.
 const SLICE_ALPHA: f64 = 0.05;
 /// The chance that labels count as inverted although the champion ranks them at the limit.
 const INVERSION_ALPHA: f64 = 0.001;
+/// A flip may explain the label rate worse than the champion does by this much, and still be likely.
+const FLIP_RATE_SLACK: f64 = 0.25;
+/// The share of a measure that a model may lose before it learns the test rows. Two fits differ so.
+const TOLERATED_LOSS: f64 = 0.03;
+/// The test rows of each label from which a useful model clearly beats a constant.
+const PROOF_ROWS_MIN: u64 = 100;
+/// The chance that validation prefers a model that is no better.
+const CHOICE_ALPHA: f64 = 0.025;
 
 /// The scores of one model on the rows that judge it.
 #[derive(Debug)]
@@ -36,21 +46,8 @@ pub struct Scored {
 impl Scored {
     /// Scores the test rows and the held-out old rows.
     pub fn new(model: &Model, table: &Table<'_>, split: &Split<'_>) -> Result<Self, NeuralError> {
-        let score = |rows: &[Row<'_>]| -> Result<Scores, NeuralError> {
-            let outputs = model.predict(&table.inputs(rows))?;
-            let scores: Scores = outputs.into_iter().map(|output| output.scores).collect();
-            let is_valid = |scores: &Vec<f32>| {
-                scores.len() == table.classes() && scores.iter().all(|p| (0.0..=1.0).contains(p))
-            };
-            match (0..rows.len()).find(|row| !scores.get(*row).is_some_and(is_valid)) {
-                None => Ok(scores),
-                Some(row) => {
-                    let detail = "the output is not one probability for each label".to_owned();
-                    Err(NeuralError::Input { row, detail })
-                }
-            }
-        };
-        Ok(Self { test: score(&split.test)?, held_out: score(&split.held_out)? })
+        let test = table.score(model, &split.test)?;
+        Ok(Self { test, held_out: table.score(model, &split.held_out)? })
     }
 }
 
@@ -78,6 +75,8 @@ pub struct Trial<'a> {
     /// The result of [`amounts`] for the test rows.
     pub amounts: Vec<Option<f64>>,
     pub champion: Scored,
+    /// Whether the challenger learns the test rows after the test.
+    pub is_refitted: bool,
 }
 
 impl Trial<'_> {
@@ -96,8 +95,8 @@ impl Trial<'_> {
         let rises = subtract(&new, &old);
         let mut gates = vec![
             result("finite", true, format!("The outputs of {rows} rows are probabilities.")),
-            self.judge_gain("champion", [&new, &old], self.limits.gain_min),
-            self.judge_gain("base_rate", [&new, &self.base_rate_losses()], 0.0),
+            self.judge_champion([&new, &old]),
+            self.judge_base_rate(&new),
             self.judge_calibration(&scored),
             self.judge_inversion(),
             self.judge_forgetting(&scored),
@@ -108,12 +107,47 @@ impl Trial<'_> {
         gates
     }
 
-    /// Returns the losses of the best constant forecast: the label shares of the test rows. Against
-    /// earlier shares, a model that ignores its inputs could win by a luckier constant.
-    fn base_rate_losses(&self) -> Vec<f64> {
-        let shares = self.table.shares(&self.split.test);
+    /// A challenger that learns the test rows afterwards knows more than its test can show. By
+    /// default it only must not be worse.
+    fn judge_champion(&self, losses: [&[f64]; 2]) -> GateResult {
+        match self.limits.gain_min {
+            None if self.is_refitted => self.judge_loss("champion", losses),
+            margin => self.judge_gain("champion", losses, margin.unwrap_or(0.0)),
+        }
+    }
+
+    /// Compares with the constant forecast that was known before the test: the earlier label shares.
+    fn judge_base_rate(&self, new: &[f64]) -> GateResult {
+        let test = &self.split.test;
+        let tested: BTreeSet<u128> = test.iter().map(|row| row.stored.decision).collect();
+        let earlier = self.table.rows.iter().filter(|row| !tested.contains(&row.stored.decision));
+        let shares = self.table.shares(&earlier.copied().collect::<Vec<_>>());
         let shares: Vec<f32> = shares.into_iter().map(|share| share as f32).collect();
-        self.split.test.iter().map(|row| brier_loss(&shares, row.class)).collect()
+        let constant: Vec<f64> = test.iter().map(|row| brier_loss(&shares, row.class)).collect();
+
+        let is_small = self.table.counts(test).iter().any(|rows| *rows < PROOF_ROWS_MIN);
+        if self.is_refitted && is_small {
+            self.judge_loss("base_rate", [new, &constant])
+        } else {
+            self.judge_gain("base_rate", [new, &constant], 0.0)
+        }
+    }
+
+    fn judge_loss(&self, rival: &str, [new, old]: [&[f64]; 2]) -> GateResult {
+        let rows = &self.split.test;
+        let confidence = self.limits.confidence;
+        let most = -lower_bound(mean(&subtract(new, old), rows), 1.0 - confidence);
+        let limit = -TOLERATED_LOSS * mean(old, rows).value;
+
+        let detail = format!(
+            "On {} test rows the Brier score is {:.4} against {:.4} of the {}. The gain is at \
+             most {most:.4} with a confidence of {confidence}, and must reach {limit:.4}.",
+            rows.len(),
+            mean(new, rows).value,
+            mean(old, rows).value,
+            rival.replace('_', " "),
+        );
+        measured(result(rival, most >= limit, detail), most, Some(limit))
     }
 
     fn judge_gain(&self, rival: &str, [new, old]: [&[f64]; 2], margin: f64) -> GateResult {
@@ -146,7 +180,8 @@ impl Trial<'_> {
     }
 
     /// A challenger that learnt flipped labels wins on flipped test rows. Only the champion shows
-    /// the flip: drift takes its AUC towards 0.5, but a flip takes it far below.
+    /// the flip: drift takes its AUC towards 0.5, but a flip takes it far below. So does a
+    /// new fraud if the known one is declined, but that leaves the label rate near the expected one.
     fn judge_inversion(&self) -> GateResult {
         let (rows, limit) = (&self.split.test, self.limits.champion_auc_min);
         let Some(auc) = measures::mean_auc(&self.champion.test, rows, &self.table.counts(rows))
@@ -154,14 +189,31 @@ impl Trial<'_> {
             return result("inversion", false, "The test rows have too few labels for an AUC.");
         };
         let most = auc.value + normal_critical(INVERSION_ALPHA) * auc.variance.sqrt();
-        let passed = most >= limit;
+        let passed = most >= limit || !self.has_flipped_rate();
         let mut detail =
             format!("The champion's AUC on the test rows is {:.3}, at most {most:.3}.", auc.value);
         if !passed {
             detail += " The labels look flipped. Quarantine them, or lower \
                        gates.champion_auc_min if they are right.";
+        } else if most < limit {
+            detail +=
+                " The label rate shows no flip, so this is a pattern that the champion misses.";
         }
         measured(result("inversion", passed, detail), most, Some(limit))
+    }
+
+    /// Returns whether flipped labels could have the rate of the test rows.
+    fn has_flipped_rate(&self) -> bool {
+        if self.table.classes() > 2 {
+            return true;
+        }
+
+        let rows = &self.split.test;
+        let scores: Vec<f64> =
+            self.champion.test.iter().map(|scores| f64::from(scores[1])).collect();
+        let expected = mean(&scores, rows).value;
+        let rate = self.table.shares(rows)[1];
+        (1.0 - rate - expected).abs() <= (rate - expected).abs() + FLIP_RATE_SLACK
     }
 
     fn judge_forgetting(&self, challenger: &Scored) -> GateResult {
@@ -245,6 +297,12 @@ impl Trial<'_> {
         );
         measured(result(name, least <= limit, detail), least, Some(limit))
     }
+}
+
+/// Returns whether the first scores have a significantly lower Brier score.
+pub fn is_clearly_better(new: &Scores, old: &Scores, rows: &[Row<'_>]) -> bool {
+    let gains = subtract(&brier_losses(old, rows), &brier_losses(new, rows));
+    lower_bound(mean(&gains, rows), CHOICE_ALPHA) > 0.0
 }
 
 fn subtract(left: &[f64], right: &[f64]) -> Vec<f64> {

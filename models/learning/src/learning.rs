@@ -1,35 +1,25 @@
 //! The steps of a job, from a set to a tested challenger.
 
-use serde::{Deserialize, Serialize};
 use verdict_config::definition::{GateResult, LearningDefinition, LearningMethod, LearningReport};
 use verdict_config::model::{ModelManifest, ModelTask};
 use verdict_engines::{Model, NeuralError};
-use verdict_training::{Retrained, Retraining, TrainHost, resolve_method, retrain};
+use verdict_training::{Retrained, StoredOptions, TrainHost, resolve_method, with_traffic_profile};
 
+use crate::bad_data::{self, Screened};
 use crate::coverage::Coverage;
+use crate::declines::Declines;
 use crate::error::LearningError;
-use crate::gates::{self, Scored, Trial};
-use crate::rows::Table;
-use crate::set::TrainingSet;
+use crate::fitting::{Fitted, Fitter};
+use crate::gates::{self, Backtest, Rivals, Scored, Trial};
+use crate::rows::{Table, has_text, label_by_risk};
+use crate::set::{SetRow, TrainingSet};
 use crate::split::Split;
+use crate::task::Task;
+use crate::traffic::Traffic;
 use crate::{checks, report, suspicion};
 
-/// The order for one challenger. Its form is JSON, because absent values are left out.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Task {
-    /// The name of the challenger.
-    pub name: String,
-    /// The version of the challenger.
-    pub version: String,
-    /// The content hash of the champion.
-    pub parent: String,
-    /// The seed of the replay and the training.
-    pub seed: u64,
-    /// The learning object.
-    pub definition: LearningDefinition,
-    /// Whether an operator has accepted suspect labels.
-    pub released: bool,
-}
+/// The default of `data.replay`.
+const REPLAY_SHARE: f64 = 0.3;
 
 /// The result of [`learn`].
 #[derive(Debug, Clone)]
@@ -57,60 +47,168 @@ pub fn learn(
 ) -> Result<Learned, LearningError> {
     let definition = &task.definition;
     let method = validate(definition, champion.manifest())?;
-    let table = Table::new(set, champion.manifest(), definition.data.recent_rows)?;
-    let slices = gates::slice_columns(&table, &definition.gates.slices)?;
+    let is_refitted = chooses_rows(definition, champion.manifest(), method, set);
 
     host.stage("checking the set");
-    let split = Split::new(&table, method, definition.data.replay, task.seed);
-    let amounts = gates::amounts(&table, &split.test, &definition.gates)?;
-    let mut report = LearningReport {
-        checks: checks::run(&table, &split, &definition.gates),
-        gates: Vec::new(),
-        notes: report::bias_notes(set),
+    let screened = if task.finds_bad_data {
+        bad_data::screen(set, champion.manifest(), task.released)
+    } else {
+        Screened::unchecked(set)
     };
-    report.notes.extend(suspicion::ignored_limits(&table, &definition.labels));
-    // A rate of few labels is noise, and no release could make such a job train.
-    let has_labels = table.recent().len() as u64 >= definition.gates.labels_min;
-    let mut suspicions =
-        if has_labels { suspicion::find(&table, &definition.labels) } else { Vec::new() };
-    if task.released {
-        let accepted = suspicions.drain(..);
-        report.notes.extend(accepted.map(|it| format!("An operator has accepted this: {it}")));
-    }
-    report.notes.extend(split.notes.iter().cloned());
+    let data = &definition.data;
+    let table = &Table::new(&screened.set, champion.manifest(), data.recent_rows, is_refitted)?;
+    let mut split = if is_refitted {
+        Split::by_arrival(table)
+    } else {
+        Split::new(table, method, data.replay.unwrap_or(REPLAY_SHARE), task.seed)
+    };
+
+    let limits = &definition.gates;
+    let slices = gates::slice_columns(table, &limits.slices)?;
+    let amounts = gates::amounts(table, &split.test, limits)?;
+    let (mut report, suspicions) = check(task, &screened, table, &split);
     if !suspicions.is_empty() || !have_passed(&report.checks) {
         return Ok(Learned { method, report: report::bound(report), suspicions, model: None });
     }
 
     // The champion comes first, so that its failure wastes no training.
-    let scored = Scored::new(champion, &table, &split).map_err(LearningError::Champion)?;
+    let scored = Scored::new(champion, table, &split).map_err(LearningError::Champion)?;
+    let declines = &Declines::new(table, champion).map_err(LearningError::Champion)?;
     if host.should_stop() {
         return Err(NeuralError::Interrupted.into());
     }
-    let retraining = Retraining {
-        champion,
-        method,
-        options: &definition.options,
-        seed: task.seed,
-        train: &table.labelled(&split.train),
-        old_rows: split.replayed,
-        calibration: &table.labelled(&split.calibration),
+
+    let declined = &declines.draw_labels(table);
+    let fitter = Fitter { task, champion, method, table, declined };
+    let Fitted { challenger: mut retrained, tested } = if is_refitted {
+        fitter.fit_all(&split, host)?
+    } else {
+        split.add_declined(declined);
+        fitter.fit_once(&split, host)?
     };
-    let retrained = retrain(&retraining, host)?;
     report.notes.extend(retrained.notes.iter().map(|note| format!("Training: {note}.")));
-    if ["trees", "scorecard"].contains(&champion.manifest().network.as_str()) {
-        let note = "The challenger has no constraint of --monotone, even if its champion has one: \
-                    test directions in the model's suite.";
-        report.notes.push(note.to_owned());
+
+    let traffic = &Traffic::new(table, declined, definition);
+    if set.manifest.query.stage.is_some() {
+        retrained.model = describe_traffic(retrained.model, table, traffic)?;
     }
-    let challenger = stamp(&retrained, task, &table, &split)?;
+    let challenger = stamp(&retrained, task, table, &split)?;
+    report.notes.extend(note_lost_constraints(table.champion, challenger.manifest()));
 
     host.stage("running the gates");
-    let limits = &definition.gates;
-    let trial = Trial { table: &table, split: &split, limits, slices, amounts, champion: scored };
-    report.gates = trial.run(&challenger);
+    let tested = tested.as_ref().unwrap_or(&challenger);
+    let split = &split;
+    let trial = Trial { table, split, limits, slices, amounts, champion: scored, is_refitted };
+    report.gates = trial.run(tested);
+    if let Some(policy) = task.policy {
+        let let_in_max = limits.declines_let_in_max;
+        let backtest = Backtest { table, test: &split.test, traffic, declines, policy, let_in_max };
+        let rivals = Rivals { champion, tested, challenger: &challenger };
+        report.comparison = Some(backtest.run(&rivals, &mut report.gates)?);
+    }
+
     let model = have_passed(&report.gates).then_some(challenger);
     Ok(Learned { method: retrained.method, report: report::bound(report), suspicions, model })
+}
+
+/// Returns whether a job chooses its look-back, takes young rows, and fits on all rows after the test.
+/// Otherwise it trains once on recent and replayed rows. Several fits of a text model would take too long.
+fn chooses_rows(
+    definition: &LearningDefinition,
+    champion: &ModelManifest,
+    method: LearningMethod,
+    set: &TrainingSet,
+) -> bool {
+    use LearningMethod::{Full, IncrementalTrees, WarmStart};
+
+    let LearningDefinition { data, options, .. } = definition;
+    let is_prescribed = data.recent_rows.is_some() || data.replay.or(options.ewc).is_some();
+    let is_risk = set.manifest.query.stage.is_some() && champion.labels.len() == 2;
+    let network = options.network.as_ref().unwrap_or(&champion.network);
+    let is_cheap = network == "trees" || !has_text(champion);
+    // A linear model must learn each row once, in time order.
+    let can_repeat = matches!(method, Full | IncrementalTrees | WarmStart) && network != "linear";
+
+    is_risk && is_cheap && can_repeat && !is_prescribed
+}
+
+/// Returns the report before the training, and the reasons to hold the job.
+fn check(
+    task: &Task,
+    screened: &Screened<'_>,
+    table: &Table<'_>,
+    split: &Split<'_>,
+) -> (LearningReport, Vec<String>) {
+    let definition = &task.definition;
+    let mut report = LearningReport {
+        checks: checks::run(table, split, &definition.gates),
+        notes: report::bias_notes(table.set),
+        ..LearningReport::default()
+    };
+    report.checks.extend_from_slice(&screened.checks);
+    report.notes.extend_from_slice(&screened.notes);
+    report.notes.extend(suspicion::ignored_limits(table, &definition.labels));
+    report.notes.extend(note_policy(task, table).map(str::to_owned));
+
+    // A rate of few labels is noise, and no release could make such a job train.
+    let has_labels = table.recent().len() as u64 >= definition.gates.labels_min;
+    let mut suspicions =
+        if has_labels { suspicion::find(table, &definition.labels) } else { Vec::new() };
+    if task.released {
+        let accepted = suspicions.drain(..);
+        report.notes.extend(accepted.map(|it| format!("An operator has accepted this: {it}")));
+    }
+    suspicions.extend_from_slice(&screened.holds);
+
+    report.notes.extend_from_slice(&split.notes);
+    (report, suspicions)
+}
+
+/// Returns a note if the job cannot judge decisions, or cannot move thresholds as it should.
+fn note_policy(task: &Task, table: &Table<'_>) -> Option<&'static str> {
+    let plan = task.definition.thresholds;
+    match task.policy {
+        None if plan.is_some() || table.set.manifest.query.stage.is_some() => Some(
+            "The gates compare only scores, and thresholds stay. A backtest of decisions needs a \
+             new version of the only model that gives points in the flow.",
+        ),
+        Some(policy) if !policy.can_move() && plan.is_some_and(|plan| plan.moves) => Some(
+            "thresholds.move is ignored: write the flow's score.levels as probabilities, and \
+             remove points_per_logit from its stage.",
+        ),
+        _ => None,
+    }
+}
+
+/// Returns a note if the champion may have a monotone constraint that the challenger lacks.
+fn note_lost_constraints(champion: &ModelManifest, challenger: &ModelManifest) -> Option<String> {
+    let can_have = |model: &ModelManifest| ["trees", "scorecard"].contains(&model.network.as_str());
+    let is_stored = !StoredOptions::read(champion).trees.monotone.is_empty();
+
+    let note = if is_stored && !can_have(challenger) {
+        "The challenger's network cannot keep the constraints of --monotone."
+    } else if !is_stored && can_have(champion) && champion.parent.is_none() {
+        "The champion records no constraint of --monotone, so the challenger has none. Imported \
+         models and those of earlier releases never record one."
+    } else {
+        return None;
+    };
+    Some(note.to_owned())
+}
+
+/// Gives a model the reference profile of recent traffic, and its levels if thresholds move.
+fn describe_traffic(
+    mut model: Model,
+    table: &Table<'_>,
+    traffic: &Traffic<'_>,
+) -> Result<Model, NeuralError> {
+    let outputs = table.predict(&model, &traffic.rows)?;
+    let risks = table.risks(&outputs);
+    model.manifest_mut().levels = traffic.plan.moves.then(|| traffic.choose_thresholds(&risks));
+
+    // Most of these rows have no label yet, so the profile gets the expected ones.
+    let rows = label_by_risk(&traffic.rows, &risks, table.risk_class());
+    Ok(with_traffic_profile(model, &table.labelled(&rows), &outputs))
 }
 
 fn have_passed(results: &[GateResult]) -> bool {
@@ -123,14 +221,16 @@ fn validate(
     champion: &ModelManifest,
 ) -> Result<LearningMethod, LearningError> {
     let refuse = |detail: String| Err(LearningError::Definition(detail));
-    for (key, faults) in
-        [("gates", definition.gates.faults()), ("labels", definition.labels.faults())]
-    {
+    for (key, faults) in [
+        ("gates", definition.gates.faults()),
+        ("labels", definition.labels.faults()),
+        ("thresholds", definition.thresholds.unwrap_or_default().faults()),
+    ] {
         if let Some(fault) = faults.first() {
             return refuse(format!("{key}.{}: {}", fault.path, fault.message));
         }
     }
-    if !(0.2..=0.5).contains(&definition.data.replay) {
+    if definition.data.replay.is_some_and(|share| !(0.2..=0.5).contains(&share)) {
         return refuse("data.replay: write a share from 0.2 to 0.5".to_owned());
     }
     if champion.task != ModelTask::Classification || champion.labels.len() < 2 {
@@ -159,13 +259,17 @@ fn stamp(
     // From any other model the online method starts at zero, and needs every row.
     let has_state = manifest.network == "linear" && *method != LearningMethod::WarmStart;
     let first_test = split.test.first().filter(|_| has_state);
-    let rows = || table.set.rows.iter();
+    // A job that leaves young rows out has not seen them.
+    let newest = table.rows.last().filter(|_| table.set.manifest.query.stage.is_some());
+    let is_seen = |row: &&SetRow| newest.is_none_or(|newest| row.at <= newest.stored.at);
+    let rows = || table.set.rows.iter().filter(is_seen);
     let coverage = Coverage {
         learnt_before: first_test.map(|row| row.stored.at).unwrap_or_default(),
         decisions_until: rows().map(|row| row.at).max().unwrap_or_default(),
         labels_until: rows().map(|row| row.labelled_at).max().unwrap_or_default(),
     };
     coverage.write(&mut manifest);
+    StoredOptions::read_for(table.champion, &manifest.network).write(&mut manifest);
     let mut files = model.to_files();
     files.insert("model.json".to_owned(), serde_json::to_vec(&manifest).unwrap_or_default());
     Model::from_files(&files)

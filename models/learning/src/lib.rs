@@ -6,20 +6,29 @@
 //!
 //! The crate is pure: the same task, champion and set give the same bytes on the same machine.
 //!
-//! The trade-off: the model that passes the gates is the model that serves. So it never learns the
-//! newest rows, which test it. The next job does.
+//! The trade-off: the newest labels say most about a new fraud, and they are also the only fair
+//! test. So the gates on labels judge the recipe without them, and the challenger then learns them.
 
+mod bad_data;
 mod checks;
 mod coverage;
+mod declines;
 mod error;
+mod fitting;
 mod gates;
 mod learning;
+mod pace;
+mod policy;
 mod report;
 mod rows;
 pub mod set;
 mod split;
 mod suspicion;
+mod task;
+mod traffic;
 
 pub use error::LearningError;
-pub use learning::{Learned, Task, learn};
+pub use learning::{Learned, learn};
+pub use policy::Policy;
 pub use report::REPORT_BYTES_MAX;
+pub use task::{Task, default_definition};

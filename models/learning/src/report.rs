@@ -18,9 +18,13 @@ pub fn result(name: &str, passed: bool, detail: impl Into<String>) -> GateResult
     GateResult { name: name.to_owned(), passed, detail: detail.into(), value: None, limit: None }
 }
 
-/// Adds a measure and its limit. Six decimals read back from JSON as the same number.
+/// Rounds a finite number. Six decimals read back from JSON as the same number.
+pub fn round(number: f64) -> Option<f64> {
+    Some((number * 1e6).round() / 1e6 + 0.0).filter(|rounded| rounded.is_finite())
+}
+
+/// Adds a measure and its limit.
 pub fn measured(result: GateResult, value: f64, limit: Option<f64>) -> GateResult {
-    let round = |number: f64| Some((number * 1e6).round() / 1e6 + 0.0).filter(|it| it.is_finite());
     GateResult { value: round(value), limit: limit.and_then(round), ..result }
 }
 
@@ -38,10 +42,14 @@ pub fn list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
 pub fn bias_notes(set: &TrainingSet) -> Vec<String> {
     let mut notes = set.manifest.warnings.clone();
     let unlabelled = set.manifest.left_out.get("declined_without_label").copied().unwrap_or(0);
-    let control = || set.rows.iter().filter(|row| row.weight > 1.0);
+    let control = || set.rows.iter().filter(|row| row.is_control());
     if unlabelled > 0 {
         let remedy = match control().next() {
             Some(_) => "The weights of the control group correct this, with more variance",
+            None if set.manifest.query.stage.is_some() => {
+                "The challenger learns the champion's scores for them, and so repeats its false \
+                 declines. The flow's training.control_group would correct this"
+            }
             None => {
                 "The challenger and its gates describe only the units that the flow let through. \
                  The flow's training.control_group would correct this"
@@ -117,7 +125,8 @@ mod tests {
         let text = "\u{1}\u{1f600}".repeat(1_000);
         let gates = vec![measured(result(&text, false, &text), 1.0 / 3.0, Some(f64::NAN)); 24];
         let checks = gates[..10].to_vec();
-        let report = bound(LearningReport { checks, gates, notes: vec![text; 100] });
+        let report =
+            bound(LearningReport { checks, gates, notes: vec![text; 100], comparison: None });
         let json = serde_json::to_vec(&report).unwrap();
         assert!(json.len() <= REPORT_BYTES_MAX);
         assert_eq!((report.checks.len(), report.gates.len()), (10, 24));

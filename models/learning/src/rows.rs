@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use verdict_config::model::{ModelManifest, ModelRow};
+use verdict_config::model::{ColumnKind, ModelManifest, ModelRow, ModelScores};
+use verdict_engines::{Model, NeuralError};
 use verdict_training::LabelledRows;
 
 use crate::error::LearningError;
@@ -10,6 +11,14 @@ use crate::set::{SetRow, TrainingSet};
 
 /// The largest weight of a row. Sums of squared weights stay far from an overflow.
 const WEIGHT_MAX: f64 = 1e9;
+/// The recent rows by default. With two labels they reach back until they have enough of each.
+const RECENT_ROWS: usize = 5_000;
+const RECENT_ROWS_OF_LABEL: usize = 300;
+/// The rows that a model scores at once, which bounds the copies of their cells.
+const SCORED_AT_ONCE: usize = 4_096;
+
+/// The probability of each class, for each row.
+pub type Scores = Vec<Vec<f32>>;
 
 /// A row whose label the champion has.
 #[derive(Debug, Clone, Copy)]
@@ -37,14 +46,15 @@ impl<'a> Table<'a> {
     pub fn new(
         set: &'a TrainingSet,
         champion: &'a ModelManifest,
-        recent_rows: u64,
+        recent_rows: Option<u64>,
+        takes_young: bool,
     ) -> Result<Self, LearningError> {
         let refuse = |detail: &str| Err(LearningError::Set(format!("{detail}; build it again")));
         let columns = &set.manifest.query.columns;
         if !columns.starts_with(&champion.columns) {
             return refuse("its first columns are not those of the champion");
         }
-        if set.rows.iter().any(|row| row.cells.len() != columns.len()) {
+        if set.all_rows().any(|row| row.cells.len() != columns.len()) {
             return refuse("a row does not have one cell for each column");
         }
         if !set.rows.iter().all(|row| row.weight > 0.0 && row.weight <= WEIGHT_MAX) {
@@ -57,8 +67,18 @@ impl<'a> Table<'a> {
         let read = |stored: &'a SetRow| {
             Some(Row { stored, class: *classes.get(&stored.label)?, weight: stored.weight })
         };
-        let rows: Vec<Row<'a>> = set.rows.iter().filter_map(read).collect();
-        let recent_from = rows.len().saturating_sub(recent_rows.try_into().unwrap_or(usize::MAX));
+        let query = &set.manifest.query;
+        let mature_until_ms = query.as_of.0.saturating_sub(query.mature_after_ms());
+        let is_taken =
+            |row: &&SetRow| takes_young || query.stage.is_none() || row.at.0 <= mature_until_ms;
+        let rows: Vec<Row<'a>> = set.rows.iter().filter(is_taken).filter_map(read).collect();
+
+        let recent = match recent_rows {
+            Some(count) => count.try_into().unwrap_or(usize::MAX),
+            None if champion.labels.len() == 2 => count_recent(&rows),
+            None => RECENT_ROWS,
+        };
+        let recent_from = rows.len().saturating_sub(recent);
         // Rows from files have the time 0. They are old, however few the others are.
         let recent_from = recent_from.max(rows.partition_point(|row| row.stored.at.0 == 0));
         Ok(Self { set, champion, rows, recent_from })
@@ -82,9 +102,62 @@ impl<'a> Table<'a> {
         self.champion.labels.iter().position(is_positive).or((self.classes() == 2).then_some(1))
     }
 
+    /// Returns the one of two classes whose probability the flow reads. A stage may name its own.
+    pub fn risk_class(&self) -> usize {
+        let named =
+            self.set.manifest.query.label.as_ref().and_then(|label| label.positive.as_ref());
+        let position = self.champion.labels.iter().position(|label| Some(label) == named);
+        position.or_else(|| self.positive_class()).unwrap_or(1)
+    }
+
+    pub fn has_text(&self) -> bool {
+        has_text(self.champion)
+    }
+
+    /// Returns a model's outputs, if each has one probability for each label.
+    pub fn predict(
+        &self,
+        model: &Model,
+        rows: &[&SetRow],
+    ) -> Result<Vec<ModelScores>, NeuralError> {
+        let mut outputs = Vec::with_capacity(rows.len());
+        for chunk in rows.chunks(SCORED_AT_ONCE) {
+            let inputs: Vec<ModelRow> = chunk.iter().map(|row| self.cells(row)).collect();
+            let done = outputs.len();
+            outputs.extend(model.predict(&inputs).map_err(|error| error.moved_by(done))?);
+        }
+
+        let is_valid = |output: &ModelScores| {
+            output.scores.len() == self.classes()
+                && output.scores.iter().all(|score| (0.0..=1.0).contains(score))
+        };
+        match (0..rows.len()).find(|row| !outputs.get(*row).is_some_and(is_valid)) {
+            None => Ok(outputs),
+            Some(row) => {
+                let detail = "the output is not one probability for each label".to_owned();
+                Err(NeuralError::Input { row, detail })
+            }
+        }
+    }
+
+    pub fn score(&self, model: &Model, rows: &[Row<'_>]) -> Result<Scores, NeuralError> {
+        let stored: Vec<&SetRow> = rows.iter().map(|row| row.stored).collect();
+        Ok(self.predict(model, &stored)?.into_iter().map(|output| output.scores).collect())
+    }
+
+    /// Returns the risk in each output of [`Self::predict`].
+    pub fn risks(&self, outputs: &[ModelScores]) -> Vec<f64> {
+        let class = self.risk_class();
+        outputs.iter().map(|output| f64::from(output.scores[class])).collect()
+    }
+
+    fn cells(&self, row: &SetRow) -> ModelRow {
+        row.cells[..self.champion.columns.len()].to_vec()
+    }
+
     /// Returns the cells that the champion reads.
     pub fn input(&self, row: &Row<'_>) -> ModelRow {
-        row.stored.cells[..self.champion.columns.len()].to_vec()
+        self.cells(row.stored)
     }
 
     pub fn inputs(&self, rows: &[Row<'_>]) -> Vec<ModelRow> {
@@ -113,6 +186,33 @@ impl<'a> Table<'a> {
         rows.iter().for_each(|row| shares[row.class] += row.weight / total);
         shares
     }
+}
+
+pub fn has_text(model: &ModelManifest) -> bool {
+    model.columns.iter().any(|column| column.kind == ColumnKind::Text)
+}
+
+/// Returns the number of recent rows among rows with two labels.
+fn count_recent(rows: &[Row<'_>]) -> usize {
+    let mut counts = [0; 2];
+    let lacking = rows.iter().rev().take_while(|row| {
+        counts[row.class] += 1;
+        counts.iter().any(|count| *count <= RECENT_ROWS_OF_LABEL)
+    });
+    lacking.count().max(RECENT_ROWS)
+}
+
+/// Labels rows by their probabilities of the risk. Systematic sampling gives the expected positives.
+pub fn label_by_risk<'a>(rows: &[&'a SetRow], risks: &[f64], positive: usize) -> Vec<Row<'a>> {
+    let mut due = 0.5_f64;
+    let mut labelled = Vec::new();
+    for (&stored, risk) in rows.iter().zip(risks) {
+        due += risk;
+        let class = if due >= 1.0 { positive } else { usize::from(positive == 0) };
+        labelled.push(Row { stored, class, weight: stored.context.traffic });
+        due = due.fract();
+    }
+    labelled
 }
 
 pub fn total_weight(rows: &[Row<'_>]) -> f64 {

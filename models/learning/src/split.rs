@@ -4,6 +4,8 @@
 //! old: replayed, held out or unused | recent: training 70 % | calibration 15 % | test 15 %
 //! ```
 
+mod arrival;
+
 use verdict_config::definition::LearningMethod;
 use verdict_stats::random::SeededRandom;
 
@@ -16,6 +18,8 @@ const PART_PERCENT: usize = 15;
 const HELD_OUT_MAX: usize = 2_000;
 /// At most one of so many old rows is held out.
 const HELD_OUT_ONE_IN: usize = 4;
+/// The fewest stopped payments that a training gets, even if they are older than its new rows.
+const DECLINED_MIN: usize = 200;
 /// The purpose of this module's random numbers, which keeps them apart from those of trainers.
 const RANDOM_PURPOSE: u64 = 0x7265_706c_6179;
 
@@ -56,6 +60,23 @@ impl<'a> Split<'a> {
         );
         split.notes.insert(0, summary);
         split
+    }
+
+    /// Adds the stopped payments, which have drawn labels, to the parts of their time. None tests.
+    pub fn add_declined(&mut self, declined: &[Row<'a>]) {
+        let count_before = |part: &[Row<'_>]| {
+            let start = part.first().map(|row| row.stored.order());
+            declined.partition_point(|row| Some(row.stored.order()) < start)
+        };
+        let test_from = count_before(&self.test);
+        let calibration_from = count_before(&self.calibration).min(test_from);
+        let train_from = count_before(&self.train[self.replayed..])
+            .min(calibration_from.saturating_sub(DECLINED_MIN));
+
+        self.train.extend(&declined[train_from..calibration_from]);
+        self.train[self.replayed..].sort_by_key(|row| row.stored.at);
+        self.calibration.extend(&declined[calibration_from..test_from]);
+        self.calibration.sort_by_key(|row| row.stored.at);
     }
 
     /// Takes every row that the champion has not learnt, old or recent. Its state has the others.
@@ -171,11 +192,11 @@ mod tests {
         };
         let query = json!({ "flow": "f", "as_of": "2026-01-01", "data": {}, "training": {} });
         let manifest = json!({ "query": query, "content_hash": "", "rows": 0 });
-        let set = json!({ "manifest": manifest, "rows": (0..12_000).map(row).collect::<Vec<_>>() });
+        let set = json!({ "manifest": manifest, "unlabelled": [], "rows": (0..12_000).map(row).collect::<Vec<_>>() });
         let set: TrainingSet = serde_json::from_str(&set.to_string()).unwrap();
         let mut champion = ModelManifest::new(ModelTask::Classification, "trees", Vec::new());
         champion.labels = vec!["common".to_owned(), "rare".to_owned()];
-        let table = Table::new(&set, &champion, 2_000).unwrap();
+        let table = Table::new(&set, &champion, Some(2_000), false).unwrap();
 
         let split = Split::new(&table, LearningMethod::Full, 0.3, 1);
         let replayed = &split.train[..split.replayed];

@@ -5,15 +5,12 @@ use std::f64::consts::FRAC_2_PI;
 
 use verdict_suites::paired::{NormalEstimate, delong_auc};
 
-use crate::rows::{Row, total_weight};
+use crate::rows::{Row, Scores, total_weight};
 
 /// The number of bins of the calibration error. They have equally many rows.
 const BINS: usize = 10;
 /// The most classes in the mean AUC.
 const RANKED_CLASSES_MAX: usize = 20;
-
-/// The probability of each class, for each row.
-pub type Scores = Vec<Vec<f32>>;
 
 /// Returns half the squared distance from the truth, 0 to 1 (Brier 1950). For two labels this is
 /// the usual `(p - y)^2`.

@@ -48,11 +48,14 @@ fn a_few_unknown_labels_are_left_out_and_many_fail() {
 }
 
 #[test]
-fn a_column_that_gives_the_label_away_fails_unless_it_is_named() {
+fn a_column_that_gives_the_label_away_fails_unless_it_is_recorded_or_named() {
     let mut set = drift();
     for row in &mut set.rows {
         row.cells[2] = ModelValue::Number(f64::from(row.label == "fraud"));
     }
+    assert!(find(&run(&recent_task(json!({})), &LINEAR, &set).unwrap(), "leaks").passed);
+
+    set.rows.iter_mut().for_each(|row| row.backfilled = true);
     let learned = run(&recent_task(json!({})), &LINEAR, &set).unwrap();
     assert_eq!(failures(&learned), ["leaks"]);
     assert!(find(&learned, "leaks").detail.contains("`abroad`"));

@@ -19,7 +19,7 @@ fn an_honest_drift_passes_with_and_without_old_rows() {
         for task in [recent_task(json!({})), task(json!({}))] {
             let learned = run(&task, champion, &drift()).unwrap();
             assert!(learned.model.is_some(), "{:?}: {:#?}", learned.method, learned.report);
-            let has_old_rows = task.definition.data.recent_rows < 4_000;
+            let has_old_rows = task.definition.data.recent_rows.is_some();
             assert_eq!(find(&learned, "forgetting").value.is_some(), has_old_rows);
         }
     }

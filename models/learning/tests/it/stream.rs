@@ -34,6 +34,7 @@ pub fn set_row(number: usize, cells: ModelRow, label: &str) -> SetRow {
         weight: 1.0,
         declined: false,
         backfilled: false,
+        context: Default::default(),
     }
 }
 
@@ -42,7 +43,11 @@ pub fn training_set(columns: &[ModelColumn], rows: Vec<SetRow>) -> TrainingSet {
         "flow": "checkout", "as_of": "2027-01-01", "columns": columns, "data": {}, "training": {},
     });
     let manifest = json!({ "query": query, "content_hash": "5e".repeat(32), "rows": rows.len() });
-    TrainingSet { manifest: serde_json::from_value(manifest).unwrap(), rows }
+    TrainingSet {
+        manifest: serde_json::from_value(manifest).unwrap(),
+        rows,
+        unlabelled: Vec::new(),
+    }
 }
 
 /// Returns a task whose learning object has these further keys.
@@ -50,7 +55,16 @@ pub fn task(mut keys: serde_json::Value) -> Task {
     (keys["learning"], keys["flow"]) = (json!("risk"), json!("checkout"));
     let definition: LearningDefinition = serde_json::from_value(keys).unwrap();
     let (name, version) = ("risk".to_owned(), "2".to_owned());
-    Task { name, version, parent: "ab".repeat(32), seed: 7, definition, released: false }
+    Task {
+        name,
+        version,
+        parent: "ab".repeat(32),
+        seed: 7,
+        definition,
+        released: false,
+        finds_bad_data: false,
+        policy: None,
+    }
 }
 
 pub fn run(task: &Task, champion: &Model, set: &TrainingSet) -> Result<Learned, LearningError> {

@@ -1,0 +1,301 @@
+//! The backtest of whole decisions: each model with its thresholds, and the flow's rules.
+//!
+//! A better model trades errors: it may review more good payments to stop a new fraud. So a gate
+//! fails only if its kind of error rises significantly, and the gains do not pay for it.
+
+use verdict_config::definition::{DecisionComparison, DecisionMeasures, GateResult, Outcome};
+use verdict_engines::{Model, NeuralError};
+use verdict_stats::testing::normal_critical;
+
+use crate::declines::Declines;
+use crate::policy::{Policy, odds};
+use crate::report::{measured, result, round};
+use crate::rows::{Row, Table, total_weight};
+use crate::set::SetRow;
+use crate::traffic::Traffic;
+
+/// The chance that one gate stops a challenger that is as good as its champion.
+const ALPHA: f64 = 0.025;
+/// The default of `gates.declines_let_in_max`.
+const LET_IN_SHARE_MAX: f64 = 0.1;
+/// The factor by which reviews may exceed the review share, or the champion's higher one.
+const REVIEW_EXCESS_MAX: f64 = 1.2;
+
+/// The models of a backtest.
+pub struct Rivals<'a> {
+    pub champion: &'a Model,
+    /// The challenger before it learnt the test rows.
+    pub tested: &'a Model,
+    pub challenger: &'a Model,
+}
+
+/// The rows and the limits of a backtest.
+pub struct Backtest<'a> {
+    pub table: &'a Table<'a>,
+    pub test: &'a [Row<'a>],
+    pub traffic: &'a Traffic<'a>,
+    pub declines: &'a Declines<'a>,
+    /// The champion's policy.
+    pub policy: Policy,
+    pub let_in_max: Option<f64>,
+}
+
+/// What one decision with a label adds to each measure.
+#[derive(Clone, Copy)]
+struct Effect {
+    missed: f64,
+    money_missed: f64,
+    true_declines: f64,
+    false_declines: f64,
+    false_reviews: f64,
+}
+
+/// The effects of the same rows with both models.
+struct Pairs {
+    champion: Vec<Effect>,
+    challenger: Vec<Effect>,
+}
+
+type Measure<'a> = &'a dyn Fn(&Effect) -> f64;
+
+impl Backtest<'_> {
+    /// Returns the comparison, and adds its gates.
+    pub fn run(
+        &self,
+        rivals: &Rivals<'_>,
+        gates: &mut Vec<GateResult>,
+    ) -> Result<DecisionComparison, NeuralError> {
+        let old_risks = self.risks(rivals.champion, &self.traffic.rows)?;
+        let new_risks = self.risks(rivals.challenger, &self.traffic.rows)?;
+
+        let moves_thresholds = self.traffic.plan.moves && self.policy.can_move();
+        let mut new_policy = self.policy;
+        let mut tested_policy = self.policy;
+        let mut fair_policy = self.policy;
+        if moves_thresholds {
+            let tested_risks = self.risks(rivals.tested, &self.traffic.rows)?;
+            tested_policy.thresholds = self.traffic.choose_thresholds(&tested_risks);
+            new_policy.thresholds = self.traffic.choose_thresholds(&new_risks);
+
+            // A champion must not win by more reviews or declines than the learning object wants.
+            let critical = self.policy.thresholds[2].max(tested_policy.thresholds[2]);
+            let thresholds = self.traffic.hold_review_share(&old_risks, critical);
+            fair_policy = self.policy.with_thresholds(thresholds);
+        }
+
+        let served = self.decide_test(rivals.champion, self.policy)?;
+        let pairs = Pairs {
+            champion: self.decide_test(rivals.champion, fair_policy)?,
+            challenger: self.decide_test(rivals.tested, tested_policy)?,
+        };
+        let tested = total_weight(self.test);
+        let mut comparison = DecisionComparison {
+            tested: tested.round(),
+            frauds: (tested * self.table.shares(self.test)[self.table.risk_class()]).round(),
+            traffic_rows: self.traffic.rows.len() as u64,
+            moves_thresholds,
+            champion: self.measure(self.policy, &served, &old_risks),
+            challenger: self.measure(new_policy, &pairs.challenger, &new_risks),
+            ..DecisionComparison::default()
+        };
+        self.count_let_in(rivals.challenger, new_policy, &mut comparison)?;
+
+        gates.extend(self.judge_errors(&pairs, tested_policy, &comparison));
+        gates.push(self.judge_let_in(&comparison));
+        Ok(comparison)
+    }
+
+    fn risks(&self, model: &Model, rows: &[&SetRow]) -> Result<Vec<f64>, NeuralError> {
+        Ok(self.table.risks(&self.table.predict(model, rows)?))
+    }
+
+    fn decide_test(&self, model: &Model, policy: Policy) -> Result<Vec<Effect>, NeuralError> {
+        let positive = self.table.risk_class();
+        let mut effects = Vec::new();
+        for (row, scores) in self.test.iter().zip(self.table.score(model, self.test)?) {
+            let outcome = policy.decide(f64::from(scores[positive]), &row.stored.context);
+            let is_fraud = row.class == positive;
+            let is_approved = outcome == Outcome::Approve;
+            let is_declined = outcome >= Outcome::Decline;
+
+            let count = |holds: bool| if holds { row.weight } else { 0.0 };
+            effects.push(Effect {
+                missed: count(is_fraud && is_approved),
+                money_missed: count(is_fraud && is_approved) * self.traffic.money(row.stored),
+                true_declines: count(is_fraud && is_declined),
+                false_declines: count(!is_fraud && is_declined),
+                false_reviews: count(!is_fraud && !is_approved && !is_declined),
+            });
+        }
+        Ok(effects)
+    }
+
+    fn measure(&self, policy: Policy, effects: &[Effect], risks: &[f64]) -> DecisionMeasures {
+        let mut all = 0.0;
+        let mut challenged = 0.0;
+        let mut reviewed = 0.0;
+        let mut declined = 0.0;
+        for (row, risk) in self.traffic.rows.iter().zip(risks) {
+            let weight = row.context.traffic;
+            all += weight;
+            match policy.decide(*risk, &row.context) {
+                Outcome::Approve => {}
+                Outcome::Challenge => challenged += weight,
+                Outcome::Review => reviewed += weight,
+                Outcome::Decline | Outcome::Block => declined += weight,
+            }
+        }
+
+        let tidy = |value: f64| round(value).unwrap_or(0.0);
+        let money_missed = sum(effects, &|effect| effect.money_missed);
+        let has_money = self.test.iter().any(|row| row.stored.context.money.is_some());
+        DecisionMeasures {
+            thresholds: if policy.can_move() {
+                policy.thresholds
+            } else {
+                policy.thresholds.map(tidy)
+            },
+            missed: tidy(sum(effects, &|effect| effect.missed)),
+            money_missed: round(money_missed).filter(|_| has_money),
+            false_declines: tidy(sum(effects, &|effect| effect.false_declines)),
+            challenge_rate: tidy(challenged / all),
+            review_rate: tidy(reviewed / all),
+            decline_rate: tidy(declined / all),
+        }
+    }
+
+    /// Counts the declines that depend on the model.
+    fn count_let_in(
+        &self,
+        challenger: &Model,
+        policy: Policy,
+        comparison: &mut DecisionComparison,
+    ) -> Result<(), NeuralError> {
+        let Declines { rows, risks } = self.declines;
+        for ((row, old), new) in rows.iter().zip(risks).zip(self.risks(challenger, rows)?) {
+            let is_declined =
+                |risk: f64| self.policy.decide(risk, &row.context) >= Outcome::Decline;
+            if is_declined(*old) && !is_declined(0.0) {
+                comparison.declines += 1.0;
+                comparison.declines_let_in +=
+                    f64::from(policy.decide(new, &row.context) == Outcome::Approve);
+            }
+        }
+        Ok(())
+    }
+
+    fn judge_errors(
+        &self,
+        pairs: &Pairs,
+        policy: Policy,
+        comparison: &DecisionComparison,
+    ) -> Vec<GateResult> {
+        // A threshold states a price in frauds: a decline from 0.8 on accepts one error for four frauds.
+        let mean_fraud = self.traffic.mean_fraud;
+        let [_, high, critical] = policy.thresholds;
+        let decline_price = odds(critical).min(self.traffic.cost_false_decline() / mean_fraud);
+        let review_price = odds(high).min(decline_price);
+
+        let friction = |effect: &Effect| {
+            decline_price * effect.false_declines + review_price * effect.false_reviews
+        };
+        let cost = |effect: &Effect| effect.missed + friction(effect);
+        let money_cost = |effect: &Effect| effect.money_missed + mean_fraud * friction(effect);
+        let decline_cost =
+            |effect: &Effect| decline_price * effect.false_declines - effect.true_declines;
+        let review_cost = |effect: &Effect| {
+            effect.missed + review_price * (effect.false_reviews + effect.false_declines)
+        };
+
+        let mut gates = vec![
+            pairs.judge("missed_fraud", "Approved frauds", &|effect| effect.missed, &cost),
+            pairs.judge(
+                "false_declines",
+                "Declined good requests",
+                &|effect| effect.false_declines,
+                &decline_cost,
+            ),
+            pairs.judge(
+                "reviews",
+                "Reviewed or challenged good requests",
+                &|effect| effect.false_reviews,
+                &review_cost,
+            ),
+        ];
+        if comparison.champion.money_missed.is_some() {
+            let title = "Money of approved frauds";
+            gates.push(pairs.judge("money", title, &|effect| effect.money_missed, &money_cost));
+        }
+
+        if comparison.moves_thresholds {
+            gates.iter_mut().for_each(|gate| gate.detail += " Both review the same share here.");
+        } else if let Some(share) = self.traffic.plan.review_share {
+            gates.push(judge_review_share(share, comparison));
+        }
+        gates
+    }
+
+    fn judge_let_in(&self, comparison: &DecisionComparison) -> GateResult {
+        let DecisionComparison { declines, declines_let_in: let_in, .. } = *comparison;
+        let share = self.let_in_max.unwrap_or(LET_IN_SHARE_MAX);
+        let limit = (share * declines).ceil();
+
+        let detail = format!(
+            "The challenger approves {let_in} of the champion's {declines} declines without a \
+             label; gates.declines_let_in_max of {share} allows {limit}."
+        );
+        measured(result("declines_let_in", let_in <= limit, detail), let_in, Some(limit))
+    }
+}
+
+impl Pairs {
+    fn judge(&self, name: &str, title: &str, errors: Measure<'_>, cost: Measure<'_>) -> GateResult {
+        let has_more = self.has_risen(errors);
+        let passed = !has_more || !self.has_risen(cost);
+        let judgement = match (has_more, passed) {
+            (false, _) => "That is no significant rise",
+            (true, true) => "Its other gains pay for the rise",
+            (true, false) => "The rise is significant, and no other gain pays for it",
+        };
+
+        let new = sum(&self.challenger, errors);
+        let old = sum(&self.champion, errors);
+        let detail = format!(
+            "{title} in the test: {new:.0} with the challenger, and {old:.0} with the champion. \
+             {judgement}."
+        );
+        measured(result(name, passed, detail), new - old, None)
+    }
+
+    /// Tests the paired differences. For counts this is McNemar's test.
+    fn has_risen(&self, measure: Measure<'_>) -> bool {
+        let mut rise = 0.0;
+        let mut variance = 0.0_f64;
+        for (new, old) in self.challenger.iter().zip(&self.champion) {
+            let difference = measure(new) - measure(old);
+            rise += difference;
+            variance += difference * difference;
+        }
+        rise > normal_critical(ALPHA) * variance.sqrt()
+    }
+}
+
+fn sum(effects: &[Effect], measure: Measure<'_>) -> f64 {
+    effects.iter().map(measure).sum()
+}
+
+/// Judges the reviews of a challenger that must keep the flow's thresholds.
+fn judge_review_share(share: f64, comparison: &DecisionComparison) -> GateResult {
+    let new = comparison.challenger.review_rate;
+    let old = comparison.champion.review_rate;
+    let limit = REVIEW_EXCESS_MAX * share.max(old);
+
+    let mut detail = format!(
+        "The challenger reviews {new:.4} of the recent traffic, and the champion {old:.4}. The \
+         review share is {share}."
+    );
+    if new > limit {
+        detail += " Set thresholds.move to true, or raise thresholds.review_share.";
+    }
+    measured(result("review_share", new <= limit, detail), new, Some(limit))
+}
