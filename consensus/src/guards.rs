@@ -188,10 +188,14 @@ pub fn check(catalogue: &Catalogue, set: &ChangeSet, author: &str) -> Result<(),
 fn check_step(catalogue: &Catalogue, key: &str, step: &Transition) -> Result<(), Denied> {
     let is_start = step.action == RolloutAction::Start;
     let ended = rollouts::read(catalogue, key).filter(|_| !step.is_automatic());
+    // A watch of months must not leave a guarded object open to one person for that long.
+    let is_extended = ended.as_ref().is_some_and(|rollout| {
+        rollout.state.iter().any(|state| rollout.definition.is_watch_extended(state, step.at))
+    });
     let ended = ended.and_then(|rollout| Some((rollout.state?.phase, rollout.state_revision)));
     let ended = ended.filter(|(phase, _)| phase.is_terminal());
-    let is_late_abort =
-        step.action.is_withdrawal() && matches!(ended, Some((RolloutPhase::Completed, _)));
+    let is_late_abort = step.action.is_withdrawal()
+        && (is_extended || matches!(ended, Some((RolloutPhase::Completed, _))));
     let rollout = catalogue.find(ObjectKind::Rollout, key).filter(|_| is_start || is_late_abort);
     let Some(rollout) = rollout else { return Ok(()) };
     let put = Change::put(ObjectKind::Rollout, key, &*rollout.body);

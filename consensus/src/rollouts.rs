@@ -7,6 +7,7 @@
 //! The log holds ordinary puts and deletes, so the state machine has no code for rollouts. Each
 //! change expects the revision that its plan has read: of two plans for one step, one applies.
 
+mod bases;
 mod challenger;
 mod edits;
 mod gates;
@@ -28,13 +29,14 @@ use verdict_config::{
 use crate::catalogue::{Catalogue, Object};
 use crate::command::Change;
 
+pub use bases::{changed_base, is_superseded, obsolete};
 pub use challenger::{challenger, embedded_models, restored_challengers};
 pub use gates::{gate_message, read_answer};
 pub use plan::plan;
 pub(crate) use plan::{plan_deletions, reach};
 pub use rules::SILENT_MEMBER_REQUEST;
 pub(crate) use rules::{Commit, check_freeze, check_version, is_timely};
-pub use start::{begin, label_delay};
+pub use start::{begin, check_plan, label_delay};
 pub use verb::RolloutChange;
 
 /// The objects of a catalogue or of a folder.
@@ -133,18 +135,6 @@ pub(crate) fn find_rival(catalogue: &Catalogue, rollout: &RolloutDefinition) -> 
     start::check_rivals(catalogue, rollout, Rollout::is_waiting_or_live).err()
 }
 
-/// Returns an object of a run that another change has replaced or deleted, as `kind/name`.
-#[must_use]
-pub fn changed_base<'a>(objects: &Objects, state: &'a RolloutState) -> Option<&'a str> {
-    let changed = state.bases.iter().find(|(id, hash)| hash_of_base(objects, id) != **hash);
-    changed.map(|(id, _)| id.as_str())
-}
-
-fn hash_of_base(objects: &Objects, id: &str) -> Option<String> {
-    let (kind, name) = id.split_once('/')?;
-    Some(find(objects, kind.parse().ok()?, name)?.hash.to_hex())
-}
-
 /// Returns the key and the state that a plan writes. They are its first change.
 #[must_use]
 pub fn written_state(changes: &[Change]) -> Option<(&str, RolloutState)> {
@@ -170,8 +160,16 @@ pub const fn is_planned(object_type: ObjectType) -> bool {
 /// Returns the changes that restore the previous champion.
 fn undo(objects: &Objects, key: &str) -> Option<Vec<Change>> {
     let undo: RolloutUndo = find_value(objects, ObjectKind::RolloutUndo, key)?;
+    let state: RolloutState = find_value(objects, ObjectKind::RolloutState, key)?;
+
     let mut edits = edits::Edits::new(objects);
-    undo.objects.iter().for_each(|object| edits.set(object.kind, &object.name, &object.body));
+    for object in &undo.objects {
+        if bases::has_only_levels(&state, object.kind, &object.name) {
+            edits.set_levels(&object.name, &object.body["score"]["levels"]).ok()?;
+        } else {
+            edits.set(object.kind, &object.name, &object.body);
+        }
+    }
     Some(edits.changes)
 }
 

@@ -15,6 +15,8 @@ use verdict_cluster::ClusterError;
 use verdict_config::Code;
 use verdict_supervision::spawn;
 
+pub use facts::catalogue_evidence;
+
 /// Runs work on a blocking thread. A rollout can contain megabytes of lists.
 pub(crate) async fn compute<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,

@@ -86,7 +86,9 @@ impl ServedRollouts {
             ..Self::default()
         };
         let live = next.states.keys().filter_map(|key| next.read_live(key, state, before));
-        next.live = live.map(Arc::new).collect();
+        let live: Vec<_> = live.map(Arc::new).collect();
+        let is_first = |own: &&Arc<ServedRollout>| !live.iter().any(|other| other.outranks(own));
+        next.live = live.iter().filter(is_first).cloned().collect();
         next.optional_models = next.find_optional_models(state, &known.optional_models);
         next
     }
@@ -101,7 +103,7 @@ impl ServedRollouts {
             (self.definitions.get(key)?, self.states.get(key)?);
         let definition = definition.clone().filter(|it| it.experiment.is_none())?;
         let state = state.clone().filter(|state| {
-            !state.phase.is_terminal() && changed_base(&serving.objects, state).is_none()
+            state.precedence().is_some() && changed_base(&serving.objects, state).is_none()
         })?;
         let segments = SegmentConditions::compile(&definition.segments, &serving.flags);
         let mut rollout = ServedRollout {
@@ -158,6 +160,13 @@ fn describe_first(faults: &[verdict_config::Fault]) -> String {
 }
 
 impl ServedRollout {
+    /// Returns whether this rollout takes the decisions of its flow from an earlier watch.
+    fn outranks(&self, other: &Self) -> bool {
+        other.state.yields()
+            && self.flow() == other.flow()
+            && self.state.precedence() > other.state.precedence()
+    }
+
     /// Takes over the breaker of the same run, and its overlay if that costs no real compilation.
     fn continue_from(&mut self, before: &ServingState, serving: &ServingState) {
         let known = before.rollouts.get(&self.key).filter(|it| it.state.run == self.state.run);

@@ -27,7 +27,12 @@ pub fn check_ways_back(
     serving: &Arc<ServingState>,
     changes: &[Change],
 ) -> Vec<ObjectFault> {
-    let promoted = || serving.rollouts.live.iter().filter(|rollout| rollout.is_promoted());
+    // A long watch would refuse changes for weeks. The controller ends it instead.
+    let promoted = || {
+        serving.rollouts.live.iter().filter(|rollout| {
+            rollout.is_promoted() && !rollout.definition.has_long_watch(&rollout.state)
+        })
+    };
     let starting = || changes.iter().filter(|change| starts_rollout(change));
     let mut faults = Vec::new();
     if promoted().next().is_none() && starting().next().is_none() {

@@ -11,6 +11,7 @@
 mod counter;
 mod plan;
 mod recount;
+mod samples;
 pub(crate) mod store;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ use verdict_rollouts::evidence::Tally;
 use verdict_rollouts::proof::Proof;
 
 pub use recount::Recount;
+pub use samples::{Maturity, samples_of};
 
 use self::counter::{Counter, Progress};
 use self::plan::{Cursor, Plan};

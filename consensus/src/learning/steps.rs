@@ -1,9 +1,9 @@
 //! The steps of a job that follow from the catalogue alone, and the deletion of old jobs.
 
-use serde_json::json;
+use serde_json::{Value as Json, json};
 use verdict_config::definition::{
-    JOBS_PER_DAY_MAX, JobPhase, LearningDefinition, LearningJob, Quarantine, RolloutDefinition,
-    RolloutPhase,
+    DecisionComparison, DecisionMeasures, FlowDefinition, JOBS_PER_DAY_MAX, JobPhase,
+    LearningDefinition, LearningJob, Quarantine, RolloutDefinition, RolloutPhase,
 };
 use verdict_config::{ObjectKind, TimestampMs};
 
@@ -73,12 +73,27 @@ fn find_end(catalogue: &Catalogue, job: &LearningJob) -> Option<(JobPhase, Strin
     if challenger != result.content_hash {
         return Some((JobPhase::Cancelled, format!("model/{} was changed or deleted", job.id())));
     }
+    if result.report.comparison.iter().any(|tested| would_undo_levels(catalogue, job, tested)) {
+        let reason = "the flow's thresholds were changed after the backtest: start a new job";
+        return Some((JobPhase::Cancelled, reason.to_owned()));
+    }
     let is_new =
         |it: &Quarantine| it.since <= job.as_of && !result.manifest.query.quarantines.contains(it);
     let mut quarantines = catalogue.of_kind(ObjectKind::Quarantine);
     let newer = quarantines.find(|object| object.parse().is_ok_and(|it| is_new(&it)))?;
     let reason = format!("{} came after the training: start a new job", newer.id);
     Some((JobPhase::Rejected, reason))
+}
+
+/// Returns whether the promotion would overwrite thresholds that a person has set since the backtest.
+fn would_undo_levels(
+    catalogue: &Catalogue,
+    job: &LearningJob,
+    tested: &DecisionComparison,
+) -> bool {
+    let flow = find_value::<FlowDefinition>(catalogue, ObjectKind::Flow, &job.definition.flow);
+    let present = flow.and_then(|flow| flow.score.levels.probabilities());
+    tested.moves_thresholds && present != Some(tested.champion.thresholds)
 }
 
 fn begin_rollout(
@@ -93,6 +108,9 @@ fn begin_rollout(
     };
     // A releaser may raise the budget for a job that waits.
     let present: LearningDefinition = find_value(catalogue, ObjectKind::Learning, model)?;
+    if super::is_paused(catalogue, model) {
+        return wait(format!("the learning of {model} is paused"));
+    }
     let budget = present.budget.promotions_per_day;
     if used_today(jobs, model, now).1 >= budget {
         return wait(format!("the budget of {budget} promotions a day is used up"));
@@ -111,6 +129,11 @@ fn begin_rollout(
         challenger.review_by = parent.review_by;
         value["changes"] = json!([{ "kind": "model", "name": model, "body": challenger }]);
     }
+    if let Some(comparison) =
+        job.result.as_ref().and_then(|result| result.report.comparison.as_ref())
+    {
+        add_backtest(&mut value, comparison);
+    }
     let rollout: RolloutDefinition = serde_json::from_value(value.clone()).ok()?;
     if let Some(fault) = rollouts::find_rival(catalogue, &rollout) {
         return wait(fault.message);
@@ -119,6 +142,22 @@ fn begin_rollout(
         job: job.moved(JobPhase::RollingOut, format!("the rollout {id} has the challenger"), now),
         others: vec![put(catalogue, ObjectKind::Rollout, &id, &value)],
     })
+}
+
+/// Gives a rollout the thresholds that were tested with its model, and the rates to expect.
+fn add_backtest(rollout: &mut Json, comparison: &DecisionComparison) {
+    if comparison.moves_thresholds {
+        let [medium, high, critical] = comparison.challenger.thresholds;
+        rollout["levels"] = json!({ "medium": medium, "high": high, "critical": critical });
+    }
+
+    let rates = |side: &DecisionMeasures| {
+        json!({
+            "review_rate": (side.challenge_rate + side.review_rate).min(1.0),
+            "decline_rate": side.decline_rate.min(1.0),
+        })
+    };
+    rollout["predicted"] = json!({ "champion": rates(&comparison.champion), "challenger": rates(&comparison.challenger) });
 }
 
 /// Returns the job as its rollout has left it. A person can abort a completed rollout, or start a
@@ -138,6 +177,8 @@ fn follow_rollout(
     let promoted_at = job.promoted_at.or(state.phase.is_promoted().then_some(now));
     let phase = match state.phase {
         RolloutPhase::Completed => JobPhase::Promoted,
+        // The watch can last for months, and must not keep the next job from starting.
+        RolloutPhase::Champion if state.yields() => JobPhase::Promoted,
         RolloutPhase::RolledBack => JobPhase::RolledBack,
         RolloutPhase::Failed if is_live && promoted_at.is_some() => JobPhase::Promoted,
         RolloutPhase::Failed if is_live => JobPhase::Failed,

@@ -41,12 +41,8 @@ pub(super) fn edits_of<'a>(
     for (name, variant) in &rollout.flags {
         edits.turn_flag(name, variant, &format!("flags.{name}"))?;
     }
-    if let Some((levels, name)) = rollout.levels.zip(rollout.flow.as_ref()) {
-        let mut flow = edits.require(ObjectKind::Flow, name, "flow")?;
-        if let Json::Object(score) = flow.entry("score").or_insert_with(|| json!({})) {
-            score.insert("levels".to_owned(), json!(levels));
-        }
-        edits.set(ObjectKind::Flow, name, &flow.into());
+    if let Some((levels, name)) = rollout.levels.as_ref().zip(rollout.flow.as_ref()) {
+        edits.set_levels(name, &json!(levels))?;
     }
     Ok(edits)
 }

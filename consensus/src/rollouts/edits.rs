@@ -67,6 +67,20 @@ impl<'a> Edits<'a> {
         Ok(())
     }
 
+    /// Replaces the thresholds of a flow. Null returns to the default thresholds.
+    pub fn set_levels(&mut self, name: &str, levels: &Json) -> Result<(), Fault> {
+        let mut flow = self.require(ObjectKind::Flow, name, "flow")?;
+        if let Json::Object(score) = flow.entry("score").or_insert_with(|| json!({})) {
+            if levels.is_null() {
+                score.shift_remove("levels");
+            } else {
+                score.insert("levels".to_owned(), levels.clone());
+            }
+        }
+        self.set(ObjectKind::Flow, name, &flow.into());
+        Ok(())
+    }
+
     pub fn turn_flag(&mut self, name: &str, variant: &str, path: &str) -> Result<(), Fault> {
         let mut flag = self.require(ObjectKind::Flag, name, path)?;
         if flag.get("variants").and_then(|variants| variants.get(variant)).is_none() {

@@ -7,13 +7,13 @@ use verdict_config::definition::{
 };
 use verdict_config::{Fault, ObjectId, ObjectKind};
 
+use super::bases::rebase;
 use super::challenger::edits_of;
 use super::edits::Edits;
 use super::start::check_rivals;
 use super::{Rollout, changed_base, read_automation, require_rollout, state_fault, undo};
 use crate::catalogue::Catalogue;
 use crate::command::{Change, Op};
-use crate::digest::ContentHash;
 
 /// Returns the changes that bring a rollout into its next state. The first one puts that state.
 ///
@@ -45,8 +45,10 @@ pub fn plan(
              `verdict admin rollback`"
         )));
     }
-    if moves && phase == Some(RolloutPhase::Completed) {
-        // A gradual or partial abort makes the rollout live again.
+    let has_left_flow =
+        phase == Some(RolloutPhase::Completed) || before.is_some_and(RolloutState::yields);
+    if moves && restores && has_left_flow {
+        // A gradual or partial rollback splits the flow's traffic again.
         check_rivals(catalogue, definition, Rollout::is_waiting_or_live)?;
     }
     let mut edits = Edits::new(objects);
@@ -64,9 +66,7 @@ pub fn plan(
         withdraw(&mut edits, definition, &next)?;
     }
     for change in &edits.changes {
-        if let Some(hash) = next.bases.get_mut(&format!("{}/{}", change.kind, change.name)) {
-            *hash = change.body.as_deref().map(|text| ContentHash::of(text).to_hex());
-        }
+        rebase(&mut next, change);
     }
     let mut account = automation.account.clone();
     account.record(definition, phase, &next);

@@ -166,7 +166,11 @@ impl Commit<'_> {
             };
             let mut previous = Edits::new(&self.before.objects);
             previous.changes = undo(&self.before.objects, &definition.rollout).unwrap_or_default();
+            let is_replaced =
+                state.is_paced && definition.targets().contains(&(ObjectKind::Model, name));
             let is_previous = state.phase == RolloutPhase::Champion
+                && !is_replaced
+                && !definition.has_long_watch(state)
                 && state.bases.contains_key(&format!("model/{name}"))
                 && named_models(&previous, definition).contains(name);
             let is_fallback = definition.rollback.fallback.as_deref() == Some(name);

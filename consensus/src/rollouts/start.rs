@@ -11,14 +11,14 @@ use verdict_config::kinds::Kind;
 use verdict_config::time::DurationMs;
 use verdict_config::{Fault, FromText, ObjectKind, TimestampMs};
 
+use super::bases::{base_id, hash_of_base};
 use super::challenger::{edits_of, identity, named_models};
 use super::edits::Edits;
 use super::{
-    Rollout, find, hash_of_base, invalid, read_all, read_automation, require_rollout, revision_of,
-    state_fault,
+    Rollout, find, invalid, read_all, read_automation, require_rollout, revision_of, state_fault,
 };
 use crate::catalogue::Catalogue;
-use crate::command::Change;
+use crate::command::{Change, FATES_SINCE};
 use crate::digest::PartsHasher;
 use crate::kind_version;
 
@@ -73,6 +73,7 @@ pub(super) fn start(
     definition.validate(&definition.rollout).into_iter().next().map_or(Ok(()), Err)?;
     check_start(catalogue, definition, |other| other.live_state().is_some())?;
     let mut state = first_state(catalogue, rollout, now);
+    state.is_paced = is_paced(definition, catalogue.version());
     if state.author.is_empty() && definition.steps.iter().any(|step| step.approval.is_some()) {
         let message = "approvals need the author, whom the history no longer names: delete the \
                        rollout, and put it again";
@@ -82,11 +83,25 @@ pub(super) fn start(
     let models = &named_models(&champion, definition) ^ &named_models(&challenger, definition);
     let models = models.iter().take(MODELS_MAX).map(|name| (ObjectKind::Model, name.as_str()));
     for (kind, name) in definition.targets().into_iter().chain(models) {
-        let id = format!("{kind}/{name}");
+        let id = base_id(definition, &state, kind, name);
         state.bases.insert(id.clone(), hash_of_base(objects, &id));
     }
     state.challenger_hash = identity(&challenger, definition);
     Ok(with_facts(state, &champion, &challenger, definition))
+}
+
+fn is_paced(rollout: &RolloutDefinition, version: u16) -> bool {
+    version >= FATES_SINCE && rollout.flow.is_some() && rollout.experiment.is_none()
+}
+
+/// Checks the parts of a rollout that do not depend on its challenger's value.
+///
+/// # Errors
+/// A step expires before its labels are mature, or the promotion reaches a flow that is not listed.
+pub fn check_plan(catalogue: &Catalogue, rollout: &RolloutDefinition) -> Result<(), Fault> {
+    let champion = Edits::new(&catalogue.objects);
+    check_flows(catalogue, rollout)?;
+    check_labels(&champion, &champion, rollout, catalogue.version())
 }
 
 /// Checks that the whole values in `changes` would undo nothing that somebody has published since.
@@ -326,7 +341,8 @@ pub(super) fn check_rivals(
     is_rival: fn(&Rollout) -> bool,
 ) -> Result<(), Fault> {
     let others = read_all(catalogue).filter(|other| other.definition.rollout != rollout.rollout);
-    let rivals: Vec<_> = others.filter(is_rival).collect();
+    let yields = |other: &Rollout| other.state.as_ref().is_some_and(RolloutState::yields);
+    let rivals: Vec<_> = others.filter(|other| is_rival(other) && !yields(other)).collect();
     let own = claims(rollout);
     for rival in &rivals {
         if let Some((kind, name)) = claims(&rival.definition).intersection(&own).next() {

@@ -1,22 +1,29 @@
 //! The policy of rollouts. A freeze outranks harm, and harm outranks every condition of an advance.
 
+mod declines;
 mod harm;
 mod waits;
+mod watch;
 
 use verdict_config::TimestampMs;
-use verdict_config::definition::{RolloutAction, RolloutMode, RolloutPhase, RolloutStep};
-use verdict_config::time::DurationMs;
+use verdict_config::definition::{
+    AdvanceTo, RolloutAction, RolloutMode, RolloutPhase, RolloutStep,
+};
+use verdict_config::time::{DAY_MS, DurationMs, HOUR_MS};
 
 use crate::evidence::{Evidence, needs_labels};
 use crate::guardrails::Assessment;
+use crate::pace;
 use crate::proof::{Proof, Test};
 use crate::rollout::Rollout;
-use crate::verdict::{Cause, StepVerdict, WaitKind};
+use crate::verdict::{Cause, StepVerdict, Wait, WaitKind};
 
 /// The time between two steps of a gradual rollback, unless the rollout names one.
 const STEP_DOWN_INTERVAL: DurationMs = DurationMs(60_000);
 /// Readiness and suites get at least this time, however short the first step is.
 const PREPARATION_MAX: DurationMs = DurationMs(3_600_000);
+/// The longest suspicion in a default step after a backtest. A learning job waits behind it.
+const SUSPICION_MAX: DurationMs = DurationMs(DAY_MS);
 
 /// Decides the next action of a rollout. Inconclusive evidence gives a hold, and never an advance.
 #[must_use]
@@ -32,17 +39,23 @@ pub fn step(rollout: &Rollout, evidence: &Evidence, now: TimestampMs) -> StepVer
     if state.mode == RolloutMode::Frozen {
         return StepVerdict::hold(WaitKind::Frozen, "the rollout is frozen until `resume`");
     }
-    if let Some(reason) = &evidence.obsolete {
-        return StepVerdict::Fail(Cause::new(reason));
-    }
     let steps = rollout.definition.steps();
     let Some(current) = steps.get(state.step as usize).or(steps.last()) else {
         return StepVerdict::Fail(Cause::new("the rollout has no steps"));
     };
     let is_last = state.step as usize + 1 >= steps.len();
-    let assessment = Assessment::new(rollout, evidence);
+
+    let mut assessment = Assessment::new(rollout, evidence);
+    if rollout.definition.is_watch_extended(state, now) {
+        assessment.findings.retain(watch::outlasts_watch_for);
+    }
+
     let round = Round { rollout, evidence, now, step: current, is_last, assessment };
-    round.find_harm().or_else(|| round.check_sample_ratio()).unwrap_or_else(|| round.proceed())
+    round
+        .check_obsolete()
+        .or_else(|| round.find_harm())
+        .or_else(|| round.check_sample_ratio())
+        .unwrap_or_else(|| round.proceed())
 }
 
 /// The inputs of one call of [`step`].
@@ -70,6 +83,14 @@ impl Round<'_> {
         self.rollout.definition.flow.is_none() && !self.is_ramp()
     }
 
+    fn follows_traffic(&self) -> bool {
+        self.rollout.definition.follows_traffic(self.rollout.state)
+    }
+
+    fn guards_labels(&self) -> bool {
+        self.rollout.guardrails.iter().any(|guardrail| needs_labels(&guardrail.measure))
+    }
+
     fn cause(&self, reason: String, test: Test) -> Cause {
         Cause::new(reason).with_proof(Proof::new(test, self.rollout, self.evidence, self.now))
     }
@@ -93,9 +114,9 @@ impl Round<'_> {
         }
         let waits = self.waits();
         if waits.is_empty() {
-            return StepVerdict::Advance(self.passed());
+            return self.advance();
         }
-        let limit = self.time_max();
+        let limit = self.time_max(&waits);
         // A rollout that may not advance now must not fail because a node restarts meanwhile.
         let times_out = waits.iter().all(|wait| wait.kind.times_out());
         if !times_out || self.rollout.elapsed_ms(self.now) < limit.0 {
@@ -105,21 +126,54 @@ impl Round<'_> {
         let cause = Cause::new(format!("inconclusive after {limit}: {}", open.join("; ")));
         match self.phase() {
             // The challenger has passed every step, so only proof of harm takes it back.
-            RolloutPhase::Champion => StepVerdict::Advance(cause),
+            RolloutPhase::Champion => self.advance_watch(cause),
+            _ if self.find_blindness().is_some() => self.withdraw(cause, false),
             _ => StepVerdict::Fail(cause),
         }
     }
 
-    fn time_max(&self) -> DurationMs {
+    fn advance(&self) -> StepVerdict {
+        let mut cause = self.passed();
+        if self.phase() == RolloutPhase::Champion {
+            return self.advance_watch(cause);
+        }
+        if !self.follows_traffic() || self.is_last || self.phase().is_preparing() {
+            return StepVerdict::Advance(cause);
+        }
+
+        let hours = self.rollout.elapsed_ms(self.now).max(1) as f64 / HOUR_MS as f64;
+        let hourly = self.decisions(None)[0] as f64 / pace::share_of(self.step) / hours;
+        let current = self.rollout.state.step as usize;
+        let next = pace::next_position(&self.rollout.definition.steps(), current, hourly);
+        if next > current + 1 {
+            cause.to = Some(AdvanceTo::Step(next as u32));
+            cause.reason += &format!("; {hourly:.0} decisions an hour fill no smaller step");
+        }
+        StepVerdict::Advance(cause)
+    }
+
+    fn time_max(&self, waits: &[Wait]) -> DurationMs {
         let step_max = self.step.duration_max;
         if self.phase() == RolloutPhase::Champion {
-            return DurationMs(self.rollout.definition.watch_for.0.saturating_add(step_max.0));
+            return DurationMs(self.watch_time().0.saturating_add(step_max.0));
         }
         if self.phase().is_preparing() {
             return step_max.max(PREPARATION_MAX);
         }
-        let has_labels = self.rollout.guardrails.iter().any(|it| needs_labels(&it.measure));
-        if has_labels { self.step.expiry(self.evidence.label_delay) } else { step_max }
+
+        if self.follows_traffic() {
+            let is_suspected = waits.iter().all(|wait| wait.kind == WaitKind::Suspicion);
+            if is_suspected && self.rollout.predicted().is_some() {
+                return SUSPICION_MAX;
+            }
+
+            // Without traffic, or with a blind model, a step must not wait for months.
+            let lacks_traffic = waits.iter().any(|wait| wait.kind == WaitKind::Samples);
+            if lacks_traffic || self.find_blindness().is_some() {
+                return step_max;
+            }
+        }
+        if self.guards_labels() { self.step.expiry(self.evidence.label_delay) } else { step_max }
     }
 
     fn passed(&self) -> Cause {
@@ -131,7 +185,7 @@ impl Round<'_> {
                 return Cause::new("the time has passed, and no gate is closed");
             }
             RolloutPhase::Champion => 0,
-            _ => self.step.samples_min,
+            _ => self.samples_min(),
         };
         if let Some(experiment) = &self.evidence.experiment {
             return Cause::new(format!("no harm found in {} units of each arm", experiment.units));

@@ -28,6 +28,8 @@ pub struct Evidence {
     pub suite: Check,
     /// Why the rollout cannot go on: a person changed one of its objects, or its model is erased.
     pub obsolete: Option<String>,
+    /// Whether the promotion of a later rollout has made it obsolete.
+    pub is_superseded: bool,
     /// The findings of the experiment that the rollout ramps.
     pub experiment: Option<ExperimentEvidence>,
     /// The time after a decision at which its label is mature.
@@ -88,6 +90,8 @@ impl Default for Check {
 pub struct Limits {
     /// Whether an operator has frozen all automatic actions.
     pub frozen: bool,
+    /// Whether a person has paused the learning that began this rollout. It stops steps forward.
+    pub is_learning_paused: bool,
     /// The budget of a day, if it is spent. It stops steps forward, and never a rollback.
     pub spent_budget: Option<u32>,
     /// The end of the cool-down after the last rollback.

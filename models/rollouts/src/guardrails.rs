@@ -5,6 +5,7 @@
 //! scopes, and these divide the other half.
 
 mod finding;
+mod tolerance;
 
 use std::collections::BTreeSet;
 
@@ -109,10 +110,14 @@ pub(crate) fn applicable<'a>(
     rollout: &Rollout<'a>,
 ) -> impl Iterator<Item = (u8, &'a RolloutGuardrail)> {
     let is_canary = rollout.state.phase == RolloutPhase::Canary;
+    // A backtest predicts the next hours, and not the weeks of a watch.
+    let is_outdated = rollout.predicted().is_some() && rollout.state.phase.is_promoted();
     (0..=u8::MAX).zip(rollout.guardrails).filter(move |(_, guardrail)| match guardrail.measure {
         // A shadow run has another priority than a request, and causes no outcomes.
         Measure::Latency | Measure::Outcome(_) => is_canary,
         Measure::Disagreement => !is_canary,
+        Measure::LostDeclines => !is_canary && !is_outdated,
+        Measure::ReviewRate => !is_outdated,
         _ => true,
     })
 }
@@ -135,12 +140,13 @@ fn test_scope(rollout: &Rollout, counts: &Counts, scope: &Scope, alpha: f64) -> 
     let alpha = alpha / applicable(rollout).count() as f64;
     let mut findings = Vec::new();
     for (position, guardrail) in applicable(rollout) {
+        let tolerance = tolerance::accepted_loss(rollout, guardrail, counts);
         let tests: Vec<(Subject, Claim)> = match (&guardrail.measure, scope) {
             (Measure::Latency, Scope::Segment { .. }) => continue,
             (Measure::Latency, _) => latency_claims(counts, guardrail.tolerance).into(),
             _ => harmful_sides(guardrail)
                 .iter()
-                .map(|side| mean_claim(guardrail, *side, side.sign() * guardrail.tolerance))
+                .map(|side| mean_claim(guardrail, *side, side.sign() * tolerance))
                 .map(|claim| (Subject::mean(position, guardrail), claim))
                 .collect(),
         };

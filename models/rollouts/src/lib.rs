@@ -9,12 +9,15 @@
 mod controller;
 pub mod evidence;
 mod guardrails;
+pub mod pace;
 pub mod proof;
+mod reviews;
 mod rollout;
 pub mod sequential;
 mod verdict;
 
 pub use controller::step;
 pub use guardrails::{Finding, Scope, Subject, findings};
+pub use reviews::{ReviewLoad, review_load};
 pub use rollout::Rollout;
 pub use verdict::{Cause, StepVerdict, Wait, WaitKind};

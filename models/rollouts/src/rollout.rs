@@ -3,7 +3,9 @@
 use std::ops::RangeInclusive;
 
 use verdict_config::TimestampMs;
-use verdict_config::definition::{RolloutDefinition, RolloutGuardrail, RolloutState};
+use verdict_config::definition::{
+    PredictedRates, RolloutDefinition, RolloutGuardrail, RolloutState,
+};
 
 /// A rollout's definition and progress at one revision.
 #[derive(Debug, Clone, Copy)]
@@ -17,6 +19,16 @@ pub struct Rollout<'a> {
 }
 
 impl Rollout<'_> {
+    /// Returns whether the default guardrails judge a model by its decisions.
+    pub(crate) fn judges_model(&self) -> bool {
+        self.definition.judges_model(self.state)
+    }
+
+    /// Returns the backtest with which the default guardrails compare.
+    pub(crate) fn predicted(&self) -> Option<PredictedRates> {
+        self.definition.predicted.filter(|_| self.judges_model())
+    }
+
     /// Returns the epochs whose evidence counts.
     pub(crate) fn epochs(&self) -> RangeInclusive<u32> {
         self.state.evidence_from..=self.state.epoch

@@ -4,7 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
-use verdict_config::definition::{RollbackStrategy, RolloutAction, RolloutState, Transition};
+use verdict_config::definition::{
+    AdvanceTo, RollbackStrategy, RolloutAction, RolloutState, Transition,
+};
 
 use crate::guardrails::Scope;
 use crate::proof::Proof;
@@ -46,11 +48,17 @@ pub struct Cause {
     pub reason: String,
     /// The numbers, if numbers decided.
     pub proof: Option<Box<Proof>>,
+    /// The destination of an advance, if it is not the next step or phase.
+    pub to: Option<AdvanceTo>,
 }
 
 impl Cause {
     pub(crate) fn new(reason: impl AsRef<str>) -> Self {
-        Self { reason: reason.as_ref().chars().take(REASON_CHARS_MAX).collect(), proof: None }
+        Self {
+            reason: reason.as_ref().chars().take(REASON_CHARS_MAX).collect(),
+            proof: None,
+            to: None,
+        }
     }
 
     /// Adds the proof. One that is too large must not keep a rollback out of the log.
@@ -154,6 +162,7 @@ impl StepVerdict {
             Self::Fail(cause) => (RolloutAction::Fail, cause),
         };
         let mut transition = Transition::automatic(action, cause.reason.clone(), now);
+        transition.to = cause.to;
         transition.evidence =
             cause.proof.as_ref().and_then(|proof| serde_json::to_value(proof).ok());
         if let Self::Rollback { strategy, scope, .. } = self {

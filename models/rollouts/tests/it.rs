@@ -13,6 +13,8 @@ mod traffic;
 
 #[path = "it/advances.rs"]
 mod advances;
+#[path = "it/fraud.rs"]
+mod fraud;
 #[path = "it/model_check.rs"]
 mod model_check;
 #[path = "it/proofs.rs"]

@@ -60,6 +60,9 @@ pub struct RolloutReport {
     pub summary: RolloutSummary,
     /// The steps, with their defaults.
     pub steps: Vec<RolloutStep>,
+    /// Whether the controller shortens or skips these steps at low traffic.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows_traffic: bool,
     /// The split of the traffic.
     pub traffic: Option<Traffic>,
     /// The action that the evidence asks for now; null for a hold.

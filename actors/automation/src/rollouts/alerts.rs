@@ -24,9 +24,10 @@ impl Condition {
     pub const BLOCKED: Self = Self("rollout_blocked", AlertSeverity::Warning);
     pub const BREAKER: Self = Self("rollout_breaker_open", AlertSeverity::Warning);
     pub const HARM: Self = Self("rollout_harm_continues", AlertSeverity::Critical);
+    pub const REVIEWS: Self = Self("rollout_reviews_doubled", AlertSeverity::Warning);
 
     pub(super) fn is_observed(alert: &Alert) -> bool {
-        [Self::APPROVAL, Self::BLOCKED, Self::BREAKER, Self::HARM]
+        [Self::APPROVAL, Self::BLOCKED, Self::BREAKER, Self::HARM, Self::REVIEWS]
             .iter()
             .any(|known| known.0 == alert.name)
     }
@@ -66,10 +67,26 @@ impl Conditions {
     ) -> Vec<Alert> {
         let active = rollouts.clone().filter(|it| it.is_waiting() || it.live_state().is_some());
         let active: Vec<String> = active.map(|rollout| subject(&rollout.definition)).collect();
+
+        // The reviews stay doubled after a short watch.
+        let completed = rollouts.clone().filter(|rollout| is_newly_completed(rollout, now));
+        let completed: Vec<String> =
+            completed.map(|rollout| subject(&rollout.definition)).collect();
+
         let mut observed = self.0.lock();
-        observed.retain(|alert| active.contains(&alert.subject));
+        observed.retain(|alert| {
+            active.contains(&alert.subject)
+                || (alert.name == Condition::REVIEWS.0 && completed.contains(&alert.subject))
+        });
         rollouts.filter_map(|it| alert_of_state(it, now)).chain(observed.clone()).collect()
     }
+}
+
+fn is_newly_completed(rollout: &Rollout, now: TimestampMs) -> bool {
+    rollout.state.as_ref().is_some_and(|state| {
+        state.phase == RolloutPhase::Completed
+            && now.0.saturating_sub(state.since.0) <= ENDED_RETENTION_MS
+    })
 }
 
 /// Returns the alert about the controller's own last action. A person's verb ends it.

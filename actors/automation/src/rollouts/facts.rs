@@ -8,14 +8,15 @@ use verdict_actors::Handle;
 use verdict_actors::placement::{Placement, Progress, ReadinessQuorum, regions_of_flow};
 use verdict_actors::suites::{SuiteGate, gate};
 use verdict_compiler::rollouts::health::OverlayStatus;
+use verdict_config::TimestampMs;
 use verdict_config::definition::{
     RolloutDefinition, RolloutGuardrail, RolloutMode, RolloutPhase, RolloutState, allows_region,
 };
-use verdict_config::{ObjectKind, TimestampMs};
-use verdict_consensus::rollouts::{Rollout, changed_base, label_delay, read_automation};
+use verdict_consensus::learning::{is_paused, read_job};
+use verdict_consensus::rollouts::{Rollout, is_superseded, label_delay, obsolete, read_automation};
 use verdict_consensus::{Catalogue, Log};
 use verdict_rollouts::evidence::{Check, Evidence, ExperimentEvidence, Limits};
-use verdict_rollouts::{StepVerdict, Wait, WaitKind, step};
+use verdict_rollouts::{ReviewLoad, StepVerdict, Wait, WaitKind, review_load, step};
 use verdict_supervision::clock;
 
 use crate::Automation;
@@ -47,7 +48,37 @@ pub(crate) struct Judgement {
     pub frozen_harm: Option<String>,
     /// Whether the challenger has a model, and no suite tests it.
     pub lacks_suite: bool,
+    pub reviews: ReviewLoad,
     pub now: TimestampMs,
+}
+
+/// Returns the evidence that follows from the catalogue alone. Nodes, readiness and suite are missing.
+#[must_use]
+pub fn catalogue_evidence(
+    catalogue: &Catalogue,
+    definition: &RolloutDefinition,
+    state: &RolloutState,
+    now: TimestampMs,
+) -> Evidence {
+    let automation = read_automation(catalogue);
+    let job = state.phase.advances_traffic().then(|| read_job(catalogue, &definition.rollout));
+    let limits = Limits {
+        frozen: automation.is_frozen(),
+        is_learning_paused: job
+            .flatten()
+            .is_some_and(|job| is_paused(catalogue, &job.definition.learning)),
+        spent_budget: (automation.budget_left(now) == 0)
+            .then_some(automation.policy.actions_per_day),
+        cool_down_until: automation.cool_down_until(definition),
+    };
+
+    Evidence {
+        obsolete: obsolete(catalogue, definition, state),
+        is_superseded: is_superseded(catalogue, state),
+        label_delay: label_delay(catalogue, definition),
+        limits,
+        ..Evidence::default()
+    }
 }
 
 impl LiveRun {
@@ -84,7 +115,7 @@ impl LiveRun {
         let regions = flow.and_then(|flow| regions_of_flow(&catalogue, flow)).unwrap_or_default();
         let serving = placement.serving(&regions);
         reports.nodes.retain(|node_id, _| regions.is_empty() || serving.contains(node_id));
-        let (automation, now) = (read_automation(&catalogue), clock::now());
+        let now = clock::now();
         let suite = gate(&catalogue, self.key());
         let lacks_suite = matches!(suite, SuiteGate::NoSuite) && self.has_model();
         let members = serving.iter().copied();
@@ -96,17 +127,10 @@ impl LiveRun {
                 SuiteGate::Pending(detail) => Check::Pending(detail),
                 SuiteGate::Failed(detail) => Check::Failed(detail),
             },
-            obsolete: self.obsolete(&catalogue),
-            label_delay: label_delay(&catalogue, &self.definition),
-            limits: Limits {
-                frozen: automation.is_frozen(),
-                spent_budget: (automation.budget_left(now) == 0)
-                    .then_some(automation.policy.actions_per_day),
-                cool_down_until: automation.cool_down_until(&self.definition),
-            },
             nodes: reports.nodes.into_values().map(|node| node.evidence).collect(),
             experiment: reports.experiment,
             was_clear,
+            ..catalogue_evidence(&catalogue, &self.definition, &self.state, now)
         };
         let mut verdict = step(&self.view(), &evidence, now);
         if matches!(verdict, StepVerdict::Advance(_)) && !cluster.log().trusts_clock() {
@@ -114,7 +138,8 @@ impl LiveRun {
             verdict = StepVerdict::Hold { waits: vec![Wait { kind: WaitKind::Time, detail }] };
         }
         let frozen_harm = self.find_frozen_harm(&evidence, now);
-        Judgement { evidence, verdict, frozen_harm, lacks_suite, now }
+        let reviews = review_load(&self.view(), &evidence);
+        Judgement { evidence, verdict, frozen_harm, lacks_suite, reviews, now }
     }
 
     pub fn has_model(&self) -> bool {
@@ -134,21 +159,6 @@ impl LiveRun {
             }
             _ => None,
         }
-    }
-
-    fn obsolete(&self, catalogue: &Catalogue) -> Option<String> {
-        if let Some(id) = changed_base(catalogue.objects_by_id(), &self.state) {
-            // Elsewhere `failed` means that the champion is back.
-            let effect = if self.state.phase.is_promoted() {
-                "; the promotion stays without guardrails, and `verdict admin rollback --to` undoes it"
-            } else {
-                ""
-            };
-            return Some(format!("{id} was changed or deleted outside the rollout{effect}"));
-        }
-        let flow = self.definition.flow.as_deref()?;
-        let exists = catalogue.of_kind(ObjectKind::Flow).any(|it| it.id.name.as_str() == flow);
-        (!exists).then(|| format!("flow/{flow} was deleted"))
     }
 
     /// A failure on a minority may be a fault of these nodes, so it only holds the rollout.

@@ -116,7 +116,7 @@ fn summarise(rollout: &Rollout) -> RolloutSummary {
             ObjectKind::Alias => definition.aliases.get(name).cloned(),
             ObjectKind::Flag => definition.flags.get(name).cloned(),
             ObjectKind::Flow => {
-                (definition.levels.filter(|_| definition.flow.as_deref() == Some(name)))
+                (definition.levels.as_ref().filter(|_| definition.flow.as_deref() == Some(name)))
                     .map(|it| format!("levels {}/{}/{}", it.medium, it.high, it.critical))
             }
             _ => None,
@@ -170,6 +170,7 @@ fn describe_stored(catalogue: &Catalogue, rollout: &Rollout) -> RolloutReport {
     RolloutReport {
         summary,
         steps: definition.steps().into_owned(),
+        follows_traffic: rollout.state.iter().any(|state| definition.follows_traffic(state)),
         traffic: rollout.state.as_ref().and_then(|state| state.traffic.clone()),
         waits: Vec::from_iter(wait.map(|(kind, detail)| Wait { kind, detail: detail.to_owned() })),
         timeline,
@@ -251,12 +252,13 @@ fn add_evidence(
     let skips_declines = guards(Measure::Brier)
         || guards(Measure::Misclassification)
         || guards(Measure::FalseAlarmRate);
-    if skips_declines && !guards(Measure::DeclineRate) && total.declines[0] > 0 {
+    let guards_declines = guards(Measure::DeclineRate) || run.definition.judges_model(state);
+    if skips_declines && !guards_declines && total.declines[0] > 0 {
         let warning = "a decline without an outcome has no label, which favours a challenger that \
                        declines good customers: guard `decline_rate` as well";
         report.warnings.push(warning.to_owned());
     }
-    if state.traffic.is_some() {
+    if state.traffic.is_some() || state.awaits_labels() {
         report.guardrails = findings(&run.view(), &judgement.evidence);
     }
     report.shadow =

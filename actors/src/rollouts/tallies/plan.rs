@@ -8,12 +8,11 @@ use verdict_config::definition::{
 use verdict_config::{FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
 use verdict_consensus::Catalogue;
 use verdict_experiments::label::Label;
-use verdict_journal::{
-    ArmResult, DecisionId, Journal, JournalError, Place, RolloutSample, content_hash,
-};
-use verdict_rollouts::evidence::{Action, Arm, Sample, needs_labels};
+use verdict_journal::{DecisionId, Journal, JournalError, Place, RolloutSample, content_hash};
+use verdict_rollouts::evidence::{Sample, needs_labels};
 
-use crate::labels::{OutcomeReader, Outcomes, Reading, Standing, Subject};
+use super::samples::{Maturity, samples_of};
+use crate::labels::{OutcomeReader, Outcomes, Standing, Subject};
 
 /// The time by which this node's clock may be behind the one that dated the start of a run.
 const CLOCK_DIFFERENCE_MS: i64 = 86_400_000;
@@ -26,6 +25,9 @@ pub(super) struct Plan {
     pub guardrails: Vec<RolloutGuardrail>,
     /// The flow's label, if a guardrail needs it.
     pub label: Option<LabelDefinition>,
+    /// Whether labels count as they arrive. Plans of older programs keep their ids without it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub counts_young: bool,
 }
 
 fn parse<T: FromText>(catalogue: &Catalogue, kind: ObjectKind, name: &str) -> Option<T> {
@@ -39,6 +41,7 @@ impl Plan {
             .filter(|state| !state.phase.is_terminal())?;
         let definition: RolloutDefinition = parse(catalogue, ObjectKind::Rollout, key)?;
         let guardrails = definition.guardrails(&state).into_owned();
+        let counts_young = definition.judges_model(&state);
         let label = (definition.flow)
             .filter(|_| guardrails.iter().any(|guardrail| needs_labels(&guardrail.measure)))
             .and_then(|flow| parse::<FlowDefinition>(catalogue, ObjectKind::Flow, &flow)?.label)
@@ -51,7 +54,7 @@ impl Plan {
                 review_by: None,
                 ..label
             });
-        Some(Self { run: state.run, started_at: state.started_at, guardrails, label })
+        Some(Self { run: state.run, started_at: state.started_at, guardrails, label, counts_young })
     }
 
     pub(super) fn id(&self) -> u64 {
@@ -121,7 +124,8 @@ impl Measurer {
 
     /// Returns whether outcomes can change the sample at a place.
     pub(super) fn reads_outcomes(&self, place: Place, cursor: &Cursor) -> bool {
-        !self.sums.is_empty() || (self.label.is_some() && place < cursor.mature)
+        let is_labelled = self.plan.counts_young || place < cursor.mature;
+        !self.sums.is_empty() || (self.label.is_some() && is_labelled)
     }
 
     /// Reads a sample of the run, with the outcomes that it needs at a cursor.
@@ -147,54 +151,24 @@ impl Measurer {
     pub(super) fn measure(&self, joined: &Joined, cursor: &Cursor) -> [Option<Sample>; 2] {
         let Joined { place, stored, outcomes } = joined;
         let end = if *place < cursor.corrected { cursor.applied } else { cursor.applying };
-        let label = self.label.as_ref().filter(|_| *place < cursor.mature);
+        let is_mature = *place < cursor.mature;
 
         // Samples of older programs lack the response. They count as they did, so that a recount
         // still confirms the verdicts of that time.
-        let standing = Standing::mature(stored.response.unwrap_or(Outcome::Approve));
-        let reading = label.zip(outcomes.as_ref()).map(|(label, outcomes)| {
+        let outcome = stored.response.unwrap_or(Outcome::Approve);
+        let standing = Standing { outcome, waiver: None, is_mature };
+        let reading = self.label.as_ref().zip(outcomes.as_ref()).map(|(label, outcomes)| {
             outcomes.read(label, standing, &|outcome| outcome.place < end)
         });
-        let truth = reading.as_ref().and_then(|reading| reading.truth);
-        let is_silent_stop = reading.as_ref().is_some_and(Reading::is_silent_stop);
+
+        let maturity = Maturity { is_mature, counts_young: self.plan.counts_young };
+        let mut samples = samples_of(stored, reading.as_ref(), maturity);
 
         let sum = |name: &String| Some((name.clone(), outcomes.as_ref()?.sum(name, end)));
-        let pair = stored.canary.as_ref().zip(stored.control.as_ref());
-        let sample = |arm, result: &ArmResult| {
-            let class = result.class.as_ref().filter(|_| result.risk.is_none());
-            // A request without a decision gets no outcomes, so its silence means nothing.
-            let truth = truth.filter(|_| result.outcome.is_some());
-            Sample {
-                epoch: stored.epoch,
-                arm,
-                group: stored.group,
-                segments: stored.segments as u32,
-                failed: result.error,
-                nan: result.non_finite,
-                latency_us: result.latency_us.into(),
-                action: match result.outcome {
-                    Some(Outcome::Approve) | None => Action::Approve,
-                    Some(Outcome::Decline | Outcome::Block) => Action::Decline,
-                    Some(Outcome::Challenge | Outcome::Review) => Action::Review,
-                },
-                disagrees: pair.map(|(canary, control)| {
-                    let [new, old] =
-                        [canary, control].map(|arm| arm.class.as_ref().map(|it| &it.0));
-                    canary.outcome != control.outcome || new != old
-                }),
-                score: result.risk.or(class.map(|class| class.1)),
-                is_class: class.is_some(),
-                label: truth.and_then(|truth| match class {
-                    Some((name, _)) => truth.confirms(name, result.other_class.as_ref()),
-                    None => Some(truth.positive),
-                }),
-                is_plain_negative: truth.is_some_and(|it| !it.positive && it.class.is_none()),
-                is_silent_stop: is_silent_stop && result.outcome.is_some(),
-                outcomes: self.sums.iter().filter_map(sum).collect(),
-            }
-        };
-        [(Arm::Canary, &stored.canary), (Arm::Control, &stored.control)]
-            .map(|(arm, result)| result.as_ref().map(|result| sample(arm, result)))
+        for sample in samples.iter_mut().flatten() {
+            sample.outcomes = self.sums.iter().filter_map(sum).collect();
+        }
+        samples
     }
 }
 

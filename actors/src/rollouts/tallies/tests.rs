@@ -38,7 +38,13 @@ fn plan() -> Plan {
     let guardrails =
         measures.map(|measure| serde_json::from_value(json!({ "measure": measure })).unwrap());
     let label = serde_json::from_value(label).unwrap();
-    Plan { run: RUN, started_at: TimestampMs(0), guardrails: guardrails.into(), label }
+    Plan {
+        run: RUN,
+        started_at: TimestampMs(0),
+        guardrails: guardrails.into(),
+        label,
+        counts_young: false,
+    }
 }
 
 /// Decisions are named by their time.
@@ -136,6 +142,18 @@ async fn labels_count_when_mature_and_later_outcomes_correct_them() {
     node.report_unit(1, 77, 350);
     assert_eq!(node.count(2_000, MISSED), (2, 3), "a retry at another node has the first time");
     node.report(200, "review", json!("good")).await;
+    assert_eq!(node.count(2_000, MISSED), (1, 3));
+}
+
+#[tokio::test]
+async fn an_early_chargeback_counts_as_missed_once() {
+    let mut node = Node::new();
+    node.counter = LiveCount::open(&node.journal, Plan { counts_young: true, ..plan() }).counter;
+    [100, 200, 300].into_iter().for_each(|at_ms| node.decide(RUN, at_ms, 1, None));
+    assert_eq!(node.count(400, MISSED), (0, 3));
+
+    node.report(100, "report", json!(true)).await;
+    assert_eq!(node.count(500, MISSED), (1, 3));
     assert_eq!(node.count(2_000, MISSED), (1, 3));
 }
 

@@ -106,7 +106,7 @@ impl Round<'_> {
     }
 
     /// Withdraws the challenger from all traffic. A broken one never gets a gradual rollback.
-    fn withdraw(&self, cause: Cause, is_broken: bool) -> StepVerdict {
+    pub(super) fn withdraw(&self, cause: Cause, is_broken: bool) -> StepVerdict {
         use RollbackStrategy::{Fallback, Flag, Gradual, Immediate, Region, Segment};
         let strategy = match self.rollout.definition.rollback.strategy {
             Segment | Region => Immediate,

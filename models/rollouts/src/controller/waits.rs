@@ -6,6 +6,7 @@ use verdict_config::time::DurationMs;
 use super::Round;
 use crate::evidence::{Check, needs_labels};
 use crate::guardrails::{Subject, applicable};
+use crate::pace::Floor;
 use crate::verdict::{Wait, WaitKind};
 
 /// A test at this share of its threshold holds the rollout.
@@ -14,8 +15,6 @@ const SUSPICION_ENTER: f64 = 0.2;
 const SUSPICION_LEAVE: f64 = 0.1;
 /// With fewer groups of units in an arm, the test could hardly prove even a total failure.
 const PROMOTION_GROUPS_MIN: u64 = 32;
-/// The default tolerance of `decline_rate`.
-const UNJUDGED_DECLINES_MAX: f64 = 0.05;
 
 #[derive(Default)]
 struct Waits(Vec<Wait>);
@@ -47,10 +46,7 @@ impl Round<'_> {
         let mut waits = Waits::default();
         self.check_permission(&mut waits);
         if self.phase() == RolloutPhase::Champion {
-            waits.add(
-                WaitKind::Time,
-                self.time_left("the watch", self.rollout.definition.watch_for),
-            );
+            waits.add(WaitKind::Time, self.time_left("the watch", self.watch_time()));
             self.check_health(&mut waits);
             return waits.0;
         }
@@ -64,6 +60,8 @@ impl Round<'_> {
             self.check_health(&mut waits);
             self.check_samples(&mut waits);
             self.check_measures(&mut waits);
+            waits.add(WaitKind::Suspicion, self.find_blindness());
+            waits.add(WaitKind::Labels, self.find_unexplained_stops());
             self.check_margins(&mut waits);
         }
         waits.0
@@ -87,6 +85,9 @@ impl Round<'_> {
             return;
         }
         let limits = &self.evidence.limits;
+        if limits.is_learning_paused {
+            waits.add(WaitKind::Paused, "the learning of this model is paused".to_owned());
+        }
         if let Some(budget) = limits.spent_budget {
             waits.add(WaitKind::Budget, format!("the day's budget of {budget} actions is spent"));
         }
@@ -122,26 +123,40 @@ impl Round<'_> {
         waits.add(WaitKind::Suspicion, self.sample_ratio_mismatch().map(|found| found.to_string()));
     }
 
-    fn samples_min(&self) -> u64 {
-        self.step.samples_min.max(1)
+    /// Returns the decisions that each arm needs by now, and their name in a wait.
+    fn samples_needed(&self) -> (u64, String) {
+        let name = "decisions in this step".to_owned();
+        if !self.follows_traffic() {
+            return (self.step.samples_min.max(1), name);
+        }
+
+        let Floor { after_ms, samples } =
+            Floor::of(self.rollout.definition, self.step, self.is_last);
+        if self.rollout.elapsed_ms(self.now) >= after_ms {
+            return (samples, name);
+        }
+        (
+            self.step.samples_min,
+            format!("{name} ({samples} are enough after {})", DurationMs(after_ms)),
+        )
+    }
+
+    /// Returns the decisions of each arm that the proof of a passed step claims.
+    pub(super) fn samples_min(&self) -> u64 {
+        self.samples_needed().0.min(self.step.samples_min)
     }
 
     fn check_samples(&self, waits: &mut Waits) {
         if self.is_timed() {
             return;
         }
-        let needed = self.samples_min();
+        let (needed, name) = self.samples_needed();
         if self.is_ramp() {
             let units = self.evidence.experiment.as_ref().map_or(0, |experiment| experiment.units);
             let detail = || format!("the experiment's smallest arm has {units} of {needed} units");
             return waits.add(WaitKind::Samples, (units < needed).then(detail));
         }
-        waits.require_count(
-            WaitKind::Samples,
-            "decisions in this step",
-            self.decisions(None),
-            needed,
-        );
+        waits.require_count(WaitKind::Samples, &name, self.decisions(None), needed);
         // A large region must not vouch for one that this step adds.
         let traffic = self.rollout.state.traffic.as_ref();
         let excluded = traffic.map_or(&[][..], |traffic| &traffic.excluded_regions);
@@ -158,7 +173,7 @@ impl Round<'_> {
     }
 
     /// Returns the decisions of canary and control in this epoch.
-    fn decisions(&self, region: Option<&str>) -> [i64; 2] {
+    pub(super) fn decisions(&self, region: Option<&str>) -> [i64; 2] {
         let nodes = self.evidence.nodes.iter();
         nodes
             .filter(|node| region.is_none_or(|region| node.region == region))
@@ -171,6 +186,13 @@ impl Round<'_> {
         if self.phase() == RolloutPhase::Shadow && !self.is_last {
             return;
         }
+        // Default steps leave labels to the watch. Listed guardrails still get them before the promotion.
+        if self.follows_traffic()
+            && (!self.is_last || self.rollout.definition.guardrails.is_empty())
+        {
+            return;
+        }
+
         let experiment = self.evidence.experiment.as_ref().filter(|_| self.is_last);
         waits.add(WaitKind::Labels, experiment.and_then(|it| it.blind.clone()));
         for (position, guardrail) in applicable(self.rollout) {
@@ -180,6 +202,8 @@ impl Round<'_> {
             // look like two equal arms.
             let is_blind = self.is_last && totals.iter().all(|arm| arm.sum == 0);
             let (kind, values) = match &guardrail.measure {
+                // Good models may miss nothing. The Brier score beside it waits for the labels.
+                Measure::MissedRate if self.rollout.judges_model() => continue,
                 Measure::Outcome(_) | Measure::MissedRate if is_blind => {
                     waits.add(WaitKind::Labels, format!("the {subject} is still 0 in both arms"));
                     continue;
@@ -189,41 +213,17 @@ impl Round<'_> {
                 _ => continue,
             };
             let (name, open) = (format!("{values} for {subject}"), waits.0.len());
-            waits.require_count(kind, &name, totals.map(|arm| arm.count), self.samples_min());
+            waits.require_count(
+                kind,
+                &name,
+                totals.map(|arm| arm.count),
+                self.step.samples_min.max(1),
+            );
             let has_enough_labels = kind == WaitKind::Labels && waits.0.len() == open;
             if self.is_last && has_enough_labels && self.assessment.counts.positives <= 0 {
                 waits.add(kind, format!("{name}: none is positive, so their source may be broken"));
             }
-            if has_enough_labels {
-                waits.add(kind, self.find_unjudged_declines(totals.map(|arm| arm.count)));
-            }
         }
-    }
-
-    /// Describes the canary's further declines, if they lack labels and outnumber all known fraud.
-    /// A measure with labels leaves them out, so it would pass a challenger that declines good customers.
-    fn find_unjudged_declines(&self, labels: [i64; 2]) -> Option<String> {
-        if self.rollout.guardrails.iter().any(|guardrail| guardrail.measure == Measure::DeclineRate)
-        {
-            return None;
-        }
-
-        let counts = &self.assessment.counts;
-        let share = |count: i64, arm: usize| {
-            count as f64 / counts.decisions[arm].total().count.max(1) as f64
-        };
-        let more_declines = share(counts.declines[0], 0) - share(counts.declines[1], 1);
-        let fewer_labels = 1.0 - share(labels[0], 0) / share(labels[1].max(1), 1);
-        let unjudged = more_declines.min(fewer_labels);
-
-        let fraud_max = counts.positives as f64 / labels[1].max(1) as f64;
-        (unjudged > fraud_max + UNJUDGED_DECLINES_MAX).then(|| {
-            format!(
-                "the canary declines {:.0} percentage points more, which no label explains: abort \
-                 the rollout, or guard `decline_rate` with a tolerance that you accept",
-                more_declines * 100.0
-            )
-        })
     }
 
     /// Requires the proof of each margin in the last step that can measure it.
@@ -233,7 +233,7 @@ impl Round<'_> {
             steps.get(self.rollout.state.step as usize + 1).is_some_and(|next| next.shadow);
         for finding in self.assessment.margins(self.rollout) {
             let ends_with_shadow =
-                matches!(finding.subject, Subject::Mean { measure: Measure::Disagreement, .. });
+                matches!(&finding.subject, Subject::Mean { measure, .. } if measure.needs_shadow());
             if (self.is_last || (ends_with_shadow && !is_shadow_next)) && !finding.is_proven() {
                 let margin = finding.claim.bound.abs();
                 waits

@@ -49,17 +49,23 @@ pub struct Sample {
     pub latency_us: u64,
     /// The outcome.
     pub action: Action,
+    /// Whether an [`Action::Review`] is a challenge, which needs no reviewer.
+    pub is_challenge: bool,
     /// In shadow, for both samples: whether the two outcomes differ.
     pub disagrees: Option<bool>,
+    /// In shadow: the outcome of the other arm on the same request.
+    pub other: Option<Action>,
     /// The model's probability of the positive label, from 0 to 1.
     pub score: Option<f64>,
     /// Whether `score` belongs to a classifier's best class, and `label` says that it was right.
     pub is_class: bool,
-    /// Whether the mature label is positive.
+    /// Whether the decision is not mature yet. `label` then has only what was reported so far.
+    pub is_young: bool,
+    /// Whether the label is positive.
     pub label: Option<bool>,
     /// Whether the mature label is negative and names no class, as silence gives it.
     pub is_plain_negative: bool,
-    /// Whether the mature decision has no label only because its payment was stopped.
+    /// Whether the decision has no label only because its payment was stopped.
     pub is_silent_stop: bool,
     /// The sums of the reported outcomes, by name.
     pub outcomes: Vec<(String, f64)>,
@@ -68,7 +74,30 @@ pub struct Sample {
 impl Sample {
     /// Returns whether the label is positive or names a class. Silence gives no such label.
     pub(super) fn has_positive(&self) -> bool {
-        self.label.is_some_and(|label| if self.is_class { !self.is_plain_negative } else { label })
+        let label = self.label.filter(|_| !self.is_young);
+        label.is_some_and(|label| if self.is_class { !self.is_plain_negative } else { label })
+    }
+
+    /// Returns the outcomes of challenger and champion, if both have decided the request.
+    fn pair(&self) -> Option<[Action; 2]> {
+        let other = self.other?;
+        Some(if self.arm == Arm::Canary { [self.action, other] } else { [other, self.action] })
+    }
+
+    /// Returns the label, with a payment that only the promoted challenger has declined as positive.
+    /// Otherwise the watch would see each fraud that the challenger loses, and none that it gains.
+    fn presumed_label(&self) -> Option<bool> {
+        let is_gain =
+            matches!(self.pair(), Some([Action::Decline, Action::Approve | Action::Review]));
+        self.label.or((self.is_silent_stop && is_gain).then_some(true))
+    }
+
+    /// Returns whether a decline of the champion counts for this arm in [`Measure::LostDeclines`].
+    fn counts_decline(&self) -> Option<bool> {
+        let [challenger, champion] = self.pair()?;
+        let may_be_fraud = champion == Action::Decline && self.label != Some(false);
+        let arm = if challenger == Action::Approve { Arm::Canary } else { Arm::Control };
+        Some(may_be_fraud && arm == self.arm)
     }
 
     /// Returns the measure's value times its [`scale`], or `None` if the decision has no such value.
@@ -82,6 +111,14 @@ impl Sample {
             Measure::DeclineRate => (self.action == Action::Decline).into(),
             Measure::ReviewRate => (self.action == Action::Review).into(),
             Measure::Disagreement => (self.disagrees? && self.arm == Arm::Canary).into(),
+            Measure::LostDeclines if self.is_class => return None,
+            Measure::LostDeclines => self.counts_decline()?.into(),
+            // Positives arrive first, so young labels would favour the higher scores.
+            Measure::Brier | Measure::Misclassification | Measure::FalseAlarmRate
+                if self.is_young =>
+            {
+                return None;
+            }
             // Half the Brier score over all classes, with 0 for each class but the best. The best
             // class alone would favour a model that is always wrong and never confident.
             Measure::Brier if self.is_class => {
@@ -90,16 +127,18 @@ impl Sample {
                 (error * error + 1.0 - right) / 2.0
             }
             Measure::Brier => {
-                let error = score? - f64::from(self.label?);
+                let error = score? - f64::from(self.presumed_label()?);
                 error * error
             }
             Measure::Misclassification if self.is_class => (!self.label?).into(),
             Measure::EstimatedMisclassification if self.is_class => 1.0 - score?,
             Measure::MissedRate | Measure::FalseAlarmRate if self.is_class => return None,
-            Measure::Misclassification => ((score? >= 0.5) != self.label?).into(),
+            Measure::Misclassification => ((score? >= 0.5) != self.presumed_label()?).into(),
             Measure::EstimatedMisclassification => score?.min(1.0 - score?),
-            // No fraud went through. Leaving it out would raise the rate of the arm that stops more.
-            Measure::MissedRate if self.is_silent_stop => 0.0,
+            // Leaving out a stopped payment would raise the rate of the arm that stops more.
+            Measure::MissedRate if self.is_silent_stop || self.is_young => {
+                (self.presumed_label() == Some(true) && is_approved).into()
+            }
             Measure::MissedRate => (self.label? && is_approved).into(),
             Measure::FalseAlarmRate => (!self.label? && !is_approved).into(),
             Measure::Outcome(name) => {

@@ -131,6 +131,9 @@ pub struct Counts {
     pub declines: [i64; 2],
     /// The reviews.
     pub reviews: [i64; 2],
+    /// The challenges among them. Older programs neither count nor read these.
+    #[serde(default)]
+    pub(crate) challenges: [i64; 2],
     /// The samples of both arms with a label that is positive or names a class.
     #[serde(default)]
     pub(crate) positives: i64,
@@ -151,6 +154,18 @@ impl Counts {
         self.measures.get(&cell_key(guardrail, segment)).cloned().unwrap_or_default()
     }
 
+    /// Returns a number for each arm as a share of that arm's decisions.
+    pub(crate) fn rates(&self, events: [i64; 2]) -> [f64; 2] {
+        [0, 1].map(|arm| events[arm] as f64 / self.decisions[arm].total().count.max(1) as f64)
+    }
+
+    /// Returns the standard error of the difference of these rates, for rare and independent events.
+    pub(crate) fn standard_error(&self, events: [i64; 2]) -> f64 {
+        let rates = self.rates(events);
+        let variance = |arm: usize| rates[arm] / self.decisions[arm].total().count.max(1) as f64;
+        (variance(0) + variance(1)).sqrt()
+    }
+
     /// Adds other counts.
     pub fn merge(&mut self, other: &Self) {
         self.disagreements = self.disagreements.plus(other.disagreements);
@@ -158,6 +173,7 @@ impl Counts {
         for arm in 0..2 {
             self.declines[arm] = self.declines[arm].saturating_add(other.declines[arm]);
             self.reviews[arm] = self.reviews[arm].saturating_add(other.reviews[arm]);
+            self.challenges[arm] = self.challenges[arm].saturating_add(other.challenges[arm]);
             self.decisions[arm].merge(&other.decisions[arm]);
             self.latencies[arm].merge(&other.latencies[arm]);
             for (key, arms) in &other.measures {
@@ -175,6 +191,8 @@ impl Counts {
             Action::Review => self.reviews[arm] = self.reviews[arm].saturating_add(count),
             Action::Decline => self.declines[arm] = self.declines[arm].saturating_add(count),
         }
+        self.challenges[arm] =
+            self.challenges[arm].saturating_add(count * i64::from(sample.is_challenge));
         if let (Arm::Canary, Some(disagrees)) = (sample.arm, sample.disagrees) {
             let sum = count * i64::from(disagrees);
             self.disagreements = self.disagreements.plus(Sum { count, sum });

@@ -14,7 +14,7 @@ use crate::links::Mode;
 
 pub async fn shuffled(shop: &Shop) -> Result<()> {
     begin(shop, "shuffled", "A model that learned from shuffled labels")?;
-    let revision = withdrawal(shop, 1, "shuffled", "brier").await?;
+    let revision = withdrawal(shop, 1, "shuffled", "brier or missed_rate").await?;
     print_harm(shop, revision, |call| call.model == "shuffled").await?;
     let revision = revision.to_string();
     shop.show(&["admin", "rollout", "show", "shuffled"])?;
@@ -73,7 +73,7 @@ pub async fn cut_off(shop: &Shop) -> Result<()> {
     }
     let other = lost % 3 + 1;
     shop.decisions(1, |call| call.node == other && call.revision > started).await?;
-    let revision = withdrawal(shop, other, "shuffled", "brier").await?;
+    let revision = withdrawal(shop, other, "shuffled", "brier or missed_rate").await?;
     let now = Instant::now();
     let stale =
         shop.decisions(20, |call| call.node == lost && call.at > now && call.is_stale).await?;

@@ -15,7 +15,7 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::duty::watch_step;
 use verdict_config::definition::{RollbackStrategy, RolloutAction, RolloutPhase, Transition};
 use verdict_consensus::Log;
-use verdict_rollouts::{StepVerdict, WaitKind};
+use verdict_rollouts::{ReviewLoad, StepVerdict, WaitKind};
 
 use super::commit::StepError;
 use super::{Context, RETRY_PAUSE};
@@ -160,6 +160,11 @@ impl Controller<'_> {
             let summary =
                 open.map(|it| format!("the circuit breaker of node {} is open", it.node_id));
             self.set(Condition::BREAKER, summary.as_deref());
+        }
+        match &judgement.reviews {
+            ReviewLoad::Doubled(summary) => self.set(Condition::REVIEWS, Some(summary.as_str())),
+            ReviewLoad::Usual if is_complete => self.set(Condition::REVIEWS, None),
+            ReviewLoad::Usual | ReviewLoad::Unknown => {}
         }
         // An approval expires, so the alert waits until the data allow the step.
         if !run.state.phase.advances_traffic() || !run.state.lacks_approval(&run.definition, *now) {

@@ -170,6 +170,12 @@ fn check_gate(path: &str, gate: &ExternalGate, check: &mut Requirements) {
 fn check_guardrails(rollout: &RolloutDefinition, check: &mut Requirements) {
     check.require((1e-9..=0.2).contains(&rollout.alpha), "alpha", "write 1e-9 to 0.2");
     check.limit("guardrails", rollout.guardrails.len(), ROLLOUT_GUARDRAILS_MAX);
+    for rates in rollout.predicted.iter().flat_map(|both| [both.champion, both.challenger]) {
+        let is_share = |rate: f64| (0.0..=1.0).contains(&rate);
+        let are_shares = is_share(rates.review_rate) && is_share(rates.decline_rate);
+        check.require(are_shares, "predicted", "write rates from 0 to 1");
+    }
+
     let has_shadow = rollout.steps().iter().any(|step| step.shadow);
     for (position, guardrail) in rollout.guardrails.iter().enumerate() {
         let path = |key: &str| format!("guardrails[{position}].{key}");
@@ -189,7 +195,7 @@ fn check_guardrails(rollout: &RolloutDefinition, check: &mut Requirements) {
             measure => {
                 let message = "write a number below 1: 0.05 means 5 percentage points";
                 check.require(tolerance < 1.0, &path("tolerance"), message);
-                let is_measured = has_shadow || *measure != Measure::Disagreement;
+                let is_measured = has_shadow || !measure.needs_shadow();
                 check.require(is_measured, &path("measure"), "add a shadow step for this measure");
             }
         }

@@ -5,12 +5,22 @@ use std::borrow::Cow;
 use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
 
-use super::plan::{duration_max_default, duration_min_default, samples_min_default};
+use super::plan::{
+    duration_max_default, duration_min_default, samples_min_default, watch_for_default,
+};
 use super::{Harm, Measure, RolloutDefinition, RolloutGuardrail, RolloutState, RolloutStep};
 use crate::flags::Percent;
 use crate::kinds::{Kind, Ownership};
 use crate::time::DurationMs;
 use crate::{ObjectKind, TimestampMs};
+
+impl Measure {
+    /// Returns whether the measure compares both sides on the same request.
+    #[must_use]
+    pub const fn needs_shadow(&self) -> bool {
+        matches!(self, Self::Disagreement | Self::LostDeclines)
+    }
+}
 
 impl RolloutStep {
     /// Returns the time after which the step expires, if it waits for labels that take
@@ -46,8 +56,39 @@ impl RolloutDefinition {
         shares.into_iter().flat_map(|share| Percent::new(f64::from(share))).map(step).collect()
     }
 
-    /// Returns the guardrails of a run. The defaults are errors and
-    /// latency, then the Brier score for a model with labels, and the rates of outcomes for all else.
+    /// Returns whether the controller fits the steps of a run to its traffic.
+    #[must_use]
+    pub fn follows_traffic(&self, state: &RolloutState) -> bool {
+        state.is_paced && self.steps.is_empty()
+    }
+
+    /// Returns whether the watch of a run may last until its labels have matured. Such a watch
+    /// refuses no change of the catalogue.
+    #[must_use]
+    pub fn has_long_watch(&self, state: &RolloutState) -> bool {
+        state.is_paced && state.has_label && self.watch_for == watch_for_default()
+    }
+
+    /// Returns whether a long watch has passed `watch_for`.
+    #[must_use]
+    pub fn is_watch_extended(&self, state: &RolloutState, now: TimestampMs) -> bool {
+        let is_late = now.0.saturating_sub(state.since.0) >= self.watch_for.0;
+        state.awaits_labels() || (state.yields() && self.has_long_watch(state) && is_late)
+    }
+
+    /// Returns whether the default guardrails judge a model by its decisions. They count a positive
+    /// label as soon as it arrives.
+    #[must_use]
+    pub fn judges_model(&self, state: &RolloutState) -> bool {
+        state.is_paced && self.guardrails.is_empty() && self.is_scored(state)
+    }
+
+    fn is_scored(&self, state: &RolloutState) -> bool {
+        state.has_label && (state.swaps_model || self.moves_model())
+    }
+
+    /// Returns the guardrails of a run. The defaults are errors and latency, then the Brier score
+    /// and missed fraud for a model with labels, and the rates of outcomes for all else.
     /// A ramp has none, because those of its experiment apply.
     #[must_use]
     pub fn guardrails(&self, state: &RolloutState) -> Cow<'_, [RolloutGuardrail]> {
@@ -58,9 +99,13 @@ impl RolloutDefinition {
             |measure, tolerance, harm| RolloutGuardrail { measure, tolerance, margin: None, harm };
         let mut all =
             vec![guard(Measure::ErrorRate, 0.0, None), guard(Measure::Latency, 0.5, None)];
-        let is_scored = state.has_label && (state.swaps_model || self.moves_model());
+        let is_scored = self.is_scored(state);
         all.extend(is_scored.then(|| guard(Measure::Brier, 0.0, None)));
-        if !is_scored || self.moves_more_than_one_model() {
+        if self.judges_model(state) {
+            all.push(guard(Measure::MissedRate, 0.0, None));
+            all.push(guard(Measure::LostDeclines, 0.0, None));
+        }
+        if !is_scored || self.predicted.is_some() || self.moves_more_than_one_model() {
             all.push(guard(Measure::DeclineRate, 0.05, Some(Harm::Change)));
             all.push(guard(Measure::ReviewRate, 0.05, None));
             all.extend(
@@ -71,7 +116,8 @@ impl RolloutDefinition {
     }
 
     /// Returns whether the challenger has an alias or a model.
-    fn moves_model(&self) -> bool {
+    #[must_use]
+    pub fn moves_model(&self) -> bool {
         let mut kinds = self.changes.iter().map(|change| change.kind);
         !self.aliases.is_empty()
             || kinds.any(|kind| matches!(kind, ObjectKind::Model | ObjectKind::Alias))
@@ -95,7 +141,9 @@ impl RolloutDefinition {
         let all = changes
             .chain(self.aliases.keys().map(|name| (ObjectKind::Alias, name)))
             .chain(self.flags.keys().map(|name| (ObjectKind::Flag, name)))
-            .chain(self.levels.and(self.flow.as_ref()).map(|name| (ObjectKind::Flow, name)))
+            .chain(
+                self.levels.as_ref().and(self.flow.as_ref()).map(|name| (ObjectKind::Flow, name)),
+            )
             .chain(self.experiment.iter().map(|name| (ObjectKind::Experiment, name)));
         all.map(|(kind, name)| (kind, name.as_str())).collect()
     }

@@ -10,8 +10,8 @@ use std::fmt;
 use indexmap::IndexMap;
 
 use super::{
-    Approval, RollbackStrategy, RolloutAction, RolloutDefinition, RolloutMode, RolloutPhase,
-    RolloutState, RolloutStep, Traffic, Transition,
+    AdvanceTo, Approval, RollbackStrategy, RolloutAction, RolloutDefinition, RolloutMode,
+    RolloutPhase, RolloutState, RolloutStep, Traffic, Transition,
 };
 use crate::flags::Percent;
 use crate::time::DurationMs;
@@ -90,6 +90,25 @@ impl RolloutState {
             last: Transition::automatic(RolloutAction::Start, format!("{author} put it"), now),
             ..Self::default()
         }
+    }
+
+    /// Returns whether the run is a watch beside which a later rollout may start.
+    #[must_use]
+    pub fn yields(&self) -> bool {
+        self.is_paced && self.phase == RolloutPhase::Champion
+    }
+
+    /// Returns whether the watch has ended its comparison, and only waits for labels.
+    #[must_use]
+    pub fn awaits_labels(&self) -> bool {
+        self.yields() && self.traffic.is_none()
+    }
+
+    /// Returns the rank among the runs of one flow. Only the highest gets the flow's decisions.
+    #[must_use]
+    pub fn precedence(&self) -> Option<(bool, TimestampMs)> {
+        let wants_decisions = !self.phase.is_terminal() && !self.awaits_labels();
+        wants_decisions.then_some((!self.yields(), self.started_at))
     }
 
     /// Returns the step in progress.
@@ -189,6 +208,8 @@ impl RolloutState {
         let (action, now) = (self.last.action, self.last.at);
         let is_late_abort = action == RolloutAction::Abort && self.phase.is_promoted();
         require(!self.phase.is_terminal() || is_late_abort, "the run has ended")?;
+        let may_choose = action == RolloutAction::Advance && !self.phase.is_preparing();
+        require(may_choose || self.last.to.is_none(), "it takes no destination")?;
         let is_author = self.last.by == self.author;
         match action {
             RolloutAction::Start => return Err("it has started already".to_owned()),
@@ -197,7 +218,7 @@ impl RolloutState {
                 match self.phase {
                     RolloutPhase::Registered => self.phase = RolloutPhase::Distributed,
                     RolloutPhase::Distributed => self.phase = RolloutPhase::Validated,
-                    _ => self.take_step(definition),
+                    _ => self.advance(definition)?,
                 }
             }
             RolloutAction::Force => {
@@ -237,6 +258,26 @@ impl RolloutState {
         }
         (self.phase, self.traffic, self.since) = (phase, traffic, self.last.at);
         (self.approval, self.answers) = (None, IndexMap::new());
+    }
+
+    fn advance(&mut self, definition: &RolloutDefinition) -> Result<(), String> {
+        match self.last.to {
+            None => self.take_step(definition),
+            Some(AdvanceTo::Labels) => {
+                require(self.yields() && !self.awaits_labels(), "no comparison is in progress")?;
+                self.enter(RolloutPhase::Champion, None);
+            }
+            Some(AdvanceTo::Step(position)) => {
+                let may_skip = definition.follows_traffic(self) && self.phase.advances_traffic();
+                let is_ahead =
+                    position > self.step && (position as usize) < definition.steps().len();
+                require(may_skip && is_ahead, "only later default steps can be chosen")?;
+
+                self.step = position - 1;
+                self.take_step(definition);
+            }
+        }
+        Ok(())
     }
 
     fn take_step(&mut self, definition: &RolloutDefinition) {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use crate::flags::Percent;
-use crate::kinds::definition::LevelThresholds;
+use crate::kinds::definition::FlowLevels;
 use crate::time::{DurationMs, HOUR_MS};
 use crate::{Date, ObjectKind};
 
@@ -42,9 +42,12 @@ pub struct RolloutDefinition {
     /// The challenger's default variant for each flag.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub flags: IndexMap<String, String>,
-    /// The challenger's thresholds.
+    /// The challenger's thresholds, as scores or as probabilities.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub levels: Option<LevelThresholds>,
+    pub levels: Option<FlowLevels>,
+    /// The rates of a backtest. The default guardrails of a model compare the live rates with them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub predicted: Option<PredictedRates>,
     /// The challenger's other objects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<ObjectValue>,
@@ -54,7 +57,7 @@ pub struct RolloutDefinition {
     /// The regions in which the steps split; all if empty. The promotion applies everywhere.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub regions: Vec<String>,
-    /// The steps. If empty: shadow, then 1, 5, 25 and 50 percent.
+    /// The steps. If empty: shadow, then those of 1, 5, 25 and 50 percent that the traffic fills.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<RolloutStep>,
     /// Measures that must not get worse. If empty, the default guardrails.
@@ -69,7 +72,8 @@ pub struct RolloutDefinition {
     /// The times at which steps may advance; always if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<TimeWindow>,
-    /// The time for which guardrails still apply after the promotion.
+    /// The time for which guardrails still apply after the promotion. The default, 24 hours, grows
+    /// until the labels have matured.
     #[serde(default = "watch_for_default")]
     pub watch_for: DurationMs,
     /// The way back.
@@ -81,8 +85,28 @@ fn alpha_default() -> f64 {
     0.01
 }
 
-fn watch_for_default() -> DurationMs {
+pub(super) fn watch_for_default() -> DurationMs {
     DurationMs(24 * HOUR_MS)
+}
+
+/// The rates of both sides in a backtest on the same decisions.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PredictedRates {
+    /// The champion's rates.
+    pub champion: OutcomeRates,
+    /// The challenger's rates.
+    pub challenger: OutcomeRates,
+}
+
+/// The shares of all decisions that are not approved.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct OutcomeRates {
+    /// Reviews and challenges, 0 to 1.
+    pub review_rate: f64,
+    /// Declines and blocks, 0 to 1.
+    pub decline_rate: f64,
 }
 
 /// The value of one object.
@@ -209,6 +233,9 @@ pub enum Measure {
     FalseAlarmRate,
     /// The sum of the decision's reported outcomes of this name.
     Outcome(String),
+    /// In shadow, for a decline of the champion without a negative label: 1 for the canary if the
+    /// challenger approves it, and otherwise 1 for the control.
+    LostDeclines,
 }
 
 /// The direction in which a measure gets worse.

@@ -27,10 +27,14 @@ pub struct RolloutState {
     /// Whether the challenger selects another model, for example by a flag.
     #[serde(default)]
     pub swaps_model: bool,
+    /// Whether default steps follow the traffic, and the watch judges labels beside later rollouts.
+    /// Runs that began before cluster version 13 keep the defaults of that time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_paced: bool,
     /// The releaser who put this value.
     pub author: String,
     /// SHA-256 that each object of the challenger, and each model that it needs, must have in the
-    /// catalogue, by `kind/name`; null if it must not exist.
+    /// catalogue, by `kind/name`; null if it must not exist. `levels/FLOW` stands for a flow's thresholds.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub bases: IndexMap<String, Option<String>>,
     /// The phase.

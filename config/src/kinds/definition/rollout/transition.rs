@@ -23,6 +23,9 @@ pub struct Transition {
     pub by: String,
     /// The time.
     pub at: TimestampMs,
+    /// The destination of an advance, if it is not the next step or phase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<AdvanceTo>,
     /// The strategy of a rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strategy: Option<RollbackStrategy>,
@@ -38,6 +41,16 @@ pub struct Transition {
     /// The evidence, from which the verdict can be computed again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evidence: Option<Json>,
+}
+
+/// A destination that the controller chooses by the traffic and the labels.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum AdvanceTo {
+    /// The default step at this position. The traffic cannot fill the steps before it.
+    Step(u32),
+    /// The last part of the watch, which only waits for the labels of the compared decisions.
+    Labels,
 }
 
 impl Transition {

@@ -5,7 +5,7 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::RolloutAction::{
     Abort, Advance, Fail, Force, Rollback, Start, StepDown,
 };
-use verdict_config::definition::TimeWindow;
+use verdict_config::definition::{ROLLOUT_AUTHOR, TimeWindow};
 use verdict_consensus::{plan_rollback, rollouts};
 
 use super::leader::{Leader, assert_refused, model, rollout, with};
@@ -101,6 +101,44 @@ fn the_put_refuses_a_rollout_that_could_not_run() {
 
 fn rival() -> Json {
     rollout(json!({ "rollout": "s", "aliases": {}, "flags": { "f": "off" } }))
+}
+
+#[test]
+fn a_model_and_its_thresholds_move_together_and_keep_other_edits_of_the_flow() {
+    let levels = json!({ "medium": 10, "high": 20, "critical": 30 });
+    let mut leader = Leader::after_steps(2, json!({ "levels": levels }));
+    let before = leader.value("flow/pay")["score"]["levels"].clone();
+
+    for (action, model, levels) in [(Advance, "new", levels), (Rollback, "old", before)] {
+        let edited = with(leader.value("flow/pay"), json!({ "description": model }));
+        let revision = leader.put("bob", "flow/pay", &edited).unwrap();
+
+        assert_eq!(leader.judge(action), Ok(revision + 1));
+        assert_eq!(leader.value("alias/risk")["model"], model);
+        assert_eq!(leader.value("flow/pay")["score"]["levels"], levels);
+        assert_eq!(leader.value("flow/pay")["description"], model);
+    }
+}
+
+#[test]
+fn a_watch_lets_another_rollout_start_and_still_rolls_back() {
+    let mut leader = Leader::after_steps(3, json!({}));
+    leader.put("ann", "rollout/s", &rival()).unwrap();
+    assert_refused(leader.verb_with("ann", Abort, json!({ "strategy": "gradual" })), "s is live");
+    leader.judge(Rollback).unwrap();
+    assert_eq!(leader.summary(), "rolled_back 0 old -");
+}
+
+#[test]
+fn the_controller_skips_only_default_steps() {
+    let skip = json!({ "to": { "step": 4 } });
+    let mut leader = Leader::after_steps(1, json!({ "steps": [] }));
+    assert_refused(leader.verb_with("ann", Force, skip.clone()), "no destination");
+    leader.verb_with(ROLLOUT_AUTHOR, Advance, skip.clone()).unwrap();
+    assert_eq!(leader.summary(), "canary 50 old new");
+
+    let mut listed = Leader::after_steps(1, json!({ "steps": vec![json!({ "share": 5 }); 5] }));
+    assert_refused(listed.verb_with(ROLLOUT_AUTHOR, Advance, skip), "default steps");
 }
 
 #[test]

@@ -86,7 +86,11 @@ fn future_points(report: &RolloutReport) -> Vec<Point> {
     let steps = report.steps.iter().skip(taken).map(|step| {
         let phase = if step.shadow { RolloutPhase::Shadow } else { RolloutPhase::Canary };
         let share = f64::from(step.share.positions()) / 1_000.0;
-        point(describe_phase(phase, Some(share)), describe_step(step))
+        let mut text = describe_step(step);
+        if report.follows_traffic {
+            text.push_str("; less at low traffic");
+        }
+        point(describe_phase(phase, Some(share)), text)
     });
     steps
         .chain([point("champion".into(), "the guardrails apply until the watch ends".into())])

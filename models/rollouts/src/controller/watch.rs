@@ -1,0 +1,79 @@
+//! The watch after a promotion.
+//!
+//! The previous champion first runs in shadow. That doubles the work of a decision, so the comparison
+//! ends once it is large enough. The watch then only waits until its labels have matured.
+
+use verdict_config::definition::{AdvanceTo, Measure, RolloutMode};
+use verdict_config::time::{DAY_MS, DurationMs};
+
+use super::Round;
+use crate::evidence::{Check, needs_labels};
+use crate::guardrails::{Finding, Subject};
+use crate::verdict::{Cause, StepVerdict};
+
+/// The decisions that end the comparison after `watch_for`. At 0.2 percent they have 100 frauds.
+const DECISIONS_WANTED: i64 = 50_000;
+/// The longest comparison at low traffic.
+const COMPARISON_MAX: DurationMs = DurationMs(14 * DAY_MS);
+
+/// Returns whether a test still applies after `watch_for`. Rates do not: a rule that stops next week's
+/// attack must not be withdrawn for its declines.
+pub(super) fn outlasts_watch_for(finding: &Finding) -> bool {
+    let Subject::Mean { measure, .. } = &finding.subject else { return false };
+    needs_labels(measure) || *measure == Measure::LostDeclines
+}
+
+impl Round<'_> {
+    fn watches_labels(&self) -> bool {
+        self.rollout.definition.has_long_watch(self.rollout.state) && self.guards_labels()
+    }
+
+    /// Returns the length of the present part of the watch.
+    pub(super) fn watch_time(&self) -> DurationMs {
+        let label_delay = self.evidence.label_delay;
+        if self.rollout.state.awaits_labels() {
+            return label_delay;
+        }
+
+        let watch_for = self.rollout.definition.watch_for;
+        let is_small = self.assessment.counts.decisions[0].total().count < DECISIONS_WANTED;
+        if self.watches_labels() && is_small {
+            return watch_for.max(label_delay.min(COMPARISON_MAX));
+        }
+        watch_for
+    }
+
+    /// Ends the present part of the watch.
+    pub(super) fn advance_watch(&self, mut cause: Cause) -> StepVerdict {
+        let has_young_labels = self.watches_labels() && self.evidence.label_delay.0 > 0;
+        if has_young_labels && !self.rollout.state.awaits_labels() {
+            cause.to = Some(AdvanceTo::Labels);
+            cause.reason.push_str("; the watch waits for their labels");
+        }
+        StepVerdict::Advance(cause)
+    }
+
+    /// Ends a run whose objects have changed. In a watch of months, that is no failure.
+    pub(super) fn check_obsolete(&self) -> Option<StepVerdict> {
+        let definition = self.rollout.definition;
+        let state = self.rollout.state;
+
+        let reason = match (&self.evidence.obsolete, &self.evidence.readiness) {
+            _ if self.evidence.is_superseded => "a later promotion has ended the watch".to_owned(),
+            (Some(reason), _) => reason.clone(),
+            (None, Check::Failed(reason)) if state.yields() && definition.has_long_watch(state) => {
+                format!(
+                    "the promotion stays, because the previous champion does not load: {reason}"
+                )
+            }
+            _ => return None,
+        };
+
+        let is_expected =
+            self.evidence.is_superseded || definition.is_watch_extended(state, self.now);
+        if is_expected && state.mode == RolloutMode::Running {
+            return Some(StepVerdict::Advance(Cause::new(reason)));
+        }
+        Some(StepVerdict::Fail(Cause::new(reason)))
+    }
+}
