@@ -13,7 +13,7 @@ use std::io::{self, Read};
 
 use serde::{Deserialize, Serialize};
 use verdict_engines::ModelFiles;
-use verdict_learning::set::SetRow;
+use verdict_learning::set::{SetRow, TrainingSet};
 
 use crate::order::{Event, Order};
 
@@ -25,7 +25,7 @@ const HEADER_BYTES: usize = 5;
 /// Maximum number of files of a model.
 const FILES_MAX: usize = 4_096;
 /// The program and the version of the frames. An upgrade can replace the program under a running node.
-pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "/1");
+pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "/2");
 
 /// The type of a frame's payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub(crate) enum Tag {
     Json = 2,
     /// A path, a zero byte, and the next bytes of this file.
     File = 3,
-    /// Rows in bincode, one after the other.
+    /// Rows with their contexts in bincode, one after the other.
     Rows = 4,
     /// The end of the order.
     End = 5,
@@ -79,6 +79,7 @@ pub(crate) fn encode_files(files: ModelFiles) -> impl Iterator<Item = io::Result
 /// Returns the frames of an order. Each row is freed once it is encoded.
 pub(crate) fn encode_order(mut order: Order) -> impl Iterator<Item = io::Result<Vec<u8>>> {
     let files = encode_files(std::mem::take(&mut order.champion));
+    order.set.rows.append(&mut order.set.unlabelled);
     let mut rows = std::mem::take(&mut order.set.rows).into_iter();
     let pieces = std::iter::from_fn(move || (rows.len() > 0).then(|| encode_rows(&mut rows)));
     let head = [encode(Tag::Version, VERSION.as_bytes()), encode_json(&order)];
@@ -90,8 +91,12 @@ fn encode_rows(rows: &mut impl Iterator<Item = SetRow>) -> io::Result<Vec<u8>> {
     while payload.len() < PIECE_BYTES
         && let Some(row) = rows.next()
     {
-        bincode::serde::encode_into_std_write(&row, &mut payload, bincode::config::standard())
-            .map_err(invalid)?;
+        bincode::serde::encode_into_std_write(
+            (&row, row.context),
+            &mut payload,
+            bincode::config::standard(),
+        )
+        .map_err(invalid)?;
     }
     encode(Tag::Rows, &payload)
 }
@@ -137,11 +142,12 @@ pub(crate) fn append_file(files: &mut ModelFiles, payload: &[u8]) -> io::Result<
 }
 
 /// Appends the payload of a [`Tag::Rows`] frame to the rows.
-pub(crate) fn append_rows(rows: &mut Vec<SetRow>, mut payload: &[u8]) -> io::Result<()> {
+pub(crate) fn append_rows(set: &mut TrainingSet, mut payload: &[u8]) -> io::Result<()> {
     let config = bincode::config::standard().with_limit::<PAYLOAD_BYTES_MAX>();
     while !payload.is_empty() {
-        let (row, length) = bincode::serde::decode_from_slice(payload, config).map_err(invalid)?;
-        rows.push(row);
+        let ((row, context), length): ((SetRow, _), _) =
+            bincode::serde::decode_from_slice(payload, config).map_err(invalid)?;
+        set.push(SetRow { context, ..row });
         payload = payload.get(length..).unwrap_or_default();
     }
     Ok(())

@@ -92,7 +92,7 @@ fn prepare() -> io::Result<(Order, JobHost)> {
     loop {
         match frames::read(&mut input)? {
             (Tag::File, payload) => frames::append_file(&mut order.champion, &payload)?,
-            (Tag::Rows, payload) => frames::append_rows(&mut order.set.rows, &payload)?,
+            (Tag::Rows, payload) => frames::append_rows(&mut order.set, &payload)?,
             (Tag::End, _) => break,
             (Tag::Version | Tag::Json, _) => return Err(frames::invalid("a second order")),
         }

@@ -1,24 +1,27 @@
 //! Windows that a row's record does not have, computed afterwards from the journals of all nodes.
 //!
-//! The events pass through the same series as on the decision path. A row reads its series before
+//! The events pass through the [`Timeline`] of backtests and of `train`. A row reads its series before
 //! its own event counts. The order is that of `as_of`, not of the journal: clients may set that time,
 //! and labels and imported events are written later. Only the series of waiting rows are kept.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use verdict_config::definition::SetQuery;
-use verdict_config::{Code, TimestampMs, Value};
-use verdict_rules::window::{WindowMeasure, WindowSeries};
+use verdict_config::{Code, TimestampMs};
+use verdict_decisions::record::StoredValue;
+use verdict_history::{KeyWork, Knowledge, Timeline};
+use verdict_learning::set::{LeftOut, RowKey, Selection};
 
 use super::cells;
 use crate::columns::Columns;
 use crate::error::SetError;
-use crate::left_out::LeftOut;
-use crate::pages::{DecisionEvents, Gaps, Page, Pending};
-use crate::selection::{RowKey, Selection};
+use crate::pages::{DecisionEvents, DraftRow, Gaps, Page, Pending};
 
 /// The most events of a backfill. Each takes about 64 bytes.
 const EVENTS_MAX: usize = 8_000_000;
+/// Partial windows in fewer rows than this share, as after a restart, are not worth a second pass.
+const PARTIAL_SHARE_MIN: f64 = 0.05;
 
 /// The moment from which an event is known: a time, an id, and a position among equal ones.
 type Order = (TimestampMs, u128, u32);
@@ -26,17 +29,36 @@ type Order = (TimestampMs, u128, u32);
 struct Event {
     known: Order,
     at: TimestampMs,
-    value: Option<Value>,
+    value: Option<StoredValue>,
+}
+
+#[derive(Default)]
+struct Series {
+    events: Vec<Event>,
+    /// The latest `as_of` of a row that reads it, if rows have one. No later event counts.
+    read_until: Option<TimestampMs>,
+}
+
+/// One window of one row. The order is that of the computation.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Read {
+    series: u128,
+    moment: Order,
+    window: usize,
+    row: RowKey,
 }
 
 /// The windows of a set's rows.
 #[derive(Default)]
 pub(super) struct Backfill {
     /// The events of each series that a row reads.
-    series: HashMap<u128, Vec<Event>>,
+    series: HashMap<u128, Series>,
     events: usize,
     gaps: Gaps,
+    /// `None` if no window is computed.
     since: Option<TimestampMs>,
+    /// Whether too many events end only the backfill. A sample's period cannot be made shorter by its size.
+    may_give_up: bool,
     /// Whether the order is that of the journals, as in a query without `computed`.
     follows_journals: bool,
     /// In that order: the waiting rows by decision, each with its moment and `as_of` once it is found.
@@ -46,12 +68,22 @@ pub(super) struct Backfill {
 }
 
 impl Backfill {
-    pub fn new(query: &SetQuery, columns: &Columns, selection: &Selection) -> Self {
+    pub fn new(query: &SetQuery, columns: &Columns, selection: &Selection<DraftRow>) -> Self {
         let mut backfill = Self { follows_journals: query.computed.is_none(), ..Self::default() };
-        let waiting =
-            || selection.rows.values().map(|it| &it.1).filter(|it| !it.windows.is_empty());
+        let waiting = || selection.rows.values().filter(|it| !it.windows.is_empty());
+        backfill.may_give_up = query.stage.is_some();
+
+        let are_few = (waiting().count() as f64) < PARTIAL_SHARE_MIN * selection.rows.len() as f64;
+        if are_few && waiting().all(|draft| draft.row.context.has_partial_windows) {
+            return backfill;
+        }
+
         for draft in waiting() {
-            backfill.series.extend(draft.windows.iter().map(|(_, id)| (*id, Vec::new())));
+            let as_of = draft.pending.as_ref().map(|pending| pending.as_of);
+            for (_, id) in &draft.windows {
+                let series = backfill.series.entry(*id).or_default();
+                series.read_until = series.read_until.max(as_of);
+            }
             backfill.found.extend(backfill.follows_journals.then_some((draft.row.decision, None)));
         }
         let longest = columns.windows.values().map(|it| it.past_needed_ms()).max();
@@ -87,6 +119,14 @@ impl Backfill {
         if self.events <= EVENTS_MAX {
             return Ok(());
         }
+        if self.may_give_up {
+            tracing::warn!(
+                events = self.events,
+                "a training set computes no windows: they have too many events"
+            );
+            *self = Self::default();
+            return Ok(());
+        }
         let detail = format!(
             "the windows that the records lack need more than {EVENTS_MAX} events: lower \
              data.rows_max or data.window"
@@ -98,21 +138,25 @@ impl Backfill {
         for (position, (_, id, value)) in decision.events.iter().enumerate() {
             // Windows may share a series, which counts a decision once.
             let is_repeat = decision.events[..position].iter().any(|(_, other, _)| other == id);
-            if let Some(events) = self.series.get_mut(id).filter(|_| !is_repeat) {
-                events.push(Event {
-                    known,
-                    at: decision.at,
-                    value: value.as_ref().map(Value::from),
-                });
+            if let Some(series) = self.series.get_mut(id).filter(|_| !is_repeat)
+                && series.read_until.is_none_or(|until| known.0 <= until)
+            {
+                series.events.push(Event { known, at: decision.at, value: value.clone() });
                 self.events += 1;
             }
         }
     }
 
     /// Computes the cells that the rows lack, and removes the rows whose windows lack events.
-    pub fn finish(mut self, query: &SetQuery, columns: &Columns, selection: &mut Selection) {
-        let (mut readers, mut cold) = (BTreeSet::<(u128, Order, usize, RowKey)>::new(), Vec::new());
-        for (key, (_, draft)) in &mut selection.rows {
+    pub fn finish(
+        mut self,
+        query: &SetQuery,
+        columns: &Columns,
+        selection: &mut Selection<DraftRow>,
+    ) {
+        let mut reads = Vec::new();
+        let mut cold = Vec::new();
+        for (key, draft) in &mut selection.rows {
             let found = self.found.get(&draft.row.decision).copied().flatten();
             if let Some((_, as_of)) = found {
                 let columns = draft.windows.iter().map(|(column, _)| *column).collect();
@@ -121,40 +165,55 @@ impl Backfill {
             let Some(Pending { as_of, .. }) = draft.pending else { continue };
             let lacks_events = |(window, _): &(usize, u128)| {
                 let span = columns.windows.get(window).and_then(|read| read.span());
-                span.is_some_and(|span| self.gaps.touch(*window, span, as_of))
+                self.since.is_none()
+                    || span.is_some_and(|span| self.gaps.touch(*window, span, as_of))
             };
             if draft.windows.iter().any(lacks_events) {
-                cold.push(*key);
+                draft.pending = None;
+                cold.extend((!draft.row.context.has_partial_windows).then_some(*key));
                 continue;
             }
             let moment = found.map_or((as_of, draft.row.decision, 0), |(moment, _)| moment);
-            readers.extend(draft.windows.iter().map(|(window, id)| (*id, moment, *window, *key)));
+            for &(window, series) in &draft.windows {
+                reads.push(Read { series, moment, window, row: *key });
+            }
         }
         cold.into_iter().for_each(|key| selection.remove(key, LeftOut::ColdWindow));
-        // The series that the readers have reached, with its events that are not known yet.
-        let mut current: Option<(u128, WindowSeries, Vec<Event>)> = None;
-        for (id, moment, window, key) in readers {
-            let Some(read) = columns.windows.get(&window) else { continue };
-            let Some(span) = read.span() else { continue };
-            current.take_if(|(known, ..)| *known != id);
-            let (_, series, events) = current.get_or_insert_with(|| {
-                let mut events = self.series.remove(&id).unwrap_or_default();
-                events.sort_by_key(|event| event.known);
-                events.reverse();
-                (id, WindowSeries::new(span, WindowMeasure::of(read.function)), events)
-            });
-            while let Some(event) = events.pop_if(|event| event.known < moment) {
-                series.add(event.at, event.value.as_ref());
-            }
-            let pending = selection.rows.get_mut(&key).and_then(|(_, it)| it.pending.as_mut());
-            let Some(pending) = pending else { continue };
-            let value = series.read(read.function, read.result, pending.as_of).value.ok();
-            pending.windows.extend(value.as_ref().map(|value| (window, value.into())));
-        }
-        for (_, draft) in selection.rows.values_mut() {
+
+        reads.sort_unstable();
+        self.compute(&reads, columns, selection);
+
+        for draft in selection.rows.values_mut() {
             if let Some(pending) = draft.pending.take() {
                 cells::complete(&mut draft.row, &pending, query, columns);
             }
+        }
+    }
+
+    /// Passes one series after the other through a timeline.
+    fn compute(&mut self, reads: &[Read], columns: &Columns, selection: &mut Selection<DraftRow>) {
+        let knowledge = Knowledge { labels: true, other_flows: true };
+        let mut timeline = Timeline::new(Arc::clone(&columns.flow), Arc::default(), knowledge);
+
+        for (number, reads) in (0..).zip(reads.chunk_by(|one, next| one.series == next.series)) {
+            let mut events = self.series.remove(&reads[0].series).unwrap_or_default().events;
+            events.sort_by_key(|event| event.known);
+            let mut events = events.into_iter().peekable();
+
+            for read in reads {
+                let Some(window) = columns.position_in_flow(read.window) else { continue };
+                while let Some(event) = events.next_if(|event| event.known < read.moment) {
+                    timeline.apply(&KeyWork::event(number, window, event.value), event.at);
+                }
+
+                let draft = selection.rows.get_mut(&read.row);
+                let Some(pending) = draft.and_then(|draft| draft.pending.as_mut()) else {
+                    continue;
+                };
+                let values = timeline.apply(&KeyWork::read(number, window), pending.as_of);
+                pending.windows.extend(values.into_iter().map(|(_, value)| (read.window, value)));
+            }
+            timeline.finish_key();
         }
     }
 }

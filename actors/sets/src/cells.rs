@@ -12,7 +12,7 @@ use verdict_decisions::flow::cell;
 use verdict_decisions::record::StoredValue;
 use verdict_decisions::{ColumnSource, CompiledFlow, DecisionRecord};
 use verdict_journal::Journal;
-use verdict_learning::set::SetRow;
+use verdict_learning::set::{MoneyField, SetRow};
 
 use crate::columns::{Columns, Computed};
 use crate::pages::{DraftRow, Pending};
@@ -20,6 +20,9 @@ use crate::pages::{DraftRow, Pending};
 /// A version of the flow, with the places in its records of the values that the served flow defines alike.
 pub(super) struct Version {
     pub flow: Arc<CompiledFlow>,
+    /// The sources of the rules that read no model.
+    pub early_rules: BTreeSet<Arc<str>>,
+    pub money: Option<MoneyField>,
     /// By the key of a window.
     windows: BTreeMap<usize, usize>,
     /// By the position of a served feature.
@@ -47,7 +50,12 @@ impl Version {
             Some((at, flow.windows().len() + own.get(&definition)?))
         });
         let (windows, features) = (windows.collect(), features.collect());
-        Self { flow, windows, features }
+
+        // A field may have become sensitive since.
+        let money = MoneyField::of(flow.definition()).filter(|money| {
+            !served.schema().fields().any(|(name, field)| field.sensitive && money.reads(name))
+        });
+        Self { early_rules: flow.early_rule_sources(), money, flow, windows, features }
     }
 }
 
@@ -62,17 +70,41 @@ pub(super) struct Source<'a> {
 impl Source<'_> {
     /// Returns the recorded value of a window or a feature, if the record has one that is complete.
     fn recorded(&self, columns: &Columns, computed: Computed) -> Option<Option<Value>> {
-        let (record, version) = self.decided?;
-        let (position, reads_windows) = match computed {
-            Computed::Window(key) => (*version.windows.get(&key)?, true),
-            Computed::Feature(at) => {
-                let reads = &columns.flow.features().features[at].reads;
-                (*version.features.get(&at)?, !reads.windows.is_empty())
-            }
+        let (record, _) = self.decided?;
+        let reads_windows = match computed {
+            Computed::Window(_) => true,
+            Computed::Feature(at) => !columns.flow.features().features[at].reads.windows.is_empty(),
         };
-        let open = &record.open;
-        let is_complete = !reads_windows || (open.windows_read && !open.windows_partial);
-        (is_complete && position < open.windows.len()).then(|| record.computed(position))
+        let is_complete =
+            !reads_windows || (record.open.windows_read && !record.open.windows_partial);
+        is_complete.then(|| self.served(computed))?
+    }
+
+    /// Returns the value that the decision had, complete or not, if its flow defined it alike.
+    fn served(&self, computed: Computed) -> Option<Option<Value>> {
+        let (record, version) = self.decided?;
+        let position = match computed {
+            Computed::Window(key) => *version.windows.get(&key)?,
+            Computed::Feature(at) => *version.features.get(&at)?,
+        };
+        (position < record.open.windows.len()).then(|| record.computed(position))
+    }
+
+    /// Fills the lacking cells with their partial values, which stay if no better ones are computed.
+    fn fill_partial(
+        &self,
+        row: &mut SetRow,
+        lacking: &[usize],
+        query: &SetQuery,
+        columns: &Columns,
+    ) {
+        for &position in lacking {
+            let served =
+                columns.computed.get(&position).and_then(|computed| self.served(*computed));
+            let Some(value) = served else { return };
+            row.cells[position] = cell_of(query.columns[position].kind, value.as_ref());
+        }
+        row.context.has_partial_windows = !lacking.is_empty();
     }
 
     /// Fills the cells of a row, and lists what the others need.
@@ -104,6 +136,10 @@ impl Source<'_> {
             lacking.extend(found.is_none().then_some(position));
             draft.row.cells.push(found.unwrap_or(ModelValue::Missing));
         }
+        if query.stage.is_some() {
+            self.fill_partial(&mut draft.row, &pending.columns, query, columns);
+        }
+
         let lacking = pending.columns.iter().filter_map(|position| columns.computed.get(position));
         let lacking: Vec<Computed> = lacking.copied().collect();
         let keys: BTreeSet<usize> = lacking.iter().flat_map(|it| columns.windows_of(*it)).collect();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use verdict_actors::RuntimeError;
 use verdict_actors::job_access::JobAccess;
-use verdict_actors::learning::{check_field, hash_computed, is_window};
+use verdict_actors::learning::{check_field, hash_computed, is_window, revealed_by};
 use verdict_config::definition::SetQuery;
 use verdict_config::{Code, FieldType};
 use verdict_decisions::{ColumnSource, CompiledFlow};
@@ -133,22 +133,18 @@ impl Columns {
 
     /// Returns the fields of the counted flow that a window's value reveals. The key is only hashed.
     pub fn revealed_by<'a>(&'a self, read: &WindowRead) -> impl Iterator<Item = &'a str> + use<'a> {
-        let flow = &self.flow;
-        let own = |slot| flow.schema().field(slot).map(|(name, _)| name);
-        let name = read.text.strip_prefix(verdict_rules::WINDOW_PREFIX);
-        let (key, value) = match name.and_then(|name| flow.definition().windows.get(name)) {
-            Some(named) => {
-                (named.counted_key().iter().map(String::as_str).collect(), named.value.as_deref())
-            }
-            None => (flow.key_names(read), read.value_field.and_then(own)),
-        };
-        let fields = flow.window_fields(read).into_iter();
-        fields.filter(move |name| !key.contains(name) || Some(*name) == value)
+        revealed_by(&self.flow, read).into_iter()
     }
 
     /// Returns the key of a window of the flow, if a column reads it.
     pub fn key_of(&self, read: &WindowRead) -> Option<usize> {
         self.windows.iter().find(|(_, known)| known.text == read.text).map(|(key, _)| *key)
+    }
+
+    /// Returns the position among the flow's windows of the window with a key.
+    pub fn position_in_flow(&self, key: usize) -> Option<usize> {
+        let read = self.windows.get(&key)?;
+        self.flow.windows().iter().position(|known| Arc::ptr_eq(known, read))
     }
 
     /// Returns the keys of the windows that a column reads.

@@ -18,15 +18,16 @@ use verdict_decisions::{DecideRequest, DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_experiments::label::Label;
 use verdict_journal::{DecisionId, Place, PlacedOutcome, Sensitive, StoredRecord};
-use verdict_labels::fate::Passage;
-use verdict_learning::set::SetRow;
+use verdict_learning::set::{
+    Candidate, Cutoffs, LeftOut, MoneyField, Observed, RowContext, SetRow,
+};
 use verdict_supervision::pace::Pace;
 
 use crate::cells::{Source, Version};
 use crate::columns::Columns;
 use crate::error::SetError;
-use crate::left_out::LeftOut;
 use crate::pages::{DraftRow, Page, PageRequest};
+use crate::response;
 
 /// A page ends after this time, far below the timeout of a request between nodes.
 const PAGE_TIME: Duration = Duration::from_millis(250);
@@ -76,6 +77,8 @@ pub(super) fn read_page(
         naming,
         label: Label::new(&naming.definition),
         unit_key: unit_key.ok_or_else(|| SetError::invalid("upgrade every node first"))?,
+        money: MoneyField::of(columns.flow.definition()),
+        cutoffs: Cutoffs::by_time(None),
         columns,
         outcomes: access.outcomes(),
         flows: BTreeMap::new(),
@@ -85,8 +88,15 @@ pub(super) fn read_page(
         pace: Pace::new(Instant::now(), access.journal().records_written()),
     };
     let mut page = match request {
-        PageRequest::Rows { before, full_from } => reader.read_rows(before, full_from, false)?,
-        PageRequest::Imports { before, full_from } => reader.read_rows(before, full_from, true)?,
+        PageRequest::Rows { before, full_from } => {
+            reader.read_rows(before, Cutoffs::by_time(full_from), false)?
+        }
+        PageRequest::Imports { before, full_from } => {
+            reader.read_rows(before, Cutoffs::by_time(full_from), true)?
+        }
+        PageRequest::Traffic { before, of_imports, cutoffs } => {
+            reader.read_rows(before, cutoffs, of_imports)?
+        }
         PageRequest::Events { from, since } => reader.read_events(from, since)?,
     };
 
@@ -103,6 +113,9 @@ struct Reader<'a> {
     label: Label,
     unit_key: [u8; 16],
     columns: Columns,
+    /// The money of imported events.
+    money: Option<MoneyField>,
+    cutoffs: Cutoffs,
     outcomes: OutcomeReader<'a>,
     /// The flows that decided, by content hash, or why their records give no rows.
     flows: BTreeMap<[u8; 32], Result<Rc<Version>, LeftOut>>,
@@ -143,12 +156,15 @@ impl Reader<'_> {
     fn read_rows(
         &mut self,
         mut before: Place,
-        full_from: Option<TimestampMs>,
+        cutoffs: Cutoffs,
         of_imports: bool,
     ) -> Result<Page, RuntimeError> {
         let (journal, query) = (self.access.journal(), self.query);
         let mature_ms = query.as_of.0.saturating_sub(self.label.mature_after_ms());
-        let first_ms = mature_ms.saturating_sub(query.data.window.0);
+        let first_ms = query.window_start().0;
+        let has_history = query.has_whole_history() && !of_imports;
+        self.cutoffs = cutoffs;
+
         let mut page = Page::default();
         let flow = if of_imports { import_flow(&query.flow) } else { query.flow.clone() };
         while let Some(index) = journal.decisions_before(&flow, before)? {
@@ -158,9 +174,16 @@ impl Reader<'_> {
                 let row = match if of_imports { id.at().0 } else { entry.at_ms } {
                     _ if entry.at_ms > query.as_of.0 => continue,
                     _ if of_imports && journal.is_taken_out(id)? => continue,
-                    at if at > mature_ms => Err(LeftOut::Immature.into()),
-                    at if at < first_ms => Err(LeftOut::BeforeWindow.into()),
-                    at if Some(TimestampMs(at)) < full_from => Err(LeftOut::BeyondRowsMax.into()),
+                    at if at > mature_ms && query.stage.is_none() => Err(LeftOut::Immature.into()),
+                    at if at < first_ms
+                        && !(has_history && journal.is_imported(place, &entry)?) =>
+                    {
+                        Err(LeftOut::BeforeWindow.into())
+                    }
+                    at if Some(TimestampMs(at)) < cutoffs.full_from => {
+                        Err(LeftOut::BeyondRowsMax.into())
+                    }
+                    _ if !cutoffs.may_admit(id.0) => Err(LeftOut::NotSampled.into()),
                     _ if of_imports => self.read_imported_row(Listed { place, id }),
                     _ => self.read_row(Listed { place, id }),
                 };
@@ -239,12 +262,20 @@ impl Reader<'_> {
         let Recorded { stored, record, unit } = &recorded;
         let subject = Subject { id: listed.id, at_ms: stored.at.0, unit: *unit };
         let origin = stored.imported_at.map_or(Origin::Live, |_| Origin::Imported(None));
-        let mut row = self.label_row(subject, stored.outcome, origin)?;
-        if let Some(weight) = record.control_weight() {
-            (row.weight, row.declined) = (weight, true);
+        let mut row = self.label_row(subject, stored.outcome, origin, record.control_weight())?;
+        row.context.outcome = record.open.live_outcome();
+        if !self.cutoffs.admits(self.query, &row) {
+            return Err(LeftOut::NotSampled.into());
         }
+
         let version = self.deciding_flow(&recorded)?;
         let input = &record.input().map_err(record_error)?;
+        if let Some(stage) = &self.query.stage {
+            row.context.money = version.money.as_ref().and_then(|money| money.read(input));
+            response::read_into(&mut row.context, &record.open.answer, &version, stage)
+                .ok_or(LeftOut::Unreadable)?;
+        }
+
         let source = Source { input, as_of: record.open.as_of, decided: Some((record, &version)) };
         Ok(source.draft(row, self.query, &self.columns, self.access.journal()))
     }
@@ -254,7 +285,12 @@ impl Reader<'_> {
         let (imported, unit) = self.read_import(listed, &query.flow)?;
         let subject = Subject { id: listed.id, at_ms: imported.at.0, unit };
         let outcome = imported.outcome.unwrap_or(Outcome::Approve);
-        let row = self.label_row(subject, outcome, Origin::Imported(imported.label))?;
+        let mut row = self.label_row(subject, outcome, Origin::Imported(imported.label), None)?;
+
+        let is_open = |money: &&MoneyField| !imported.hidden.iter().any(|name| money.reads(name));
+        row.context.money =
+            self.money.as_ref().filter(is_open).and_then(|money| money.read(&imported.input));
+
         let source = Source { input: &imported.input, as_of: imported.at, decided: None };
         Ok(source.draft(row, query, &self.columns, self.access.journal()))
     }
@@ -265,46 +301,49 @@ impl Reader<'_> {
         subject: Subject,
         outcome: Outcome,
         origin: Origin,
+        control_weight: Option<f64>,
     ) -> Result<SetRow, Stop> {
         let outcomes = self.outcomes.read(subject).map_err(RuntimeError::from)?;
         let outcomes = outcomes.ok_or(LeftOut::Erased)?;
-        let Reading { facts, truth, deciding } = self.read_outcomes(&outcomes, outcome)?;
+        let Reading { mut facts, mut truth, deciding } = self.read_outcomes(&outcomes, outcome)?;
         self.unenforced += u64::from(facts.is_unenforced_decline());
 
         let own = match origin {
             Origin::Imported(label) => label.filter(|(_, at)| *at <= self.query.as_of),
             Origin::Live => None,
         };
-        let truth = match (own.filter(|_| deciding.is_none()), truth) {
-            (Some((value, _)), _) => Truth { positive: value == LabelValue::Positive, class: None },
-            (None, Some(truth)) => truth,
-            (None, None) if facts.fate().passage == Passage::Stopped => {
-                return Err(LeftOut::DeclinedWithoutLabel.into());
-            }
-            (None, None) => return Err(LeftOut::Unlabelled.into()),
-        };
+        if let Some((value, _)) = own.filter(|_| deciding.is_none()) {
+            facts.reports.label = Some(value);
+            truth = Some(Truth { positive: value == LabelValue::Positive, class: None });
+        }
 
         // The outcomes of a past arrive all at once, which is no burst.
         let arrival = |outcome: &PlacedOutcome| match origin {
             Origin::Imported(_) => outcome.at_ms.min(outcome.event.received_ms),
             Origin::Live => outcome.event.received_ms,
         };
-        let mature_ms = subject.at_ms.saturating_add(self.label.mature_after_ms());
-        let labelled_ms = deciding.map(arrival).or(own.map(|(_, at)| at.0)).unwrap_or(mature_ms);
-        let sender = deciding.map(|outcome| outcome.sender.clone()).unwrap_or_default();
-        Ok(SetRow {
+        let is_imported = matches!(origin, Origin::Imported(_));
+        let observed = Observed {
             decision: subject.id.0,
             unit: subject.unit,
             at: TimestampMs(subject.at_ms),
             cells: Vec::with_capacity(self.query.columns.len()),
-            label: class_of(self.naming, truth).ok_or(LeftOut::WithoutClass)?.clone(),
-            labelled_at: TimestampMs(labelled_ms),
-            key: sender.key,
-            source: sender.source,
-            weight: 1.0,
-            declined: outcome >= Outcome::Decline,
-            backfilled: false,
-        })
+            reports: facts.reports,
+            labelled_at: deciding.map(arrival).map(TimestampMs).or(own.map(|(_, at)| at)),
+            response: outcome,
+            control_weight,
+            context: RowContext { outcome, is_imported, ..RowContext::default() },
+        };
+        let mut row = observed.into_row(self.query);
+
+        // The text of an outcome may name the class of a model that is no risk score.
+        if self.query.stage.is_none() {
+            let truth = truth.ok_or_else(|| LeftOut::of_unlabelled(self.query, &row))?;
+            row.label.clone_from(class_of(self.naming, truth).ok_or(LeftOut::WithoutClass)?);
+        }
+
+        let sender = deciding.map(|outcome| outcome.sender.clone()).unwrap_or_default();
+        Ok(SetRow { key: sender.key, source: sender.source, ..row })
     }
 
     /// Reads the outcomes that had arrived at the query's time.
@@ -384,12 +423,8 @@ fn covers(quarantine: &Quarantine, outcome: &PlacedOutcome) -> bool {
 
 /// Returns the model's class for a label, if the label determines it.
 fn class_of(naming: &SetLabel, truth: Truth) -> Option<&String> {
-    let SetLabel { classes, positive, is_risk, .. } = naming;
+    let SetLabel { classes, is_risk, .. } = naming;
     let named = classes.iter().find(|class| truth.is_class(class));
-    let by_sign = positive.as_ref().and_then(|positive| match (truth.positive, &classes[..]) {
-        (true, _) => Some(positive),
-        (false, [_, _]) => classes.iter().find(|class| *class != positive),
-        (false, _) => None,
-    });
+    let by_sign = naming.class_by_sign(truth.positive);
     if *is_risk && classes.len() == 2 { by_sign.or(named) } else { named.or(by_sign) }
 }

@@ -11,15 +11,14 @@ use std::path::Path;
 use bincode::config::standard;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sha2::{Digest, Sha256};
 use verdict_actors::RuntimeError;
 use verdict_config::Code;
 use verdict_config::definition::SetManifest;
 use verdict_journal::{Journal, JournalError, files};
 use verdict_learning::set::{SetRow, TrainingSet};
 
+use crate::erasure::{is_erased, unit_id};
 use crate::error::SetError;
-use crate::left_out::{is_erased, unit_id};
 
 const FILE_NAME: &str = "set";
 const MAGIC: [u8; 12] = *b"VERDICTS\x01\0\0\0";
@@ -28,18 +27,8 @@ const PART_BYTES: usize = 256 << 10;
 /// The most memory that a forged length can make the decoder allocate.
 const DECODED_BYTES_MAX: usize = 256 << 20;
 
-/// A row. With sealed cells, its own are empty.
+/// A row. With sealed cells, its own are empty. Its context follows if the query has a `stage`.
 type StoredRow = (SetRow, Option<Vec<u8>>);
-
-/// Returns the SHA-256 of the rows in their order, each in bincode, as 64 hex digits.
-pub(super) fn content_hash(rows: &[SetRow]) -> String {
-    let mut hasher = Sha256::new();
-    for row in rows {
-        // bincode can encode every row.
-        hasher.update(encode(row).unwrap_or_default());
-    }
-    hex::encode(hasher.finalize())
-}
 
 fn encode(value: &impl Serialize) -> Result<Vec<u8>, RuntimeError> {
     bincode::serde::encode_to_vec(value, standard()).map_err(RuntimeError::internal)
@@ -75,7 +64,7 @@ pub(super) fn store(
     let written = Writer { journal, path: &path, file, bytes: 0, bytes_max }.write_set(set);
     // This follows the creation of the keys. A later erasure finds them.
     let mut has_erased = false;
-    for unit in set.rows.iter().filter(|row| is_erased(journal, row)).filter_map(unit_id) {
+    for unit in set.all_rows().filter(|row| is_erased(journal, row)).filter_map(unit_id) {
         has_erased = true;
         journal.erase_sealing_key(unit)?;
     }
@@ -103,7 +92,7 @@ impl Writer<'_> {
         self.write_part(&serde_json::to_vec(&set.manifest).map_err(RuntimeError::internal)?)?;
         let has_sensitive = !set.manifest.query.training.sensitive.is_empty();
         let mut part = Vec::new();
-        for row in &set.rows {
+        for row in set.all_rows() {
             let mut stored: StoredRow = (row.clone(), None);
             if has_sensitive && row.unit.is_some() {
                 let cells = encode(&std::mem::take(&mut stored.0.cells))?;
@@ -111,6 +100,9 @@ impl Writer<'_> {
                     Some(self.journal.seal(unit_id(row), &cells, &row.decision.to_le_bytes())?);
             }
             part.extend(encode(&stored)?);
+            if set.manifest.query.stage.is_some() {
+                part.extend(encode(&row.context)?);
+            }
             if part.len() > PART_BYTES {
                 self.write_part(&std::mem::take(&mut part))?;
             }
@@ -155,9 +147,10 @@ pub(super) fn load(journal: &Journal, folder: &Path) -> Result<Option<TrainingSe
 fn read_set(journal: &Journal, file: &mut impl Read) -> Option<TrainingSet> {
     read_array(file).filter(|magic| *magic == MAGIC)?;
     let manifest: SetManifest = serde_json::from_slice(&read_part(journal, file)?).ok()?;
-    let mut rows = Vec::new();
-    while (rows.len() as u64) < manifest.rows {
-        let part = read_part(journal, file)?;
+    let mut set = TrainingSet { manifest, rows: Vec::new(), unlabelled: Vec::new() };
+
+    // The hash detects a missing part.
+    while let Some(part) = read_part(journal, file) {
         let mut rest = &part[..];
         while !rest.is_empty() {
             let (mut row, sealed): StoredRow = decode(&mut rest)?;
@@ -165,12 +158,16 @@ fn read_set(journal: &Journal, file: &mut impl Read) -> Option<TrainingSet> {
                 row.cells =
                     decode(&mut &journal.unseal(&sealed, &row.decision.to_le_bytes())?[..])?;
             }
-            rows.push(row);
+            if set.manifest.query.stage.is_some() {
+                row.context = decode(&mut rest)?;
+            }
+            set.push(row);
         }
     }
-    let is_whole = content_hash(&rows) == manifest.content_hash;
-    (is_whole && !rows.iter().any(|row| is_erased(journal, row)))
-        .then_some(TrainingSet { manifest, rows })
+
+    let is_whole = set.content_hash() == set.manifest.content_hash;
+    let has_erased = set.all_rows().any(|row| is_erased(journal, row));
+    (is_whole && !has_erased).then_some(set)
 }
 
 fn read_array<const N: usize>(file: &mut impl Read) -> Option<[u8; N]> {

@@ -6,21 +6,18 @@ use verdict_actors::job_access::JobAccess;
 use verdict_actors::learning::hash_computed;
 use verdict_actors::limits::{Limit, Limits};
 use verdict_config::Code;
-use verdict_config::definition::{SetManifest, SetQuery, SetSource};
+use verdict_config::definition::{SetQuery, SetSource};
 use verdict_config::model::{ColumnKind, ModelColumn, ModelValue};
 use verdict_decisions::CompiledFlow;
 use verdict_experiments::event::UnitId;
 use verdict_journal::{JournalId, Place};
-use verdict_labels::enforcement::unenforced_note;
-use verdict_learning::set::{SetRow, TrainingSet};
+use verdict_learning::set::{Candidate, LeftOut, SetRow, TrainingSet};
 
 use crate::backfill::Backfill;
 use crate::columns::Columns;
+use crate::erasure::is_erased;
 use crate::error::SetError;
-use crate::file::content_hash;
-use crate::left_out::{LeftOut, is_erased};
 use crate::pages::{DraftRow, Page, PageRequest};
-use crate::selection::Selection;
 use crate::sets::TrainingSets;
 use crate::tables::Table;
 
@@ -28,6 +25,8 @@ use crate::tables::Table;
 const SET_BYTES_MAX: usize = 512 << 20;
 /// The most pages of one pass through a journal.
 const PAGES_MAX: usize = 1 << 20;
+
+type Selection = verdict_learning::set::Selection<DraftRow>;
 
 /// The journals from which a set is gathered. The low 16 bits of a key are the node that decided.
 pub trait Journals: Sync {
@@ -67,8 +66,12 @@ impl TrainingSets<'_> {
         let columns = Columns::find(self.access, &asked)?;
         let limits = self.handle.health().growth();
         let mut gathering =
-            Gathering { query: &asked, limits, journals, selection: Selection::new(query) };
-        for &key in journal_keys {
+            Gathering { query: &asked, limits, journals, selection: Selection::new(query.clone()) };
+
+        // A sample can depend on the order of its rows, and any node must be able to rebuild it.
+        let mut ordered_keys = journal_keys.to_vec();
+        ordered_keys.sort_unstable();
+        for key in ordered_keys {
             gathering.add_rows(key, false).await?;
             if query.data.imported == Some(true) {
                 gathering.add_rows(key, true).await?;
@@ -83,7 +86,7 @@ impl TrainingSets<'_> {
         self.set_work(move |access| {
             backfill.finish(&query, &columns, &mut selection);
             let selection = add_tables(access, &columns.flow, &query, selection)?;
-            Ok(finish(access, query, &columns, &nodes, selection))
+            Ok(finish(access, &query, &columns, &nodes, selection))
         })
         .await
     }
@@ -106,8 +109,11 @@ impl<J: Journals> Gathering<'_, J> {
         let node = JournalId(key).node();
         let mut before = Place(u64::MAX);
         for _ in 0..PAGES_MAX {
-            let full_from = self.selection.full_from();
-            let request = if of_imports {
+            let cutoffs = self.selection.cutoffs();
+            let full_from = cutoffs.full_from;
+            let request = if self.query.stage.is_some() {
+                PageRequest::Traffic { before, of_imports, cutoffs }
+            } else if of_imports {
                 PageRequest::Imports { before, full_from }
             } else {
                 PageRequest::Rows { before, full_from }
@@ -116,7 +122,9 @@ impl<J: Journals> Gathering<'_, J> {
             if !page.rows.iter().all(|draft| fits(self.query, draft)) {
                 break;
             }
-            page.rows.into_iter().for_each(|draft| self.selection.add(Some(node), draft));
+            for draft in page.rows {
+                self.selection.add(DraftRow { node: Some(node), ..draft });
+            }
             page.left_out
                 .into_iter()
                 .for_each(|(reason, count)| self.selection.count(reason, count));
@@ -136,9 +144,9 @@ impl<J: Journals> Gathering<'_, J> {
     }
 
     async fn add_events(&self, key: u64, backfill: &mut Backfill) -> Result<(), SetError> {
-        let Some(since) = backfill.since() else { return Ok(()) };
         let mut from = None;
         for _ in 0..PAGES_MAX {
+            let Some(since) = backfill.since() else { return Ok(()) };
             let page = self.read(key, PageRequest::Events { from, since }).await?;
             let next = page.next;
             backfill.add(key, page)?;
@@ -155,11 +163,16 @@ impl<J: Journals> Gathering<'_, J> {
 /// Returns whether a journal can have given this row.
 fn fits(query: &SetQuery, DraftRow { row, .. }: &DraftRow) -> bool {
     let is_finite = |cell: &ModelValue| !matches!(cell, ModelValue::Number(it) if !it.is_finite());
+    let has_class = query.label.as_ref().is_some_and(|label| label.classes.contains(&row.label));
+    let context = &row.context;
+
     row.cells.len() == query.columns.len()
         && row.cells.iter().all(is_finite)
         && row.at <= query.as_of
         && (1.0..f64::INFINITY).contains(&row.weight)
-        && query.label.as_ref().is_some_and(|label| label.classes.contains(&row.label))
+        && (has_class || (query.stage.is_some() && !row.has_label()))
+        && [context.traffic, context.arrived] == [1.0; 2]
+        && context.money.into_iter().chain(context.score).all(f64::is_finite)
 }
 
 fn invalid_pages(node: u16) -> SetError {
@@ -188,10 +201,10 @@ fn add_tables(
     let (catalogue, files) = (access.log().catalogue(), &query.data.files);
     for (key_cell, file) in (query.columns.len()..).zip(files.iter().filter(|it| it.key.is_some()))
     {
-        let rows = selection.rows.values_mut().map(|(_, draft)| draft);
+        let rows = selection.rows.values_mut();
         let is_field = |name: &str| flow.schema().slot(name).is_some();
         Table::read(&catalogue, query, file)?.join(query, key_cell, is_field, rows)?;
-        selection.bytes = selection.rows.values().map(|(_, draft)| draft.bytes()).sum();
+        selection.bytes = selection.rows.values().map(DraftRow::bytes).sum();
         check_size(&selection)?;
     }
     let unit_key = access.log().unit_key();
@@ -204,61 +217,41 @@ fn add_tables(
                 selection.count(LeftOut::Erased, 1);
                 continue;
             }
-            selection.add(None, DraftRow::of(row));
+            selection.add(DraftRow::of(row));
             check_size(&selection)?;
         }
     }
     Ok(selection)
 }
 
-/// Removes the count of charged-back declines from the reasons, and returns a warning if it is high.
-fn take_unenforced_declines(selection: &mut Selection, rows: &[SetRow]) -> Option<String> {
-    let charged_back = selection.left_out.remove(&LeftOut::UnenforcedDecline)?;
-    let silent = selection.left_out.get(&LeftOut::DeclinedWithoutLabel).copied().unwrap_or(0);
-
-    // Only a control group has weights, and its payments were approved.
-    let labelled = rows.iter().filter(|row| row.declined && row.weight <= 1.0).count() as u64;
-    let note = unenforced_note(silent.saturating_add(labelled.max(charged_back)), charged_back)?;
-    Some(note + " The set has only the declines with an outcome, so it overstates their risk.")
-}
-
 fn finish(
     access: JobAccess<'_>,
-    query: SetQuery,
+    query: &SetQuery,
     columns: &Columns,
     nodes: &[u16],
     mut selection: Selection,
 ) -> TrainingSet {
-    let mut by_node: BTreeMap<u16, u64> = nodes.iter().map(|node| (*node, 0)).collect();
-    let mut rows = Vec::with_capacity(selection.rows.len());
-    for (node, DraftRow { mut row, .. }) in std::mem::take(&mut selection.rows).into_values() {
-        // An erasure may have reached this node before the row's own, or during the gathering.
-        if is_erased(access.journal(), &row) {
-            selection.count(LeftOut::Erased, 1);
-            continue;
-        }
-        if let Some(count) = node.and_then(|node| by_node.get_mut(&node)) {
-            *count += 1;
-        }
-        row.cells.truncate(query.columns.len());
-        rows.push(row);
+    // An erasure may have reached this node before the row's own, or during the gathering.
+    let erased = selection.rows.values().filter(|draft| is_erased(access.journal(), &draft.row));
+    let erased: Vec<_> = erased.map(|draft| draft.row.order()).collect();
+    for key in erased {
+        selection.remove(key, LeftOut::Erased);
     }
-    let mut labels = BTreeMap::new();
-    rows.iter().for_each(|row| *labels.entry(&row.label).or_insert(0) += 1);
-    let warning = take_unenforced_declines(&mut selection, &rows);
-    let left_out = selection.left_out.iter();
-    let definitions = query.computed.as_ref().map(|_| columns.flow.definitions(&query.columns));
-    let manifest = SetManifest {
-        definitions: definitions.unwrap_or_default(),
-        query,
-        content_hash: content_hash(&rows),
-        rows: rows.len() as u64,
-        labels: labels.into_iter().map(|(label, count)| (label.clone(), count)).collect(),
-        left_out: left_out.map(|(reason, count)| (reason.as_str().to_owned(), *count)).collect(),
-        sources: by_node.into_iter().map(|(node, rows)| SetSource { node, rows }).collect(),
-        gaps: Vec::new(),
-        warnings: warning.into_iter().collect(),
-        backfilled: rows.iter().filter(|row| row.backfilled).count() as u64,
-    };
-    TrainingSet { manifest, rows }
+
+    let origins: Vec<_> = selection.rows.iter().map(|(key, draft)| (*key, draft.node)).collect();
+    let mut set = selection.finish();
+
+    let mut by_node: BTreeMap<u16, u64> = nodes.iter().map(|node| (*node, 0)).collect();
+    for (key, node) in origins {
+        if let Some(count) = node.and_then(|node| by_node.get_mut(&node)) {
+            *count += u64::from(set.rows.binary_search_by_key(&key, SetRow::order).is_ok());
+        }
+    }
+    set.manifest.sources =
+        by_node.into_iter().map(|(node, rows)| SetSource { node, rows }).collect();
+
+    if query.computed.is_some() {
+        set.manifest.definitions = columns.flow.definitions(&query.columns);
+    }
+    set
 }

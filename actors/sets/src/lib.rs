@@ -13,17 +13,17 @@
 mod backfill;
 mod cells;
 mod columns;
+mod erasure;
 mod error;
 mod extraction;
 mod file;
 mod gathering;
-mod left_out;
 mod pages;
-mod selection;
+mod response;
 mod sets;
 mod tables;
 
 pub use error::SetError;
 pub use gathering::Journals;
-pub use pages::{OlderPage, Page, PageRequest};
+pub use pages::{OlderPage, Page, PageRequest, TrafficPage};
 pub use sets::{TrainingSets, plan_query};

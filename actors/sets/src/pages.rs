@@ -7,10 +7,8 @@ use verdict_config::TimestampMs;
 use verdict_config::model::ModelValue;
 use verdict_decisions::record::StoredValue;
 use verdict_journal::Place;
-use verdict_learning::set::SetRow;
+use verdict_learning::set::{Candidate, Cutoffs, LeftOut, RowContext, SetRow};
 use verdict_rules::window::WindowSpan;
-
-use crate::left_out::LeftOut;
 
 /// A request for one page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +34,15 @@ pub enum PageRequest {
         /// As for [`Self::Rows`].
         full_from: Option<TimestampMs>,
     },
+    /// Rows with and without a label, newest first, for a query with `stage`.
+    Traffic {
+        /// As for [`Self::Rows`].
+        before: Place,
+        /// Whether the rows are imported events, and not decisions.
+        of_imports: bool,
+        /// Decisions beyond these limits are only counted.
+        cutoffs: Cutoffs,
+    },
 }
 
 /// A page of rows or of events.
@@ -49,6 +56,28 @@ pub struct Page {
     /// The events of labels, each with its arrival.
     pub(super) labels: Vec<(TimestampMs, DecisionEvents)>,
     pub(super) gaps: Gaps,
+}
+
+/// The page of a query with `stage`: the released form, and then the context of each row.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TrafficPage {
+    page: Page,
+    contexts: Vec<RowContext>,
+}
+
+impl From<Page> for TrafficPage {
+    fn from(page: Page) -> Self {
+        Self { contexts: page.rows.iter().map(|draft| draft.row.context).collect(), page }
+    }
+}
+
+impl From<TrafficPage> for Page {
+    fn from(TrafficPage { mut page, contexts }: TrafficPage) -> Self {
+        for (draft, context) in page.rows.iter_mut().zip(contexts) {
+            draft.row.context = context;
+        }
+        page
+    }
 }
 
 /// The page of a query without `computed`, as programs before cluster version 11 encode it.
@@ -71,7 +100,7 @@ impl From<Page> for OlderPage {
 
 impl From<OlderPage> for Page {
     fn from(OlderPage { rows, left_out, events, next }: OlderPage) -> Self {
-        let draft = |(row, absent, windows)| DraftRow { row, absent, windows, pending: None };
+        let draft = |(row, absent, windows)| DraftRow { absent, windows, ..DraftRow::of(row) };
         Self {
             rows: rows.into_iter().map(draft).collect(),
             left_out,
@@ -133,6 +162,9 @@ pub(super) struct DraftRow {
     /// The windows that the decision did not read completely, each with its series.
     pub windows: Vec<(usize, u128)>,
     pub pending: Option<Pending>,
+    /// The node of its journal, which the receiver sets. Rows of tables have none.
+    #[serde(skip)]
+    pub node: Option<u16>,
 }
 
 /// The columns that a row lacks, and the known values that they read.
@@ -161,11 +193,21 @@ fn value_bytes(value: Option<&StoredValue>) -> usize {
 
 impl DraftRow {
     pub const fn of(row: SetRow) -> Self {
-        Self { row, absent: Vec::new(), windows: Vec::new(), pending: None }
+        Self { row, absent: Vec::new(), windows: Vec::new(), pending: None, node: None }
+    }
+}
+
+impl Candidate for DraftRow {
+    fn row(&self) -> &SetRow {
+        &self.row
+    }
+
+    fn into_row(self) -> SetRow {
+        self.row
     }
 
     /// Estimates the size in memory, which is more than the encoded size.
-    pub fn bytes(&self) -> usize {
+    fn bytes(&self) -> usize {
         let text = |cell: &ModelValue| match cell {
             ModelValue::Text(text) => text.len(),
             ModelValue::Missing | ModelValue::Number(_) => 0,

@@ -8,7 +8,7 @@ use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::{DataFile, SetQuery, TableDefinition};
 use verdict_config::model::{ColumnKind, ModelValue};
 use verdict_consensus::{Catalogue, ContentHash};
-use verdict_learning::set::SetRow;
+use verdict_learning::set::{RowContext, SetRow};
 
 use crate::error::SetError;
 use crate::pages::DraftRow;
@@ -138,6 +138,7 @@ impl<'a> Table<'a> {
                 weight: 1.0,
                 declined: false,
                 backfilled: false,
+                context: RowContext::default(),
             })
         }))
     }

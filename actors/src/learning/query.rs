@@ -10,7 +10,7 @@ use verdict_config::definition::{
 };
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest};
 use verdict_config::{FieldType, FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
-use verdict_consensus::{Catalogue, EVALUATION_V3_SINCE, Object};
+use verdict_consensus::{Catalogue, EVALUATION_V3_SINCE, FATES_SINCE, Object};
 
 /// The reason why the catalogue allows no set, with what to write.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -30,6 +30,12 @@ pub fn plan_query(
     as_of: TimestampMs,
 ) -> Result<SetQuery, PlanError> {
     let flow: FlowDefinition = parse(find(catalogue, ObjectKind::Flow, &definition.flow)?)?;
+    let label = plan_label(catalogue, &flow, &definition.learning, champion)?;
+    let covers_traffic = catalogue.version() >= FATES_SINCE
+        && champion.labels.len() == 2
+        && label.positive.is_some();
+    let stage = risk_stage(&flow, &definition.learning, champion).filter(|_| covers_traffic);
+
     let mut query = SetQuery {
         flow: definition.flow.clone(),
         as_of,
@@ -40,9 +46,10 @@ pub fn plan_query(
             .of_kind(ObjectKind::Quarantine)
             .map(|object| parse(object))
             .collect::<Result<_, _>>()?,
-        label: Some(plan_label(catalogue, &flow, &definition.learning, champion)?),
+        label: Some(label),
         tables: Default::default(),
         computed: None,
+        stage: stage.map(|(key, _)| key.clone()),
     };
     let mut joined = Vec::new();
     let is_computed = |name: &str| is_computed(&flow, name);
@@ -197,7 +204,8 @@ fn plan_label(
         return Ok(SetLabel { definition, classes, positive, is_risk: true });
     }
     let stage = risk_stage(flow, model, champion);
-    let positive = stage.and_then(|stage| stage.label.clone()).or(champion.positive_label.clone());
+    let positive =
+        stage.and_then(|(_, stage)| stage.label.clone()).or(champion.positive_label.clone());
     let positive = positive.filter(|label| champion.labels.contains(label));
     Ok(SetLabel {
         definition,
@@ -213,8 +221,8 @@ fn risk_stage<'a>(
     flow: &'a FlowDefinition,
     model: &str,
     champion: &ModelManifest,
-) -> Option<&'a RiskModelDefinition> {
-    let names_model = |stage: &&RiskModelDefinition| match &stage.model {
+) -> Option<(&'a String, &'a RiskModelDefinition)> {
+    let names_model = |(_, stage): &(&String, &RiskModelDefinition)| match &stage.model {
         ModelChoice::Name(name) => name == model,
         ModelChoice::Flag { .. } => false,
         ModelChoice::Choice(selection) => {
@@ -223,11 +231,11 @@ fn risk_stage<'a>(
             selection.model.iter().chain(&selection.shadow).chain(members).any(|name| name == model)
         }
     };
-    let can_select = |stage: &&RiskModelDefinition| {
+    let can_select = |(_, stage): &(&String, &RiskModelDefinition)| {
         let label = stage.label.as_ref().or(champion.positive_label.as_ref());
         label.is_some_and(|label| champion.labels.contains(label))
     };
-    flow.models.values().find(names_model).or_else(|| flow.models.values().find(can_select))
+    flow.models.iter().find(names_model).or_else(|| flow.models.iter().find(can_select))
 }
 
 fn find<'a>(

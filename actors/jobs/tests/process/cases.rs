@@ -41,6 +41,7 @@ fn order(name: &str, folder: &Path, rows: u32) -> Order {
     let manifest = json!({ "content_hash": "ab", "rows": rows, "query": { "flow": "checkout",
         "as_of": "2026-01-01T00:00:00Z", "data": {}, "training": {} } });
     let row = |number: u32| SetRow {
+        context: Default::default(),
         decision: u128::MAX - u128::from(number),
         unit: None,
         at: TimestampMs(number.into()),
@@ -57,7 +58,7 @@ fn order(name: &str, folder: &Path, rows: u32) -> Order {
     Order {
         task: serde_json::from_value(task).unwrap(),
         champion: [("empty".to_owned(), Vec::new())].into(),
-        set: TrainingSet { manifest, rows: (0..rows).map(row).collect() },
+        set: TrainingSet { manifest, rows: (0..rows).map(row).collect(), unlabelled: Vec::new() },
         folder: folder.to_owned(),
         checkpoint_key: [7; 32],
         // At its priority, a process can wait long on a busy machine.

@@ -10,10 +10,10 @@ use verdict_actors::job_access::{
 use verdict_config::TimestampMs;
 use verdict_decisions::WindowEvent;
 use verdict_journal::{DecisionId, Place};
+use verdict_learning::set::LeftOut;
 
 use super::{Listed, Reader, Recorded, Stop};
 use crate::error::SetError;
-use crate::left_out::LeftOut;
 use crate::pages::{DecisionEvents, Page};
 
 /// A decision whose `as_of` is this much before its arrival replays history. Its labels then count

@@ -2,9 +2,10 @@
 
 use serde_json::{Value as Json, json};
 use verdict_actors::{Elsewhere, EventImport, Handle, HistoryImport, PastEvent, PastRequest};
-use verdict_config::definition::Outcome;
+use verdict_config::definition::{LabelValue, Outcome};
 use verdict_config::model::{ColumnKind, ModelColumn};
 use verdict_config::{Code, TimestampMs};
+use verdict_history::{Knowledge, PastDecision, Timeline};
 use verdict_learning::set::TrainingSet;
 use verdict_sets::plan_query;
 
@@ -95,7 +96,7 @@ async fn imported_events_are_rows_once_they_are_warm_and_mature() {
 
     handle.outcomes().erase_unit("a").await.unwrap();
     let set = build_for(handle, &["payments"], json!({})).await;
-    assert_eq!(left_out(&set), json!({"immature": 1, "erased": 5}));
+    assert_eq!(left_out(&set), json!({"erased": 6}));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -152,4 +153,70 @@ async fn an_imported_history_matures_from_its_own_time_and_changes_no_earlier_se
     assert_eq!((column(&set, 0), column(&set, 1)), (json!([1, 3]), json!([0, 2])));
     assert_eq!(left_out(&set), json!({"immature": 1, "declined_without_label": 1}));
     assert!(gather(handle, &earlier).await.rows.is_empty());
+
+    // A year later the history still counts, and a live decision does not.
+    pay(handle, json!({"card": "b", "amount": 50})).await;
+    let mut later = plan(handle, json!({})).await.unwrap();
+    later.as_of.0 += 365 * 24 * HOUR_MS;
+    assert_eq!(column(&gather(handle, &later).await, 0), json!([1, 3, 39]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_set_has_the_cells_of_a_backtest() {
+    let node = shop(1).await;
+    let handle = &node.handle;
+    let mut windows = json!({
+        "payments": {"of": "count", "over": "5h", "key": "card"},
+        "shops": {"of": "distinct", "over": "5h", "key": "card", "value": "shop"},
+        "frauds": {
+            "of": "count", "over": "4h", "delay": "1h", "key": "card", "where": "label == 'positive'"
+        },
+    });
+    for function in ["sum", "max", "stddev", "last"] {
+        windows[format!("amount_{function}")] =
+            json!({"of": function, "over": "5h", "key": "card", "value": "amount"});
+    }
+    handle.windows().install_window_key([7; 32]).await.unwrap();
+    publish(handle, [label("12h", "negative"), flow(json!({"windows": windows}))]).await;
+
+    let start = now().0 - 80 * HOUR_MS;
+    let event = |number: i64| {
+        let at = TimestampMs(start + number * HOUR_MS / 4);
+        let input = json!({
+            "card": format!("c{}", number % 3), "shop": format!("s{}", number * number % 7),
+            "amount": number * 37 % 101,
+        });
+        PastEvent {
+            id: number.to_string(),
+            at,
+            input: request(input).input,
+            label: (number % 5 == 0).then(|| json!("positive")),
+            labelled_at: (number % 5 == 0).then_some(TimestampMs(at.0 + 3 * HOUR_MS)),
+            ..PastEvent::default()
+        }
+    };
+    let events = (0..120).rev().map(event).collect();
+    let import =
+        EventImport { flow: "shop".to_owned(), events, complete_from: None, replace: false };
+    handle.windows().import_events(import, Elsewhere::default()).await.unwrap();
+
+    let names: Vec<&str> = windows.as_object().unwrap().keys().map(String::as_str).collect();
+    let set = build_for(handle, &names, json!({})).await;
+    assert!(set.manifest.backfilled > 90, "{:?}", set.manifest);
+
+    let served = handle.job_access().serving().flows.get("shop").unwrap().flow.clone();
+    let knowledge = Knowledge { labels: true, other_flows: true };
+    let mut timeline = Timeline::new(served, Default::default(), knowledge);
+    let mut expected = std::collections::BTreeMap::new();
+    for PastEvent { at, input, labelled_at, .. } in (0..120).map(event) {
+        let labels = Vec::from_iter(labelled_at.map(|arrival| (LabelValue::Positive, arrival)));
+        let past = PastDecision { as_of: at, input, labels, ..PastDecision::default() };
+        let session = timeline.begin(&past).unwrap();
+        expected.insert(at, session.training_cells(&set.manifest.query.columns));
+        timeline.count(&session, &past, None);
+    }
+
+    for row in &set.rows {
+        assert_eq!(row.cells, expected[&row.at], "{}", row.at);
+    }
 }

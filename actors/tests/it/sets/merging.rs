@@ -42,7 +42,7 @@ async fn pages_and_segments_lose_and_repeat_no_decision() {
     let mut query = plan(&node.handle, json!({"gates": {"slices": ["note"]}})).await.unwrap();
     let set = gather(&node.handle, &query).await;
     assert_eq!((set.rows.len(), left_out(&set)), (400, json!({})));
-    (query.data.rows_max, query.data.recent_rows) = (150, 1);
+    (query.data.rows_max, query.data.recent_rows) = (150, Some(1));
     let newest = gather(&node.handle, &query).await;
     assert!(newest.rows == set.rows[250..]);
     assert_eq!(left_out(&newest), json!({"beyond_rows_max": 250}));
@@ -114,7 +114,9 @@ async fn a_later_window_is_computed_from_the_decisions_of_all_nodes() {
 
     // A stored query of an older program gives the same rows.
     let query = plan(nodes[0], json!({"gates": {"slices": ["windows.large"]}})).await.unwrap();
+    let query = verdict_config::definition::SetQuery { stage: None, ..query };
+    let computed = gather_from(&nodes, &[2, 1], &query).await.unwrap();
     let older = verdict_config::definition::SetQuery { computed: None, ..query };
     let set = gather_from(&nodes, &[2, 1], &older).await.unwrap();
-    assert_eq!(set.manifest.content_hash, gather("large").await.unwrap().manifest.content_hash);
+    assert_eq!(set.manifest.content_hash, computed.manifest.content_hash);
 }

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use verdict_actors::NewOutcomeInput;
+use verdict_config::definition::Outcome;
 use verdict_config::{Code, ObjectKind};
 use verdict_decisions::DecideRequest;
 use verdict_journal::{Cursor, OutcomeState};
@@ -65,6 +66,14 @@ async fn silence_makes_no_decline_a_negative() {
     assert_eq!((column(&set, 0), labels(&set)), (json!([1, 3]), vec!["good", "bad"]));
     assert_eq!([set.rows[0].declined, set.rows[1].declined], [false, true]);
     assert_eq!(left_out(&set), json!({"declined_without_label": 1}));
+
+    let declined = set.unlabelled[0].context;
+    assert_eq!((declined.rule_outcome, declined.money), (Outcome::Block, Some(2.0)));
+    assert!(declined.is_stopped && set.rows[0].context.score.is_some());
+
+    let folder = node.folder.path().join("job");
+    TrainingSets::new(handle).store_set(&folder, set.clone().into(), u64::MAX).await.unwrap();
+    assert_eq!(TrainingSets::new(handle).load_set(&folder).await.unwrap(), Some(set));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -193,4 +202,24 @@ async fn charged_back_declines_give_a_warning_and_shadow_mode_labels_all() {
         assert_eq!((set.rows.len(), set.manifest.warnings.len()), (rows, warnings), "{mode}");
         assert_eq!(set.manifest.left_out.values().sum::<u64>(), 8 - rows as u64);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_row_keeps_its_partial_window_if_the_journal_cannot_complete_it() {
+    let node = shop(1).await;
+    let handle = &node.handle;
+    pay_labelled(handle, json!({"card": "a", "amount": 1})).await;
+
+    // The first decision lacks the field that the new window sums.
+    let fields =
+        json!({"card": {"type": "symbol"}, "amount": {"type": "int"}, "tip": {"type": "int"}});
+    let tips = "window_sum(\"1h\", card, tip)";
+    publish(handle, [flow(json!({"fields": fields})), rules(&format!("{tips} > 9999"))]).await;
+    for tip in [2, 3] {
+        pay_labelled(handle, json!({"card": "a", "amount": 1, "tip": tip})).await;
+    }
+
+    let set = build(handle, json!({"gates": {"slices": [tips]}})).await;
+    assert_eq!((column(&set, 1), left_out(&set)), (json!([0, 2]), json!({"cold_window": 1})));
+    assert!(set.rows.iter().all(|row| row.context.has_partial_windows && !row.backfilled));
 }

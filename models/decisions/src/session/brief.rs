@@ -1,14 +1,15 @@
 //! The end of a session that needs no response and no record, as in a backtest.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use verdict_config::definition::Outcome;
-use verdict_config::model::ModelScores;
-use verdict_rules::Scratch;
+use verdict_config::model::{ModelColumn, ModelRow, ModelScores};
+use verdict_rules::{Phase, Scratch};
 
 use super::{ModelCall, Session};
 use crate::decision::shown_probability;
-use crate::flow::CompiledFlow;
+use crate::flow::{CompiledFlow, cell};
 use crate::stage::{ModelFailure, ModelRole};
 
 /// Runs models in the caller's thread, for tests of flows and for backtests.
@@ -31,11 +32,23 @@ pub struct BriefDecision {
     pub scores: Vec<Option<f64>>,
     /// The names of the rules that hit, and that no snooze or allow rule overrode.
     pub hits: Vec<Arc<str>>,
+    /// The most severe outcome of the rules that read no model.
+    pub rule_outcome: Outcome,
+    /// The points of these rules.
+    pub rule_points: i32,
     /// The first failure of a model, with its name.
     pub model_failure: Option<String>,
 }
 
 impl CompiledFlow {
+    /// Returns the rules that read no model, as the reasons of a response name them.
+    #[must_use]
+    pub fn early_rule_sources(&self) -> BTreeSet<Arc<str>> {
+        let rules = self.sets.iter().flat_map(|set| set.compiled.rules().iter().zip(&set.rules));
+        let early = rules.filter(|(info, _)| info.phase == Phase::Early);
+        early.map(|(_, rule)| Arc::clone(&rule.source)).collect()
+    }
+
     /// Returns the probability that gives a score where no rule adds points. Returns `None` unless
     /// exactly one model gives points, and can reach that score.
     #[must_use]
@@ -52,6 +65,13 @@ impl CompiledFlow {
 }
 
 impl Session {
+    /// Returns the cells of a training row, also sensitive ones. Set the windows first.
+    #[must_use]
+    pub fn training_cells(&self, columns: &[ModelColumn]) -> ModelRow {
+        let value = |name: &str| self.value(self.inputs.flow.column(name)?);
+        columns.iter().map(|column| cell(column.kind, value(&column.name))).collect()
+    }
+
     /// Runs rules and models in this thread, and decides as [`Session::conclude`] does. Set the
     /// windows first. Shadow models do not run.
     pub fn decide_briefly(
@@ -82,6 +102,8 @@ impl Session {
                 risk_score: None,
                 scores,
                 hits: Vec::new(),
+                rule_outcome: Outcome::Approve,
+                rule_points: 0,
                 model_failure,
             };
         }
@@ -90,7 +112,20 @@ impl Session {
         let hits = self.hits(&assessment.late).filter(|hit| !hit.is_suppressed(assessment.allowed));
         let scores =
             outputs.risks.iter().map(|it| Some(shown_probability(it.as_ref()?.probability)));
+
+        let mut rule_outcome = Outcome::Approve;
+        let mut rule_points = 0_i32;
+        for hit in
+            self.hits(&assessment.late).filter(|hit| hit.hard && hit.info.phase == Phase::Early)
+        {
+            rule_outcome =
+                rule_outcome.max(hit.outcome(assessment.allowed).unwrap_or(Outcome::Approve));
+            rule_points = rule_points.saturating_add(hit.effect.points.unwrap_or(0));
+        }
+
         BriefDecision {
+            rule_outcome,
+            rule_points,
             outcome: assessment.outcome,
             risk_score: assessment.score,
             scores: scores.collect(),

@@ -33,6 +33,21 @@ struct KeyEvent {
     value: Option<StoredValue>,
 }
 
+impl KeyWork {
+    /// Returns the read of one window. A training set has no keys, so it numbers its series.
+    #[must_use]
+    pub fn read(series: i64, window: usize) -> Self {
+        Self { key: (&Value::Int(series)).into(), reads: vec![window], events: Vec::new() }
+    }
+
+    /// Returns one event of a numbered series, at the time of [`Timeline::apply`].
+    #[must_use]
+    pub fn event(series: i64, window: usize, value: Option<StoredValue>) -> Self {
+        let event = KeyEvent { label: None, window, after_decision_ms: 0, value };
+        Self { key: (&Value::Int(series)).into(), reads: Vec::new(), events: vec![event] }
+    }
+}
+
 fn find_work<'w>(all: &'w mut Vec<(u128, KeyWork)>, hash: u128, key: &Value) -> &'w mut KeyWork {
     let position = all.iter().position(|(known, _)| *known == hash).unwrap_or(all.len());
     if position == all.len() {

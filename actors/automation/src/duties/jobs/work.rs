@@ -10,16 +10,15 @@ use verdict_config::Code;
 use verdict_config::definition::{JobPhase, JobResult, LearningJob, Lineage, SetQuery};
 use verdict_config::model::ModelManifest;
 use verdict_consensus::Log;
-use verdict_consensus::learning::{manifest_name, model_with_hash, read_lineage};
+use verdict_consensus::learning::{model_with_hash, read_lineage};
 use verdict_jobs::{Event, JobError, JobProcess, Limits, Order, Output};
-use verdict_learning::Task;
 use verdict_learning::set::TrainingSet;
 use verdict_sets::TrainingSets;
 
 use crate::handle::Agent;
 use crate::learning::job_board::{JobBoard, JobOutcome};
 use crate::learning::lineage::units::{UNITS_FILE, Units};
-use crate::learning::sets;
+use crate::learning::{attempt, sets};
 
 /// The most starts of the process in one attempt.
 const STARTS_MAX: u32 = 5;
@@ -141,13 +140,7 @@ impl Attempt<'_> {
             let is_same = original.manifest.content_hash == set.manifest.content_hash;
             return (!is_same).then_some(JobOutcome::Stopped(JobPhase::Failed, reason));
         }
-        let (after, needed) = (self.job.labels_after?, self.job.definition.gates.labels_min);
-        let new = set.rows.iter().filter(|row| row.labelled_at > after).count() as u64;
-        let reason = format!(
-            "a version from these labels was rolled back, and only {new} of the needed {needed} are \
-             newer: wait for labels, or start a job by hand"
-        );
-        (new < needed).then_some(JobOutcome::Stopped(JobPhase::Rejected, reason))
+        Some(JobOutcome::Stopped(JobPhase::Rejected, attempt::refusal(self.job, set)?))
     }
 
     /// Waits until the set has an erased unit, or the flow or a quarantine asks for other rows.
@@ -193,18 +186,7 @@ impl Attempt<'_> {
 
     fn order(&self, set: &TrainingSet, champion: &Files) -> Order {
         let (job, budget) = (self.job, &self.job.definition.budget);
-        let (name, number) = match &self.original {
-            Some(original) => (original.name.clone(), original.number),
-            None => (manifest_name(&self.agent.cluster.log().catalogue(), job), job.number),
-        };
-        let task = Task {
-            name,
-            version: number.to_string(),
-            parent: job.parent.clone(),
-            seed: job.seed,
-            definition: job.definition.clone(),
-            released: job.released_by.is_some(),
-        };
+        let task = attempt::task(&self.agent.cluster.log().catalogue(), job, &set.manifest.query);
         let limits = Limits {
             // The attempt's own deadline comes first, and names the budget.
             time: self.deadline.saturating_duration_since(Instant::now()) + self.board.interval,

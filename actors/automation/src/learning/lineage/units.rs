@@ -19,7 +19,7 @@ pub(crate) struct Units(Vec<u64>);
 
 impl Units {
     pub(crate) fn of_set(set: &TrainingSet) -> Self {
-        Self::sorted(set.rows.iter().filter_map(|row| row.unit).map(|unit| unit as u64))
+        Self::sorted(set.all_rows().filter_map(|row| row.unit).map(|unit| unit as u64))
     }
 
     fn sorted(hashes: impl Iterator<Item = u64>) -> Self {

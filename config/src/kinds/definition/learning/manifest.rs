@@ -36,6 +36,33 @@ pub struct SetQuery {
     /// events. A query without it computes windows as before cluster version 11.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub computed: Option<String>,
+    /// The stage of the flow's `models` in which the model is a risk score with two classes. With it
+    /// the set covers the whole traffic, also young and declined rows. It needs cluster version 13.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stage: Option<String>,
+}
+
+impl SetQuery {
+    /// Returns the age from which a decision is mature.
+    #[must_use]
+    pub fn mature_after_ms(&self) -> i64 {
+        self.label.as_ref().map_or(0, |label| label.definition.mature_after.0)
+    }
+
+    /// Returns the earliest time in `data.window`.
+    #[must_use]
+    pub fn window_start(&self) -> TimestampMs {
+        let reach_ms = self.mature_after_ms().saturating_add(self.data.window.0);
+        TimestampMs(self.as_of.0.saturating_sub(reach_ms))
+    }
+
+    /// Returns whether the payments of an imported history count also before the window.
+    #[must_use]
+    pub fn has_whole_history(&self) -> bool {
+        self.stage.is_some()
+            && self.data.window == DataPlan::default().window
+            && self.data.imported != Some(false)
+    }
 }
 
 /// The conversion of outcomes to the labels of a model.
@@ -52,6 +79,16 @@ pub struct SetLabel {
     /// Whether the model gives a score. Then the sign of a label outranks the text of its outcome.
     #[serde(default)]
     pub is_risk: bool,
+}
+
+impl SetLabel {
+    /// Returns the class of a positive or a negative label, if the sign determines it.
+    #[must_use]
+    pub fn class_by_sign(&self, is_positive: bool) -> Option<&String> {
+        let positive = self.positive.as_ref()?;
+        let other = self.classes.iter().find(|class| *class != positive);
+        if is_positive { Some(positive) } else { other.filter(|_| self.classes.len() == 2) }
+    }
 }
 
 /// The description of a set, from which it can be built again.

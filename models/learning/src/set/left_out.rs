@@ -1,14 +1,15 @@
 //! The reasons for which a set leaves a decision out.
 
-use verdict_experiments::event::UnitId;
-use verdict_journal::Journal;
-use verdict_learning::set::SetRow;
+use verdict_config::definition::SetQuery;
 
-/// Reason why a decision has no row.
+use super::SetRow;
+
+/// Reason why a decision has no row with a label. Pages between nodes have the variants' positions.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
 )]
-pub(crate) enum LeftOut {
+#[allow(missing_docs, reason = "docs/learning/data.md describes each reason")]
+pub enum LeftOut {
     Immature,
     BeforeWindow,
     BeyondRowsMax,
@@ -24,9 +25,22 @@ pub(crate) enum LeftOut {
     /// No reason, but a further count in a page: the declines that have a row by their chargeback.
     /// Nodes send it from version 13 of the cluster on.
     UnenforcedDecline,
+    NotSampled,
 }
 
 impl LeftOut {
+    /// Returns the reason why a row has no label.
+    #[must_use]
+    pub fn of_unlabelled(query: &SetQuery, row: &SetRow) -> Self {
+        if row.context.is_stopped && row.is_silent() {
+            Self::DeclinedWithoutLabel
+        } else if row.context.arrived <= 0.0 || row.is_young(query) {
+            Self::Immature
+        } else {
+            Self::Unlabelled
+        }
+    }
+
     /// Returns the key in a manifest's `left_out`.
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
@@ -43,15 +57,7 @@ impl LeftOut {
             Self::OlderOfUnit => "older_of_unit",
             Self::ColdWindow => "cold_window",
             Self::UnenforcedDecline => "unenforced_decline",
+            Self::NotSampled => "not_sampled",
         }
     }
-}
-
-pub(crate) fn unit_id(row: &SetRow) -> Option<UnitId> {
-    row.unit.map(|unit| UnitId(unit.to_le_bytes()))
-}
-
-/// Returns whether an erasure that this node has performed covers a row.
-pub(crate) fn is_erased(journal: &Journal, row: &SetRow) -> bool {
-    unit_id(row).is_some_and(|unit| journal.is_erased(unit, row.at))
 }

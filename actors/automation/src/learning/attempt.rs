@@ -1,0 +1,47 @@
+//! The pure steps around a training, which a node and a replay of the loop share.
+
+use verdict_config::definition::{FlowDefinition, INPUTS_CHECK, LearningJob, SetQuery};
+use verdict_config::{ObjectId, ObjectKind, ObjectName};
+use verdict_consensus::learning::{manifest_name, read_lineage};
+use verdict_consensus::{Catalogue, FATES_SINCE};
+use verdict_learning::Task;
+use verdict_learning::set::TrainingSet;
+
+/// Returns the task of a job. A rebuild gets the name and the number of the version that it repeats.
+#[must_use]
+pub fn task(catalogue: &Catalogue, job: &LearningJob, query: &SetQuery) -> Task {
+    let kind = ObjectKind::Flow;
+    let name = ObjectName::new(kind, &job.definition.flow).ok();
+    let object = name.and_then(|name| catalogue.get(&ObjectId { kind, name }));
+    let flow = object.and_then(|object| object.parse::<FlowDefinition>().ok());
+
+    let original = job.rebuild.as_ref().and_then(|hash| read_lineage(catalogue, hash));
+    let finds_bad_data = match &original {
+        Some(original) => original.report.checks.iter().any(|check| check.name == INPUTS_CHECK),
+        None => catalogue.version() >= FATES_SINCE,
+    };
+    let (name, number) = match original {
+        Some(original) => (original.name, original.number),
+        None => (manifest_name(catalogue, job), job.number),
+    };
+    Task { finds_bad_data, ..Task::of_job(job, name, number, flow.as_ref(), query) }
+}
+
+/// Returns why a job is rejected without a training, if it would repeat a version that was rolled back.
+#[must_use]
+pub fn refusal(job: &LearningJob, set: &TrainingSet) -> Option<String> {
+    let after = job.labels_after?;
+    let needed = job.definition.gates.labels_min;
+
+    // A young silent row has the time of the set, though nothing has arrived.
+    let as_of = set.manifest.query.as_of;
+    let rows = set.rows.iter().filter(|row| row.labelled_at > after && row.labelled_at != as_of);
+    let new = rows.count() as u64;
+
+    (new < needed).then(|| {
+        format!(
+            "a version from these labels was rolled back, and only {new} of the needed {needed} are \
+             newer: wait for labels, or start a job by hand"
+        )
+    })
+}

@@ -1,0 +1,94 @@
+//! The rest of a row's decision, with which a job compares whole decisions and not only scores.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json};
+use verdict_config::definition::{Currencies, FlowDefinition, Outcome, currency_code};
+use verdict_labels::fate::Reports;
+
+/// What a flow did with a row. The rows of a query without `stage` have the default.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct RowContext {
+    /// The flow's own outcome, also in shadow mode.
+    pub outcome: Outcome,
+    /// The most severe outcome of the rules that read no model.
+    pub rule_outcome: Outcome,
+    /// The points of these rules.
+    pub rule_points: i32,
+    /// The probability of the version that served. That version may have learnt an imported row.
+    pub score: Option<f64>,
+    /// The amount, in the reporting currency if the flow has one.
+    pub money: Option<f64>,
+    /// Whether the row comes from an import.
+    pub is_imported: bool,
+    /// Whether the flow let the row through for its control group.
+    pub is_control: bool,
+    /// Whether the flow, a reviewer or the application stopped the payment.
+    pub is_stopped: bool,
+    /// Whether the record has every computed cell, but some from partial windows.
+    pub has_partial_windows: bool,
+    /// The outcomes that had arrived at the time of the set.
+    pub reports: Reports,
+    /// The number of decisions that the row stands for. It is above 1 in a sampled set.
+    pub traffic: f64,
+    /// The share of positive labels that arrive by the row's age: 1 if mature, and 0 if unknown.
+    pub arrived: f64,
+}
+
+impl Default for RowContext {
+    fn default() -> Self {
+        Self {
+            outcome: Outcome::Approve,
+            rule_outcome: Outcome::Approve,
+            rule_points: 0,
+            score: None,
+            money: None,
+            is_imported: false,
+            is_control: false,
+            is_stopped: false,
+            has_partial_windows: false,
+            reports: Reports::default(),
+            traffic: 1.0,
+            arrived: 1.0,
+        }
+    }
+}
+
+/// The source of a flow's amounts.
+#[derive(Debug)]
+pub struct MoneyField {
+    name: String,
+    currencies: Currencies,
+}
+
+impl MoneyField {
+    /// Returns the source, unless the flow has no money or it is sensitive. No key of a unit
+    /// encrypts a row's context.
+    #[must_use]
+    pub fn of(flow: &FlowDefinition) -> Option<Self> {
+        let name = flow.amount_field().or_else(|| flow.money())?.to_owned();
+        let money = Self { name, currencies: flow.currencies() };
+
+        let is_sensitive =
+            flow.fields.iter().any(|(name, field)| field.sensitive && money.reads(name));
+        (!is_sensitive).then_some(money)
+    }
+
+    /// Returns whether a field has the amount or its currency.
+    #[must_use]
+    pub fn reads(&self, field: &str) -> bool {
+        self.name == field || self.currencies.field.as_deref() == Some(field)
+    }
+
+    /// Returns the amount of an input, unless its currency lacks a rate.
+    #[must_use]
+    pub fn read(&self, input: &Map<String, Json>) -> Option<f64> {
+        let value = input.get(&self.name)?;
+        let amount = value.as_f64().or_else(|| value.as_str()?.parse().ok())?;
+
+        let currency = self.currencies.field.as_ref().and_then(|field| input.get(field));
+        let code = currency.map(currency_code).unwrap_or_default();
+        let money = self.currencies.convert(amount, &code);
+
+        (!money.lacks_rate && money.amount.is_finite()).then_some(money.amount)
+    }
+}
