@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
 use verdict_config::TimestampMs;
-use verdict_config::definition::FlowDefinition;
+use verdict_config::definition::{DEFAULT_MODEL_VERSION, EXPLICIT_VERSION_FILE, FlowDefinition};
 use verdict_config::model::{ColumnKind, ModelManifest, ModelTask};
 use verdict_decisions::CompiledFlow;
 use verdict_engines::{CALIBRATION_FILE, Dataset, FeatureSelection, ModelFiles, NeuralError};
@@ -46,7 +46,7 @@ use history::{HistoryReport, TrainingHistory};
 use host::CommandHost;
 use levels::Validation;
 use sample::Sampled;
-use serve::ServingFlow;
+use serve::{Learning, ServingFlow};
 
 pub use crate::meter::Meter;
 pub use arguments::{TRAIN_HELP, TrainArgs};
@@ -122,6 +122,8 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
             .transpose()
     };
     plan(&manifest)?;
+    let learner = serving.as_ref().filter(|_| arguments.learning);
+    learner.map(|serving| serving.check_learning(&manifest)).transpose()?;
     let check = if history.is_some() { check_decisions } else { check_data };
     let mut warnings = check(&dataset, &options).map_err(refused)?;
     warnings.extend(sampled.as_ref().map(Sampled::describe));
@@ -162,11 +164,13 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
         trained.model =
             super::drift::with_training_profile(trained.model, &dataset, &trained.held_out);
     }
+    arguments.levels.to_stored(&options).write(trained.model.manifest_mut());
     let plan = plan(&manifest)?;
     let Trained { model, held_out, .. } = &trained;
     let card = ModelCard::of_training(&trained, &dataset, &warnings).map_err(refused)?;
     let mut files = model.to_files();
     files.extend(card.to_files(model));
+    files.extend(version_mark(arguments.model_version.as_deref()));
     write_model(&arguments.out, &files)?;
     if let Some(path) = &arguments.card {
         data::write_bytes(path, card.to_html(model).as_bytes())?;
@@ -174,11 +178,23 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
     let flow = plan.as_ref().map(|plan| plan.write(model.manifest(), &files)).transpose()?;
     let definition = plan.and_then(|plan| plan.definition);
     notes.extend(host.finish());
+    let learning = learner.map(|serving| serving.write_learning(model.manifest())).transpose()?;
+    let could_learn = serving.as_ref().is_some_and(|serving| serving.could_learn(&manifest));
     let validation = dataset.subset(&held_out.rows);
     let abstention =
         AbstentionReport::new(model, &validation, &held_out.outputs(), arguments.target_accuracy);
     let hash = verdict_engines::content_hash(&files);
-    let written = Written { hash, flow, definition, history, latest, notes, abstention };
+    let written = Written {
+        hash,
+        flow,
+        definition,
+        history,
+        latest,
+        notes,
+        abstention,
+        learning,
+        could_learn,
+    };
     print_trained(arguments, &trained, &written, output);
     Ok(written.history.map_or(EXIT_OK, |history| history.status))
 }
@@ -261,7 +277,7 @@ fn remember_definitions(manifest: &mut ModelManifest, flow: Option<&CompiledFlow
 }
 
 /// Prints what the flow does with the model's probability.
-fn print_use(flow: &FlowDefinition, manifest: &ModelManifest, output: &Output) {
+fn print_use(flow: &FlowDefinition, file: &Path, manifest: &ModelManifest, output: &Output) {
     let is_staged =
         flow.models.get(risk::STAGE).is_some_and(|it| it.model.names_model(&manifest.name));
     if let Some(levels) = risk::describe_levels(flow).filter(|_| is_staged) {
@@ -271,9 +287,18 @@ fn print_use(flow: &FlowDefinition, manifest: &ModelManifest, output: &Output) {
         });
         output.table(&["level", "from probability", "outcome"], rows.collect());
     } else if manifest.labels.len() == 2 && flow.models.is_empty() && flow.classify.is_some() {
+        let text = std::fs::read_to_string(file).unwrap_or_default();
+        let has_entry = |key: &&str| text.lines().any(|line| line.starts_with(&format!("{key}:")));
+        let present: Vec<&str> = ["models", "score"].into_iter().filter(has_entry).collect();
+        let place = if present.is_empty() {
+            String::new()
+        } else {
+            format!(", in place of its `{}`", present.join("` and `"))
+        };
+
         output.print(format!(
             "The model only classifies, so the flow approves whatever no rule stops. For a score that \
-             reviews and declines, add these lines to the flow:\n  \
+             reviews and declines, add these lines to the flow{place}:\n  \
              models: {{ risk: {{ model: {} }} }}\n  \
              score: {{ levels: {{ medium: 0.05, high: 0.2, critical: 0.8 }} }}",
             crate::yaml::scalar(&manifest.name)
@@ -290,6 +315,9 @@ struct Written {
     latest: Option<Validation>,
     notes: Vec<String>,
     abstention: Option<AbstentionReport>,
+    learning: Option<Learning>,
+    /// Whether `--learning` would write a learning object.
+    could_learn: bool,
 }
 
 /// Converts a text to a valid name; invalid characters become `-`.
@@ -304,12 +332,19 @@ pub fn plain_name(text: &str) -> String {
     if name.is_empty() { "model".to_owned() } else { name.to_owned() }
 }
 
+/// Returns the file that keeps the cluster from numbering a model with the explicit version 1.
+pub fn version_mark(explicit: Option<&str>) -> Option<(String, Vec<u8>)> {
+    let version = explicit.filter(|version| *version == DEFAULT_MODEL_VERSION)?;
+    Some((EXPLICIT_VERSION_FILE.to_owned(), format!("{version}\n").into_bytes()))
+}
+
 /// Writes a model's files, and removes those of a model that the folder held before. Other files
 /// stay.
 pub(super) fn write_model(folder: &Path, files: &ModelFiles) -> Result<(), Failure> {
     let mut earlier = Vec::new();
     if folder.join("model.json").is_file() {
         earlier.extend(ModelCard::FILES.into_iter().chain([CALIBRATION_FILE]).map(str::to_owned));
+        earlier.push(EXPLICIT_VERSION_FILE.to_owned());
         earlier.extend(score::open(folder).iter().flat_map(|model| model.to_files().into_keys()));
     }
     let placed = files.iter().map(|(path, bytes)| (folder.join(path), bytes.as_slice()));
@@ -327,7 +362,17 @@ pub(super) fn write_model(folder: &Path, files: &ModelFiles) -> Result<(), Failu
 
 fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, output: &Output) {
     let manifest = trained.model.manifest();
-    let Written { hash, flow, definition, history, latest, notes, abstention } = written;
+    let Written {
+        hash,
+        flow,
+        definition,
+        history,
+        latest,
+        notes,
+        abstention,
+        learning,
+        could_learn,
+    } = written;
     let card = arguments.card.clone().unwrap_or_else(|| arguments.out.join("card.html"));
     if output.is_json() {
         output.json(&json!({
@@ -338,6 +383,7 @@ fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, ou
             "calibration": trained.model.calibration(), "abstention": abstention, "card": card,
             "history": history.as_ref().map(HistoryReport::to_json), "latest": latest,
             "training_period": manifest.training_period,
+            "learning": learning.as_ref().map(|Learning { file, notes }| json!({ "file": file, "notes": notes })),
         }));
         return;
     }
@@ -381,8 +427,8 @@ fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, ou
     if let Some(flow) = flow {
         output.print(format!("Flow: {}", flow.display()));
     }
-    if let Some(definition) = definition {
-        print_use(definition, manifest, output);
+    if let Some((definition, file)) = definition.as_ref().zip(flow.as_ref()) {
+        print_use(definition, file, manifest, output);
         if manifest.levels.is_some() && manifest.levels != definition.score.levels.probabilities() {
             output.print("The flow keeps its own levels: --review-share replaces them.");
         }
@@ -390,6 +436,13 @@ fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, ou
     if let Some([_, last]) = manifest.training_period {
         let next = TimestampMs(last.0.saturating_add(1_000));
         output.print(format!("A backtest needs later rows: give it --since {next}."));
+    }
+
+    if let Some(Learning { file, notes }) = learning {
+        output.print(format!("Learning object: {}", file.display()));
+        notes.iter().for_each(|note| output.print(note.clone()));
+    } else if *could_learn {
+        output.print("Nothing retrains this model. With --learning, nodes keep it up to date.");
     }
 }
 

@@ -17,7 +17,7 @@ use super::{Cli, dispatch};
 use plan::Plan;
 
 pub const HELP: &str = "\
-It runs init, train, backtest and import history, and then goes on like `verdict dev --catalogue DIR \
+It runs init, train --learning, backtest and import history, and then goes on like `verdict dev --catalogue DIR \
 --learning`. The flow is in shadow mode, so it approves every request. A second run keeps the folder \
 and the state, and does only what is missing.
 
@@ -88,7 +88,8 @@ fn write_catalogue(arguments: &InitArgs, plan: &mut Plan, output: &Output) -> Re
     }
 
     plan.needs_init = false;
-    plan.commands = written.train.into_iter().chain(written.backtest).collect();
+    let train = written.train.map(|words| [words, vec!["--learning".to_owned()]].concat());
+    plan.commands = train.into_iter().chain(written.backtest).collect();
     plan.request = Some(written.request);
     plan.save()
 }

@@ -4,6 +4,8 @@
 mod described;
 #[path = "init/reading.rs"]
 mod reading;
+#[path = "init/retraining.rs"]
+mod retraining;
 #[path = "init/shapes.rs"]
 mod shapes;
 

@@ -247,6 +247,8 @@ fn an_interrupted_quickstart_continues_and_prints_a_request_that_works() {
     let (_node, printed) = quickstart_until(folder.path(), &addresses, "verdict readiness payment");
     assert!(printed.contains("/ui#token=") && !printed.contains("== verdict train"), "{printed}");
 
+    assert!(folder.path().join("shop/learning/risk.yaml").is_file());
+
     let curl = printed.lines().find(|line| line.contains("curl ")).unwrap();
     let response = Command::new("sh").args(["-c", curl]).output().unwrap();
     let decision: Json = serde_json::from_slice(&response.stdout).unwrap();

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use verdict_config::definition::DEFAULT_MODEL_VERSION;
 use verdict_stats::calibration::CalibrationMethod;
 use verdict_training::{Network, Schedule, TrainOptions};
 
@@ -36,7 +37,7 @@ Examples:
   verdict train --data clients.csv --label default --network trees --time opened --out ./model \\
       --catalogue ./catalogue --flow credit
   verdict train --catalogue ./catalogue --flow payment --data payments.csv --time time \\
-      --id tx_id --outcomes chargebacks.csv --out ./catalogue/models/risk
+      --id tx_id --outcomes chargebacks.csv --out ./catalogue/models/risk --learning
 
 Then open ./model/card.html, measure with `verdict eval`, and serve with `verdict model push`.";
 
@@ -128,9 +129,9 @@ pub struct TrainArgs {
     /// Name of the model; default: the name of the flow or the folder, and the folder's for a history.
     #[arg(long, value_name = "NAME", help_heading = "Serving")]
     pub(super) name: Option<String>,
-    /// Version of the model, for people to read.
-    #[arg(long, default_value = "1", value_name = "TEXT", help_heading = "Serving")]
-    pub(super) model_version: String,
+    /// Version of the model, for people to read; default: the cluster gives the next number.
+    #[arg(long, value_name = "TEXT", help_heading = "Serving")]
+    pub(super) model_version: Option<String>,
     /// Licence of the weights.
     #[arg(long, value_name = "TEXT", help_heading = "Serving")]
     pub(super) licence: Option<String>,
@@ -140,6 +141,9 @@ pub struct TrainArgs {
     /// Name of the flow.
     #[arg(long, value_name = "NAME", requires = "catalogue", help_heading = "Serving")]
     pub(super) flow: Option<String>,
+    /// Also write the learning object, with which nodes retrain and roll out the model by themselves.
+    #[arg(long, requires = "catalogue", help_heading = "Serving")]
+    pub(super) learning: bool,
     /// Compute the flow's windows and features for each row, as --outcomes does, but with --label.
     #[arg(long, help_heading = "History")]
     pub(super) history: bool,
@@ -215,7 +219,7 @@ fn network(text: &str) -> Result<Network, String> {
 pub(super) fn train_options(arguments: &TrainArgs) -> TrainOptions {
     TrainOptions {
         name: arguments.model_name(),
-        version: arguments.model_version.clone(),
+        version: arguments.model_version.as_deref().unwrap_or(DEFAULT_MODEL_VERSION).to_owned(),
         network: arguments.network,
         seed: arguments.seed,
         trees: arguments.trees.options(),

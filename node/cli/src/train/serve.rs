@@ -5,6 +5,7 @@
 //! The files written after the training are the checked ones.
 
 mod compile;
+mod learning;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -24,6 +25,8 @@ use verdict_tables::field_name;
 
 use super::{risk, write_model};
 use crate::{Failure, catalogue_dir, data, error_text};
+
+pub(super) use learning::Learning;
 
 /// Returns the positive label of the catalogue's present model of this name. The new model keeps
 /// it. The default is the rarer label, so new data could otherwise invert the risk score of a flow.
@@ -97,7 +100,8 @@ impl ServingFlow {
             None => Some(new_flow(&self.flow, manifest)),
         };
         let flow = definition.as_ref().or(self.existing.as_ref());
-        let flow = flow.filter(|flow| is_risk && risk::takes_levels(flow, &manifest.name));
+        let flow = flow
+            .filter(|flow| is_risk && risk::takes_levels(flow, self.served_name(&manifest.name)));
         if sets_levels && flow.is_none() {
             return Err(Failure::new(
                 "--review-share and --cost-false-decline need a flow whose only model is the stage `risk`, \
@@ -123,10 +127,20 @@ impl ServingFlow {
             objects.put(flow.clone(), body.to_string().into_bytes());
             files = write_files(&BTreeMap::from([(flow.clone(), body.clone())]))
                 .map_err(|faults| Failure::Faults(with_advice(faults)))?;
+            for (path, bytes) in &mut files {
+                let short = without_score(&String::from_utf8_lossy(bytes));
+                if let Some(short) = if_equivalent(&flow, &body, path, short) {
+                    *bytes = short;
+                }
+            }
             // Names such as `null` or `1e3` must be unchanged when the text is read again.
             let reread =
                 read_files(&files).map_err(|faults| Failure::Faults(with_advice(faults)))?;
-            if reread.objects.get(&flow).is_none_or(|object| object.body != body) {
+            if reread
+                .objects
+                .get(&flow)
+                .is_none_or(|object| !are_equivalent(&flow, &object.body, &body))
+            {
                 return Err(Failure::new(format!(
                     "the flow {:?} cannot be written as a file: rename it or its columns",
                     self.flow
@@ -157,11 +171,25 @@ impl ServingFlow {
         Ok(Plan { dir: self.dir.clone(), flow: self.flow.clone(), files, definition })
     }
 
+    /// Returns the alias through which the stage `risk` calls a model, or else the model's name.
+    fn served_name<'a>(&'a self, model: &'a str) -> &'a str {
+        let stage = self.existing.as_ref().and_then(|flow| flow.models.get(risk::STAGE));
+        match stage.map(|stage| &stage.model) {
+            Some(ModelChoice::Name(alias)) if self.alias_target(alias) == Some(model) => alias,
+            _ => model,
+        }
+    }
+
+    fn alias_target(&self, alias: &str) -> Option<&str> {
+        self.text.objects.get(&object_id(ObjectKind::Alias, alias).ok()?)?.body["model"].as_str()
+    }
+
     /// Returns whether the flow has other levels than those that came with its model.
     fn has_own_levels(&self) -> bool {
         let Some(flow) = &self.existing else { return false };
         let suggested = || {
             let ModelChoice::Name(name) = &flow.models.get(risk::STAGE)?.model else { return None };
+            let name = self.alias_target(name).unwrap_or(name);
             let model = self.text.objects.get(&object_id(ObjectKind::Model, name).ok()?)?;
             <[f64; 3]>::deserialize(&model.body["manifest"]["levels"]).ok()
         };
@@ -175,7 +203,7 @@ impl ServingFlow {
         manifest: &ModelManifest,
         is_risk: bool,
     ) -> Result<Option<FlowDefinition>, Failure> {
-        if self.refers_to_model(existing, &manifest.name) {
+        if self.refers_to_model(existing, self.served_name(&manifest.name)) {
             return Ok(None);
         }
         if is_risk && let Some(definition) = risk::put_model(existing, &manifest.name)? {
@@ -230,6 +258,19 @@ impl ServingFlow {
         let variants = flag.into_iter().flat_map(|flag| flag.variants.into_values());
         variants.filter_map(|variant| serde_json::from_value(variant).ok()).collect()
     }
+}
+
+/// Removes `score` from a generated flow. Where it has only defaults, a user can then add their own.
+fn without_score(text: &str) -> String {
+    let mut kept = String::new();
+    let mut is_score = false;
+    for line in text.split_inclusive('\n') {
+        is_score = line.starts_with("score:") || (is_score && line.starts_with(' '));
+        if !is_score {
+            kept.push_str(line);
+        }
+    }
+    kept
 }
 
 /// Appends the model's part to the text of a flow's file, so that comments and order are preserved.
