@@ -8,9 +8,12 @@
 //! A request takes one short lock and wakes no task. All analysis runs in batches on a blocking
 //! thread. The data lives outside the supervised task, so a restart of the task keeps it.
 
+mod early;
 mod files;
 mod intake;
 mod labelled;
+mod live;
+mod offline;
 mod plans;
 mod prometheus;
 mod samples;
@@ -31,8 +34,9 @@ use verdict_supervision::{clock, spawn};
 
 pub use intake::Intake;
 pub(crate) use prometheus::describe_metrics;
-pub(crate) use store::Sources;
-use store::Store;
+pub(crate) use live::Sources;
+use live::LiveStore;
+pub use offline::OfflineMonitor;
 
 /// Interval between batches. The budgets of the samplers are for this time.
 const BATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -43,7 +47,7 @@ const READERS_MAX: usize = 2;
 pub struct Monitor {
     settings: MonitoringSettings,
     intake: Intake,
-    store: Mutex<Store>,
+    store: Mutex<LiveStore>,
     readers: Arc<Semaphore>,
 }
 
@@ -54,7 +58,7 @@ impl Monitor {
         settings: &MonitoringSettings,
         sources: Sources,
     ) -> Arc<Self> {
-        let store = Mutex::new(Store::open(folder, settings, sources));
+        let store = Mutex::new(LiveStore::open(folder, settings, sources));
         let readers = Arc::new(Semaphore::new(READERS_MAX));
         Arc::new(Self { settings: settings.clone(), intake: Intake::new(settings), store, readers })
     }
@@ -79,9 +83,9 @@ impl Monitor {
     /// Returns the version that a model's name or an alias means. Blocking.
     #[must_use]
     pub fn model(&self, name: &str) -> Option<Arc<ReportedModel>> {
-        let mut store = self.store.lock();
-        store.follow_catalogue();
-        store.plans.model_named(name)
+        let mut live = self.store.lock();
+        live.follow_catalogue();
+        live.store.plans.model_named(name)
     }
 
     /// Returns the limits of a flow's reports, in sentences. Blocking.
@@ -94,9 +98,9 @@ impl Monitor {
     /// monitoring is switched off. Blocking.
     #[must_use]
     pub fn summary(&self, query: &Query, region: Option<&str>) -> Option<Summary> {
-        let mut store = self.store.lock();
-        store.absorb(self.intake()?);
-        Some(Summary::new(query, &store.windows, &store.usage, region))
+        let mut live = self.store.lock();
+        live.absorb(self.intake()?);
+        Some(Summary::new(query, &live.store.windows, &live.store.usage, region))
     }
 
     /// Stores everything. `is_complete` says that no request is still running. Blocking.

@@ -1,43 +1,24 @@
-//! The windows and last uses of this node, and the batches that fill them. All of it is blocking.
+//! The windows and last uses of one node, and the batches that fill them. It reads no clock and no file.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
+use verdict_compiler::ServingState;
 use verdict_config::TimestampMs;
 use verdict_config::settings::MonitoringSettings;
-use verdict_consensus::{Log, ROLLOUTS_SINCE};
-use verdict_monitoring::report::{DECLINED_WITH_CHARGEBACK, DECLINED_WITHOUT_LABEL};
+use verdict_monitoring::report::ModelMonitoring;
 use verdict_monitoring::{
     Counts, DIRECT_CALLS, Gathered, Merge, ModelKey, Name, Query, ReportScope, Summary, Usage,
     Windows,
 };
-use verdict_supervision::clock;
 
-use super::files;
-use super::intake::{Batch, FlowBatch, Intake, Sampled};
+use super::intake::{Batch, FlowBatch, Sampled};
 use super::labelled::ErrorStream;
 use super::plans::Plans;
 use super::prometheus::Prometheus;
-use crate::labels::{LabelFeed, label_of, retention_warning};
-use crate::recording::Recording;
-use crate::serving::Serving;
 
-/// Interval between writes of the changed windows. A crash loses at most this time.
-const SAVE_INTERVAL: Duration = Duration::from_secs(30);
-/// Interval between computations of the gauges.
-const GAUGE_INTERVAL: Duration = Duration::from_secs(10);
 /// Samples after which a batch offers its processor to decisions. A whole batch takes milliseconds.
 const SAMPLES_PER_TURN: usize = 32;
-
-/// The parts of a node that monitoring reads.
-pub(crate) struct Sources {
-    pub node_id: u16,
-    pub serving: Serving,
-    pub recording: Recording,
-    pub log: Arc<dyn Log>,
-}
 
 pub(super) struct Store {
     pub node_id: u64,
@@ -46,56 +27,32 @@ pub(super) struct Store {
     pub plans: Plans,
     pub prometheus: Prometheus,
     pub streams: BTreeMap<(ModelKey, Name), ErrorStream>,
-    settings: MonitoringSettings,
-    sources: Sources,
-    labels: LabelFeed,
-    /// `None` once the node has stopped.
-    folder: Option<PathBuf>,
-    /// Whether a batch has begun and not ended. Between batches it means that one panicked.
-    is_absorbing: bool,
-    saved: Instant,
-    gauged: Instant,
+    pub settings: MonitoringSettings,
 }
 
 impl Store {
-    pub fn open(folder: &Path, settings: &MonitoringSettings, sources: Sources) -> Self {
-        let now = clock::now();
-        let loaded = files::load(folder, settings.enabled, now);
-        let mut store = Self {
-            node_id: sources.node_id.into(),
-            windows: Windows::new(settings, loaded.windows),
-            usage: loaded.usage,
-            plans: Plans::new(sources.serving.state()),
+    /// Creates an empty store. [`Self::apply_plans`] must follow.
+    pub fn new(node_id: u64, settings: &MonitoringSettings, state: Arc<ServingState>) -> Self {
+        Self {
+            node_id,
+            windows: Windows::new(settings, BTreeMap::new()),
+            usage: Usage::default(),
+            plans: Plans::new(state),
             prometheus: Prometheus::default(),
             streams: BTreeMap::new(),
             settings: settings.clone(),
-            labels: LabelFeed::new(sources.recording.clone(), settings.samples_per_second),
-            sources,
-            folder: Some(folder.to_owned()),
-            is_absorbing: false,
-            saved: Instant::now(),
-            gauged: Instant::now(),
-        };
-        store.count_dropped("unreadable_files", loaded.unreadable, now);
-        store.count_dropped("crashes", loaded.has_crashed.into(), now);
-        if store.sources.log.catalogue().version() < ROLLOUTS_SINCE {
-            // An older program may have served from this folder meanwhile, without counting.
-            store.usage.restart_watch(now);
         }
-        store.apply_plans();
-        store
     }
 
-    pub fn follow_catalogue(&mut self) {
-        let state = self.sources.serving.state();
+    pub fn follow(&mut self, state: Arc<ServingState>, now: TimestampMs) {
         if !Arc::ptr_eq(&state, &self.plans.state) {
             self.plans.follow(state);
-            self.apply_plans();
+            self.apply_plans(now);
         }
     }
 
-    fn apply_plans(&mut self) {
-        let (state, now) = (Arc::clone(&self.plans.state), clock::now());
+    pub fn apply_plans(&mut self, now: TimestampMs) {
+        let state = Arc::clone(&self.plans.state);
         let flows = state.flows.iter().map(|(name, served)| (&**name, served.flow.rule_names()));
         self.usage.follow(flows, state.flags.keys(), now);
         self.usage.follow_removals(self.plans.last_removal(), now);
@@ -105,21 +62,6 @@ impl Store {
         });
     }
 
-    pub fn notes_of_flow(&mut self, flow: &str) -> Vec<String> {
-        if !self.plans.state.flows.contains_key(flow) {
-            return Vec::new();
-        }
-        let mut notes = self.plans.flow(&flow.into()).notes.clone();
-        notes.extend(match label_of(&self.plans.state, flow) {
-            None => {
-                Some(format!("The flow {flow} names no `label`, so its decisions get no labels."))
-            }
-            Some(label) => retention_warning(&self.sources.recording.journal, flow, label)
-                .map(|warning| format!("The flow {flow} loses labels, because {warning}.")),
-        });
-        notes
-    }
-
     pub fn count_dropped(&mut self, reason: &'static str, count: u64, now: TimestampMs) {
         metrics::counter!("verdict_monitoring_dropped_total", "reason" => reason).increment(count);
         if count > 0 {
@@ -127,34 +69,7 @@ impl Store {
         }
     }
 
-    /// Adds everything that has happened since the last call.
-    pub fn absorb(&mut self, intake: &Intake) {
-        let has_panicked = std::mem::replace(&mut self.is_absorbing, true);
-        // The catalogue comes second, so that it has every rule and flag of the batch.
-        let batch = intake.take();
-        self.follow_catalogue();
-        let now = clock::now();
-        if has_panicked || batch.counts_dropped > 0 {
-            self.usage.restart_watch(now);
-        }
-        self.count_dropped("counts", batch.counts_dropped, now);
-        self.count_dropped("samples", batch.samples_dropped, now);
-        self.add_batch(batch);
-        self.windows.expire(now);
-        let labels = self.labels.take(&self.plans.state, self.sources.log.unit_key(), now);
-        self.count_dropped("labels_lost", labels.lost, now);
-        self.count_dropped(DECLINED_WITHOUT_LABEL, labels.declined, now);
-        if labels.unenforced > 0 {
-            self.windows.at(now).count_dropped(DECLINED_WITH_CHARGEBACK, labels.unenforced);
-        }
-        labels.decisions.iter().for_each(|labelled| self.add_labelled(labelled, now));
-        if labels.is_behind {
-            intake.filling.notify_one();
-        }
-        self.is_absorbing = false;
-    }
-
-    fn add_batch(&mut self, batch: Batch) {
+    pub fn add_batch(&mut self, batch: Batch) {
         batch.flows.values().for_each(|flow| self.add_counts(flow));
         for ((_, model), (counts, at)) in &batch.direct {
             metrics::counter!("verdict_monitoring_observed_total").increment(counts.requests);
@@ -213,43 +128,16 @@ impl Store {
         }
     }
 
-    /// Writes the gauges and the files when they are due. Returns the result of a save, if one was due.
-    pub fn maintain(&mut self) -> Option<Result<(), String>> {
-        let window = Duration::from_millis(self.settings.window_ms);
-        if self.prometheus.take_new() || self.gauged.elapsed() >= GAUGE_INTERVAL.min(window) {
-            self.gauged = Instant::now();
-            self.prometheus.models().iter().for_each(|name| self.write_gauges(name));
-        }
-
-        if self.saved.elapsed() < SAVE_INTERVAL {
-            return None;
-        }
-        self.saved = Instant::now();
-        Some(self.save(false))
-    }
-
-    fn write_gauges(&mut self, name: &Name) {
-        let report = self.plans.model_named(name).map(|model| {
-            let last_ms = i64::try_from(self.settings.window_ms).ok();
-            let scope = ReportScope { last_ms, ..ReportScope::default() };
-            let query = Query::new(model.subject(), scope, &self.settings, clock::now());
-            let summary = Summary::new(&query, &self.windows, &self.usage, None);
-            Gathered::new(query, &self.settings, [(self.node_id, Ok(summary))]).model(&model)
-        });
-        Prometheus::write_gauges(name, &report.unwrap_or_default());
-    }
-
-    pub fn close(&mut self, is_complete: bool) {
-        if let Err(error) = self.save(is_complete) {
-            tracing::warn!(error, "the windows of monitoring are not stored: check the disk");
-        }
-        self.folder = None;
-    }
-
-    fn save(&mut self, is_complete: bool) -> Result<(), String> {
-        let Some(folder) = &self.folder else { return Ok(()) };
-
-        files::save(folder, &mut self.windows, &self.usage, is_complete)
-            .map_err(|error| format!("{}: {error}", folder.display()))
+    /// Returns the report of a model or an alias from this store alone.
+    pub fn report(
+        &mut self,
+        name: &str,
+        scope: ReportScope,
+        now: TimestampMs,
+    ) -> Option<ModelMonitoring> {
+        let model = self.plans.model_named(name)?;
+        let query = Query::new(model.subject(), scope, &self.settings, now);
+        let summary = Summary::new(&query, &self.windows, &self.usage, None);
+        Some(Gathered::new(query, &self.settings, [(self.node_id, Ok(summary))]).model(&model))
     }
 }
