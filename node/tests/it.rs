@@ -34,6 +34,8 @@ mod model_import;
 mod models;
 #[path = "it/networks.rs"]
 mod networks;
+#[path = "it/replay.rs"]
+mod replay;
 #[path = "it/routes.rs"]
 mod routes;
 #[path = "it/sampling.rs"]

@@ -28,6 +28,7 @@ use verdict_decisions::{
 };
 use verdict_labels::fate::Facts;
 
+pub use chart::Chart;
 pub use impact_tables::{effect_table, false_alarm_text, impact_text, outcome_table};
 pub use options::{BacktestCosts, BacktestOptions};
 pub use report::{
@@ -40,7 +41,7 @@ pub use tables::ReportTable;
 use crate::{PastDecision, Timeline};
 use options::Plan;
 use report::Observation;
-use side::{Side, SideCounts};
+use side::{Side, SideCounts, SideResult};
 use totals::Totals;
 
 /// The source of the window values that a record has, by the flow and the window's position in it.
@@ -79,6 +80,9 @@ impl<'a> Case<'a> {
 
 /// The decision of one side, or its rejection of the request.
 pub type Decided = Result<BriefDecision, RequestRejected>;
+
+/// A decision that the caller has made with its session, or the rejection of the request.
+pub type Served = Result<(Session, BriefDecision), RequestRejected>;
 
 /// The results of both sides for one case.
 #[derive(Debug, Clone, PartialEq)]
@@ -172,8 +176,21 @@ impl Backtest {
         [draft_request, base_request]: [Result<&PastDecision, RequestRejected>; 2],
         [draft_models, base_models]: [&dyn TestScorer; 2],
     ) -> Compared {
-        let (draft_session, draft) = self.draft.run(&case, draft_request, draft_models);
+        let draft = self.draft.run(&case, draft_request, draft_models);
         let base = self.base.as_mut().map(|base| base.run(&case, base_request, base_models));
+        self.compare(case, draft, base)
+    }
+
+    /// Measures a case that the caller has decided, and counted in [`Self::sides`]. A replay of
+    /// the learning loop does that, because its flow changes on the way.
+    pub fn add_served(&mut self, case: Case<'_>, draft: Served, base: Option<Served>) -> Compared {
+        let draft = self.draft.accept(draft);
+        let base = self.base.as_mut().zip(base).map(|(side, served)| side.accept(served));
+        self.compare(case, draft, base)
+    }
+
+    fn compare(&mut self, case: Case<'_>, draft: SideResult, base: Option<SideResult>) -> Compared {
+        let (draft_session, draft) = draft;
         let (base_session, base) = base.unwrap_or_default();
         let base_outcome = match self.base {
             Some(_) => outcome_of(base.as_ref()),
@@ -218,6 +235,11 @@ impl Backtest {
     pub fn timelines(&mut self) -> Vec<&mut Timeline> {
         let sides = std::iter::once(&mut self.draft).chain(&mut self.base);
         sides.map(|side| &mut side.timeline).collect()
+    }
+
+    /// Returns the windows of the draft, and those of the base if there is one.
+    pub fn sides(&mut self) -> (&mut Timeline, Option<&mut Timeline>) {
+        (&mut self.draft.timeline, self.base.as_mut().map(|base| &mut base.timeline))
     }
 
     /// Returns the counts of the cases so far.

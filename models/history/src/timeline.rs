@@ -2,6 +2,7 @@
 
 mod by_key;
 mod import;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,6 @@
 //! The command `backtest`, which decides a history under a draft catalogue and compares it with a base.
 
+mod learning;
 pub(crate) mod records;
 mod tables;
 
@@ -7,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
+use verdict_decisions::TestScorer;
 use verdict_history::backtest::{Backtest, BacktestCosts, BacktestOptions, BacktestReport};
 use verdict_history_files::{FileBacktest, parts};
 
@@ -21,7 +23,9 @@ use crate::{CommandResult, EXIT_OK, Failure, data};
 pub const BACKTEST_HELP: &str = "Examples:
   verdict backtest --catalogue ./draft --base ./catalogue --flow payment --data payments.csv \\
     --time time --id tx_id --outcomes chargebacks.csv --cost-false-alarm 5 --html report.html
-  verdict backtest --catalogue ./draft --flow payment    # on the cluster's records";
+  verdict backtest --catalogue ./draft --flow payment    # on the cluster's records
+  verdict backtest --catalogue ./shop --flow payment --data payments.csv \\
+      --outcomes chargebacks.csv --learning --since 2026-03-01    # with retraining";
 
 const HEADING: &str = "Measures";
 
@@ -38,6 +42,12 @@ pub struct BacktestArgs {
     /// Catalogue folder to compare with; default for a file: its outcomes, else approve.
     #[arg(long, value_name = "DIR")]
     base: Option<PathBuf>,
+    /// Replay the learning loop from --since on, and compare it with the frozen model.
+    #[arg(long, requires = "data", conflicts_with_all = ["base", "part", "blame", "recall"])]
+    learning: bool,
+    /// With --learning: declined rows get their labels too.
+    #[arg(long, requires = "learning")]
+    label_declines: bool,
     /// File for one row a decision, with both outcomes and the candidate's scores.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -97,6 +107,9 @@ pub fn backtest(arguments: &BacktestArgs, output: &Output) -> CommandResult {
     }
     match (&arguments.history.data, &arguments.catalogue, &arguments.flow) {
         (None, ..) => records::run(arguments, output),
+        (Some(_), Some(catalogue), Some(flow)) if arguments.learning => {
+            learning::run(arguments, catalogue, flow, output)
+        }
         (Some(_), Some(catalogue), Some(flow)) => run_on_file(arguments, catalogue, flow, output),
         (Some(_), ..) => Err(Failure::new("a backtest of --data needs --catalogue and --flow")),
     }
@@ -132,14 +145,15 @@ fn run_on_file(
         return Ok(EXIT_OK);
     }
 
-    let create = |path: &Path| create_file(&run, &arguments.format, path, output);
+    let create = |path: &Path| create_file(&run, None, &arguments.format, path, output);
     let mut file = arguments.out.as_deref().map(create).transpose()?;
     let mut meter = Meter::new(output, "deciding");
     let mut progress = |done, all| meter.update(done, all, "");
     let report = match part {
         Some(part) => parts::merge_backtests(&mut run, part),
         None => {
-            run.run([&draft.models, base_models], file.as_mut().map(OutFile::writer), &mut progress)
+            let mut models: [&dyn TestScorer; 2] = [&draft.models, base_models];
+            run.run(&mut models, file.as_mut().map(OutFile::writer), &mut progress)
         }
     };
     drop(meter);
@@ -166,11 +180,14 @@ fn run_on_file(
 
 fn create_file(
     run: &FileBacktest,
+    last_column: Option<&str>,
     format: &OutArgs,
     path: &Path,
     output: &Output,
 ) -> Result<OutFile, Failure> {
-    let (mut names, wanted) = (columns(run.history.table().header()), run.added_columns());
+    let mut names = columns(run.history.table().header());
+    let mut wanted = run.added_columns();
+    wanted.extend(last_column.map(str::to_owned));
     let mut added = wanted.clone();
     added_names(&names, &mut added)?;
     for (wanted, added) in wanted.iter().zip(&added).filter(|(wanted, added)| wanted != added) {

@@ -11,6 +11,39 @@ use crate::column::Column;
 use crate::export::{Record, RecordedWindow};
 use crate::{History, HistoryRow, ProblemKind, ResultFile};
 
+/// The source of a backtest's decisions: fixed models, or a replay of the learning loop.
+pub trait RowDecider {
+    /// Decides a row for the draft and the base, and adds it to the backtest.
+    ///
+    /// # Errors
+    /// The backtest cannot go on.
+    fn decide(
+        &mut self,
+        backtest: &mut Backtest,
+        row: &HistoryRow,
+        case: Case<'_>,
+        requests: [Result<&PastDecision, RequestRejected>; 2],
+    ) -> Result<Compared, Fault>;
+
+    /// Returns the cells that follow [`FileBacktest::added_columns`] in the row that was read last.
+    fn take_cells(&mut self) -> Vec<Json> {
+        Vec::new()
+    }
+}
+
+/// The models of the draft and of the base.
+impl RowDecider for [&dyn TestScorer; 2] {
+    fn decide(
+        &mut self,
+        backtest: &mut Backtest,
+        _: &HistoryRow,
+        case: Case<'_>,
+        requests: [Result<&PastDecision, RequestRejected>; 2],
+    ) -> Result<Compared, Fault> {
+        Ok(backtest.add_each(case, requests, *self))
+    }
+}
+
 /// A history on its way through a draft and a base.
 pub struct FileBacktest {
     /// The history, with its problems.
@@ -60,19 +93,19 @@ impl FileBacktest {
         first.into_iter().chain(stages.map(|key| format!("scores.{key}"))).collect()
     }
 
-    /// Decides all rows with the models of the draft and of the base, and writes those of the period.
+    /// Decides all rows, and writes those of the period.
     ///
     /// # Errors
     /// A file cannot be read or written.
     pub fn run(
         &mut self,
-        models: [&dyn TestScorer; 2],
+        decider: &mut dyn RowDecider,
         writer: Option<&mut TableWriter>,
         progress: Progress<'_>,
     ) -> Result<BacktestReport, Fault> {
         let mut file = writer.map(|writer| ResultFile::new(writer, &self.history));
         let mut write = |row, added| file.as_mut().map_or(Ok(()), |file| file.write(row, added));
-        let unread = self.decide_all(models, &mut write, progress)?;
+        let unread = self.decide_all(decider, &mut write, progress)?;
         file.map(ResultFile::finish).transpose()?;
         Ok(self.report(unread))
     }
@@ -80,17 +113,18 @@ impl FileBacktest {
     /// Passes each row of the period to `write`. Returns the number of those that count nowhere.
     pub(crate) fn decide_all(
         &mut self,
-        models: [&dyn TestScorer; 2],
+        decider: &mut dyn RowDecider,
         write: &mut dyn FnMut(HistoryRow, Vec<Json>) -> Result<(), Fault>,
         progress: Progress<'_>,
     ) -> Result<u64, Fault> {
         let (width, mut unread) = (self.added_columns().len(), 0_u64);
         while let Some(mut row) = self.history.read(progress)? {
-            let compared = self.decide(&mut row, models);
+            let compared = self.decide(&mut row, decider)?;
             unread += u64::from(row.is_selected && !row.is_replaced && compared.is_none());
             if row.is_selected {
                 let mut added = compared.as_ref().map(cells).unwrap_or_default();
                 added.resize(width, Json::Null);
+                added.extend(decider.take_cells());
                 write(row, added)?;
             }
         }
@@ -118,8 +152,12 @@ impl FileBacktest {
         report
     }
 
-    fn decide(&mut self, row: &mut HistoryRow, models: [&dyn TestScorer; 2]) -> Option<Compared> {
-        let past = row.past.take()?;
+    fn decide(
+        &mut self,
+        row: &mut HistoryRow,
+        decider: &mut dyn RowDecider,
+    ) -> Result<Option<Compared>, Fault> {
+        let Some(past) = row.past.take() else { return Ok(None) };
         let request = |fields: &Fields| match fields.input_of(&row.row) {
             Ok(input) => Ok(PastDecision { input, ..past.clone() }),
             Err(fault) => Err(RequestRejected::new(Code::InputInvalid, vec![fault])),
@@ -144,9 +182,9 @@ impl FileBacktest {
             recorded,
             ..Case::new(&past, row.facts)
         };
-        let compared = self.backtest.add_each(case, requests, models);
+        let compared = decider.decide(&mut self.backtest, row, case, requests)?;
         self.add_problems(&row.row, &compared);
-        Some(compared)
+        Ok(Some(compared))
     }
 
     /// Counts a row that a side rejects, one with an empty key, and one for which a model failed.

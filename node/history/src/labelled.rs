@@ -17,6 +17,8 @@ pub(crate) struct Labelled {
     arrived: Reports,
     /// Each value of the label with its arrival.
     pub arrivals: Vec<(LabelValue, TimestampMs)>,
+    /// What had been reported after each outcome, in the order of time.
+    pub reported: Vec<(TimestampMs, Reports)>,
     pub is_complete: bool,
     pub waiver: Option<Waiver>,
 }
@@ -29,7 +31,13 @@ impl Labelled {
     pub fn of_column(value: LabelValue, at: TimestampMs, newest: TimestampMs) -> Self {
         let all = Reports { label: Some(value), ..Reports::default() };
         let arrived = if at <= newest { all } else { Reports::default() };
-        Self { all, arrived, arrivals: vec![(value, at)], ..Self::silent() }
+        Self {
+            all,
+            arrived,
+            arrivals: vec![(value, at)],
+            reported: vec![(at, all)],
+            ..Self::silent()
+        }
     }
 
     /// Reads outcomes that are in the order of time.
@@ -43,7 +51,16 @@ impl Labelled {
         let ranks = outcomes.iter().map(|(_, (name, value))| label.rank(*name, *value));
         let arrivals = label.arrivals(ranks).into_iter();
 
+        let mut reported = Vec::new();
+        for (position, (at, seen)) in outcomes.iter().enumerate() {
+            let is_repeat = outcomes[..position].iter().any(|(_, earlier)| earlier == seen);
+            if !is_repeat && label.reads(seen.0) {
+                reported.push((*at, reports(position + 1)));
+            }
+        }
+
         Self {
+            reported,
             all: reports(outcomes.len()),
             arrived: reports(outcomes.partition_point(|(at, _)| *at <= newest)),
             arrivals: arrivals.map(|(position, value)| (value, outcomes[position].0)).collect(),

@@ -34,7 +34,7 @@ mod training;
 mod trial;
 mod young;
 
-pub use backtest::FileBacktest;
+pub use backtest::{FileBacktest, RowDecider};
 pub use chronicle::{Chronicle, ID_COLUMNS, TIME_COLUMNS};
 pub use export::{RECORD_MEMBER, attachment_of};
 pub use features::{FeatureRow, FeatureRows, FeatureSummary, RowCounter};

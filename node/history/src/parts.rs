@@ -112,7 +112,7 @@ pub fn run_backtest(
         Step::Windows => write_values(&mut run.backtest.timelines(), folder, out),
         Step::Rows => {
             let mut write = |row, cells| write_cells(out, &row, cells);
-            let unread = run.decide_all(models, &mut write, &mut |_, _| {})?;
+            let unread = run.decide_all(&mut { models }, &mut write, &mut |_, _| {})?;
             let problems = run.history.problems.0.iter().map(|(kind, it)| (*kind, it.count));
             let counts = Counts {
                 backtest: run.backtest.into_counts(),

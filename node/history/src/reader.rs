@@ -11,7 +11,7 @@ use verdict_config::{Code, Fault, TimestampMs};
 use verdict_decisions::CompiledFlow;
 use verdict_experiments::label::{Label, LabelState};
 use verdict_history::{Knowledge, PastDecision};
-use verdict_labels::fate::Facts;
+use verdict_labels::fate::{Facts, Reports};
 use verdict_tables::{Fields, Progress, Row, TableReader};
 
 use crate::column::Column;
@@ -74,6 +74,8 @@ pub struct HistoryRow {
     pub label: LabelState,
     /// What determines its fate at that time.
     pub facts: Facts,
+    /// What had been reported after each of its outcomes, in the order of time.
+    pub reported: Vec<(TimestampMs, Reports)>,
     /// The request; `None` if the row is invalid or replaced, which the history has counted.
     pub past: Option<PastDecision>,
     /// Whether a later row with its id replaces it.
@@ -242,6 +244,12 @@ impl History {
         self.table.rows()
     }
 
+    /// Returns the start of the period, if the options name one.
+    #[must_use]
+    pub const fn since(&self) -> Option<TimestampMs> {
+        self.options.since
+    }
+
     /// Returns whether the file is in the order of time.
     #[must_use]
     pub fn is_in_order(&self) -> bool {
@@ -268,7 +276,8 @@ impl History {
     }
 
     /// Returns whether the files say when labels arrived.
-    pub(crate) const fn has_arrivals(&self) -> bool {
+    #[must_use]
+    pub const fn has_arrivals(&self) -> bool {
         self.label.is_none() || self.label_time.is_some()
     }
 
@@ -371,6 +380,7 @@ impl History {
                 is_selected,
                 label: LabelState::Unknown,
                 facts: Labelled::default().facts(&self.definition, None, true),
+                reported: Vec::new(),
                 past: None,
                 is_replaced,
                 windows,
@@ -426,6 +436,7 @@ impl History {
         let is_mature = mature_at <= self.newest;
         read.facts = labelled.facts(&self.definition, outcome, is_mature);
         read.label = labelled.state(&self.definition, outcome, is_mature);
+        read.reported = labelled.reported;
         read.past = Some(PastDecision {
             id: self.id_of(row),
             as_of,

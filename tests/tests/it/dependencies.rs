@@ -21,7 +21,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("html", ""),
     ("kernels", ""),
     ("labels", "config"),
-    ("learning", "config drift engines stats suites training"),
+    ("learning", "config drift engines labels stats suites training"),
     ("monitoring", "config drift html labels stats"),
     ("rollouts", "config stats"),
     ("rules", "config"),
@@ -83,16 +83,21 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ),
     (
         "sets",
-        "actors config consensus decisions experiments journal labels learning rules supervision",
+        "actors config consensus decisions experiments history journal learning rules supervision",
     ),
     (
         "cli",
         "actors admin api backoff cluster compiler config consensus decisions disk drift engines \
-         experiments history history-files html labels monitoring outbound records rollouts rules \
+         experiments history history-files html labels learning monitoring outbound records replay rollouts rules \
          stats suites supervision tables training",
     ),
     ("history-files", "config decisions experiments history labels rules stats tables trees"),
     ("links", ""),
+    (
+        "replay",
+        "actors alerts automation compiler config consensus decisions engines experiments history \
+         history-files html journal labels learning monitoring rollouts rules training",
+    ),
     ("tables", "values"),
     (
         "node",

@@ -12,13 +12,15 @@ const BOTTOM: f64 = 188.0;
 const DOTS_MAX: usize = 20;
 
 /// The texts of a chart.
-pub(super) struct Chart<'a> {
+pub struct Chart<'a> {
+    /// The heading.
     pub title: &'a str,
     /// The name of the horizontal axis.
     pub across: &'a str,
+    /// A sentence below the plot.
     pub hint: &'a str,
-    /// A place on the horizontal axis that gets a line, and its name.
-    pub mark: Option<(f64, &'a str)>,
+    /// The places on the horizontal axis that get a line, each with its name.
+    pub marks: &'a [(f64, &'a str)],
 }
 
 /// An axis from 0, in round steps.
@@ -70,7 +72,7 @@ impl Chart<'_> {
                     (rule([LEFT, to_y(tick)], [RIGHT, to_y(tick)], GRID))
                     (label([LEFT - 5.0, to_y(tick) + 4.0], "end", INK, text))
                 }
-                @if let Some((place, name)) = self.mark {
+                @for &(place, name) in self.marks {
                     (rule([to_x(place), TOP], [to_x(place), BOTTOM], FAINT))
                     (label([to_x(place), TOP - 5.0], "middle", FAINT, name))
                 }

@@ -58,28 +58,19 @@ impl Backtest {
         notes.extend(self.decline_notes(report));
         notes.extend(side_notes(
             &self.draft,
-            "draft",
+            if self.draft.is_served { "loop" } else { "draft" },
             self.totals.sum(|_, to| to == Disposition::Rejected).count,
         ));
         if let Some(base) = &self.base {
             notes.extend(side_notes(
                 base,
-                "base",
+                if base.is_served { "frozen flow" } else { "base" },
                 self.totals.sum(|from, _| from == Disposition::Rejected).count,
             ));
         }
-        notes.push(match (report.curve.is_empty(), report.costs.is_some_and(BacktestCosts::prices_alarms)) {
-            (true, _) => "The candidate's risk score does not vary, so there is no curve over thresholds.",
-            (false, false) => "Give the cost of a false alarm or of a review to get the best threshold.",
-            (false, true) if report.best_threshold.is_none() => {
-                "Too few labels are known for a best threshold: choose an older or a longer period."
-            }
-            (false, true) => {
-                "The best threshold fits this period, so confirm it on a later one. It leaves out \
-                 the outcomes that rules demand, and charges a review for each flagged decision if \
-                 reviews have a cost."
-            }
-        }.to_owned());
+        if !self.draft.is_served {
+            notes.push(threshold_note(report).to_owned());
+        }
         notes.extend(self.totals.segments.overflowed().map(|column| {
             format!("{column} has more than {COUNTED_MAX} values. The later ones count as (other).")
         }));
@@ -142,6 +133,25 @@ impl Backtest {
     }
 }
 
+fn threshold_note(report: &BacktestReport) -> &'static str {
+    match (report.curve.is_empty(), report.costs.is_some_and(BacktestCosts::prices_alarms)) {
+        (true, _) => {
+            "The candidate's risk score does not vary, so there is no curve over thresholds."
+        }
+        (false, false) => {
+            "Give the cost of a false alarm or of a review to get the best threshold."
+        }
+        (false, true) if report.best_threshold.is_none() => {
+            "Too few labels are known for a best threshold: choose an older or a longer period."
+        }
+        (false, true) => {
+            "The best threshold fits this period, so confirm it on a later one. It leaves out \
+             the outcomes that rules demand, and charges a review for each flagged decision if \
+             reviews have a cost."
+        }
+    }
+}
+
 fn side_notes(side: &Side, name: &str, rejected: u64) -> Vec<String> {
     let (timeline, mut notes) = (&side.timeline, Vec::new());
     if rejected > 0 {
@@ -186,7 +196,7 @@ fn side_notes(side: &Side, name: &str, rejected: u64) -> Vec<String> {
     if side.counts_outcomes {
         notes.push(format!("The {name}'s windows over outcomes count the {name}'s own outcomes."));
     }
-    if timeline.flow().windows().iter().any(|read| read.counts_labels()) {
+    if !side.is_served && flow.windows().iter().any(|read| read.counts_labels()) {
         notes.push(format!(
             "The {name}'s windows over labels count those of the history, also for requests that \
              the {name} declines. In service, these would get no label."

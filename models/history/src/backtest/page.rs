@@ -65,8 +65,9 @@ impl BacktestReport {
             points.iter().filter_map(|it| Some([f64::from(it.threshold), value(it)?])).collect()
         };
         let mark = best.map(|best| (f64::from(best.threshold), "best"));
+        let marks = mark.as_slice();
         let chart =
-            |title, hint| Chart { title, across: "threshold of the risk score", hint, mark };
+            |title, hint| Chart { title, across: "threshold of the risk score", hint, marks };
         let precision = if self.total.unlabelled() > 0 { "precision so far" } else { "precision" };
         let shares = [
             (precision, line(&ThresholdPoint::shown_precision)),
@@ -96,7 +97,7 @@ impl BacktestReport {
         };
         let across = &format!("days since {}", first.day);
         let chart =
-            Chart { title: "Reviews a day", across, hint: "Days are those of UTC.", mark: None };
+            Chart { title: "Reviews a day", across, hint: "Days are those of UTC.", marks: &[] };
         chart.draw(&[("candidate", line(|day| day.draft)), ("base", line(|day| day.base))])
     }
 }

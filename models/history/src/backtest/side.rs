@@ -5,18 +5,23 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::Outcome;
-use verdict_decisions::{RequestRejected, Session, TestScorer};
+use verdict_decisions::{BriefDecision, RequestRejected, Session, TestScorer};
 
 use super::curve::{Negatives, Scores};
 use super::report::Observation;
-use super::{BacktestSide, BacktestTally, Case, Decided, RuleTally};
+use super::{BacktestSide, BacktestTally, Case, Decided, RuleTally, Served};
 use crate::{PastDecision, Timeline};
+
+/// The session and the decision of one side, as far as it has them.
+pub(super) type SideResult = (Option<Session>, Option<Decided>);
 
 #[derive(Debug)]
 pub(super) struct Side {
     pub timeline: Timeline,
     /// Whether a window counts outcomes, so that cases before the period need a decision too.
     pub counts_outcomes: bool,
+    /// Whether a replay of the learning loop decides the cases.
+    pub is_served: bool,
     rules: BTreeMap<Arc<str>, RuleTally>,
     pub scores: Scores,
     /// The decisions with a window that reaches back before the history.
@@ -44,6 +49,7 @@ impl Side {
                 && flow.windows().iter().any(|read| flow.counts_outcomes(read)),
             rules: flow.rule_names().map(|name| (name.into(), RuleTally::default())).collect(),
             scores: Scores::new(flow),
+            is_served: false,
             not_warm: 0,
             model_failures: 0,
             first_model_failure: None,
@@ -57,7 +63,7 @@ impl Side {
         case: &Case<'_>,
         request: Result<&PastDecision, RequestRejected>,
         models: &dyn TestScorer,
-    ) -> (Option<Session>, Option<Decided>) {
+    ) -> SideResult {
         let decides = case.is_selected || self.counts_outcomes;
         let flow = Arc::clone(self.timeline.flow());
         let recorded = |window| if decides { (case.recorded)(&flow, window) } else { Some(None) };
@@ -74,11 +80,27 @@ impl Side {
             outcome => outcome.or(past.outcome),
         };
         self.timeline.count(&session, past, outcome);
-        if let Some(failure) = decided.as_ref().and_then(|it| it.model_failure.as_ref()) {
+        decided.iter().for_each(|decided| self.count_failure(decided));
+        (Some(session), decided.map(Ok))
+    }
+
+    /// Takes a decision of the caller in place of [`Self::run`].
+    pub fn accept(&mut self, served: Served) -> SideResult {
+        self.is_served = true;
+        match served {
+            Ok((session, decided)) => {
+                self.count_failure(&decided);
+                (Some(session), Some(Ok(decided)))
+            }
+            Err(rejected) => (None, Some(Err(self.without_secrets(rejected)))),
+        }
+    }
+
+    fn count_failure(&mut self, decided: &BriefDecision) {
+        if let Some(failure) = &decided.model_failure {
             self.model_failures += 1;
             self.first_model_failure.get_or_insert_with(|| failure.clone());
         }
-        (Some(session), decided.map(Ok))
     }
 
     /// Replaces the messages that may quote the value of a sensitive field.

@@ -184,16 +184,6 @@ impl BacktestReport {
             "positives (95 %)",
             "their money (95 %)",
         ];
-        let segments = [
-            "column",
-            "value",
-            "decisions",
-            "changed",
-            "positives",
-            "caught",
-            "false alarms",
-            "money caught",
-        ];
         let outcomes = match self.impact.as_deref().filter(|_| self.mixes_currencies) {
             Some(impact) => outcome_table(impact),
             None => table("Outcomes, base → candidate", &[&["outcome"], &tally], outcomes),
@@ -210,11 +200,7 @@ impl BacktestReport {
             self.rule_table("Rules of the candidate", &self.draft),
             self.rule_table("Rules of the base", &self.base),
             self.threshold_table(),
-            table(
-                "Segments, base → candidate",
-                &[&segments],
-                self.segments.iter().map(|it| self.segment_row(it)),
-            ),
+            self.segment_table(),
             self.example_table("Examples", self.examples.iter()),
         ];
         let effects = self.impact.as_deref().map(effect_table);
@@ -223,6 +209,23 @@ impl BacktestReport {
             .chain(tables)
             .filter(|table| !table.rows.is_empty() && self.decisions > 0)
             .collect()
+    }
+
+    /// Returns the results of both sides by segment.
+    #[must_use]
+    pub fn segment_table(&self) -> ReportTable {
+        let head = [
+            "column",
+            "value",
+            "decisions",
+            "changed",
+            "positives",
+            "caught",
+            "false alarms",
+            "money caught",
+        ];
+        let rows = self.segments.iter().map(|segment| self.segment_row(segment));
+        table("Segments, base → candidate", &[&head], rows)
     }
 
     pub(super) fn money_text(&self, amount: f64) -> String {

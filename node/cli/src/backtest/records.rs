@@ -88,7 +88,7 @@ fn compare(
     let present_objects = crate::objects::fetch(&mut client)?;
     for (folder, changes) in [(&draft, &mut request.changes), (&base, &mut request.base)] {
         if let Some(folder) = folder {
-            *changes = folder.send(&mut client, &present_objects, output)?;
+            *changes = folder.send(&mut client, &present_objects, base.is_some(), output)?;
         }
     }
     request.rows = arguments.out.is_some();

@@ -63,7 +63,7 @@ impl FolderModels {
         text.objects.keys().filter(|id| id.kind == ObjectKind::Model).filter_map(load).collect()
     }
 
-    fn model(&self, name: &str) -> LoadedModel {
+    pub(crate) fn model(&self, name: &str) -> LoadedModel {
         let mut loaded = self.loaded.lock();
         if let Some(known) = loaded.get(name) {
             return known.clone();

@@ -28,11 +28,13 @@ impl Draft {
         Ok(Self { folder: folder.to_owned(), text: read_files(&files)? })
     }
 
-    /// Uploads the folder's new models, which nothing serves, and returns its changes.
+    /// Uploads the folder's new models, which nothing serves, and returns its changes. Promoted
+    /// versions stay, unless the backtest names its own base.
     pub fn send(
         &self,
         client: &mut HttpClient,
         present: &BTreeMap<ObjectId, PresentObject>,
+        has_base: bool,
         output: &Output,
     ) -> Result<Vec<ObjectChange>, Failure> {
         for held in catalogue_dir::describe_held_kills(&self.text, present, false) {
@@ -48,10 +50,14 @@ impl Draft {
                 if kept.len() > NAMED_MAX { ", and more" } else { "" },
             ));
         }
+        let mut puts =
+            catalogue_dir::changes(&self.text, present, false).map_err(anyhow::Error::from)?;
+        if !has_base {
+            crate::objects::merge_learnt(client, &self.text, &mut puts, false, output)?;
+        }
+
         let mut changes = Vec::new();
-        for change in
-            catalogue_dir::changes(&self.text, present, false).map_err(anyhow::Error::from)?
-        {
+        for change in puts {
             if change.kind == ObjectKind::Model {
                 let files = catalogue_dir::list_dir(&self.folder.join("models").join(&change.name));
                 let files = files.map_err(|error| Failure::new(error.to_string()))?;
