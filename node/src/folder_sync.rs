@@ -13,6 +13,7 @@
 mod contents;
 mod disk;
 mod key;
+mod learning;
 mod mass_deletes;
 mod messages;
 mod patches;
@@ -343,6 +344,7 @@ impl FolderSync {
                 changes.push(change.expecting(object.revision));
             }
         }
+        learning::keep_promotions(text, catalogue, &mut changes);
         changes
     }
 

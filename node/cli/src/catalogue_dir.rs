@@ -3,6 +3,7 @@
 mod batches;
 mod experiments;
 mod kills;
+mod learning;
 mod listed;
 mod rollouts;
 mod sources;
@@ -22,6 +23,7 @@ pub use batches::batches;
 pub use experiments::is_applied;
 pub(crate) use kills::describe_held_kills;
 pub use kills::{hold_kill, killed_variant};
+pub use learning::{keep_learnt, keep_versions, shapes_learning};
 pub use listed::hold_listed;
 pub(crate) use rollouts::exported_value;
 pub use sources::{accompanies, batches_with_sources, source_change, source_deletes};

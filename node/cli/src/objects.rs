@@ -24,7 +24,10 @@ use crate::drafts::Drafting;
 use crate::output::{BAD, GOOD, Output, WARN};
 
 /// The text below the options of `apply`.
-pub const APPLY_HELP: &str = "With --from, the command shows the difference and asks. Members, keys, \
+pub const APPLY_HELP: &str = "A version that learning has promoted from the folder's model stays, with its \
+thresholds.
+
+With --from, the command shows the difference and asks. Members, keys, \
 experiments, rollouts and snoozes stay as they are.
 
 Examples:
@@ -45,6 +48,9 @@ pub struct ApplyArgs {
     /// Delete objects that the folder, or the cluster of --from, does not have.
     #[arg(long)]
     prune: bool,
+    /// Serve the folder's models and thresholds, also where learning has promoted newer ones.
+    #[arg(long)]
+    force_models: bool,
     /// Only show the differences.
     #[arg(long)]
     dry_run: bool,
@@ -64,6 +70,7 @@ impl ApplyArgs {
             source,
             why: why.to_owned(),
             prune: false,
+            force_models: false,
             dry_run: false,
             as_draft: None,
             target,
@@ -112,6 +119,8 @@ struct Plan {
     changes: Vec<Change>,
     /// The changes of the objects' texts.
     sources: Vec<Change>,
+    /// Whether the results of learning differ from the folder.
+    keeps_learnt: bool,
 }
 
 impl Plan {
@@ -124,10 +133,11 @@ fn plan(
     client: &mut HttpClient,
     text: &CatalogueText,
     present: &BTreeMap<ObjectId, PresentObject>,
-    prune: bool,
+    &ApplyArgs { prune, force_models, .. }: &ApplyArgs,
     output: &Output,
 ) -> Result<Plan, Failure> {
-    let changes = catalogue_dir::changes(text, present, prune).map_err(anyhow::Error::from)?;
+    let mut changes = catalogue_dir::changes(text, present, prune).map_err(anyhow::Error::from)?;
+    let keeps_learnt = merge_learnt(client, text, &mut changes, force_models, output)?;
     for held in catalogue_dir::describe_held_kills(text, present, prune) {
         output.warn(held);
     }
@@ -144,7 +154,30 @@ fn plan(
         }
     }
     let sources = texts::changes(client, text, &changes, output)?;
-    Ok(Plan { changes, sources })
+    Ok(Plan { changes, sources, keeps_learnt })
+}
+
+/// Takes out of a folder's changes what would undo the cluster's learning, and warns of each
+/// difference. Returns whether there is any.
+pub(crate) fn merge_learnt(
+    client: &mut dyn Client,
+    text: &CatalogueText,
+    changes: &mut Vec<Change>,
+    force: bool,
+    output: &Output,
+) -> Result<bool, Failure> {
+    let matters = |kind| catalogue_dir::shapes_learning(kind) || kind == ObjectKind::Rollout;
+    if !changes.iter().any(|change| matters(change.kind)) {
+        return Ok(false);
+    }
+
+    let present = fetch_kinds(client, catalogue_dir::shapes_learning)?;
+    let mut notes = catalogue_dir::keep_learnt(text, &present, changes, force);
+    if !force {
+        notes.extend(catalogue_dir::keep_versions(text, &present, changes));
+    }
+    notes.iter().for_each(|note| output.warn(note));
+    Ok(!notes.is_empty())
 }
 
 /// Applies a catalogue folder, or the catalogue of another cluster, to a node.
@@ -161,7 +194,13 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
     }
     let mut client = arguments.target.connect()?;
     let present = fetch_kinds(&mut client, shapes_files)?;
-    let plan = plan(&mut client, &text, &present, arguments.prune, output)?;
+    let plan = plan(&mut client, &text, &present, arguments, output)?;
+    if plan.is_empty() && plan.keeps_learnt {
+        return report_no_changes(
+            "The node keeps what it has learnt. Nothing else differs.",
+            output,
+        );
+    }
     if plan.is_empty() {
         return report_no_changes("The node says what the folder says already.", output);
     }
@@ -189,7 +228,7 @@ fn send(
     &ApplyArgs { dry_run, ref as_draft, .. }: &ApplyArgs,
     output: &Output,
 ) -> CommandResult {
-    let Plan { changes, sources } = plan;
+    let Plan { changes, sources, .. } = plan;
     if let Some(name) = as_draft {
         let all = [changes, sources].concat();
         return changes::show_applied(

@@ -226,7 +226,7 @@ pub(super) fn promote(arguments: &ApplyArgs, url: &str, output: &Output) -> Comm
         return Err(Failure::new(format!("{origin} has nothing to promote: check --from")));
     }
     let folder = as_folder(&mut source, objects, output)?;
-    let plan = super::plan(&mut target, &folder, &present, arguments.prune, output)?;
+    let plan = super::plan(&mut target, &folder, &present, arguments, output)?;
     if plan.is_empty() {
         return super::report_no_changes("The target has what the source has already.", output);
     }
@@ -238,7 +238,12 @@ pub(super) fn promote(arguments: &ApplyArgs, url: &str, output: &Output) -> Comm
     let mut staged = Vec::new();
     for change in plan.changes.iter().filter(|it| it.kind == ObjectKind::Model && it.op == Op::Put)
     {
-        staged.push(copy_model(&source, &mut target, change, output)?);
+        // A model that only gets another owner may be one that the target has learnt.
+        let stored = change.object().ok().and_then(|id| present.get(&id));
+        let wanted = body_of(change).unwrap_or_default();
+        if stored.is_none_or(|stored| stored.body["content_hash"] != wanted["content_hash"]) {
+            staged.push(copy_model(&source, &mut target, change, output)?);
+        }
     }
     models::wait_until_loaded(&mut target, &staged, output)?;
     let why = format!("{} (from {origin})", arguments.why);
