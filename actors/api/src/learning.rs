@@ -1,6 +1,7 @@
 //! Learning jobs, and their verbs.
 
 pub(crate) mod lineage;
+pub(crate) mod status;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

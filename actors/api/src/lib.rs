@@ -76,6 +76,7 @@ pub use flags::*;
 pub use flow_readiness::*;
 pub use kinds::*;
 pub use learning::lineage::*;
+pub use learning::status::*;
 pub use learning::*;
 pub use losses::*;
 pub use machine::*;

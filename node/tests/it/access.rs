@@ -65,6 +65,7 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("post", "/v1/learning/jobs", WholeScope(Releaser)),
     ("get", "/v1/learning/jobs/{key}", WholeScope(Viewer)),
     ("post", "/v1/learning/jobs/{key}", WholeScope(Releaser)),
+    ("get", "/v1/learning/models/{key}", WholeScope(Viewer)),
     ("get", "/v1/lineage/{key}", WholeScope(Viewer)),
     ("get", "/v1/lineage", WholeScope(Operator)),
     ("post", "/v1/validations", WholeScope(Releaser)),

@@ -111,7 +111,7 @@ pub async fn list(catalogue: Arc<Catalogue>) -> Result<JobList, ClusterError> {
     .await
 }
 
-fn describe(
+pub(super) fn describe(
     catalogue: &Catalogue,
     jobs: &[LearningJob],
     definition: &LearningDefinition,

@@ -1,6 +1,7 @@
 //! The commands `verdict admin learning ...`.
 
 mod display;
+mod registry;
 
 use std::time::Duration;
 
@@ -29,6 +30,22 @@ pub enum LearningCommand {
     /// List the models that learn, their budgets and their jobs.
     #[command(after_help = "Example: verdict admin learning list")]
     List,
+    /// Show a model: the serving version, all versions with their gains, the jobs and the next step.
+    #[command(after_help = "Example: verdict admin learning status risk")]
+    Status {
+        /// Name of the model or alias.
+        #[arg(add = completion::object_names(ObjectKind::Learning))]
+        model: String,
+    },
+    /// Stop the automatic jobs and the promotions of a model. Guardrails still roll back.
+    #[command(after_help = "Example: verdict admin learning pause risk --why \"a sale\"")]
+    Pause(registry::LearnerArgs),
+    /// End the pause of a model.
+    #[command(after_help = "Example: verdict admin learning resume risk")]
+    Resume(registry::LearnerArgs),
+    /// Withdraw the serving version, and bring back the previous one with its thresholds.
+    #[command(after_help = "Example: verdict admin learning rollback risk --dry-run")]
+    Rollback(registry::LearnerArgs),
     /// Show a job: its progress, its set, its gates and its log.
     #[command(after_help = "Example: verdict admin learning show risk-v2 --wait")]
     Show {
@@ -129,6 +146,10 @@ pub fn run(command: &LearningCommand, client: &mut dyn Client, output: &Output) 
             let response = call_route(client, LIST_JOBS.call(&()))?;
             return response.show(output, |list| display::show_list(&list, output));
         }
+        C::Status { model } => return registry::status(model, client, output),
+        C::Pause(arguments) => return registry::set_paused(arguments, true, client, output),
+        C::Resume(arguments) => return registry::set_paused(arguments, false, client, output),
+        C::Rollback(arguments) => return registry::roll_back(arguments, client, output),
         C::Show { id, wait } => return show(id, wait, client, output),
         C::Start(arguments) => return start(arguments, false, client, output),
         C::Rebuild(arguments) => return start(arguments, true, client, output),

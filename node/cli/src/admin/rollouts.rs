@@ -150,7 +150,11 @@ pub fn run(command: &RolloutCommand, client: &mut dyn Client, output: &Output) -
     send(request, client, output)
 }
 
-fn send(request: RolloutRequest, client: &mut dyn Client, output: &Output) -> CommandResult {
+pub(super) fn send(
+    request: RolloutRequest,
+    client: &mut dyn Client,
+    output: &Output,
+) -> CommandResult {
     let key = request.key.clone();
     let response = client.call(&Request::Rollout(request))?;
     if output.is_json() {

@@ -41,6 +41,22 @@ pub(super) async fn get(
     json_with_revision(&cluster.describe_job(&catalogue, &id).await?, catalogue.revision())
 }
 
+/// Returns the versions, the jobs and the next step of a model.
+pub(super) async fn get_status(
+    State(services): SharedServices,
+    request: Incoming<api::ModelStatusParameters>,
+) -> Handled<api::ModelStatus> {
+    let model = request.parameters()?.key;
+    let caller = caller(&request)?;
+    let _permits = admit(&services).await?;
+
+    let automation = &features(&services)?.automation;
+    let catalogue = automation.log().catalogue();
+    let revision = catalogue.revision();
+    let status = automation.describe_model(&services.runtime, catalogue, model, caller).await?;
+    json_with_revision(&status, revision)
+}
+
 /// Starts a job.
 pub(super) async fn post_start(
     State(services): SharedServices,

@@ -82,6 +82,7 @@ pub fn table() -> RouteTable {
         .add(&api::START_JOB, learning::post_start)
         .add(&api::GET_JOB, learning::get)
         .add(&api::CHANGE_JOB, learning::post_verb)
+        .add(&api::GET_MODEL_STATUS, learning::get_status)
         .add(&api::GET_LINEAGE, learning::get_lineage)
         .add(&api::UNIT_LINEAGE, learning::unit_lineage)
         .add(&api::VALIDATE_MODEL, learning::post_validation)

@@ -11,7 +11,7 @@ pub const fn is_bad(phase: JobPhase) -> bool {
     matches!(phase, Held | Rejected | RolledBack | Cancelled | Failed)
 }
 
-fn styled_phase(phase: JobPhase, output: &Output) -> String {
+pub fn styled_phase(phase: JobPhase, output: &Output) -> String {
     let style = match phase {
         JobPhase::Promoted | JobPhase::Rebuilt => GOOD,
         _ if is_bad(phase) => BAD,
@@ -23,7 +23,7 @@ fn styled_phase(phase: JobPhase, output: &Output) -> String {
 /// Shows the models and their jobs.
 pub fn show_list(list: &JobList, output: &Output) {
     if list.models.is_empty() {
-        output.print("No model learns. Put a file learning/NAME.yaml, as docs/learning.md shows.");
+        output.print("No model learns. `verdict train --learning` writes a learning object.");
     }
     for model in &list.models {
         let ([jobs, jobs_max], [promotions, promotions_max]) =
@@ -74,6 +74,9 @@ pub fn show_job(report: &JobReport, output: &Output) {
     }
     let id = &summary.id;
     match summary.phase {
+        JobPhase::Held if job.bad_data().is_some() => {
+            output.print("Next: repair the data. The job checks it again by itself.");
+        }
         JobPhase::Held => output.print(format!(
             "Next: `verdict admin learning quarantine` for wrong labels, then `release {id}` or `cancel {id}`."
         )),
