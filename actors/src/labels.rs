@@ -20,7 +20,7 @@ use verdict_experiments::label::Label;
 use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget, Place, PlacedOutcome};
 use verdict_labels::fate::{Facts, SilenceMeans, Waiver};
 
-pub use feed::{LabelBatch, LabelFeed, LabelledDecision};
+pub use feed::{LabelBatch, LabelFeed, LabelledDecision, PositiveLabel};
 
 /// The most units whose outcomes a reader keeps.
 const UNITS_CACHED_MAX: usize = 32;

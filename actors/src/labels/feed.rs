@@ -1,4 +1,5 @@
 //! Labelled decisions for monitoring: a sample of those that mature, and of later corrections.
+//! Positive labels also come at once, whatever the age of their decision.
 //!
 //! The feed reads the journal when it is asked, so it has no queue and costs nothing otherwise.
 
@@ -42,11 +43,24 @@ pub struct LabelledDecision {
     pub weight: u32,
 }
 
+/// A positive label at its arrival.
+#[derive(Debug)]
+pub struct PositiveLabel {
+    /// The record.
+    pub record: OpenRecord,
+    /// The keyed hash of the decision's unit.
+    pub unit: Option<u128>,
+    /// Whether a later outcome has taken the label back.
+    pub is_withdrawn: bool,
+}
+
 /// The result of [`LabelFeed::take`].
 #[derive(Debug, Default)]
 pub struct LabelBatch {
     /// The decisions.
     pub decisions: Vec<LabelledDecision>,
+    /// The positive labels that have arrived. They have no weights.
+    pub positives: Vec<PositiveLabel>,
     /// Mature decisions that the sampling left out.
     pub skipped: u64,
     /// Labels that may be missing: unreadable or dropped records, and outcomes of forgotten units.
@@ -94,6 +108,10 @@ impl LabelFeed {
                 let since_ms = since.0.saturating_sub(definition.mature_after.0);
                 FlowFeed::new(definition, since_ms, journal.place_before(since_ms), applied)
             });
+            let elapsed_s = now.0.saturating_sub(since.0).max(0) as f64 / 1e3;
+            let early_reads = feed.early_reads + elapsed_s * f64::from(self.per_second);
+            feed.early_reads = early_reads.min(READS_MAX as f64);
+
             let mut pass = Pass {
                 recording: &self.recording,
                 outcomes: OutcomeReader::new(journal),
@@ -213,6 +231,8 @@ struct FlowFeed {
     /// The end of the outcomes that the decisions in `affected` wait for.
     applying: Place,
     affected: BTreeSet<DecisionId>,
+    /// The records that may still be read for positive labels. It grows at the rate of the sample.
+    early_reads: f64,
     sampler: Sampler,
     /// Units with their sampled decisions: the newer generation, then the older one.
     by_unit: [BTreeSet<(u128, DecisionId)>; 2],
@@ -235,6 +255,7 @@ impl FlowFeed {
             applied,
             applying: applied,
             affected: BTreeSet::new(),
+            early_reads: READS_MAX as f64,
             sampler: Sampler::default(),
             by_unit: Default::default(),
             has_forgotten_units: false,
@@ -249,7 +270,9 @@ impl FlowFeed {
                 if pass.is_full() {
                     return Ok(false);
                 }
+                let positive = self.read_positive(pass, id)?;
                 self.correct_one(pass, id)?;
+                pass.batch.positives.extend(positive);
                 self.affected.pop_first();
             }
             self.applied = self.applying;
@@ -283,6 +306,27 @@ impl FlowFeed {
             self.since_ms = (newer.is_none() && page.next < self.applied).then_some(since_ms);
         }
         Ok(())
+    }
+
+    /// Returns the positive label that the new outcomes give a decision, or take from it.
+    fn read_positive(
+        &mut self,
+        pass: &mut Pass<'_>,
+        id: DecisionId,
+    ) -> Result<Option<PositiveLabel>, RuntimeError> {
+        if self.early_reads < 1.0 {
+            return Ok(None);
+        }
+        self.early_reads -= 1.0;
+        let Some(joined) = pass.read(id)? else { return Ok(None) };
+
+        let is_positive =
+            |end| joined.truth(&self.label, end).is_some_and(|(truth, _)| truth.positive);
+        let is_withdrawn = is_positive(self.applied);
+        if is_withdrawn == is_positive(self.applying) {
+            return Ok(None);
+        }
+        Ok(Some(PositiveLabel { record: joined.record, unit: joined.unit, is_withdrawn }))
     }
 
     fn correct_one(&self, pass: &mut Pass<'_>, id: DecisionId) -> Result<(), RuntimeError> {

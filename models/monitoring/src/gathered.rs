@@ -8,11 +8,13 @@ use verdict_config::settings::MonitoringSettings;
 use verdict_drift::{Alarm, Baseline, DriftReport, Profile, Reference, Thresholds, compare};
 use verdict_labels::enforcement::unenforced_note;
 
+use crate::ledger::Ledger;
 use crate::report::{
     Breakdown, DECLINED_WITH_CHARGEBACK, DECLINED_WITHOUT_LABEL, FlagMeasures, FlowMonitoring,
     Measures, ModelHealth, ModelMonitoring, MonitoredWindow, MonitoringCoverage,
     MonitoringOverview, RuleMeasures,
 };
+use crate::spans::{merge_windows, unlabelled_declines};
 use crate::statistics::Statistics;
 use crate::summary::{DRIFT_WINDOWS_MAX, DriftRows, Query, Subject, Summary, Sums};
 use crate::sums::{Merge, ratio, total};
@@ -174,8 +176,33 @@ impl Gathered {
         };
         report.detections.sort_by_key(|detection| detection.at);
         self.add_drift(&mut report, &model.reference);
-        report.health = ModelHealth::new(&report, model.classes.len());
+        report.health = self.health(&report, model);
         report
+    }
+
+    fn health(&self, report: &ModelMonitoring, model: &ReportedModel) -> ModelHealth {
+        // A version without traffic still gets labels. Only the count of all flows is known then.
+        let all = &self.sums.total;
+        let unlabelled = if all.counts.requests > 0 {
+            unlabelled_declines(all)
+        } else {
+            let declines = self.coverage.dropped.get(DECLINED_WITHOUT_LABEL);
+            declines.and_then(|count| ratio(*count as f64, all.labels.weights.sum as f64))
+        };
+        let unlabelled = unlabelled.unwrap_or(0.0);
+
+        let windows: Vec<&Statistics> = self.sums.windows.values().rev().collect();
+        let spans = merge_windows(&windows, unlabelled);
+        let spans: Vec<&Measures> = spans.iter().collect();
+        let mut health = ModelHealth::of_spans(report, model.classes.len(), &spans, unlabelled);
+
+        if let Some(auc) = report.baseline.and_then(|baseline| baseline.auc) {
+            let mut ledger = Ledger::default();
+            self.usages.iter().for_each(|usage| ledger.merge(&usage.ledger));
+            let Query { until, window_ms, .. } = self.query;
+            health.losses.extend(ledger.loss(&model.key, auc, until, window_ms));
+        }
+        health
     }
 
     fn add_drift(&self, report: &mut ModelMonitoring, reference: &Reference) {

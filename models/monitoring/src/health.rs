@@ -49,12 +49,12 @@ impl Measured {
 
 /// Returns the mean of a measure over the newest windows, weighted by their rows.
 fn recent(
-    report: &ModelMonitoring,
+    newest_first: &[&Measures],
     rows_wanted: f64,
     measure: impl Fn(&Measures) -> Option<Measured>,
 ) -> Option<Measured> {
     let (mut rows, mut sum, mut variance) = (0.0, 0.0, 0.0);
-    for window in report.windows.iter().rev().filter_map(|window| measure(&window.measures)) {
+    for window in newest_first.iter().copied().filter_map(measure) {
         rows += window.rows;
         sum += window.rows * window.value;
         variance += (window.rows * window.error).powi(2);
@@ -88,7 +88,16 @@ fn realised_auc(measures: &Measures) -> Option<Measured> {
     Measured::auc(value, rarer, realised.n).filter(|_| rarer >= CLASS_LABELS_MIN)
 }
 
-fn losses(report: &ModelMonitoring, baseline: Baseline) -> Vec<Loss> {
+fn newest_first(report: &ModelMonitoring) -> Vec<&Measures> {
+    report.windows.iter().rev().map(|window| &window.measures).collect()
+}
+
+fn losses(
+    report: &ModelMonitoring,
+    baseline: Baseline,
+    spans: &[&Measures],
+    unlabelled: f64,
+) -> Vec<Loss> {
     // An anomaly model has no Brier score, and its accuracy depends on a threshold.
     let accuracy =
         baseline.brier.and(baseline.accuracy).map(|it| Measured::accuracy(it, baseline.rows));
@@ -101,22 +110,27 @@ fn losses(report: &ModelMonitoring, baseline: Baseline) -> Vec<Loss> {
     let average_precision = (baseline.average_precision.zip(rare))
         .and_then(|(value, labels)| Measured::average_precision(value, baseline.rows, labels));
     let accuracy_of = |found: Performance| Measured::accuracy(found.accuracy, found.n);
+    let with_declines = |found: Performance| {
+        Measured::accuracy((found.accuracy + unlabelled) / (1.0 + unlabelled), found.n)
+    };
+
+    let windows = &newest_first(report);
     let pairs = [
         (
             LossMeasure::Accuracy,
             accuracy,
-            recent(report, ROWS_WANTED, |it| it.realised.map(accuracy_of)),
+            recent(windows, ROWS_WANTED, |window| window.realised.map(with_declines)),
         ),
-        (LossMeasure::Auc, auc, recent(report, ROWS_WANTED, realised_auc)),
+        (LossMeasure::Auc, auc, recent(spans, ROWS_WANTED, realised_auc)),
         (
             LossMeasure::EstimatedAccuracy,
             accuracy,
-            recent(report, ROWS_WANTED, |it| it.estimated.map(accuracy_of)),
+            recent(windows, ROWS_WANTED, |it| it.estimated.map(accuracy_of)),
         ),
         (
             LossMeasure::AveragePrecision,
             average_precision,
-            recent(report, ROWS_WANTED / RARE_SHARE, realised_average_precision),
+            recent(spans, ROWS_WANTED / RARE_SHARE, realised_average_precision),
         ),
     ];
     let losses = pairs.into_iter().filter_map(|(measure, before, now)| {
@@ -149,12 +163,26 @@ impl ModelHealth {
     /// Judges the windows of a report, for a model with this number of labels.
     #[must_use]
     pub fn new(report: &ModelMonitoring, labels: usize) -> Self {
+        Self::of_spans(report, labels, &newest_first(report), 0.0)
+    }
+
+    /// Like [`Self::new`], but ranks the labels of merged windows. `unlabelled` is the number of
+    /// declines without a label for each labelled decision.
+    pub(crate) fn of_spans(
+        report: &ModelMonitoring,
+        labels: usize,
+        spans: &[&Measures],
+        unlabelled: f64,
+    ) -> Self {
         let closed = report.windows.iter().rev().filter(|window| !window.open);
         let drift: Vec<_> = closed.filter_map(|window| window.drift.as_ref()).take(3).collect();
         let tests = drift.first().into_iter().flat_map(|newest| newest.tests());
         let drifted = tests.filter(|test| test.drifted && test.kind.is_input());
         let drifted: Vec<String> = drifted.map(|test| test.name.clone()).collect();
-        let losses = report.baseline.map(|baseline| losses(report, baseline)).unwrap_or_default();
+        let losses = report
+            .baseline
+            .map(|baseline| losses(report, baseline, spans, unlabelled))
+            .unwrap_or_default();
         let estimate = losses.iter().find(|loss| loss.measure == LossMeasure::EstimatedAccuracy);
         let outside = drift.first().and_then(|newest| newest.outside_share);
         let outside = outside.filter(|share| *share >= OUTSIDE_SHARE_MIN && !drifted.is_empty());

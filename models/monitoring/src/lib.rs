@@ -26,10 +26,12 @@ mod sums;
 
 mod gathered;
 mod health;
+mod ledger;
 mod measures;
 pub mod readiness;
 pub mod report;
 mod sampler;
+mod spans;
 mod statistics;
 mod summary;
 pub mod tables;
@@ -38,6 +40,7 @@ mod usage;
 mod windows;
 
 pub use gathered::{Gathered, ReportedModel};
+pub use ledger::{Ledger, Scored};
 pub use sampler::Sampler;
 pub use statistics::{CLASSES_MAX, Counts, Label, Sample, Scale, Statistics, Target};
 pub use summary::{Query, ReportScope, Subject, Summary};

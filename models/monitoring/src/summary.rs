@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::settings::MonitoringSettings;
+use verdict_config::time::{DAY_MS, HOUR_MS};
 use verdict_drift::Accumulator;
 
+use crate::ledger::Ledger;
 use crate::statistics::Statistics;
 use crate::sums::Merge;
 use crate::usage::Usage;
@@ -149,6 +151,22 @@ impl Summary {
         summary
     }
 
+    /// Returns the requests a day, unless there are too few in too short a time to estimate that.
+    #[must_use]
+    pub fn daily_requests(&self, now: TimestampMs) -> Option<f64> {
+        const REQUESTS_MIN: u64 = 100;
+
+        let requests = self.sums.total.counts.requests;
+        let span_ms = now.0.saturating_sub(self.first_at?.0).max(HOUR_MS);
+        let is_known = requests >= REQUESTS_MIN || span_ms >= DAY_MS;
+        is_known.then(|| requests as f64 * DAY_MS as f64 / span_ms as f64)
+    }
+
+    /// Returns the ledger, which the encoded form of a summary lacks.
+    pub const fn ledger_mut(&mut self) -> &mut Ledger {
+        &mut self.usage.ledger
+    }
+
     /// Refuses a summary whose report would be much larger than the summary itself.
     pub(crate) fn check_size(self) -> Result<Self, String> {
         if self.sums.windows.len() + self.sums.groups.len() > PARTS_MAX {
@@ -240,6 +258,10 @@ fn select_usage(Query { subject, scope, .. }: &Query, usage: &Usage) -> Usage {
         models: select(&usage.models, |(model, flow)| {
             scope.has_flow(flow) && matches!(subject, Subject::Model(wanted, _) if wanted == model)
         }),
+        ledger: match subject {
+            Subject::Model(model, _) if scope.flows.is_none() => usage.ledger.of_model(model),
+            _ => Ledger::default(),
+        },
     }
 }
 

@@ -11,7 +11,9 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::{TriggerDefinition, TriggerKind};
 use verdict_config::time::DAY_MS;
 
-use crate::report::{ModelMonitoring, Retraining, TriggerObstacle, TriggerReason, TriggerRecord};
+use crate::report::{
+    LossMeasure, ModelMonitoring, Retraining, TriggerObstacle, TriggerReason, TriggerRecord,
+};
 
 /// The first Monday of Unix time.
 const MONDAY_MS: i64 = 4 * DAY_MS;
@@ -94,7 +96,9 @@ impl TriggerState {
     ) -> bool {
         let names = |reasons: &[TriggerReason]| reasons.iter().any(|it| it.trigger == trigger);
         let record = self.retraining.records.iter().rfind(|record| names(&record.reasons));
-        let mut measured = record.iter().flat_map(|record| &record.losses);
+        // The ledger forgets no labels, and reports its measure only during a loss.
+        let mut measured = (record.iter().flat_map(|record| &record.losses))
+            .filter(|loss| loss.measure != LossMeasure::ExplainedPositives);
         is_loss(trigger)
             && !names(reasons)
             && measured

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 
+use crate::ledger::Ledger;
 use crate::report::{Detection, Unused};
 use crate::sums::Merge;
 use crate::windows::{ModelKey, Name};
@@ -49,6 +50,10 @@ pub struct Usage {
     pub(crate) flags: BTreeMap<Name, Use>,
     /// By version and flow.
     pub(crate) models: BTreeMap<(ModelKey, Name), ModelUse>,
+    /// The positive labels of the models. Files and messages have it apart, because older programs
+    /// read the other fields.
+    #[serde(skip)]
+    pub ledger: Ledger,
 }
 
 impl Usage {

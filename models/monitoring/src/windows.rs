@@ -262,6 +262,12 @@ impl Windows {
         }
     }
 
+    /// Returns the length of a window.
+    #[must_use]
+    pub const fn window_ms(&self) -> i64 {
+        self.window_ms
+    }
+
     /// Returns the window that contains a time, if the node has it.
     #[must_use]
     pub fn get(&self, at: TimestampMs) -> Option<&Window> {

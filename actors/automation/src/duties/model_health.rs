@@ -7,16 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use verdict_actors::Handle;
-use verdict_alerts::{Alert, AlertSeverity};
+use verdict_alerts::Alert;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, report_failed_step};
 use verdict_config::ObjectKind;
 use verdict_config::definition::TriggerDefinition;
-use verdict_consensus::{Log, ROLLOUTS_SINCE, rollouts};
+use verdict_consensus::{FATES_SINCE, Log, ROLLOUTS_SINCE, rollouts};
 use verdict_experiment_runs::results::GatheredRun;
 use verdict_experiments::result::RecommendedAction;
 use verdict_monitoring::ReportScope;
-use verdict_monitoring::report::{LossMeasure, ModelMonitoring, Retraining};
+use verdict_monitoring::report::LossMeasure;
 use verdict_monitoring::triggers::{Situation, TriggerState};
 use verdict_time::CalendarInstant;
 
@@ -30,8 +30,6 @@ const POLLED_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// The interval while a model cannot be judged, so that one failure does not look like a lasting one.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 const REVISION_TIMEOUT: Duration = Duration::from_secs(5);
-/// The most columns that an alert names.
-const NAMED_MAX: usize = 8;
 /// The first cluster version in which every node can read a stored loss of average precision.
 const AVERAGE_PRECISION_SINCE: u16 = 11;
 
@@ -136,6 +134,9 @@ impl JudgeModels {
         if log.command_version() < AVERAGE_PRECISION_SINCE {
             report.health.losses.retain(|loss| loss.measure != LossMeasure::AveragePrecision);
         }
+        if log.command_version() < FATES_SINCE {
+            report.health.losses.retain(|loss| loss.measure != LossMeasure::ExplainedPositives);
+        }
         let report = &report;
         let stored = log.checkpoints().get(&name).cloned();
         // The name can also be that of an alias for another model.
@@ -160,7 +161,7 @@ impl JudgeModels {
             metrics::counter!("verdict_retraining_triggers_total", "trigger" => trigger)
                 .increment(1);
         }
-        Ok(alerts(report, definition, &state.retraining, known))
+        Ok(triggers::alerts(report, definition, &state.retraining, known))
     }
 
     async fn significant_runs(
@@ -183,56 +184,4 @@ impl JudgeModels {
         }
         Ok(runs)
     }
-}
-
-/// Returns the alerts of a model. They name columns but no values, because they leave the cluster.
-fn alerts(
-    report: &ModelMonitoring,
-    definition: &TriggerDefinition,
-    retraining: &Retraining,
-    known: &[Alert],
-) -> Vec<Alert> {
-    use AlertSeverity::{Critical, Info, Warning};
-    let health = &report.health;
-    let find = |name: &str| known.iter().find(|alert| alert.name == name).cloned();
-    let loss = |name, is_realised| {
-        let mut losses = health.losses.iter().filter(|loss| loss.is_realised() == is_realised);
-        losses
-            .find(|loss| loss.exceeds(definition.loss, find(name).is_some()))
-            .map(ToString::to_string)
-    };
-    let list = |text: &str, names: Vec<&str>| {
-        let more = if names.len() > NAMED_MAX { " and more" } else { "" };
-        (!names.is_empty())
-            .then(|| format!("{text}: {}{more}", names[..names.len().min(NAMED_MAX)].join(", ")))
-    };
-    let columns = health
-        .quality
-        .iter()
-        .map(|it| if it.column.is_empty() { "whole rows" } else { &it.column });
-    let unreliable = health.pessimistic_accuracy.map(|accuracy| {
-        format!("many rows are outside the reference: if the model guesses on them, the accuracy is {accuracy:.3}")
-    });
-    let record = retraining.records.last().filter(|_| retraining.recommended);
-    let conditions = [
-        (
-            "drift",
-            Warning,
-            list("inputs drift", health.drifted.iter().map(String::as_str).collect()),
-        ),
-        ("data_quality", Warning, list("the quality of inputs has changed", columns.collect())),
-        ("performance_loss", Critical, loss("performance_loss", true)),
-        ("estimated_loss", Warning, loss("estimated_loss", false)),
-        ("estimate_unreliable", Warning, unreliable),
-        ("retrain_recommended", Info, record.map(ToString::to_string)),
-    ];
-    let alerts = conditions.into_iter().filter_map(|(name, severity, summary)| match summary {
-        // The first text stays, because each new figure would be a write to the log.
-        Some(summary) => find(name).or_else(|| {
-            Some(Alert::new(name, format!("model/{}", report.model), severity, summary))
-        }),
-        // A silent node resolves nothing.
-        None => find(name).filter(|_| !report.coverage.missing_nodes.is_empty()),
-    });
-    alerts.collect()
 }

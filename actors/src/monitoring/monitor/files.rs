@@ -3,6 +3,7 @@
 //! ```text
 //! window-START.bin   one window
 //! usage.bin          the last uses of rules, flags and models
+//! ledger.bin         the predicted and the reported positive labels of models
 //! running            exists from a start until a stop that has stored every use
 //! ```
 
@@ -23,6 +24,7 @@ const MAGIC: [u8; 4] = *b"VDMO";
 const VERSION: u16 = 1;
 const BYTES_MAX: usize = 1 << 30;
 const USAGE: &str = "usage.bin";
+const LEDGER: &str = "ledger.bin";
 const RUNNING: &str = "running";
 
 type FileResult<T> = Result<T, Box<dyn std::error::Error>>;
@@ -63,6 +65,7 @@ impl Loaded {
         if let Some(usage) = self.read(folder, USAGE)? {
             self.usage = usage;
         }
+        self.usage.ledger = self.read(folder, LEDGER)?.unwrap_or_default();
         for start in numbered(folder, "window", ".bin")? {
             let start = TimestampMs(i64::try_from(start)?);
             let window = self.read(folder, &window_name(start))?;
@@ -98,6 +101,7 @@ pub(super) fn save(
         None => unless_absent(std::fs::remove_file(folder.join(window_name(start)))),
     })?;
     write(folder, USAGE, usage)?;
+    write(folder, LEDGER, &usage.ledger)?;
     if is_complete {
         sync_folder(folder)?;
         unless_absent(std::fs::remove_file(folder.join(RUNNING)))?;

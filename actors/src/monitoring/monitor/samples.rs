@@ -7,7 +7,7 @@ use verdict_decisions::score::SCORE_MAX;
 use verdict_decisions::{Decision, ModelInterface};
 use verdict_inference::TimedOutput;
 use verdict_monitoring::{
-    DIRECT_CALLS, Dimension, FlagEvaluation, ModelKey, Name, Sample, Scale, Slice,
+    DIRECT_CALLS, Dimension, FlagEvaluation, ModelKey, Name, Sample, Scale, Scored, Slice,
 };
 
 use super::intake::{counts_of_call, counts_of_decision, key_of_call};
@@ -116,6 +116,7 @@ impl Store {
 
     fn add_calls(&mut self, observation: &Observation, weight: u32, slices: &[Slice]) {
         let Observation { decision, features, durations, .. } = observation;
+        let window_ms = self.windows.window_ms();
         let window = self.windows.at(observation.received_at);
         for (position, call) in observation.models.iter().enumerate() {
             let key = key_of_call(call);
@@ -131,6 +132,10 @@ impl Store {
                 continue;
             }
             series.add_sample(&sample);
+            if let (Some(score), Some((Scale::Probability, _))) = (risk, sample.score) {
+                let scored = Scored { model: &key, at: observation.received_at, score };
+                self.usage.ledger.add_decision(scored, weight, window_ms);
+            }
             if let Some((model, row)) = self.plans.model(&key).zip(row) {
                 model.observe(series, row, output.as_ref());
             }

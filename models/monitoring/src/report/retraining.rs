@@ -53,6 +53,9 @@ pub enum LossMeasure {
     EstimatedAccuracy,
     /// The average precision on labels, if under 5 percent of them are positive.
     AveragePrecision,
+    /// The share of positive labels that the scores predicted, also of decisions that are not mature.
+    /// It is present only while low scores have too many positive labels.
+    ExplainedPositives,
 }
 
 impl Loss {
@@ -79,6 +82,7 @@ impl fmt::Display for Loss {
             LossMeasure::Auc => "AUC",
             LossMeasure::AveragePrecision => "average precision",
             LossMeasure::EstimatedAccuracy => "estimated accuracy",
+            LossMeasure::ExplainedPositives => "share of positive labels that the scores explain",
         };
         write!(
             formatter,
