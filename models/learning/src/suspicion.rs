@@ -3,8 +3,10 @@
 //! A suspicion holds the job for an operator. So each sentence names what to quarantine.
 
 mod bursts;
+mod explanations;
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use verdict_config::TimestampMs;
 use verdict_config::definition::LabelLimits;
@@ -23,13 +25,19 @@ const NAME_MAX: usize = 128;
 
 /// A key or a source, by the option of the command that quarantines it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Sender<'a> {
+pub struct Sender<'a> {
     option: &'static str,
     name: &'a str,
 }
 
+impl fmt::Display for Sender<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "the {} {}", self.option, self.word())
+    }
+}
+
 impl<'a> Sender<'a> {
-    fn of_row(row: &'a SetRow) -> impl Iterator<Item = Self> {
+    pub fn of_row(row: &'a SetRow) -> impl Iterator<Item = Self> {
         let names = [("key", &row.key), ("source", &row.source)].into_iter();
         names.filter_map(|(option, name)| Some(Self { option, name: name.as_deref()? }))
     }
@@ -78,18 +86,28 @@ fn find_bursts(table: &Table<'_>, limits: &LabelLimits) -> Vec<String> {
     let mut sent: Vec<&Row<'_>> = table.rows.iter().filter(is_sent).collect();
     sent.sort_by_key(|row| row.stored.labelled_at);
     let (mut all, mut senders) = (Vec::new(), BTreeMap::<Sender<'_>, Vec<Arrival>>::new());
-    for Row { stored, class, .. } in sent {
+    for (row, Row { stored, class, .. }) in sent.iter().copied().enumerate() {
         let arrival = Arrival {
             at: stored.labelled_at.0.clamp(0, TimestampMs::FOR_EVER.0),
             class: *class,
-            is_accepted: coverage.is_some_and(|coverage| coverage.has_checked(stored)),
+            row,
+            is_accepted: stored.context.is_imported
+                || coverage.is_some_and(|coverage| coverage.has_checked(stored)),
         };
         all.push(arrival);
         Sender::of_row(stored).for_each(|sender| senders.entry(sender).or_default().push(arrival));
     }
     senders.retain(|_, arrivals| arrivals.len() as u64 >= limits.burst_labels_min);
     let arrivals: Vec<&[Arrival]> = senders.values().map(Vec::as_slice).collect();
-    let bursts = History::new(&all, table.classes(), limits).find_bursts(&arrivals);
+
+    let is_honest = |labels: &[Arrival], has_other_rate: bool| {
+        let burst: Vec<&Row<'_>> = labels.iter().map(|label| sent[label.row]).collect();
+        let earlier = &sent[..labels.first().map_or(0, |label| label.row)];
+        (!has_other_rate && explanations::is_file(&burst, earlier))
+            || explanations::is_attack(table, &burst)
+    };
+    let bursts = History::new(&all, table.classes(), limits, &is_honest).find_bursts(&arrivals);
+
     let describe = |((sender, own), burst): ((&Sender<'_>, &Vec<Arrival>), Option<Burst>)| {
         let Burst { since, window, labels, peak, own_peak, has_other_rate } = burst?;
         Some(format!(

@@ -22,7 +22,9 @@ pub struct Arrival {
     /// Milliseconds, within [`TimestampMs::FOR_EVER`] of the epoch.
     pub at: i64,
     pub class: usize,
-    /// Whether the champion's job already had this label, and so accepted it.
+    /// The position among the labels of all senders.
+    pub row: usize,
+    /// Whether an operator has imported this label, or the champion's job already had it.
     pub is_accepted: bool,
 }
 
@@ -43,10 +45,13 @@ pub struct Burst {
     pub has_other_rate: bool,
 }
 
+/// A test for an honest cause of a burst. It gets the labels, and whether they have another rate.
+type IsHonest<'a> = &'a dyn Fn(&[Arrival], bool) -> bool;
+
 /// The labels of all senders.
-#[derive(Debug)]
 pub struct History<'a> {
     limits: &'a LabelLimits,
+    is_honest: IsHonest<'a>,
     /// All arrivals, in time order.
     all: &'a [Arrival],
     /// The times of each class, in order.
@@ -54,10 +59,15 @@ pub struct History<'a> {
 }
 
 impl<'a> History<'a> {
-    pub fn new(all: &'a [Arrival], classes: usize, limits: &'a LabelLimits) -> Self {
+    pub fn new(
+        all: &'a [Arrival],
+        classes: usize,
+        limits: &'a LabelLimits,
+        is_honest: IsHonest<'a>,
+    ) -> Self {
         let mut by_class = vec![Vec::new(); classes];
         all.iter().for_each(|arrival| by_class[arrival.class].push(arrival.at));
-        Self { limits, all, by_class }
+        Self { limits, is_honest, all, by_class }
     }
 
     /// Returns for each sender its first burst in the shortest window that shows one. The arrivals
@@ -104,7 +114,10 @@ impl<'a> History<'a> {
             }
             let labels = skip_usual_pace(labels, own_peak, window);
             let (since, has_other_rate) = (labels[0].at, self.has_other_rate(labels));
-            if (excess > factor || has_other_rate) && !is_regular(own, labels, window) {
+            if (excess > factor || has_other_rate)
+                && !is_regular(own, labels, window)
+                && !(self.is_honest)(labels, has_other_rate)
+            {
                 let labels = count_before(own, since + window) - count_before(own, since);
                 let since = TimestampMs(since);
                 return Some(Burst { since, window, labels, peak, own_peak, has_other_rate });

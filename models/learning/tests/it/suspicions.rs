@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use verdict_config::TimestampMs;
+use verdict_config::model::ModelValue;
 use verdict_learning::Task;
 use verdict_learning::set::{SetRow, TrainingSet};
 
@@ -114,5 +115,34 @@ fn a_rate_out_of_bounds_names_the_key_that_causes_it() {
         let found = run(&task, &LINEAR, &set).unwrap().suspicions;
         assert!(found.last().unwrap().contains(side), "{found:?}");
         assert!(found.last().unwrap().contains("--key other --since 2026-01-01T00:33:20Z"));
+    }
+}
+
+#[test]
+fn an_import_and_the_first_weekly_file_are_no_bursts() {
+    let mut imported = ending_with(10);
+    imported.rows.iter_mut().for_each(|row| row.context.is_imported = true);
+    assert_eq!(suspicions(&imported), [""; 0]);
+
+    let mut weekly = arriving(|row| if row < 3_000 { row } else { 4_000 } * 10 * MINUTE);
+    for (row, number) in weekly.rows.iter_mut().zip(0..) {
+        row.at = TimestampMs(START + number * 10 * MINUTE);
+    }
+    send(&mut weekly.rows[3_000..], "bank", None);
+    assert_eq!(suspicions(&weekly), [""; 0]);
+}
+
+#[test]
+fn a_burst_of_fraud_is_honest_if_its_payments_are_new_in_the_traffic() {
+    let is_reported = |row: i64| row >= 3_000 && row % 4 == 0;
+    for is_new in [true, false] {
+        let mut set = arriving(|row| if is_reported(row) { 4_000 } else { row } * MINUTE);
+        for row in set.rows[3_000..].iter_mut().step_by(4) {
+            send(std::slice::from_mut(row), "bank", Some("fraud"));
+            if is_new {
+                row.cells[0] = ModelValue::Number(0.5);
+            }
+        }
+        assert_eq!(suspicions(&set).is_empty(), is_new);
     }
 }

@@ -1,0 +1,253 @@
+//! The search for periods whose positive labels are missing.
+//!
+//! Where silence means a good payment, a feed that stops turns fraud into good examples.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use verdict_config::TimestampMs;
+use verdict_config::definition::Silence;
+use verdict_config::time::DAY_MS;
+use verdict_labels::delays::{Arrival, Delays, pause_ms};
+
+use super::shortfall::{OWED_MIN, Shortfall, Sums};
+use super::{HOLD_MS_MAX, Period, State};
+use crate::set::{SetRow, TrainingSet};
+use crate::suspicion::Sender;
+
+const BLOCKS: usize = 64;
+const PERIODS_MAX: usize = 3;
+/// Labels may be this much later than usual, as over a long weekend or before a weekly file.
+const SLACK_MS: i64 = 4 * DAY_MS;
+/// The assumed gap between files until a feed has shown its own.
+const FIRST_GAP_MS: i64 = 7 * DAY_MS;
+/// The least share of the positives that makes a sender a feed.
+const FEED_SHARE_MIN: f64 = 0.1;
+
+/// The positive labels of a set, and their timing.
+struct Feed<'a> {
+    risk: &'a str,
+    as_of: TimestampMs,
+    maturity_ms: i64,
+    /// By arrival.
+    positives: Vec<&'a SetRow>,
+    delays: Delays,
+    /// The time since the last positive, if chance cannot explain it.
+    pause_ms: Option<i64>,
+    /// The usual time between two deliveries.
+    gap_ms: i64,
+}
+
+/// Returns the periods of a set. `whole` also has the rows with broken inputs, whose labels arrived.
+pub(super) fn find(set: &TrainingSet, whole: &TrainingSet, risk: &str) -> Vec<Period> {
+    let Some(feed) = Feed::new(whole, risk) else { return Vec::new() };
+    let mut rows = set.traffic();
+    rows.retain(|row| row.at.0 > 0);
+
+    let chunks: Vec<&[&SetRow]> = rows.chunks(rows.len().div_ceil(BLOCKS).max(1)).collect();
+    let time = |block: usize| chunks.get(block).map_or(feed.as_of, |chunk| chunk[0].at);
+    let slack_ms = feed.gap_ms.max(SLACK_MS).min(feed.maturity_ms / 2);
+    let mut blocks: Vec<Sums> = chunks.iter().map(|chunk| feed.sum(chunk, slack_ms)).collect();
+
+    if let Some(silence) = feed.find_silence(&rows).or_else(|| feed.find_silent_sender()) {
+        return vec![silence];
+    }
+
+    let mut periods = Vec::new();
+    while periods.len() < PERIODS_MAX
+        && let Some(shortfall) = Shortfall::find_strongest(&blocks)
+    {
+        let Shortfall { blocks: Range { start, end }, positives, expected, .. } = shortfall;
+        let since = time(start);
+        let problem = format!(
+            "positive labels{} are missing: the decisions have {positives:.0}, and should have at \
+             least {expected:.0}",
+            feed.name_sender(since..time(end))
+        );
+
+        if shortfall.is_repaired(&blocks) {
+            periods.push(Period { problem, since, state: State::Repaired(time(end)) });
+            blocks[start..end].fill(Sums::default());
+            continue;
+        }
+
+        // A shortfall shows only once its labels are due. Without any label there is nothing to learn.
+        let visible_ms = feed.age_ms(since).saturating_sub(feed.maturity_ms);
+        let is_lasting = visible_ms >= HOLD_MS_MAX && positives > 0.0;
+        let state = if is_lasting { State::Lasting } else { State::Open };
+        periods.push(Period { problem, since, state });
+        blocks.truncate(start);
+    }
+    periods
+}
+
+impl<'a> Feed<'a> {
+    /// Returns `None` if silence gives no label. A feed that stops then leaves no wrong rows.
+    fn new(set: &'a TrainingSet, risk: &'a str) -> Option<Self> {
+        let label = &set.manifest.query.label.as_ref()?.definition;
+        if label.silence != Silence::Negative {
+            return None;
+        }
+
+        let as_of = set.manifest.query.as_of;
+        let mut positives: Vec<&SetRow> = set
+            .rows
+            .iter()
+            .filter(|row| row.label == risk && row.at.0 > 0 && !expects_no_label(row))
+            .collect();
+        positives.sort_by_key(|row| row.labelled_at);
+
+        let arrivals_until = |end: TimestampMs| -> Vec<(Arrival, u64)> {
+            let arrival = |row: &&SetRow| Arrival {
+                delay_ms: row.labelled_at.0.saturating_sub(row.at.0),
+                age_ms: end.0.saturating_sub(row.at.0),
+            };
+            positives.iter().map(|row| (arrival(row), 1)).collect()
+        };
+        let maturity_ms = label.mature_after.0;
+        let delays =
+            Delays::fit_counted(&arrivals_until(positives.last()?.labelled_at), maturity_ms);
+        let pause_ms = pause_ms(&arrivals_until(as_of));
+
+        let gap_ms = usual_gap_ms(&positives);
+        Some(Self { risk, as_of, maturity_ms, positives, delays, pause_ms, gap_ms })
+    }
+
+    const fn age_ms(&self, at: TimestampMs) -> i64 {
+        self.as_of.0.saturating_sub(at.0)
+    }
+
+    fn arrived_share(&self, age_ms: i64) -> f64 {
+        self.delays.arrived_share(age_ms).unwrap_or(f64::from(age_ms >= self.maturity_ms))
+    }
+
+    fn sum(&self, rows: &[&SetRow], slack_ms: i64) -> Sums {
+        let mut sums = Sums::default();
+        for row in rows {
+            let traffic = row.context.traffic;
+            if let Some(score) = row.context.score {
+                sums.scored += traffic;
+                sums.scores += traffic * score;
+            }
+            if expects_no_label(row) {
+                continue;
+            }
+
+            // The labels of a history end with its export.
+            let share_max = if row.context.is_imported { row.context.arrived } else { 1.0 };
+            let age_ms = self.age_ms(row.at);
+            let slack_ms = if age_ms < self.maturity_ms { slack_ms } else { 0 };
+            let usual = traffic * self.arrived_share(age_ms).min(share_max);
+            let due = usual.min(traffic * self.arrived_share(age_ms.saturating_sub(slack_ms)));
+            sums.usual += usual;
+            sums.due += due;
+            sums.positives += if row.label == self.risk { traffic } else { 0.0 };
+
+            if let Some(score) = row.context.score {
+                sums.due_scored += due;
+                sums.predicted += due * score;
+                sums.variance += due * score * (1.0 - score);
+            }
+        }
+        sums
+    }
+
+    /// Returns the period since the last positive label, if many should have arrived in it.
+    fn find_silence(&self, rows: &[&SetRow]) -> Option<Period> {
+        let pause_ms = self.pause_ms.filter(|pause_ms| is_overdue(*pause_ms, self.gap_ms))?;
+        let last = self.positives.last()?;
+
+        let mut owed = 0.0;
+        for row in rows.iter().filter(|row| !expects_no_label(row) && !row.context.is_imported) {
+            let age_ms = self.age_ms(row.at);
+            let share =
+                self.arrived_share(age_ms) - self.arrived_share(age_ms.saturating_sub(pause_ms));
+            owed += share * row.context.traffic * row.context.score.unwrap_or(0.0);
+        }
+
+        let sender = Sender::of_row(last).last().filter(|_| !last.context.is_imported);
+        let problem = format!(
+            "the label feed{} has sent no positive label, although about {owed:.0} were due",
+            sender.map(|sender| format!(" of {sender}")).unwrap_or_default()
+        );
+        (owed >= OWED_MIN).then_some(Period {
+            problem,
+            since: last.labelled_at,
+            state: State::Open,
+        })
+    }
+
+    /// Returns the period since one sender has stopped while others go on. The rate of all labels shows
+    /// that only weeks later.
+    fn find_silent_sender(&self) -> Option<Period> {
+        let mut senders: BTreeMap<Sender<'_>, Vec<&SetRow>> = BTreeMap::new();
+        for row in self.positives.iter().copied().filter(|row| !row.context.is_imported) {
+            Sender::of_row(row).for_each(|sender| senders.entry(sender).or_default().push(row));
+        }
+        let newest_start = senders.values().map(|own| own[0].labelled_at).max()?;
+
+        senders.iter().rev().find_map(|(sender, own)| {
+            let first = own.first()?.labelled_at;
+            let last = own.last()?.labelled_at;
+            let pause_ms = self.age_ms(last);
+
+            // A sender that began at about that time is its successor, such as a rotated API key.
+            let has_successor = last.0.saturating_sub(newest_start.0) < FIRST_GAP_MS;
+            let gap_ms = usual_gap_ms(own);
+            let is_retired = is_overdue(pause_ms.saturating_sub(HOLD_MS_MAX), gap_ms);
+            if has_successor || is_retired || !is_overdue(pause_ms, gap_ms) {
+                return None;
+            }
+
+            let start = self.positives.partition_point(|row| row.labelled_at < first);
+            let end = self.positives.partition_point(|row| row.labelled_at <= last);
+            let share = own.len() as f64 / (end - start) as f64;
+            let owed = share * (self.positives.len() - end) as f64;
+
+            let problem = format!("the label feed of {sender} has sent no positive label");
+            let is_missed = share >= FEED_SHARE_MIN && owed >= OWED_MIN;
+            is_missed.then_some(Period { problem, since: last, state: State::Open })
+        })
+    }
+
+    /// Names the sender whose share of the positives has fallen most. Of equals it is a source.
+    fn name_sender(&self, period: Range<TimestampMs>) -> String {
+        let live = || self.positives.iter().filter(|row| !row.context.is_imported);
+        let before = live().filter(|row| row.at < period.start).count() as i64;
+        let within = live().filter(|row| period.contains(&row.at)).count() as i64;
+
+        let mut falls: BTreeMap<Sender<'_>, i64> = BTreeMap::new();
+        for row in live().filter(|row| row.at < period.end) {
+            for sender in Sender::of_row(row) {
+                let fall = if row.at < period.start { within.max(1) } else { -before };
+                *falls.entry(sender).or_default() += fall;
+            }
+        }
+
+        let most = falls.into_iter().max_by_key(|(_, fall)| *fall);
+        most.map(|(sender, _)| format!(" from {sender}")).unwrap_or_default()
+    }
+}
+
+/// Reviewers go on while a feed has stopped, so their cases must not hide that.
+fn expects_no_label(row: &SetRow) -> bool {
+    row.context.reports.resolution.is_some() || (row.context.is_stopped && !row.has_label())
+}
+
+/// Returns whether a pause is half as long again as the usual gap, and longer than a long weekend.
+const fn is_overdue(pause_ms: i64, gap_ms: i64) -> bool {
+    pause_ms >= SLACK_MS && pause_ms / 3 > gap_ms / 2
+}
+
+/// Returns the second longest time between live arrivals. The longest one may have been an outage.
+fn usual_gap_ms(positives: &[&SetRow]) -> i64 {
+    let live = positives.iter().filter(|row| !row.context.is_imported);
+    let times: Vec<i64> = live.map(|row| row.labelled_at.0).collect();
+    let mut gaps: Vec<i64> = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).collect();
+    gaps.sort_unstable();
+
+    let longest = gaps.pop().unwrap_or(0);
+    let has_shown_rhythm =
+        gaps.iter().fold(0_i64, |sum, gap| sum.saturating_add(*gap)) >= FIRST_GAP_MS;
+    gaps.pop().filter(|_| has_shown_rhythm).unwrap_or(longest.max(FIRST_GAP_MS))
+}
