@@ -11,10 +11,12 @@
 
 mod results;
 mod rules;
+mod schedule;
 mod start;
 mod steps;
 mod validation;
 mod verb;
+pub(crate) mod versions;
 
 use serde::Serialize;
 use verdict_config::definition::{
@@ -31,6 +33,7 @@ use crate::command::Change;
 
 pub use results::{manifest_name, plan_result};
 pub(crate) use rules::check_commit;
+pub use schedule::{NextStart, next_start};
 pub use start::{Cause, automatic_start, erased_rows_behind};
 pub use steps::{Step, next_step, plan_clean_up};
 pub use verb::{LearningChange, Verb, WrittenVerb, is_release, written_verb};
@@ -59,6 +62,13 @@ pub fn read_jobs(catalogue: &Catalogue) -> Vec<LearningJob> {
 /// Reads all learning objects.
 pub fn read_definitions(catalogue: &Catalogue) -> impl Iterator<Item = LearningDefinition> + '_ {
     catalogue.of_kind(ObjectKind::Learning).filter_map(|object| object.parse().ok())
+}
+
+/// Returns whether a person has paused the automatic jobs and the promotions of a model.
+#[must_use]
+pub fn is_paused(catalogue: &Catalogue, model: &str) -> bool {
+    find_value::<LearningDefinition>(catalogue, ObjectKind::Learning, model)
+        .is_some_and(|definition| definition.paused == Some(true))
 }
 
 /// Reads the lineage of the version with a content hash.

@@ -1,4 +1,4 @@
-//! The start of a job: by a person, by a trigger, or after an erasure.
+//! The start of a job: by a person, by a trigger, by the schedule, or after an erasure.
 
 use verdict_config::definition::{
     FlowDefinition, JobAction, JobEntry, JobPhase, LEARNING_AUTHOR, LearningDefinition,
@@ -6,6 +6,8 @@ use verdict_config::definition::{
 };
 use verdict_config::{Code, Fault, ObjectKind, TimestampMs};
 
+use super::schedule::{held_for_bad_data, next_start};
+use super::versions::last_number;
 use super::{
     champion, find, find_value, model_with_hash, read_jobs, read_lineage, read_lineages,
     resolve_version, state_fault, used_today,
@@ -33,12 +35,35 @@ pub struct Cause {
     pub text: String,
 }
 
-/// Returns the first state of a job for a model or an alias.
+/// Returns the first state of a job for a model or an alias. A job that bad data holds begins again.
 pub(super) fn start(
     catalogue: &Catalogue,
     model: &str,
     entry: JobEntry,
 ) -> Result<LearningJob, Fault> {
+    match held_for_bad_data(&read_jobs(catalogue), model).filter(|_| !is_frozen(catalogue)) {
+        Some(held) => Ok(check_again(catalogue, held, entry)),
+        None => start_new(catalogue, model, entry),
+    }
+}
+
+/// Queues a held job with a newer set. It keeps its result meanwhile, so that its alert lasts.
+fn check_again(catalogue: &Catalogue, held: &LearningJob, last: JobEntry) -> LearningJob {
+    let mut job = LearningJob { phase: JobPhase::Queued, as_of: last.at, last, ..held.clone() };
+
+    // A hold can last weeks. Only a job after an erasure has a definition of its own.
+    let object = find(catalogue, ObjectKind::Learning, &held.definition.learning);
+    if let Some(object) = object.filter(|_| held.erased_rows.is_none())
+        && let Ok(definition) = object.parse()
+    {
+        let written = catalogue.history.of_object_after(&object.id, 0).last();
+        job.definition = definition;
+        job.defined_by = written.map(|entry| entry.head.author.name.clone());
+    }
+    job
+}
+
+fn start_new(catalogue: &Catalogue, model: &str, entry: JobEntry) -> Result<LearningJob, Fault> {
     let absent = || {
         let message =
             format!("there is no learning object {model:?}: put one, or correct the name");
@@ -97,7 +122,7 @@ pub(super) fn start_rebuild(
         let parent = &lineage.parent;
         return Err(refuse(&format!("needs its parent {parent:.12}: push that model again")));
     }
-    let job = start(catalogue, &lineage.definition.learning, entry)?;
+    let job = start_new(catalogue, &lineage.definition.learning, entry)?;
     Ok(LearningJob {
         // The limits of today apply, and they change no bit.
         definition: LearningDefinition {
@@ -146,6 +171,7 @@ fn next_number(catalogue: &Catalogue, jobs: &[LearningJob], model: &str, version
     // A version such as a date would make long names.
     let own = version.parse::<u64>().ok().filter(|number| *number < 1_000_000).unwrap_or(1);
     let last = of_jobs.chain(lineages.map(|(_, it)| it.number)).fold(own, u64::max);
+    let last = last.max(last_number(catalogue, model));
     let is_free = |number: &u64| {
         let id = LearningJob::id_of(model, *number);
         let kinds = [ObjectKind::Model, ObjectKind::Alias, ObjectKind::Rollout];
@@ -177,6 +203,10 @@ pub fn automatic_start(
     now: TimestampMs,
 ) -> Result<Option<LearningJob>, Fault> {
     let model = &definition.learning;
+    if definition.paused == Some(true) {
+        return Ok(None);
+    }
+
     let Some((_, parent)) = champion(catalogue, model) else { return Ok(None) };
     let own = jobs.iter().filter(|it| it.definition.learning == *model && it.rebuild.is_none());
     let entry = |reason: String| JobEntry {
@@ -185,6 +215,19 @@ pub fn automatic_start(
         by: LEARNING_AUTHOR.to_owned(),
         at: now,
     };
+
+    let scheduled = next_start(catalogue, jobs, definition).filter(|next| next.at <= now);
+    let scheduled = scheduled.map(|next| entry(next.reason));
+    if held_for_bad_data(jobs, model).is_some() {
+        return scheduled.map(|entry| start(catalogue, model, entry)).transpose();
+    }
+
+    // A due job can wait for hours, and this check parses no job.
+    let start = |entry: JobEntry| {
+        check_room(catalogue, jobs, definition, entry.at)?;
+        start_new(catalogue, model, entry)
+    };
+
     let flow = find_value::<FlowDefinition>(catalogue, ObjectKind::Flow, &definition.flow);
     let follows_erasures = flow.and_then(|it| it.training).is_some_and(|it| it.retrain_on_erasure);
     let erased =
@@ -192,10 +235,10 @@ pub fn automatic_start(
     let tried = own.clone().filter(|job| job.parent == parent.content_hash);
     if erased > tried.filter_map(|job| job.erased_rows).max().unwrap_or(0) {
         let reason = format!("erasure: the champion has learnt from {erased} erased rows");
-        let mut job = start(catalogue, model, entry(reason))?;
+        let mut job = start(entry(reason))?;
         // Every other method keeps what the champion has learnt from these rows.
         job.definition.method = LearningMethod::Full;
-        job.definition.gates.gain_min = -ERASURE_LOSS_MAX;
+        job.definition.gates.gain_min = Some(-ERASURE_LOSS_MAX);
         return Ok(Some(LearningJob { erased_rows: Some(erased), ..job }));
     }
     let last_start = own.clone().map(|job| job.as_of).max();
@@ -206,14 +249,16 @@ pub fn automatic_start(
             && last_start.is_none_or(|at| cause.at > at)
             && cause.triggers.iter().any(is_wanted)
     });
-    let Some(cause) = due else { return Ok(None) };
+    let triggered =
+        due.map(|cause| JobEntry { at: now.max(cause.at), ..entry(cause.text.clone()) });
+    let Some(first_entry) = triggered.or(scheduled) else { return Ok(None) };
+
     // A person can also return to an older version without the rollout.
     let is_withdrawn = |job: &&LearningJob| {
         job.parent == parent.content_hash
             && (job.phase == JobPhase::RolledBack || job.promoted_at.is_some())
     };
     let labels_after = own.filter(is_withdrawn).map(|job| job.as_of).max();
-    let at = now.max(cause.at);
-    let job = start(catalogue, model, JobEntry { at, ..entry(cause.text.clone()) })?;
+    let job = start(first_entry)?;
     Ok(Some(LearningJob { labels_after, ..job }))
 }

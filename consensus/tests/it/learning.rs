@@ -2,12 +2,14 @@
 //! old jobs.
 
 use serde_json::{Value as Json, json};
-use verdict_config::definition::{JobPhase, LEARNING_AUTHOR, LearningDefinition, TriggerKind};
+use verdict_config::definition::{
+    JobPhase, LEARNING_AUTHOR, LearningDefinition, LearningJob, TriggerKind,
+};
 use verdict_config::{Code, ObjectKind, ObjectType, TimestampMs};
 use verdict_consensus::experiments::{Intent, PlanTime};
 use verdict_consensus::learning::{
-    Cause, LearningChange, Verb, automatic_start, plan_clean_up, put_job, read_definitions,
-    read_jobs,
+    Cause, LearningChange, Verb, automatic_start, champion, plan_clean_up, put_job,
+    read_definitions, read_jobs,
 };
 use verdict_consensus::{
     Author, Catalogue, Change, ChangeRejected, ChangeSet, Command, DefinitionValidator, Propose,
@@ -135,4 +137,66 @@ fn the_oldest_of_too_many_jobs_is_deleted_and_its_number_stays_used() {
         commit(&catalogue, ChangeSet::new("old", "w", deletions), LEARNING_AUTHOR, 65 * DAY_MS)
             .unwrap();
     assert_eq!(plan(&catalogue, start(), 66 * DAY_MS).unwrap().changes[0].name, "risk-v67");
+}
+
+/// Runs the jobs that are due on each day, and ends each with `end`. Returns their days and ids.
+fn run_days(
+    days: i64,
+    schedule: Json,
+    loss_day: i64,
+    end: &dyn Fn(LearningJob) -> LearningJob,
+) -> Vec<(i64, String)> {
+    let mut catalogue = catalogue();
+    let definition = json!({ "learning": "risk", "flow": "pay", "schedule": schedule });
+    let definition: LearningDefinition = serde_json::from_value(definition).unwrap();
+    let loss = [Cause {
+        at: TimestampMs(loss_day * DAY_MS),
+        content_hash: champion(&catalogue, "risk").unwrap().1.content_hash,
+        triggers: vec![TriggerKind::Performance],
+        text: "performance: a loss".to_owned(),
+    }];
+
+    let mut started = Vec::new();
+    for day in 0..days {
+        let noon = day * DAY_MS + DAY_MS / 2;
+        let causes = if day < loss_day { &[][..] } else { &loss };
+        let jobs = read_jobs(&catalogue);
+        let due = automatic_start(&catalogue, &jobs, &definition, causes, TimestampMs(noon));
+
+        if let Some(job) = due.unwrap() {
+            started.push((day, job.id()));
+            let changes = vec![put_job(&catalogue, &end(job))];
+            let set = ChangeSet::new(format!("day-{day}"), "a test", changes);
+            catalogue = commit(&catalogue, set, LEARNING_AUTHOR, noon).unwrap();
+        }
+    }
+    started
+}
+
+#[test]
+fn the_schedule_outlasts_rejections_and_rollbacks_and_is_denser_after_a_loss() {
+    for phase in [JobPhase::Rejected, JobPhase::RolledBack] {
+        let end = |job| LearningJob { phase, ..job };
+        let started = run_days(41, json!("6d"), 14, &end);
+        let days: Vec<i64> = started.iter().map(|(day, _)| *day).collect();
+        assert_eq!(days, [6, 12, 14, 16, 18, 20, 23, 28, 34, 40]);
+        assert_eq!(run_days(41, Json::Null, 99, &end), []);
+    }
+}
+
+#[test]
+fn a_job_that_bad_data_holds_checks_again_each_day_without_a_schedule() {
+    let query = json!({ "flow": "pay", "as_of": "2026-01-01", "data": {}, "training": {} });
+    let check = json!({ "name": "inputs", "passed": false, "detail": "`note` is absent." });
+    let result = json!({
+        "manifest": { "query": query, "content_hash": "", "rows": 0 },
+        "method": "full", "program": "1", "report": { "checks": [check], "gates": [] },
+    });
+    let hold = |job| LearningJob {
+        phase: JobPhase::Held,
+        result: serde_json::from_value(result.clone()).unwrap(),
+        ..job
+    };
+
+    assert_eq!(run_days(6, Json::Null, 3, &hold), [3, 4, 5].map(|day| (day, "risk-v2".to_owned())));
 }

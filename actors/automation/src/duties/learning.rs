@@ -17,7 +17,7 @@ use verdict_config::definition::{JobPhase, LEARNING_AUTHOR, LearningDefinition, 
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::command::WHY_BYTES_MAX;
 use verdict_consensus::learning::{
-    Cause, Step, automatic_start, champion, next_step, plan_clean_up, read_definitions, read_jobs,
+    Step, champion, next_step, plan_clean_up, read_definitions, read_jobs,
 };
 use verdict_consensus::rollouts::is_frozen;
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, LEARNING_SINCE, Log};
@@ -173,18 +173,11 @@ impl Round<'_> {
             let Some((model, _)) = champion(self.catalogue(), &definition.learning) else {
                 continue;
             };
-            let state = triggers::read(&checkpoints, &model)?.filter(|it| it.recommended);
-            let causes = state.iter().flat_map(|it| &it.records).map(|record| Cause {
-                at: record.at,
-                content_hash: record.content_hash.clone(),
-                triggers: record.reasons.iter().map(|reason| reason.trigger).collect(),
-                text: record.to_string(),
-            });
-            let (causes, now): (Vec<_>, _) = (causes.collect(), clock::now());
-            // A job that a live one or the budget holds stays due.
-            if let Ok(Some(job)) =
-                automatic_start(self.catalogue(), &self.view.jobs, definition, &causes, now)
-            {
+            let state = triggers::read(&checkpoints, &model)?;
+            let jobs = &self.view.jobs;
+            let due =
+                triggers::due_job(self.catalogue(), jobs, definition, state.as_ref(), clock::now());
+            if let Some(job) = due {
                 self.commit_step(&Step::to(job)).await?;
             }
         }

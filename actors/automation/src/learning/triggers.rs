@@ -1,16 +1,23 @@
-//! The stored state of retraining triggers: one checkpoint for each model.
+//! The stored state of retraining triggers: one checkpoint for each model. Jobs and alerts follow
+//! from it.
 
 use std::collections::BTreeMap;
 
+use verdict_alerts::{Alert, AlertSeverity};
 use verdict_cluster::ClusterError;
-use verdict_config::definition::{AliasDefinition, TriggerDefinition};
-use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
+use verdict_config::definition::{
+    AliasDefinition, LearningDefinition, LearningJob, TriggerDefinition,
+};
+use verdict_config::{Code, ObjectId, ObjectKind, ObjectName, TimestampMs};
+use verdict_consensus::learning::{Cause, automatic_start};
 use verdict_consensus::{Catalogue, Checkpoints};
-use verdict_monitoring::report::Retraining;
+use verdict_monitoring::report::{ModelMonitoring, Retraining};
 use verdict_monitoring::triggers::TriggerState;
 
 /// The beginning of the checkpoints' names. The model's name follows.
 pub(crate) const PREFIX: &str = "triggers/";
+/// The most columns that an alert names.
+const NAMED_MAX: usize = 8;
 
 /// Parses a checkpoint. An unreadable one must stay as it is, because it holds records.
 pub(crate) fn parse(bytes: &[u8]) -> Result<TriggerState, ClusterError> {
@@ -52,4 +59,78 @@ pub fn definitions(catalogue: &Catalogue) -> (BTreeMap<String, TriggerDefinition
         }
     }
     (definitions, unused)
+}
+
+/// Returns the job that starts now, or the held one that checks its data again. `retraining` is the
+/// state of the champion's triggers. A job that a live one or the budget holds stays due.
+#[must_use]
+pub fn due_job(
+    catalogue: &Catalogue,
+    jobs: &[LearningJob],
+    definition: &LearningDefinition,
+    retraining: Option<&Retraining>,
+    now: TimestampMs,
+) -> Option<LearningJob> {
+    let recommending = retraining.filter(|state| state.recommended);
+    let causes = recommending.iter().flat_map(|state| &state.records).map(|record| Cause {
+        at: record.at,
+        content_hash: record.content_hash.clone(),
+        triggers: record.reasons.iter().map(|reason| reason.trigger).collect(),
+        text: record.to_string(),
+    });
+
+    automatic_start(catalogue, jobs, definition, &causes.collect::<Vec<_>>(), now).ok()?
+}
+
+/// Returns the alerts of a model. They name columns but no values, because they leave the cluster.
+#[must_use]
+pub fn alerts(
+    report: &ModelMonitoring,
+    definition: &TriggerDefinition,
+    retraining: &Retraining,
+    known: &[Alert],
+) -> Vec<Alert> {
+    use AlertSeverity::{Critical, Info, Warning};
+    let health = &report.health;
+    let find = |name: &str| known.iter().find(|alert| alert.name == name).cloned();
+    let loss = |name, is_realised| {
+        let mut losses = health.losses.iter().filter(|loss| loss.is_realised() == is_realised);
+        losses
+            .find(|loss| loss.exceeds(definition.loss, find(name).is_some()))
+            .map(ToString::to_string)
+    };
+    let list = |text: &str, names: Vec<&str>| {
+        let more = if names.len() > NAMED_MAX { " and more" } else { "" };
+        (!names.is_empty())
+            .then(|| format!("{text}: {}{more}", names[..names.len().min(NAMED_MAX)].join(", ")))
+    };
+    let columns = health
+        .quality
+        .iter()
+        .map(|it| if it.column.is_empty() { "whole rows" } else { &it.column });
+    let unreliable = health.pessimistic_accuracy.map(|accuracy| {
+        format!("many rows are outside the reference: if the model guesses on them, the accuracy is {accuracy:.3}")
+    });
+    let record = retraining.records.last().filter(|_| retraining.recommended);
+    let conditions = [
+        (
+            "drift",
+            Warning,
+            list("inputs drift", health.drifted.iter().map(String::as_str).collect()),
+        ),
+        ("data_quality", Warning, list("the quality of inputs has changed", columns.collect())),
+        ("performance_loss", Critical, loss("performance_loss", true)),
+        ("estimated_loss", Warning, loss("estimated_loss", false)),
+        ("estimate_unreliable", Warning, unreliable),
+        ("retrain_recommended", Info, record.map(ToString::to_string)),
+    ];
+    let alerts = conditions.into_iter().filter_map(|(name, severity, summary)| match summary {
+        // The first text stays, because each new figure would be a write to the log.
+        Some(summary) => find(name).or_else(|| {
+            Some(Alert::new(name, format!("model/{}", report.model), severity, summary))
+        }),
+        // A silent node resolves nothing.
+        None => find(name).filter(|_| !report.coverage.missing_nodes.is_empty()),
+    });
+    alerts.collect()
 }

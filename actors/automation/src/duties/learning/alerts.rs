@@ -46,8 +46,12 @@ fn of_job(job: &LearningJob) -> Option<Alert> {
     use AlertSeverity::{Info, Warning};
     let id = job.id();
     // Reasons can name groups of rows, and alerts leave the cluster.
+    let bad_data =
+        job.bad_data().map(|check| format!("{} The job waits for the repair", check.detail));
     let (name, severity, text) = match job.phase {
-        JobPhase::Held => ("learning_held", Warning, "suspect labels have stopped the job"),
+        JobPhase::Held if bad_data.is_none() => {
+            ("learning_held", Warning, "suspect labels have stopped the job")
+        }
         JobPhase::AwaitingApproval => {
             ("learning_approval", Info, "the challenger waits for an approver")
         }
@@ -58,7 +62,7 @@ fn of_job(job: &LearningJob) -> Option<Alert> {
         JobPhase::Queued if [NO_NODE, NO_NODE_IN_REGIONS].contains(&job.last.reason.as_str()) => {
             ("learning_failed", Warning, "no node may learn")
         }
-        _ => return None,
+        _ => ("learning_held", Warning, bad_data.as_deref()?),
     };
     let summary = format!("{text}: see `verdict admin learning show {id}`");
     let alert = Alert::new(name, format!("learning_job/{id}"), severity, summary);

@@ -91,7 +91,14 @@ impl Watch {
         } else {
             return None;
         };
-        let phase = if job.attempt < ATTEMPTS_MAX { JobPhase::Queued } else { JobPhase::Failed };
+        // Each check of a held job is an attempt too.
+        let phase = if job.attempt < ATTEMPTS_MAX {
+            JobPhase::Queued
+        } else if job.bad_data().is_some() {
+            JobPhase::Held
+        } else {
+            JobPhase::Failed
+        };
         Some(Step::to(job.moved(phase, reason, clock::now())))
     }
 }
