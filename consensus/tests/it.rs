@@ -25,6 +25,7 @@ mod history;
 mod kinds;
 #[path = "it/learning.rs"]
 mod learning;
+mod model_versions;
 #[path = "it/list_patches.rs"]
 mod list_patches;
 #[path = "it/properties.rs"]

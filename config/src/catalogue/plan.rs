@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value as Json;
 
 use super::files::{CatalogueText, current_form, file_path, ownership_path, write_files};
+use crate::definition::DEFAULT_MODEL_VERSION;
 use crate::kinds::{FileFormat, ObjectValue, Ownership};
 use crate::{Faults, ObjectId, ObjectKind, ObjectName};
 
@@ -121,7 +122,20 @@ fn has_own_file(id: &ObjectId) -> bool {
 /// Returns whether two values of an object mean the same, regardless of formatting.
 #[must_use]
 pub fn are_equivalent(id: &ObjectId, a: &Json, b: &Json) -> bool {
-    a == b || id.parse(a).is_ok_and(|a| id.parse(b).is_ok_and(|b| a == b))
+    if a == b {
+        return true;
+    }
+    match (id.parse(a), id.parse(b)) {
+        (Ok(ObjectValue::Model(mut a)), Ok(ObjectValue::Model(b))) => {
+            // The cluster numbers a model, while its files keep the default version.
+            if [&*a.manifest.version, &*b.manifest.version].contains(&DEFAULT_MODEL_VERSION) {
+                a.manifest.version.clone_from(&b.manifest.version);
+            }
+            a == b
+        }
+        (Ok(a), Ok(b)) => a == b,
+        _ => false,
+    }
 }
 
 /// Plans flag files. All objects of a file are compared together.

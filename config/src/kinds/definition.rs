@@ -73,6 +73,7 @@ pub use list::*;
 pub use member::*;
 pub use membership_audit::*;
 pub use metric::*;
+pub use model::*;
 pub use model_choice::*;
 pub use monitor::*;
 pub use profile::*;

@@ -72,6 +72,7 @@ impl Intent {
                 || (change.kind == ObjectKind::Rollout && text.is_empty())
                 || (change.kind == ObjectKind::Flag && !read_flag(text)["experiment"].is_null())
                 || version_gate::check(catalogue, change.kind, text).is_some()
+                || learning::versions::needs_number(catalogue, change)
         })
     }
 
@@ -112,17 +113,22 @@ impl Intent {
             }
         };
         let Some(revision) = catalogue.revision_of_request(&request_id) else {
-            return self.plan_on(catalogue, time).map_err(ChangeRejected::Invalid);
+            return self.plan_on(catalogue, catalogue, time).map_err(ChangeRejected::Invalid);
         };
         // A retry gets the first plan again. A new plan would start from that plan's result.
         let base = catalogue.at_revision(catalogue.revision_before(revision))?;
         let done = catalogue.changes_of_request(&request_id);
-        let repeated = self.plan_on(&base, PlanTime::Of(&done)).ok();
+        let repeated = self.plan_on(&base, catalogue, PlanTime::Of(&done)).ok();
         let repeated = repeated.filter(|set| catalogue.is_repeat(set));
         repeated.ok_or(ChangeRejected::RequestIdConflict { request_id, revision })
     }
 
-    fn plan_on(&self, base: &Catalogue, time: PlanTime<'_>) -> Result<ChangeSet, Faults> {
+    fn plan_on(
+        &self,
+        base: &Catalogue,
+        latest: &Catalogue,
+        time: PlanTime<'_>,
+    ) -> Result<ChangeSet, Faults> {
         let (set, everyone) = match self {
             Self::Changes(set) => (set.clone(), false),
             Self::State(change) => (change.to_put(base).map_err(|it| vec![it])?, change.everyone),
@@ -130,6 +136,9 @@ impl Intent {
             Self::Rollout(_) | Self::Learning(_) => (ChangeSet::default(), false),
         };
         let mut set = without_blobs(set.with_large_values_as_blobs().normalised()?);
+        for change in &mut set.changes {
+            learning::versions::assign_numbers(base, latest, change);
+        }
         set.changes.extend(plan_deletions(base, &set.changes));
         let mut planner = Planner { base, next: base.clone(), set, time, faults: Faults::new() };
         for (position, change) in planner.set.changes.iter().enumerate() {

@@ -4,6 +4,11 @@ use crate::kinds::{CompiledInto, FileFormat, FileSpelling, Kind, Properties, par
 use crate::model::ModelObject;
 use crate::{Code, Fault, Faults};
 
+/// The version of a model whose author has chosen none. The cluster replaces it by the next number.
+pub const DEFAULT_MODEL_VERSION: &str = "1";
+/// The file that marks a model whose author has chosen [`DEFAULT_MODEL_VERSION`] on purpose.
+pub const EXPLICIT_VERSION_FILE: &str = "version.txt";
+
 impl Kind for ModelObject {
     const PROPERTIES: Properties = Properties {
         title: "Models",

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
+use verdict_config::definition::DEFAULT_MODEL_VERSION;
 use verdict_config::model::{ColumnKind, ModelObject};
 use verdict_engines::{EncoderOptions, ModelFiles, NeuralError, Pooling};
 use verdict_training::import::{ColumnMapping, GoldenReport, ImportOptions, ImportTask, Imported};
@@ -12,7 +13,7 @@ use super::{hub, source, target};
 use crate::drift::with_file_profile;
 use crate::output::{GOOD, Output};
 use crate::tables::{Purpose, TableArgs};
-use crate::train::{kind_name, plain_name};
+use crate::train::{kind_name, plain_name, version_mark};
 use crate::{CommandResult, EXIT_OK, Failure, data};
 
 pub const HELP: &str = r#"Examples:
@@ -90,7 +91,7 @@ pub struct ConversionArgs {
     /// Read a long text in up to N overlapping windows; default: 1.
     #[arg(long, value_name = "N")]
     windows: Option<usize>,
-    /// Version of the imported model, for people to read; default: 1.
+    /// Version of the imported model, for people to read; default: the cluster gives the next number.
     #[arg(long, value_name = "TEXT")]
     model_version: Option<String>,
     #[command(flatten)]
@@ -175,7 +176,7 @@ fn convert(
         };
         let Imported { model, mut notes } = imported.map_err(|error| refused(error, path))?;
         notes.extend(source.note);
-        let version = arguments.model_version.as_deref().unwrap_or("1");
+        let version = arguments.model_version.as_deref().unwrap_or(DEFAULT_MODEL_VERSION);
         Ok(Imported { model: model.named(plain_name(name), version), notes })
     });
     bar.finish_and_clear();
@@ -240,7 +241,9 @@ pub fn import_for_push(
     let (imported, _) = convert(path, name, arguments, output)?;
     let failed = |error| Failure::new(data::unwritable(&std::env::temp_dir(), &error));
     let folder = tempfile::tempdir().map_err(failed)?;
-    target::write_files(folder.path(), &imported.model.to_files()).map_err(failed)?;
+    let mut files = imported.model.to_files();
+    files.extend(version_mark(arguments.model_version.as_deref()));
+    target::write_files(folder.path(), &files).map_err(failed)?;
     Ok(Some(folder))
 }
 
@@ -258,7 +261,8 @@ pub fn import(arguments: &ImportArgs, output: &Output) -> CommandResult {
     let name = name.as_deref().or_else(|| out.file_name()?.to_str()).unwrap_or("model");
     let source = hub::locate(source, revision.as_deref(), output)?;
     let (imported, golden) = convert(&source, name, conversion, output)?;
-    let files = imported.model.to_files();
+    let mut files = imported.model.to_files();
+    files.extend(version_mark(conversion.model_version.as_deref()));
     target::replace(out, &files).map_err(|error| Failure::new(data::unwritable(out, &error)))?;
     print_imported(&imported, golden, &files, out, output);
     Ok(EXIT_OK)

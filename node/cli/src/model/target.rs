@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
+use verdict_config::definition::EXPLICIT_VERSION_FILE;
 use verdict_engines::{Model, ModelFiles};
 
 use super::source::is_model_folder;
@@ -23,7 +24,8 @@ pub fn check(folder: &Path) -> Result<(), Failure> {
     }
     let present = train::read_folder(folder)?;
     let own = Model::from_files(&present).map_err(|_| refuse("has a corrupted model"))?.to_files();
-    match present.keys().find(|name| !own.contains_key(*name) && !name.starts_with("card.")) {
+    let is_attached = |name: &str| name.starts_with("card.") || name == EXPLICIT_VERSION_FILE;
+    match present.keys().find(|name| !own.contains_key(*name) && !is_attached(name)) {
         Some(name) => Err(refuse(&format!("has {name}, which is no part of its model"))),
         None => Ok(()),
     }
