@@ -241,7 +241,8 @@ const INDIRECT_FINDINGS: [&str; 4] =
     ["windows_partial", "model_misfit", "ineffective", "short_retention"];
 
 /// Kinds of findings that also the response to an applied change has.
-const APPLIED_FINDINGS: [&str; 8] = [
+const APPLIED_FINDINGS: [&str; 9] = [
+    "cannot_finish",
     "short_retention",
     "shadow_mode",
     "undone_patches",

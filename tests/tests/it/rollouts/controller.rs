@@ -6,7 +6,7 @@ pub mod shop;
 use serde_json::{Value as Json, json};
 
 use super::support::{install, pay, run};
-use crate::experiments::support::{change, put, report, verb};
+use crate::experiments::support::{change, put, report, send, verb};
 use shop::{LARGE, SMALL, Shop, list, quick, stricter, table, timeline, waits_for};
 
 const REPORT: &str = "/v1/rollouts/r";
@@ -199,6 +199,27 @@ fn a_ramp_raises_the_allocation_until_a_guardrail_of_the_experiment_is_harmed() 
     };
     shop.drive(0, stored, traffic, |it| it["body"]["state"] == "paused");
     assert!(shop.get(0, REPORT)["reason"].to_string().contains("guardrail paid"));
+}
+
+#[test]
+fn an_unreachable_step_is_reported_at_the_put_and_doubled_reviews_raise_an_alert() {
+    let shop = Shop::open(&["eu"], "");
+    for _ in 0..3 {
+        shop.pay(0, SMALL);
+    }
+
+    let rollout = json!({
+        "rollout": "r",
+        "flow": "pay",
+        "levels": { "medium": 50, "high": 100, "critical": 900 },
+        "guardrails": [{ "measure": "error_rate" }],
+        "steps": [{ "share": 50, "samples_min": 1_000_000 }],
+    });
+    let changes = json!({ "changes": [put("rollout", "r", &rollout)] });
+    let saved = send(&shop.cluster, 0, "/v1/changes", changes).body;
+    assert!(saved["findings"].to_string().contains("cannot_finish"), "{saved}");
+
+    shop.drive(0, "/v1/alerts", || shop.pay(0, SMALL), fires("rollout_reviews_doubled"));
 }
 
 #[test]
