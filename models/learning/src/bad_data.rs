@@ -25,6 +25,8 @@ use crate::set::{SetRow, TrainingSet};
 const HOLD_MS_MAX: i64 = 14 * DAY_MS;
 /// The most periods that one check names.
 const NAMED_MAX: usize = 4;
+/// The checks that more labels make pass.
+const COUNTING_CHECKS: [&str; 3] = ["labels", "class_labels", "split"];
 
 /// A span of decisions with one problem.
 struct Period {
@@ -53,6 +55,8 @@ pub struct Screened<'a> {
     /// The reasons to hold the job.
     pub holds: Vec<String>,
     pub notes: Vec<String>,
+    /// The failed check for a period that has just ended, in case the other rows are too few.
+    recent_repair: Option<GateResult>,
 }
 
 /// Checks the inputs and the labels. With `is_released`, an operator has accepted open periods.
@@ -82,7 +86,26 @@ pub fn screen<'a>(
 impl<'a> Screened<'a> {
     /// Returns the set as it is.
     pub const fn unchecked(set: &'a TrainingSet) -> Self {
-        Self { set: Cow::Borrowed(set), checks: Vec::new(), holds: Vec::new(), notes: Vec::new() }
+        Self {
+            set: Cow::Borrowed(set),
+            checks: Vec::new(),
+            holds: Vec::new(),
+            notes: Vec::new(),
+            recent_repair: None,
+        }
+    }
+
+    /// Returns a further hold if the set has too few labels right after a repair, and marks it in the
+    /// job's checks. Without a schedule, no job would follow a rejection.
+    pub fn wait_for_labels(&self, checks: &mut [GateResult]) -> Option<String> {
+        let lacks_labels = checks
+            .iter()
+            .any(|check| !check.passed && COUNTING_CHECKS.contains(&check.name.as_str()));
+        let waiting =
+            self.recent_repair.as_ref().filter(|_| lacks_labels && self.holds.is_empty())?;
+
+        checks.iter_mut().find(|check| check.name == waiting.name)?.clone_from(waiting);
+        Some(waiting.detail.clone())
     }
 
     fn apply(&mut self, check: &str, all_clear: &str, periods: &[Period], is_released: bool) {
@@ -102,6 +125,15 @@ impl<'a> Screened<'a> {
                     self.notes.push(format!(
                         "{rows} rows from {since} to {until} are left out: {problem}."
                     ));
+
+                    let query = &self.set.manifest.query;
+                    let mature_ms = until.0.saturating_add(query.mature_after_ms());
+                    if !is_released && query.as_of.0.saturating_sub(mature_ms) < HOLD_MS_MAX {
+                        let detail = format!(
+                            "Until {until}, {problem}. The other rows have too few labels so far."
+                        );
+                        self.recent_repair = Some(result(check, false, detail));
+                    }
                 }
             }
         }

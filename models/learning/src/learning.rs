@@ -159,6 +159,7 @@ fn check(
         report.notes.extend(accepted.map(|it| format!("An operator has accepted this: {it}")));
     }
     suspicions.extend_from_slice(&screened.holds);
+    suspicions.extend(screened.wait_for_labels(&mut report.checks));
 
     report.notes.extend_from_slice(&split.notes);
     (report, suspicions)

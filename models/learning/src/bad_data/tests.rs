@@ -247,3 +247,16 @@ fn a_silent_source_is_named_unless_it_has_a_successor_or_has_long_ended() {
         assert!(holds.iter().all(|hold| hold.contains("the source wallets")), "{holds:?}");
     }
 }
+
+#[test]
+fn too_few_labels_prolong_a_hold_only_soon_after_the_repair() {
+    for (days, has_labels, waits) in [(12, false, true), (12, true, false), (45, false, false)] {
+        let set = shop_with(days, 5.0..10.0, |payment| scale(payment, 100.0));
+        let screened = check(&set, false);
+        let mut checks = screened.checks.clone();
+        checks.push(result("labels", has_labels, ""));
+
+        assert_eq!(screened.wait_for_labels(&mut checks).is_some(), waits, "{days}");
+        assert_eq!(checks[0].passed, !waits);
+    }
+}

@@ -47,7 +47,7 @@ fn of_job(job: &LearningJob) -> Option<Alert> {
     let id = job.id();
     // Reasons can name groups of rows, and alerts leave the cluster.
     let bad_data =
-        job.bad_data().map(|check| format!("{} The job waits for the repair", check.detail));
+        job.bad_data().map(|check| format!("{} The job waits for healthy data", check.detail));
     let (name, severity, text) = match job.phase {
         JobPhase::Held if bad_data.is_none() => {
             ("learning_held", Warning, "suspect labels have stopped the job")
