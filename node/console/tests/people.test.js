@@ -8,6 +8,7 @@ import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, afterEach, before, test } from "node:test";
 import { promisify } from "node:util";
+import { JOB_TIMEOUT_MS, serveLearningModel } from "./learner.js";
 import { startProvider, visit } from "./provider.js";
 import { audit, eventually, launch, openTab, program, settle } from "./support.js";
 
@@ -423,6 +424,47 @@ test("a case shows each party beside its entry, and a reviewer dismisses one hit
   await button(page.getByRole("dialog"), "Resolve").click();
   const hits = async () => (await api("/v1/decisions/shops", { input, test: true })).reasons[0].evidence.hits;
   await eventually(async () => (await hits()).map((hit) => hit.party).join() === "0", "the dismissal");
+});
+
+test("a person reads a job's gates, approves its model, pauses the learning and rolls back", async () => {
+  await serveLearningModel({ folder, verdict, api, approver: "bo@example.com" });
+  const read = () => api("/v1/learning/models/risk");
+  const [first] = (await read()).versions;
+
+  const page = await as("bo", "/models/risk");
+  await confirm(page, "Retrain risk", { Reason: MARKUP });
+  await eventually(async () => (await read()).jobs[0].report, "the end of the training", JOB_TIMEOUT_MS);
+  await page.getByRole("button", { name: /gates passed/ }).click();
+  await page.getByRole("group", { name: "Backtest" }).getByText("False declines").waitFor();
+  await page.keyboard.press("Escape");
+
+  await confirm(page, "Pause learning", { Reason: "a sale" });
+  await button(page, "Resume learning").waitFor();
+  await confirm(page, "Approve risk-v2", { Reason: "it finds the new fraud" });
+  await page
+    .getByRole("group", { name: "Learning jobs" })
+    .getByText(/paused/)
+    .waitFor();
+  await confirm(page, "Resume learning", { Reason: "the sale is over" });
+
+  await eventually(async () => {
+    if ((await read()).serving === "risk@2") return true;
+    await api("/v1/rollouts/risk-v2:force", { request_id: randomUUID(), why: "no traffic" });
+  }, "the promotion");
+  await heading(page, "risk@2 serves");
+  await page
+    .getByRole("group", { name: "Versions" })
+    .getByText(/missed \d+ → \d+/)
+    .waitFor();
+  await check(page);
+
+  const { stdout, stderr } = await verdict("apply", "learner");
+  assert.match(stderr, /keeps the promoted version risk@2[^]*keeps the thresholds/);
+  assert.match(stdout, /Nothing else differs/);
+
+  await confirm(page, "Roll back risk@2", { Reason: "too many reviews" });
+  await heading(page, "risk@1 serves");
+  assert.deepEqual((await read()).versions.at(-1), first);
 });
 
 test("a review that never arrived is reported after its tab was closed", async () => {

@@ -6,7 +6,7 @@ import { bytes, count, latency, moment, NONE, percent, plural, precise, sum, wor
 import { useLoad } from "../load";
 import { go, here, link, route } from "../router";
 import { tar } from "../tar";
-import { Action, ChangeForm, Opens } from "../ui/action";
+import { ChangeForm, Opens } from "../ui/action";
 import {
   Badge,
   Card,
@@ -24,14 +24,11 @@ import {
 } from "../ui/basics";
 import { Lines, Span } from "../ui/charts";
 import { phrase } from "../wording";
+import { JobVerbs, Registry, Retrain } from "./registry";
 
 type Model = Api["ModelObject"];
-const JOB_VERBS: Record<string, string[]> = {
-  queued: ["cancel"],
-  running: ["cancel"],
-  held: ["cancel"],
-  awaiting_approval: ["approve", "cancel"],
-};
+/** The entries of a manifest's metrics that describe the training, and measure nothing. */
+const RECIPE_KEY = /^recipe\.|_ms$/;
 
 function Upload({ close }: { close: () => void }): VNode {
   const [files, setFiles] = useState<File[]>([]);
@@ -70,39 +67,20 @@ function Upload({ close }: { close: () => void }): VNode {
   );
 }
 
-function Jobs({ model }: { model?: string }): VNode {
+function Jobs(): VNode {
   const list = useLoad(() => get("/v1/learning/jobs"), []);
-  const verbs = (job: Api["JobSummary"]): VNode[] =>
-    (JOB_VERBS[job.phase] ?? []).map((verb) => (
-      <Action
-        key={verb}
-        title={`${verb} ${job.id}`}
-        route="/v1/learning/jobs/{key}"
-        parameters={{ key: `${job.id}:${verb}` }}
-        words={["admin", "learning", verb, job.id]}
-      />
-    ));
-  const starts =
-    may("releaser") &&
-    list.value?.models.map((it) => (
-      <Action
-        key={it.model}
-        title={`Retrain ${it.model}`}
-        route="/v1/learning/jobs"
-        body={{ model: it.model }}
-        words={["admin", "learning", "start", it.model]}
-      />
-    ));
+  const starts = may("releaser") && list.value?.models.map(({ model }) => <Retrain key={model} model={model} />);
   return (
     <Card title="Learning jobs" side={starts}>
       <Data of={list}>
         {({ jobs }) => (
           <Rows
             name="Learning jobs"
-            rows={jobs.filter((job) => !model || model.startsWith(job.model))}
+            rows={jobs}
+            keyOf={(job) => job.id}
             empty="No job has run."
             columns={[
-              ["Job", (job) => job.id],
+              ["Job", (job) => <a href={link(["models", job.model])}>{job.id}</a>],
               ["Started", (job) => <Time at={job.started_at} />],
               ["Phase", (job) => <Badge word={job.phase} />],
               [
@@ -110,7 +88,7 @@ function Jobs({ model }: { model?: string }): VNode {
                 (job) => (
                   <div class="row">
                     {job.reason}
-                    {may("releaser") && verbs(job)}
+                    <JobVerbs job={job} />
                   </div>
                 ),
               ],
@@ -122,8 +100,42 @@ function Jobs({ model }: { model?: string }): VNode {
   );
 }
 
+/** The stages of a flow that select models. */
+interface Scoring {
+  models?: Record<string, { model: unknown }>;
+  classify?: { model?: unknown } | null;
+}
+interface Selectors {
+  aliases: { name: string; body: { model: string } }[];
+  flags: { name: string; body: { variants: unknown } }[];
+  flows: { name: string; body: Scoring }[];
+}
+
+async function loadSelectors(): Promise<Selectors> {
+  const [aliases, flags, flows] = await Promise.all([
+    objects<{ model: string }>("alias"),
+    objects<{ variants: unknown }>("flag"),
+    objects<Scoring>("flow"),
+  ]);
+  return { aliases, flags, flows };
+}
+
+/** Returns the flows that can call a model: directly, by an alias, or by a variant of a flag. */
+function flowsOf(model: string, { aliases, flags, flows }: Selectors): string[] {
+  const names: unknown[] = [model, ...aliases.filter(({ body }) => body.model === model).map(({ name }) => name)];
+  const hasName = (value: unknown): boolean =>
+    value instanceof Object ? Object.values(value).some(hasName) : names.includes(value);
+  const selects = (choice: unknown): boolean =>
+    choice instanceof Object && "flag" in choice
+      ? hasName(flags.find(({ name }) => name === choice.flag)?.body.variants)
+      : hasName(choice);
+  const calls = ({ models = {}, classify }: Scoring): boolean =>
+    [...Object.values(models), classify].some((stage) => selects(stage?.model));
+  return flows.filter(({ body }) => calls(body)).map(({ name }) => name);
+}
+
 export function ModelsPage(): VNode {
-  const all = useLoad(() => Promise.all([objects<Model>("model"), objects<{ model: string }>("alias")]), []);
+  const all = useLoad(() => Promise.all([objects<Model>("model"), loadSelectors()]), []);
   return (
     <>
       <Heading title="Models">
@@ -135,7 +147,7 @@ export function ModelsPage(): VNode {
       </Heading>
       <Card>
         <Data of={all}>
-          {([models, aliases]) => (
+          {([models, selectors]) => (
             <Rows
               name="Models"
               rows={models}
@@ -146,7 +158,7 @@ export function ModelsPage(): VNode {
                   ({ name }) => (
                     <>
                       <a href={link(["models", name])}>{name}</a>{" "}
-                      {aliases
+                      {selectors.aliases
                         .filter((it) => it.body.model === name)
                         .map((it) => (
                           <Badge key={it.name} word="running" text={`alias ${it.name}`} />
@@ -155,6 +167,7 @@ export function ModelsPage(): VNode {
                   ),
                 ],
                 ["Version", ({ body }) => body.manifest.version],
+                ["Used by", ({ name }) => flowsOf(name, selectors).join(", ") || NONE],
                 ["Task", ({ body }) => body.manifest.task],
                 ["Network", ({ body }) => words(body.manifest.network)],
                 ["AUC at training", ({ body }) => precise(body.manifest.metrics.auc), "number"],
@@ -274,7 +287,10 @@ function Monitoring({ name }: { name: string }): VNode {
 }
 
 export function ModelPage({ name }: { name: string }): VNode {
-  const model = useLoad(() => object<Model>("model", name), [name]);
+  const model = useLoad(async () => {
+    const alias = (await objects<{ model: string }>("alias")).find((alias) => alias.name === name);
+    return object<Model>("model", alias?.body.model ?? name);
+  }, [name]);
   const lineage = useLoad(() => get("/v1/lineage/{key}", { key: name }), [name]);
   return (
     <>
@@ -290,9 +306,10 @@ export function ModelPage({ name }: { name: string }): VNode {
         </a>
       </Heading>
       <Data of={model}>
-        {({ body: { manifest, content_hash, owner, purpose } }) => (
+        {({ name: target, body: { manifest, content_hash, owner, purpose } }) => (
           <>
-            <Monitoring name={name} />
+            <Registry name={name} />
+            <Monitoring key={content_hash} name={target} />
             <div class="columns">
               <Card title="About the model">
                 <Facts
@@ -304,10 +321,9 @@ export function ModelPage({ name }: { name: string }): VNode {
                     ["owner", owner],
                     ["purpose", purpose],
                     ["licence", manifest.licence],
-                    ...Object.entries(manifest.metrics).map(([metric, value]): [string, string] => [
-                      `${words(metric)} at training`,
-                      precise(value),
-                    ]),
+                    ...Object.entries(manifest.metrics)
+                      .filter(([metric]) => !RECIPE_KEY.test(metric))
+                      .map(([metric, value]): [string, string] => [`${words(metric)} at training`, precise(value)]),
                     ["content", <code>{content_hash.slice(0, 16)}</code>],
                   ]}
                 />
@@ -332,7 +348,6 @@ export function ModelPage({ name }: { name: string }): VNode {
                     )}
                   </Data>
                 </Card>
-                <Jobs model={name} />
               </div>
             </div>
           </>
