@@ -35,7 +35,7 @@ impl Automation {
         name: String,
         caller: Caller,
     ) -> Result<ModelStatus, ClusterError> {
-        let detail = format!("There is no model {name:?}: `verdict admin model list` lists them.");
+        let detail = format!("There is no model or alias {name:?}.");
         let reading = Arc::clone(&catalogue);
         let status = compute(move || describe(&reading, &name)).await?;
         let mut status =
