@@ -8,20 +8,24 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use verdict_config::definition::SetQuery;
+use verdict_config::time::DAY_MS;
 use verdict_config::{Code, TimestampMs};
 use verdict_decisions::record::StoredValue;
 use verdict_history::{KeyWork, Knowledge, Timeline};
+use verdict_journal::Place;
 use verdict_learning::set::{LeftOut, RowKey, Selection};
 
 use super::cells;
 use crate::columns::Columns;
 use crate::error::SetError;
-use crate::pages::{DecisionEvents, DraftRow, Gaps, Page, Pending};
+use crate::pages::{DecisionEvents, DraftRow, Gaps, Page, PageRequest, Pending};
 
 /// The most events of a backfill. Each takes about 64 bytes.
 const EVENTS_MAX: usize = 8_000_000;
 /// Partial windows in fewer rows than this share, as after a restart, are not worth a second pass.
 const PARTIAL_SHARE_MIN: f64 = 0.05;
+/// A backdated decision counts if it arrives within this time after the last waiting row.
+const LATE_MS_MAX: i64 = DAY_MS;
 
 /// The moment from which an event is known: a time, an id, and a position among equal ones.
 type Order = (TimestampMs, u128, u32);
@@ -57,8 +61,8 @@ pub(super) struct Backfill {
     gaps: Gaps,
     /// `None` if no window is computed.
     since: Option<TimestampMs>,
-    /// Whether too many events end only the backfill. A sample's period cannot be made shorter by its size.
-    may_give_up: bool,
+    /// The latest arrival of a decision that counts, for a query with `stage`.
+    until: Option<TimestampMs>,
     /// Whether the order is that of the journals, as in a query without `computed`.
     follows_journals: bool,
     /// In that order: the waiting rows by decision, each with its moment and `as_of` once it is found.
@@ -68,15 +72,13 @@ pub(super) struct Backfill {
 }
 
 impl Backfill {
-    pub fn new(query: &SetQuery, columns: &Columns, selection: &Selection<DraftRow>) -> Self {
+    pub fn new(query: &SetQuery, columns: &Columns, selection: &mut Selection<DraftRow>) -> Self {
+        keep_rare_partial_windows(selection);
+
         let mut backfill = Self { follows_journals: query.computed.is_none(), ..Self::default() };
         let waiting = || selection.rows.values().filter(|it| !it.windows.is_empty());
-        backfill.may_give_up = query.stage.is_some();
-
-        let are_few = (waiting().count() as f64) < PARTIAL_SHARE_MIN * selection.rows.len() as f64;
-        if are_few && waiting().all(|draft| draft.row.context.has_partial_windows) {
-            return backfill;
-        }
+        let newest = waiting().map(|draft| draft.row.at).max().filter(|_| query.stage.is_some());
+        backfill.until = newest.map(|at| TimestampMs(at.0.saturating_add(LATE_MS_MAX)));
 
         for draft in waiting() {
             let as_of = draft.pending.as_ref().map(|pending| pending.as_of);
@@ -93,9 +95,13 @@ impl Backfill {
         backfill
     }
 
-    /// Returns the earliest time of an event that counts for a waiting row, if a row waits.
-    pub const fn since(&self) -> Option<TimestampMs> {
-        self.since
+    /// Returns the request for a page of events, if a row waits for them.
+    pub fn request(&self, from: Option<Place>) -> Option<PageRequest> {
+        let since = self.since?;
+        Some(match self.until {
+            Some(until) => PageRequest::EventsUntil { from, since, until },
+            None => PageRequest::Events { from, since },
+        })
     }
 
     /// Takes the next page of a journal's events.
@@ -119,7 +125,9 @@ impl Backfill {
         if self.events <= EVENTS_MAX {
             return Ok(());
         }
-        if self.may_give_up {
+
+        // A sample covers a long period with the defaults, so its job must go on.
+        if self.until.is_some() {
             tracing::warn!(
                 events = self.events,
                 "a training set computes no windows: they have too many events"
@@ -215,5 +223,20 @@ impl Backfill {
             }
             timeline.finish_key();
         }
+    }
+}
+
+/// Lets live decisions keep their partial windows, if they are few.
+fn keep_rare_partial_windows(selection: &mut Selection<DraftRow>) {
+    let count_min = PARTIAL_SHARE_MIN * selection.rows.len() as f64;
+    let live = selection.rows.values_mut().filter(|draft| !draft.row.context.is_imported);
+    let partial: Vec<_> = live.filter(|draft| draft.row.context.has_partial_windows).collect();
+    if partial.len() as f64 >= count_min {
+        return;
+    }
+
+    for draft in partial {
+        draft.windows.clear();
+        draft.pending = None;
     }
 }

@@ -97,7 +97,10 @@ pub(super) fn read_page(
         PageRequest::Traffic { before, of_imports, cutoffs } => {
             reader.read_rows(before, cutoffs, of_imports)?
         }
-        PageRequest::Events { from, since } => reader.read_events(from, since)?,
+        PageRequest::Events { from, since } => reader.read_events(from, since, query.as_of)?,
+        PageRequest::EventsUntil { from, since, until } => {
+            reader.read_events(from, since, until)?
+        }
     };
 
     if reader.unenforced > 0 && access.log().catalogue().version() >= FATES_SINCE {

@@ -77,7 +77,7 @@ impl TrainingSets<'_> {
                 gathering.add_rows(key, true).await?;
             }
         }
-        let mut backfill = Backfill::new(query, &columns, &gathering.selection);
+        let mut backfill = Backfill::new(query, &columns, &mut gathering.selection);
         for &key in journal_keys {
             gathering.add_events(key, &mut backfill).await?;
         }
@@ -146,8 +146,8 @@ impl<J: Journals> Gathering<'_, J> {
     async fn add_events(&self, key: u64, backfill: &mut Backfill) -> Result<(), SetError> {
         let mut from = None;
         for _ in 0..PAGES_MAX {
-            let Some(since) = backfill.since() else { return Ok(()) };
-            let page = self.read(key, PageRequest::Events { from, since }).await?;
+            let Some(request) = backfill.request(from) else { return Ok(()) };
+            let page = self.read(key, request).await?;
             let next = page.next;
             backfill.add(key, page)?;
             match next {

@@ -43,6 +43,15 @@ pub enum PageRequest {
         /// Decisions beyond these limits are only counted.
         cutoffs: Cutoffs,
     },
+    /// As [`Self::Events`], for a query with `stage`.
+    EventsUntil {
+        /// The start of the page.
+        from: Option<Place>,
+        /// The earliest arrival of a decision that can count.
+        since: TimestampMs,
+        /// The latest one. A job that computes only an imported history so reads no live record twice.
+        until: TimestampMs,
+    },
 }
 
 /// A page of rows or of events.

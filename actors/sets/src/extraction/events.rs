@@ -25,6 +25,7 @@ impl Reader<'_> {
         &mut self,
         from: Option<Place>,
         since: TimestampMs,
+        until: TimestampMs,
     ) -> Result<Page, SetError> {
         let (journal, query) = (self.access.journal(), self.query);
         let (is_plain, flows) = (query.computed.is_none(), self.counted_flows()?);
@@ -54,6 +55,8 @@ impl Reader<'_> {
             let added = if is_import {
                 windows.iter().for_each(|window| page.gaps.add_import(*window, at));
                 self.add_import(&mut page, flow, listed, since)
+            } else if at > until {
+                Ok(())
             } else {
                 let is_recent =
                     if is_plain { since <= at } else { journal.counts_event(since, at) };
