@@ -9,9 +9,11 @@ use crate::set::{SetRow, TrainingSet};
 /// The share of the median delay after which a job has enough to add.
 const DELAY_SHARE: f64 = 2.0 / 3.0;
 /// However slow labels are, a week brings early ones that are worth a job.
-const DELAY_DAYS_MAX: f64 = 7.0;
+const USUAL_DAYS_MAX: f64 = 7.0;
 /// The new labels that are worth a job.
 const NEW_LABELS_WANTED: f64 = 15.0;
+/// An attack adds labels that the past does not show, so only a week with fewer is too short.
+const NEW_LABELS_MIN: f64 = 3.0;
 const INTERVAL_DAYS_MAX: f64 = 28.0;
 
 /// Measures the positive labels, or all labels if no class is positive. The check never fails.
@@ -36,7 +38,8 @@ pub fn describe(set: &TrainingSet, positive: Option<&str>) -> GateResult {
     let idle_ms = query.as_of.0.saturating_sub(last.at.0).saturating_sub(query.mature_after_ms());
     let idle_days = if last.context.is_imported { 0 } else { idle_ms / DAY_MS };
 
-    let days = (DELAY_SHARE * delay_days).min(DELAY_DAYS_MAX).max(NEW_LABELS_WANTED / labels_a_day);
+    let days = (DELAY_SHARE * delay_days).max(NEW_LABELS_WANTED / labels_a_day);
+    let days = days.min(USUAL_DAYS_MAX).max(NEW_LABELS_MIN / labels_a_day);
     let days = days.max(idle_days as f64).round().clamp(1.0, INTERVAL_DAYS_MAX);
     let detail = format!(
         "A day brings {labels_a_day:.1} {}labels, after {delay_days:.1} days in the median. With \

@@ -140,8 +140,10 @@ impl<'a> Feed<'a> {
             let usual = traffic * self.arrived_share(age_ms).min(share_max);
             let due = usual.min(traffic * self.arrived_share(age_ms.saturating_sub(slack_ms)));
             sums.usual += usual;
-            sums.due += due;
             sums.positives += if row.label == self.risk { traffic } else { 0.0 };
+
+            // A history shows the usual rate. It has no feed that could stop.
+            sums.due += if row.context.is_imported { 0.0 } else { due };
 
             if let Some(score) = row.context.score {
                 sums.due_scored += due;

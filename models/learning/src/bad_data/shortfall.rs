@@ -22,6 +22,8 @@ const EVIDENCE_MIN: f64 = 20.0;
 const REPAIR_EVIDENCE_MIN: f64 = 3.0;
 /// Sure scores lower the variance of a count, but to no less than this share.
 const VARIANCE_SHARE_MIN: f64 = 0.4;
+/// Up to this ratio of variance to mean, the counts of blocks can be independent.
+const DISPERSION_BY_CHANCE: f64 = 1.5;
 /// The most by which swings of the past lower the expected rate.
 const SWING_MAX: f64 = 0.7;
 /// Below this share of its earlier mean score, the traffic itself has less fraud.
@@ -74,6 +76,8 @@ struct Past {
     rate: f64,
     /// The rate less its usual swing.
     low_rate: f64,
+    /// The factor by which bursts of fraud raise the variance of a count; at least 1.
+    dispersion: f64,
 }
 
 impl Past {
@@ -93,7 +97,14 @@ impl Past {
             squares += expected.powi(2);
         }
         let swing = f64::max(excess / squares, 0.0).sqrt().min(SWING_MAX);
-        Some(Self { sums, rate, low_rate: rate * (1.0 - swing) })
+
+        // Differences between neighbours show bursts, and ignore slow changes.
+        let residual = |block: Sums| block.positives - rate * block.usual;
+        let jumps = blocks.windows(2).map(|pair| (residual(pair[1]) - residual(pair[0])).powi(2));
+        let dispersion = jumps.sum::<f64>() / (2.0 * sums.positives);
+        let dispersion = if dispersion > DISPERSION_BY_CHANCE { dispersion } else { 1.0 };
+
+        Some(Self { sums, rate, low_rate: rate * (1.0 - swing), dispersion })
     }
 
     /// Returns the lowest rate of positives that an honest explanation gives later decisions.
@@ -122,7 +133,7 @@ impl Past {
         let pooled = (before + period.positives) / (before + expected);
         let own = period.positives * (period.positives.max(1.0) / (pooled * expected)).ln();
         let variance_share = ratio(period.variance, period.predicted)?.max(VARIANCE_SHARE_MIN);
-        Some(2.0 * (own - before * pooled.ln()) / variance_share)
+        Some(2.0 * (own - before * pooled.ln()) / (variance_share * self.dispersion))
     }
 }
 
@@ -138,7 +149,7 @@ impl Shortfall {
     pub fn find_strongest(blocks: &[Sums]) -> Option<Self> {
         let mut strongest = None;
         let mut evidence_max = EVIDENCE_MIN;
-        for start in 1..blocks.len() {
+        for start in PAST_PARTS..blocks.len() {
             let Some(past) = Past::new(&blocks[..start]) else { continue };
             for end in start + 1..=blocks.len() {
                 let period = Sums::of(&blocks[start..end]);

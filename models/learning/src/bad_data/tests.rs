@@ -229,7 +229,8 @@ fn slower_and_fewer_labels_lengthen_the_interval() {
     };
 
     assert_eq!([1.0, 6.0, 15.0].map(|delay| interval(delay, 1.0)), [1.0, 4.0, 7.0]);
-    assert!(interval(1.0, 0.05) > 10.0);
+    assert_eq!(interval(1.0, 0.08), 7.0);
+    assert!(interval(1.0, 0.01) > 7.0);
 }
 
 #[test]
