@@ -31,6 +31,7 @@ const INVERSION_ALPHA: f64 = 0.001;
 const FLIP_RATE_SLACK: f64 = 0.25;
 /// The share of a measure that a model may lose before it learns the test rows. Two fits differ so.
 const TOLERATED_LOSS: f64 = 0.03;
+const TOLERATED_LOSS_SMALL_TEST: f64 = 0.1;
 /// The test rows of each label from which a useful model clearly beats a constant.
 const PROOF_ROWS_MIN: u64 = 100;
 /// The chance that validation prefers a model that is no better.
@@ -125,19 +126,26 @@ impl Trial<'_> {
         let shares: Vec<f32> = shares.into_iter().map(|share| share as f32).collect();
         let constant: Vec<f64> = test.iter().map(|row| brier_loss(&shares, row.class)).collect();
 
-        let is_small = self.table.counts(test).iter().any(|rows| *rows < PROOF_ROWS_MIN);
-        if self.is_refitted && is_small {
+        if self.is_refitted && self.is_small() {
             self.judge_loss("base_rate", [new, &constant])
         } else {
             self.judge_gain("base_rate", [new, &constant], 0.0)
         }
     }
 
+    fn is_small(&self) -> bool {
+        self.table.counts(&self.split.test).iter().any(|rows| *rows < PROOF_ROWS_MIN)
+    }
+
+    fn tolerated_loss(&self) -> f64 {
+        if self.is_small() { TOLERATED_LOSS_SMALL_TEST } else { TOLERATED_LOSS }
+    }
+
     fn judge_loss(&self, rival: &str, [new, old]: [&[f64]; 2]) -> GateResult {
         let rows = &self.split.test;
         let confidence = self.limits.confidence;
         let most = -lower_bound(mean(&subtract(new, old), rows), 1.0 - confidence);
-        let limit = -TOLERATED_LOSS * mean(old, rows).value;
+        let limit = -self.tolerated_loss() * mean(old, rows).value;
 
         let detail = format!(
             "On {} test rows the Brier score is {:.4} against {:.4} of the {}. The gain is at \
@@ -188,7 +196,8 @@ impl Trial<'_> {
         else {
             return result("inversion", false, "The test rows have too few labels for an AUC.");
         };
-        let most = auc.value + normal_critical(INVERSION_ALPHA) * auc.variance.sqrt();
+        let most =
+            (auc.value + normal_critical(INVERSION_ALPHA) * auc.variance.sqrt()).clamp(0.0, 1.0);
         let passed = most >= limit || !self.has_flipped_rate();
         let mut detail =
             format!("The champion's AUC on the test rows is {:.3}, at most {most:.3}.", auc.value);

@@ -96,7 +96,9 @@ pub fn learn(
     report.notes.extend(note_lost_constraints(table.champion, challenger.manifest()));
 
     host.stage("running the gates");
-    let tested = tested.as_ref().unwrap_or(&challenger);
+    // A job after an erasure accepts a loss, and cannot wait for labels. Both models then know the test.
+    let cannot_wait = split.favours_champion && limits.gain_min.is_some_and(|margin| margin < 0.0);
+    let tested = tested.as_ref().filter(|_| !cannot_wait).unwrap_or(&challenger);
     let split = &split;
     let trial = Trial { table, split, limits, slices, amounts, champion: scored, is_refitted };
     report.gates = trial.run(tested);
@@ -105,6 +107,11 @@ pub fn learn(
         let backtest = Backtest { table, test: &split.test, traffic, declines, policy, let_in_max };
         let rivals = Rivals { champion, tested, challenger: &challenger };
         report.comparison = Some(backtest.run(&rivals, &mut report.gates)?);
+    }
+
+    let failed = report.gates.iter_mut().find(|gate| !gate.passed);
+    if let Some(gate) = failed.filter(|_| split.favours_champion && !cannot_wait) {
+        gate.detail.insert_str(0, "Too few labels are new to the champion for a fair test. ");
     }
 
     let model = have_passed(&report.gates).then_some(challenger);

@@ -67,10 +67,7 @@ impl<'a> Table<'a> {
         let read = |stored: &'a SetRow| {
             Some(Row { stored, class: *classes.get(&stored.label)?, weight: stored.weight })
         };
-        let query = &set.manifest.query;
-        let mature_until_ms = query.as_of.0.saturating_sub(query.mature_after_ms());
-        let is_taken =
-            |row: &&SetRow| takes_young || query.stage.is_none() || row.at.0 <= mature_until_ms;
+        let is_taken = |row: &&SetRow| takes_young || !is_young(set, row);
         let rows: Vec<Row<'a>> = set.rows.iter().filter(is_taken).filter_map(read).collect();
 
         let recent = match recent_rows {
@@ -186,6 +183,12 @@ impl<'a> Table<'a> {
         rows.iter().for_each(|row| shares[row.class] += row.weight / total);
         shares
     }
+}
+
+/// Returns whether a row is not mature. Only the set of a risk score has such rows.
+pub fn is_young(set: &TrainingSet, row: &SetRow) -> bool {
+    let query = &set.manifest.query;
+    query.stage.is_some() && query.as_of.0.saturating_sub(row.at.0) < query.mature_after_ms()
 }
 
 pub fn has_text(model: &ModelManifest) -> bool {

@@ -10,7 +10,7 @@ use verdict_config::definition::LearningMethod;
 use verdict_stats::random::SeededRandom;
 
 use crate::coverage::Coverage;
-use crate::rows::{Row, Table, thin, total_weight};
+use crate::rows::{Row, Table, is_young, thin, total_weight};
 
 /// The share of the recent rows that calibrates, and the share that tests, in percent.
 const PART_PERCENT: usize = 15;
@@ -34,6 +34,8 @@ pub struct Split<'a> {
     pub test: Vec<Row<'a>>,
     /// The old rows that measure forgetting.
     pub held_out: Vec<Row<'a>>,
+    /// Whether the champion has learnt some of the test rows.
+    pub favours_champion: bool,
     /// Sentences for the report.
     pub notes: Vec<String>,
 }
@@ -59,6 +61,13 @@ impl<'a> Split<'a> {
             split.calibration.len(),
         );
         split.notes.insert(0, summary);
+
+        let young = table.set.rows.iter().filter(|row| is_young(table.set, row)).count();
+        if young > 0 {
+            split
+                .notes
+                .push(format!("A split by rows leaves out {young} rows that are not mature."));
+        }
         split
     }
 

@@ -6,7 +6,9 @@ use verdict_config::definition::{LearningDefinition, ThresholdPlan};
 use verdict_config::time::DAY_MS;
 use verdict_stats::ranking::{Mass, Ranking};
 use verdict_training::StoredOptions;
-use verdict_training::levels::{FALSE_DECLINE_FRAUDS, REVIEW_SHARE, decline_level, review_levels};
+use verdict_training::levels::{
+    FALSE_DECLINE_FRAUDS, REVIEW_SHARE, break_even_level, review_levels,
+};
 
 use crate::rows::{Row, Table, total_weight};
 use crate::set::SetRow;
@@ -64,24 +66,17 @@ impl<'a> Traffic<'a> {
     }
 
     /// Returns the thresholds of a model, from its probability for each row.
+    ///
+    /// Single amounts do not count. Cheap card testing would never pay for a decline, and fill the reviews.
     pub fn choose_thresholds(&self, risks: &[f64]) -> [f64; 3] {
         let cost = DECLINE_CAUTION * self.cost_false_decline();
-        self.hold_review_share(risks, decline_level(&self.rank(risks), cost, self.mean_fraud))
+        self.hold_review_share(risks, break_even_level(cost, self.mean_fraud))
     }
 
     /// Returns the thresholds that review the wanted share below a given level critical.
     pub fn hold_review_share(&self, risks: &[f64], critical: f64) -> [f64; 3] {
-        review_levels(&self.rank(risks), critical, self.plan.review_share.unwrap_or(REVIEW_SHARE))
-    }
-
-    /// Ranks the rows. Each counts as a positive by its probability.
-    fn rank(&self, risks: &[f64]) -> Ranking {
-        let mut masses = Vec::new();
-        for (row, &risk) in self.rows.iter().zip(risks) {
-            let weight = row.context.traffic;
-            masses.push((risk, Mass::row(true, weight * risk, self.money(row))));
-            masses.push((risk, Mass::row(false, weight * (1.0 - risk), self.money(row))));
-        }
-        Ranking::new(masses)
+        let masses = self.rows.iter().map(|row| Mass::row(false, row.context.traffic, 0.0));
+        let ranking = Ranking::new(risks.iter().copied().zip(masses));
+        review_levels(&ranking, critical, self.plan.review_share.unwrap_or(REVIEW_SHARE))
     }
 }

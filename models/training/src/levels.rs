@@ -20,13 +20,18 @@ const LEVEL_MAX: f64 = 0.999_999;
 /// Returns the level critical, for the cost of a false decline and the money of a mean fraud.
 #[must_use]
 pub fn decline_level(ranking: &Ranking, cost: f64, mean_fraud: f64) -> f64 {
-    let break_even = |saving: f64| (cost / (cost + saving)).clamp(LEVEL_MIN, LEVEL_MAX);
     if ranking.total().positives < POSITIVES_MIN {
-        return round(break_even(mean_fraud));
+        return break_even_level(cost, mean_fraud);
     }
 
     // A few lucky rows must not bring the level far below what the cost demands.
-    round(cheapest_threshold(ranking, cost).max(break_even(SAVING_FRAUDS_MAX * mean_fraud)))
+    cheapest_threshold(ranking, cost).max(break_even_level(cost, SAVING_FRAUDS_MAX * mean_fraud))
+}
+
+/// Returns the probability at which a decline saves as much as it costs.
+#[must_use]
+pub fn break_even_level(cost: f64, saving: f64) -> f64 {
+    round((cost / (cost + saving)).clamp(LEVEL_MIN, LEVEL_MAX))
 }
 
 /// Returns the levels medium, high and critical that send a share of the rows to a review.

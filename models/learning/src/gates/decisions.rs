@@ -18,6 +18,8 @@ use crate::traffic::Traffic;
 const ALPHA: f64 = 0.025;
 /// The default of `gates.declines_let_in_max`.
 const LET_IN_SHARE_MAX: f64 = 0.1;
+/// The share of the champion's probability from which a challenger still knows a fraud.
+const KNOWN_RISK_SHARE: f64 = 0.5;
 /// The factor by which reviews may exceed the review share, or the champion's higher one.
 const REVIEW_EXCESS_MAX: f64 = 1.2;
 
@@ -98,10 +100,10 @@ impl Backtest<'_> {
             challenger: self.measure(new_policy, &pairs.challenger, &new_risks),
             ..DecisionComparison::default()
         };
-        self.count_let_in(rivals.challenger, new_policy, &mut comparison)?;
+        let forgotten = self.count_let_in(rivals.challenger, new_policy, &mut comparison)?;
 
         gates.extend(self.judge_errors(&pairs, tested_policy, &comparison));
-        gates.push(self.judge_let_in(&comparison));
+        gates.push(self.judge_let_in(&comparison, forgotten));
         Ok(comparison)
     }
 
@@ -164,24 +166,29 @@ impl Backtest<'_> {
         }
     }
 
-    /// Counts the declines that depend on the model.
+    /// Counts the declines that depend on the model, and returns how many the challenger has forgotten.
     fn count_let_in(
         &self,
         challenger: &Model,
         policy: Policy,
         comparison: &mut DecisionComparison,
-    ) -> Result<(), NeuralError> {
+    ) -> Result<f64, NeuralError> {
+        let mut forgotten = 0.0;
         let Declines { rows, risks } = self.declines;
         for ((row, old), new) in rows.iter().zip(risks).zip(self.risks(challenger, rows)?) {
             let is_declined =
                 |risk: f64| self.policy.decide(risk, &row.context) >= Outcome::Decline;
             if is_declined(*old) && !is_declined(0.0) {
+                let is_let_in = policy.decide(new, &row.context) == Outcome::Approve;
                 comparison.declines += 1.0;
-                comparison.declines_let_in +=
-                    f64::from(policy.decide(new, &row.context) == Outcome::Approve);
+                comparison.declines_let_in += f64::from(is_let_in);
+
+                // A large attack can fill the reviews with likelier fraud. It must still be learnt.
+                let is_displaced = comparison.moves_thresholds && new >= KNOWN_RISK_SHARE * old;
+                forgotten += f64::from(is_let_in && !is_displaced);
             }
         }
-        Ok(())
+        Ok(forgotten)
     }
 
     fn judge_errors(
@@ -235,16 +242,22 @@ impl Backtest<'_> {
         gates
     }
 
-    fn judge_let_in(&self, comparison: &DecisionComparison) -> GateResult {
+    fn judge_let_in(&self, comparison: &DecisionComparison, forgotten: f64) -> GateResult {
         let DecisionComparison { declines, declines_let_in: let_in, .. } = *comparison;
         let share = self.let_in_max.unwrap_or(LET_IN_SHARE_MAX);
         let limit = (share * declines).ceil();
 
-        let detail = format!(
+        let mut detail = format!(
             "The challenger approves {let_in} of the champion's {declines} declines without a \
              label; gates.declines_let_in_max of {share} allows {limit}."
         );
-        measured(result("declines_let_in", let_in <= limit, detail), let_in, Some(limit))
+        if forgotten < let_in {
+            detail += &format!(
+                " Only {forgotten} count, because the others lack room in the reviews: raise \
+                 thresholds.review_share."
+            );
+        }
+        measured(result("declines_let_in", forgotten <= limit, detail), forgotten, Some(limit))
     }
 }
 

@@ -6,7 +6,7 @@ use verdict_engines::read_cell;
 use verdict_stats::ranking::{Mass, Ranking};
 use verdict_suites::paired::average_precision_gain;
 
-use super::{Scored, TOLERATED_LOSS, Trial};
+use super::{Scored, Trial};
 use crate::error::LearningError;
 use crate::report::{measured, result};
 use crate::rows::{Row, Table};
@@ -81,7 +81,7 @@ impl Trial<'_> {
         let [least, most] = gain.interval(2.0 * (1.0 - confidence));
         let (side, bound, limit) = match self.limits.average_precision_gain_min {
             Some(margin) => ("least", least, margin),
-            None if self.is_refitted => ("most", most, -TOLERATED_LOSS),
+            None if self.is_refitted => ("most", most, -self.tolerated_loss()),
             None => ("most", most, 0.0),
         };
         let detail = format!(

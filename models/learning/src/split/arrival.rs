@@ -13,7 +13,7 @@ use crate::set::SetRow;
 
 /// The test takes one of so many new positives, so that the tested model has learnt most of them.
 const TESTED_ONE_IN: usize = 4;
-/// The positives that a part has if there are that many.
+/// The positives that a part should have. The test leaves half of the new ones to the training.
 const POSITIVES_WANTED: usize = 30;
 /// The positives of a test, even if the champion has learnt them.
 const POSITIVES_MIN: usize = 10;
@@ -36,25 +36,23 @@ impl<'a> Split<'a> {
         let new = blocks.iter().filter(|block| block.has_positive && block.is_new).count();
 
         let most = positives / TESTED_ONE_IN;
-        let least = new.clamp(POSITIVES_MIN, POSITIVES_WANTED);
+        let least = (new / 2).clamp(POSITIVES_MIN, POSITIVES_WANTED);
         let wanted = (new / TESTED_ONE_IN).clamp(least, POSITIVES_MAX);
         let test = take_last(&mut blocks, wanted, most);
         let calibration = take_last(&mut blocks, wanted.max(POSITIVES_WANTED), most);
         let train = take_last(&mut blocks, usize::MAX, usize::MAX);
 
         let tested = table.counts(&test)[table.risk_class()];
-        let mut notes = vec![format!(
+        let notes = vec![format!(
             "The set has {positives} positives, of which {new} are new to the champion. The gates \
              test on the {tested} that arrived last, among {} rows. The challenger then learns \
              these rows too.",
             test.len()
         )];
-        if tested > new as u64 {
-            notes.push("The champion has learnt some test rows, which favours it.".to_owned());
-        }
 
+        let favours_champion = tested > new as u64;
         let held_out = thin(table.old(), HELD_OUT_MAX);
-        Self { train, replayed: 0, calibration, test, held_out, notes }
+        Self { train, replayed: 0, calibration, test, held_out, favours_champion, notes }
     }
 }
 

@@ -136,7 +136,12 @@ fn thresholds_hold_the_review_share_and_a_rebuild_needs_no_flow() {
     let model = learned.model.unwrap();
     let rebuilt = run(&task(keys.clone()), &CHAMPION, &set).unwrap().model.unwrap();
     assert_eq!(model.to_files(), rebuilt.to_files());
-    assert!(has_note(&learn(keys, &model, &set), "of which 0 are new"));
+
+    // As after an erasure, a job that accepts a loss needs no new label.
+    let mut keys = keys;
+    keys["gates"] = json!({ "gain_min": -0.01 });
+    let again = learn(keys, &model, &set);
+    assert!(has_note(&again, "of which 0 are new") && again.model.is_some());
 }
 
 #[test]
