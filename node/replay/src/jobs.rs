@@ -156,6 +156,7 @@ impl<'a> Jobs<'a> {
         let step = self.work(cluster, &job)?;
         let mut event = event_of(&self.take(cluster, &job, &step)?);
         if let Some(JobResult { report, manifest, .. }) = step.job.result {
+            event.checks = report.checks.len();
             event.gates = [report.checks, report.gates].concat();
             event.notes.push(format!("The set has {} rows with a label.", manifest.rows));
             event.notes.extend(report.notes);
@@ -174,7 +175,10 @@ impl<'a> Jobs<'a> {
             match plan_query(&cluster.catalogue, &job.definition, &parent.manifest, job.as_of) {
                 Ok(query) if self.sets.fit(&query) => query,
                 Ok(_) => {
-                    return stop(JobPhase::Failed, "the replay lacks the champion's columns".into());
+                    return stop(
+                        JobPhase::Failed,
+                        "the replay lacks the champion's columns".into(),
+                    );
                 }
                 Err(error) => return stop(JobPhase::Failed, error.0),
             };
@@ -240,7 +244,7 @@ impl<'a> Jobs<'a> {
     /// Says what the loop would do next, or why it has done nothing.
     pub fn describe_end(&self, cluster: &Cluster) -> Option<String> {
         if let Some(next) = next_start(&cluster.catalogue, &self.jobs, &self.definition) {
-            return Some(format!("The next job is due at {}: {}.", next.at, next.reason));
+            return Some(format!("The next job is due at {} ({}).", next.at, next.reason));
         }
 
         let note = "No trigger has started a job, and the learning object has no schedule: add \

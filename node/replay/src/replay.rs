@@ -107,6 +107,7 @@ impl<'a> Replay<'a> {
     pub fn finish(self, mut backtest: BacktestReport) -> ReplayReport {
         backtest.notes.extend(self.jobs.describe_end(&self.cluster));
         backtest.notes.extend(self.feedback.rollouts.describe_waits());
+        backtest.notes.extend(self.health.describe_repeats());
         backtest.notes.extend(self.notes);
         self.report.finish(backtest)
     }

@@ -53,6 +53,9 @@ pub(crate) struct Event {
     pub reason: String,
     /// The checks and gates of a job that has ended its work.
     pub gates: Vec<GateResult>,
+    /// The number of checks of the set, which come first among them.
+    #[serde(skip)]
+    pub checks: usize,
     pub notes: Vec<String>,
 }
 
@@ -109,6 +112,7 @@ impl Event {
             state: state.to_owned(),
             reason: reason.to_owned(),
             gates: Vec::new(),
+            checks: 0,
             notes: Vec::new(),
         }
     }

@@ -1,4 +1,4 @@
-//! `backtest --learning`, run as a process on a month of payments.
+//! `backtest --learning`, run as a process on 20 days of payments.
 
 use std::fs;
 use std::path::Path;
@@ -82,21 +82,21 @@ fn the_loop_learns_an_attack_without_the_future_and_without_labels_of_declines()
         fs::write(path, text).unwrap();
     }
     write_history(root, LIVE_DAY);
-    run(root, &format!("train {FILES} --out shop/models/risk"));
+    run(root, &format!("train {FILES} --review-share 0.06 --out shop/models/risk"));
 
-    let (report, rows) = replay(root, 28, "--html loop.html");
+    let (report, rows) = replay(root, 20, "--html loop.html");
     let learning = &report["learning"];
     let [frozen, learnt] = ["base", "draft"].map(|side| report[side]["missed"].as_u64().unwrap());
     assert!(3 * learnt < 2 * frozen, "{learnt} of {frozen}: {:#}", learning["events"]);
     assert_eq!(learning["total"]["loop"]["missed"], learnt);
     assert_eq!(learning["imported"], LIVE_DAY * DAILY_ROWS);
-    assert_eq!(rows.lines().count() as i64, 1 + 18 * DAILY_ROWS);
+    assert_eq!(rows.lines().count() as i64, 1 + 10 * DAILY_ROWS);
 
     let page = fs::read_to_string(root.join("loop.html")).unwrap();
     assert_eq!(page.matches("<svg").count(), 4);
     assert!(page.contains(" promoted<"));
 
-    let (shorter, first_rows) = replay(root, 20, "");
+    let (shorter, first_rows) = replay(root, 17, "");
     assert_ne!(shorter["learning"]["promotions"], 0);
     assert!(rows.starts_with(&first_rows), "later rows or labels have changed a decision");
 

@@ -6,7 +6,7 @@ use verdict_config::time::DAY_MS;
 use verdict_history::backtest::Chart;
 use verdict_html::{cells, figures, page, table};
 
-use super::tables::minute_text;
+use super::tables::{gate_text, minute_text};
 use super::{Event, LoopReport, ReplayReport, Results};
 
 const STYLE: &str = ".rows { overflow-x: auto; }
@@ -98,7 +98,7 @@ fn event_row(event: &Event) -> Markup {
                 details {
                     summary { "Gates and notes" }
                     ul {
-                        @for line in event.gate_lines() { li { (line) } }
+                        @for gate in &event.gates { li { (gate_text(gate)) } }
                         @for note in &event.notes { li { (note) } }
                     }
                 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use verdict_config::TimestampMs;
+use verdict_config::definition::GateResult;
 use verdict_history::backtest::ReportTable;
 
 use super::{Champion, Comparison, Event, ReplayReport, Results};
@@ -12,16 +13,24 @@ pub(super) fn minute_text(at: TimestampMs) -> String {
     format!("{:.16}", at.to_string().replace('T', " "))
 }
 
+pub(super) fn gate_text(gate: &GateResult) -> String {
+    let result = if gate.passed { "passed" } else { "FAILED" };
+    format!("{result} {}: {}", gate.name, gate.detail)
+}
+
 impl Event {
     pub(super) fn title(&self) -> String {
         format!("{} {} {}", self.kind, self.subject, self.state)
     }
 
-    pub(super) fn gate_lines(&self) -> impl Iterator<Item = String> {
-        self.gates.iter().map(|gate| {
-            let result = if gate.passed { "passed" } else { "FAILED" };
-            format!("{result} {}: {}", gate.name, gate.detail)
-        })
+    /// Returns a line for each gate and each failed check, after one for the checks that passed.
+    fn gate_lines(&self) -> impl Iterator<Item = String> {
+        let (checks, gates) = self.gates.split_at(self.checks);
+        let (passed, failed): (Vec<_>, Vec<_>) = checks.iter().partition(|check| check.passed);
+
+        let names: Vec<_> = passed.iter().map(|check| check.name.as_str()).collect();
+        let summary = (!names.is_empty()).then(|| format!("passed checks: {}", names.join(", ")));
+        summary.into_iter().chain(failed.into_iter().chain(gates).map(gate_text))
     }
 }
 
