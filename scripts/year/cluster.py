@@ -14,6 +14,9 @@ from urllib.parse import urlencode
 
 from .common import WAIT_SECONDS_MAX, Json, Mismatch, eventually, expect, from_text
 
+# A node closes an idle connection, as while a job trains.
+IDLE_SECONDS_MAX = 5
+
 SETTINGS = """\
 node.data_dir = "data"
 http.address = "127.0.0.1:{port}"
@@ -63,6 +66,7 @@ class Node:
         self.peer_address = f"127.0.0.1:{port + 1}"
         self.folder = cluster.folder / name
         self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_SECONDS_MAX)
+        self.requested_at = 0.0
         self.process: subprocess.Popen[bytes] | None = None
         self.earlier_processor_seconds = 0.0
         # The real time up to which this node has the window counts of the others.
@@ -114,6 +118,10 @@ class Node:
         if self.process and self.process.poll() is not None:
             raise ChildProcessError(f"{self.name} has ended with the status {self.process.returncode}")
 
+        if time.monotonic() - self.requested_at > IDLE_SECONDS_MAX:
+            self.connection.close()
+        self.requested_at = time.monotonic()
+
         headers = {"X-API-Key": self.cluster.key, "Content-Type": "application/json"}
         try:
             self.connection.request(method, path, None if body is None else json.dumps(body).encode(), headers)
@@ -142,7 +150,7 @@ class Node:
                 return
             query["cursor"] = page["next"]
 
-    def run(self, *words: str | Path) -> str:
+    def run(self, *words: str | Path, seconds_max: int = 5 * WAIT_SECONDS_MAX) -> str:
         """Runs a command in this node's folder, and against this node."""
         target = {"VERDICT_URL": f"http://127.0.0.1:{self.port}", "VERDICT_API_KEY": self.cluster.key}
         result = subprocess.run(
@@ -152,7 +160,7 @@ class Node:
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
-            timeout=5 * WAIT_SECONDS_MAX,
+            timeout=seconds_max,
         )
 
         if result.returncode != 0:

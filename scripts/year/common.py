@@ -40,7 +40,7 @@ def expect(what: str, found: object, expected: object) -> None:
     raise Mismatch(f"{what}: the product has {found}, and the ledger expects {expected}")
 
 
-def eventually(check: Callable[[], T]) -> T:
+def eventually(check: Callable[[], T], seconds_max: int = WAIT_SECONDS_MAX) -> T:
     """Repeats a check until it passes, for results that the product promises only after background work."""
     started = time.monotonic()
 
@@ -49,6 +49,6 @@ def eventually(check: Callable[[], T]) -> T:
             return check()
         except Mismatch:
             waited = time.monotonic() - started
-            if waited > WAIT_SECONDS_MAX:
+            if waited > seconds_max:
                 raise
             time.sleep(min(0.02 + waited / 10, 1))

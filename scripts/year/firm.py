@@ -24,6 +24,7 @@ class Firm:
         self.clock = cluster.clock
         self.report = report
         self.ledger = Ledger()
+        self.seed = seed
         self.random = random.Random(seed)
         # The choice of nodes depends on timing, so it must not consume the numbers of the story.
         self.balancer = random.Random(seed)

@@ -31,6 +31,7 @@ class Month:
     first_day: int
     last_day: int = 0
     payments: int = 0
+    decisions: int = 0
     frauds: int = 0
     stopped: int = 0
     cases: int = 0
@@ -54,9 +55,12 @@ class Report:
         # The first occasion of each kind of alert and mark.
         self.first_seen: dict[str, str] = {}
         self.seen_alerts: set[tuple[str, str, str]] = set()
+        # The result of each check of the learning loop.
+        self.learning: dict[str, str] = {}
 
     def count_payment(self, payment: Payment, degraded: list[str]) -> None:
         self.month.payments += 1
+        self.month.decisions += 1
         self.month.frauds += payment.fraud is not None
         self.month.stopped += payment.is_stopped
         self.month.degraded += bool(degraded)
@@ -96,7 +100,7 @@ class Report:
 
     def to_json(self) -> Json:
         months = [vars(month) for month in self.months]
-        return {"months": months, "events": self.events, "first_seen": self.first_seen}
+        return {"months": months, "events": self.events, "first_seen": self.first_seen, "learning": self.learning}
 
 
 def format_month(month: Month) -> str:
@@ -109,7 +113,7 @@ def format_month(month: Month) -> str:
         month.chargebacks,
         month.degraded,
         month.alerts.total(),
-        round(month.deciding_seconds * 1e6 / month.payments) if month.payments else "-",
+        round(month.deciding_seconds * 1e6 / month.decisions) if month.decisions else "-",
         *(f"{size / 1e6:.1f}" for size in (month.memory_bytes, month.disk_bytes, month.store_bytes)),
     ]
     row = "  ".join(str(cell).rjust(len(heading)) for cell, heading in zip(cells, HEADINGS, strict=True))

@@ -5,10 +5,11 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable
 
-from . import checks, drafts, events, imports, shadow_mode
+from . import checks, drafts, events, imports, learning, shadow_mode
 from .common import DAY, HOUR
 from .firm import Firm
 from .ledger import RETENTION, Payment
+from .scored import ScoredFlow
 
 DAYS_MIN = 14
 # Duties catch up at these hours. Six hours is the time after which a segment of the journal closes.
@@ -59,9 +60,16 @@ class Year:
         self.day = 0
         self.progress_at = time.monotonic()
 
+        has_learning = days >= learning.DAYS_MIN
+        self.learning = learning.Learning(ScoredFlow(firm, start, days), days) if has_learning else None
+        reason = "the run ended early" if has_learning else f"it needs --days {learning.DAYS_MIN} or more"
+        firm.report.learning = dict.fromkeys(learning.CHECKS, f"NOT RUN, {reason}")
+
     def run(self, payments: Iterable[Payment]) -> None:
         waiting = deque(payments)
         events.set_up(self.firm)
+        if self.learning:
+            self.learning.flow.set_up()
 
         months = max(1, round(self.days * 12 / 365))
         for month in range(1, months + 1):
@@ -69,6 +77,8 @@ class Year:
                 self.run_day(waiting)
             self.firm.report.close_month(self.cluster, self.day)
 
+        if self.learning:
+            self.learning.check()
         self.run_out()
 
     def run_day(self, waiting: deque[Payment]) -> None:
@@ -81,7 +91,10 @@ class Year:
 
             processor_seconds = self.cluster.processor_seconds()
             while waiting and waiting[0].at < until:
-                firm.pay(waiting.popleft())
+                payment = waiting.popleft()
+                firm.pay(payment)
+                if self.learning:
+                    self.learning.flow.pay(payment)
             firm.report.month.deciding_seconds += self.cluster.processor_seconds() - processor_seconds
 
             self.cluster.catch_up(until)
@@ -92,6 +105,9 @@ class Year:
                 event(firm)
                 firm.report.events[event.__name__] += 1
                 firm.report.last_event = f"{event.__name__} on day {self.day}"
+
+            if self.learning:
+                self.learning.run_events(self.day, hour)
             firm.report.observe(self.cluster)
 
         if self.day % 7 == 0 or self.day == self.days:
@@ -108,6 +124,10 @@ class Year:
         while (self.day - self.days - 1) * DAY < RETENTION + checks.EXPIRY_SLACK:
             self.advance(QUIET_STEP_DAYS)
             self.cluster.catch_up(self.start + self.day * DAY)
+
+            if self.learning:
+                self.learning.settle()
+                self.learning.flow.report_chargebacks()
 
             firm.report_chargebacks()
             events.import_sanctions(firm)
