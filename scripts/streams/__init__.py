@@ -1,0 +1,1 @@
+"""The generator and the shapes of scripts/verify-streams."""
