@@ -43,7 +43,7 @@ pub struct DevArgs {
     /// Fill the demo with 105 days of generated payments, and go on sending some.
     #[arg(long, conflicts_with = "catalogue")]
     pub live: bool,
-    /// Let the node run learning jobs.
+    /// Let the node run learning jobs, as --live does.
     #[arg(long)]
     pub learning: bool,
     #[command(flatten)]
@@ -208,7 +208,7 @@ pub fn dev(
     base.node.data_dir = dir.join("data").display().to_string();
     base.node.catalogue_dir = catalogue.display().to_string();
     base.admin.first_key_file = dir.join("operator.key").display().to_string();
-    base.node.learning = arguments.learning;
+    base.node.learning = arguments.learning || arguments.live;
     base.log.level = "warn".to_owned();
     let settings = settings::load(settings::Sources {
         base,

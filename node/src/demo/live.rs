@@ -2,6 +2,7 @@
 
 mod catalogue;
 mod merchants;
+mod orders;
 mod past;
 mod shop;
 
@@ -17,7 +18,7 @@ use verdict_supervision::clock::now;
 use verdict_supervision::supervisor::ChildSpec;
 
 use super::generate::{Scenario, Traffic};
-use shop::Shop;
+use shop::{FLOW, Shop};
 
 /// Estimates learn the delay of chargebacks from payments that are older than the label's 90 days.
 const HISTORY_MS: i64 = 105 * DAY_MS;
@@ -34,7 +35,7 @@ const COMPLETE: &str = "complete";
 /// The generator of a development node.
 #[derive(Debug, Clone)]
 pub struct LiveDemo {
-    mark: PathBuf,
+    dir: PathBuf,
     catalogue: PathBuf,
     /// The progress of the history.
     pub percent: Arc<AtomicU8>,
@@ -57,7 +58,7 @@ impl LiveDemo {
         if !mark.exists() {
             data::write_bytes(&mark, b"")?;
         }
-        Ok(Self { mark, catalogue: catalogue.to_owned(), percent: Arc::default() })
+        Ok(Self { dir: dir.to_owned(), catalogue: catalogue.to_owned(), percent: Arc::default() })
     }
 
     /// Returns the child of the supervision tree that sends the requests.
@@ -67,7 +68,7 @@ impl LiveDemo {
 
     async fn run(self, runtime: Handle) {
         let traffic = Traffic::new(Scenario::demo(), now().0.cast_unsigned());
-        let mut shop = Shop::new(runtime, traffic);
+        let mut shop = Shop::new(runtime.clone(), traffic);
 
         while let Err(error) = self.fill(&mut shop).await {
             tracing::warn!(?error, "the demo's past cannot be imported yet");
@@ -75,13 +76,17 @@ impl LiveDemo {
         }
         self.percent.store(100, Ordering::Relaxed);
 
+        tokio::join!(Self::send_traffic(shop), orders::run(runtime, &self.dir, &self.catalogue));
+    }
+
+    async fn send_traffic(mut shop: Shop) {
         let mut ticks = tokio::time::interval(LIVE_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
 
             let payment = shop.traffic.payment(now().0, LIVE_REGULAR_SHARE);
-            shop.pay(payment).await;
+            shop.pay(FLOW, payment).await;
 
             let message = shop.traffic.message();
             shop.decide("message", message).await;
@@ -94,18 +99,19 @@ impl LiveDemo {
     }
 
     async fn fill(&self, shop: &mut Shop) -> Result<(), Failure> {
-        let mark = std::fs::read_to_string(&self.mark).unwrap_or_default();
+        let path = self.dir.join(MARK);
+        let mark = std::fs::read_to_string(&path).unwrap_or_default();
         if mark == COMPLETE {
             return Ok(());
         }
 
         let start_ms = mark.parse().unwrap_or(now().0 - HISTORY_MS);
-        data::write_bytes(&self.mark, start_ms.to_string().as_bytes())?;
+        data::write_bytes(&path, start_ms.to_string().as_bytes())?;
 
         let imported = past::import(shop, start_ms, &self.percent).await;
         imported.map_err(|error| Failure::new(error.to_string()))?;
 
         catalogue::start_trials(&self.catalogue)?;
-        data::write_bytes(&self.mark, COMPLETE.as_bytes())
+        data::write_bytes(&path, COMPLETE.as_bytes())
     }
 }

@@ -2,6 +2,8 @@
 
 #[path = "learning/control.rs"]
 mod control;
+#[path = "learning/demo.rs"]
+mod demo;
 #[path = "learning/jobs.rs"]
 mod jobs;
 #[path = "learning/labels.rs"]

@@ -44,6 +44,9 @@ pub struct Scenario {
 }
 
 impl Scenario {
+    /// The traffic of [`Self::orders`].
+    pub const ORDERS_A_DAY: usize = 70;
+
     /// Returns the shop of `dev --live`. It has enough fraud to fill the console within minutes.
     #[must_use]
     pub fn demo() -> Self {
@@ -55,6 +58,18 @@ impl Scenario {
         ];
 
         Self { payments_a_day: 288.0, guest_share: 0.0, threats }
+    }
+
+    /// Returns the second shop of `dev --live`, in which a new fraud begins at a time.
+    #[must_use]
+    pub fn orders(attack_ms: i64) -> Self {
+        let threats = vec![
+            Threat::constant(Fraud::StolenCard, 0.007),
+            Threat::constant(Fraud::AccountTakeover, 0.005),
+            Threat { fraud: Fraud::PhoneOrder, rate: 0.02, since_ms: attack_ms },
+        ];
+
+        Self { payments_a_day: Self::ORDERS_A_DAY as f64, guest_share: 0.0, threats }
     }
 
     /// Returns a small payment firm with under 1 % of fraud. New kinds of fraud begin after one and

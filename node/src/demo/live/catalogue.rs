@@ -73,7 +73,7 @@ steps:
     ),
 ];
 
-fn add(catalogue: &Path, file: &str, text: &str) -> Result<(), Failure> {
+pub(super) fn add(catalogue: &Path, file: &str, text: &str) -> Result<(), Failure> {
     let path = catalogue.join(file);
     if path.exists() { Ok(()) } else { data::write_bytes(&path, text.as_bytes()) }
 }

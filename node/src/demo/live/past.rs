@@ -12,7 +12,7 @@ use verdict_supervision::clock::now;
 use super::shop::{FLOW, Shop};
 use crate::demo::generate::{GeneratedPayment, Scenario, Traffic};
 
-const BATCH_ROWS: usize = 500;
+pub(super) const BATCH_ROWS: usize = 500;
 const REGULAR_SHARE: f64 = 0.9;
 /// The payments that fill the queue at the start.
 const REVIEWS: usize = 40;

@@ -47,8 +47,8 @@ impl Shop {
     }
 
     /// Sends a payment. Its review is left to the user.
-    pub async fn pay(&mut self, payment: GeneratedPayment) {
-        let decided = self.decide(FLOW, payment.input.clone()).await;
+    pub async fn pay(&mut self, flow: &str, payment: GeneratedPayment) {
+        let decided = self.decide(flow, payment.input.clone()).await;
         if let Some(decided) = decided.filter(|decided| decided.outcome != Outcome::Review) {
             self.follow(&payment, &decided.decision_id, decided.outcome);
         }

@@ -13,7 +13,7 @@ use crate::experiments::support::{change, put, report, revision_of, send};
 use crate::rollouts::support::{pay, run};
 
 /// The longest wait for a job. Its process gets only idle time, so a test with a job runs alone.
-const JOB_TIMEOUT: Duration = Duration::from_secs(300);
+pub const JOB_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Starts nodes with short intervals and further settings.
