@@ -140,6 +140,14 @@ async fn drift(shop: &Shop, customers: &Customers<'_>) -> Result<()> {
     ensure!(manifest["sources"].as_array().map(Vec::len) == Some(NODES.len()), "{manifest}");
 
     roll_out(shop, customers, "risk-v2", "promoted").await?;
+    // The job ends at the promotion, and the watch goes on.
+    let watching = wait("the end of the watch", async || {
+        customers.pay(100, &DRIFTED, None).await?;
+        let rollout = get(shop, "/v1/rollouts/risk-v2").await?;
+        Ok((rollout["phase"] != "champion").then_some(()))
+    });
+    watching.await?;
+
     let history = shop.history(1).await?;
     let states =
         history.iter().filter(|entry| entry["kind"] == "rollout_state").map(|it| &it["after"]);
