@@ -23,6 +23,10 @@ const USUAL_BLOCKS: usize = 10;
 const RENEWAL_BLOCKS: usize = 4;
 /// A value is stuck if it should have changed so often.
 const MISSED_CHANGES_MIN: f64 = 60.0;
+/// Real traffic comes in waves of one kind, so the calmest of this many blocks gives that rate ...
+const CALM_BLOCKS: usize = 50;
+/// ... down to this share of rows.
+const CALM_CHANGES_MIN: f64 = 0.02;
 /// So many breaks of one column are a rhythm, such as that of nights ...
 const RHYTHM_BREAKS_MIN: usize = 4;
 /// ... to which a break belongs up to this many times their median length.
@@ -36,7 +40,7 @@ const ATTACK_POSITIVES_MIN: usize = 10;
 struct Run {
     blocks: Range<usize>,
     kind: Break,
-    /// The share of rows that changed the value before the break.
+    /// The lowest share of rows that changed the value before the break.
     usual_changes: f64,
 }
 
@@ -222,7 +226,11 @@ impl<'a> Column<'a> {
                 }
                 (Some(kind), None) => {
                     healthy.pop();
-                    let usual_changes = usual.as_ref().map_or(0.0, |usual| usual.changes);
+                    let mean_changes = usual.as_ref().map_or(0.0, |usual| usual.changes);
+                    let usual_changes = (healthy.iter().rev().take(CALM_BLOCKS))
+                        .map(|block| Shape::new(self.block(*block)).changes)
+                        .fold(mean_changes, f64::min)
+                        .max(CALM_CHANGES_MIN);
                     runs.push(Run { blocks: block..block + 1, kind, usual_changes });
                 }
                 (None, Some(_)) => {}
@@ -267,7 +275,7 @@ impl Run {
         match self.kind {
             Break::Constant => {
                 let rows = MISSED_CHANGES_MIN / self.usual_changes;
-                ((rows / BLOCK_ROWS as f64).ceil() as usize).min(BLOCKS_MAX)
+                (rows / BLOCK_ROWS as f64).ceil() as usize
             }
             _ => 1,
         }
