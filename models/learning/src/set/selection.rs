@@ -175,7 +175,8 @@ fn describe(
         let may_grow = rows.len() as u64 <= query.data.rows_max && !query.training.one_row_per_unit;
         weights::apply(&query, &mut rows, may_grow);
     }
-    let warning = take_unenforced_declines(&rows, &mut left_out);
+    let mut warnings = Vec::from_iter(take_unenforced_declines(&rows, &mut left_out));
+    warnings.extend(weights::describe_unused(&rows));
 
     let mut unlabelled: Vec<_> = rows
         .extract_if(.., |row| !row.has_label() || (query.stage.is_none() && row.is_young(&query)))
@@ -205,7 +206,7 @@ fn describe(
         gaps: Vec::new(),
         backfilled: rows.iter().filter(|row| row.backfilled).count() as u64,
         definitions: Default::default(),
-        warnings: warning.into_iter().collect(),
+        warnings,
     };
 
     let mut set = TrainingSet { manifest, rows, unlabelled };

@@ -1,6 +1,6 @@
 //! What silence means for young rows and for declines. The other rows of the set show it.
 
-use verdict_config::definition::{Outcome, SetLabel, SetQuery, Silence};
+use verdict_config::definition::{LabelValue, Outcome, SetLabel, SetQuery, Silence};
 use verdict_labels::delays::{Arrival, Delays, is_undated, pause_ms};
 
 use super::SetRow;
@@ -36,6 +36,22 @@ pub(super) fn apply(query: &SetQuery, rows: &mut [SetRow], may_grow: bool) {
             row.weight *= row.context.arrived;
         }
     }
+}
+
+/// Returns a warning if young positives have lost their labels, because a new attack then waits.
+pub(super) fn describe_unused(rows: &[SetRow]) -> Option<String> {
+    let unweighed = rows.iter().filter(|row| row.context.arrived <= 0.0);
+    let labels =
+        unweighed.filter_map(|row| row.context.reports.label.or(row.context.reports.resolution));
+    let unused = labels.filter(|label| *label == LabelValue::Positive).count();
+
+    (unused > 0).then(|| {
+        format!(
+            "Positive labels that are too young to be used: {unused}. Young rows count with \
+             `silence: negative`, once ten older disputes show how many labels arrive by their age, \
+             and unless data.rows_max or one_row_per_unit keeps only mature rows."
+        )
+    })
 }
 
 /// Sets the share of positive labels that each young row's age has, if the delays are known.
