@@ -21,6 +21,8 @@ const PERIODS_MAX: usize = 3;
 const SLACK_MS: i64 = 4 * DAY_MS;
 /// The assumed gap between files until a feed has shown its own.
 const FIRST_GAP_MS: i64 = 7 * DAY_MS;
+/// Below this share of its earlier mean score, the traffic itself explains a pause.
+const CALM_SHARE_MAX: f64 = 0.5;
 /// The least share of the positives that makes a sender a feed.
 const FEED_SHARE_MIN: f64 = 0.1;
 
@@ -158,6 +160,14 @@ impl<'a> Feed<'a> {
     fn find_silence(&self, rows: &[&SetRow]) -> Option<Period> {
         let pause_ms = self.pause_ms.filter(|pause_ms| is_overdue(*pause_ms, self.gap_ms))?;
         let last = self.positives.last()?;
+
+        // After an attack, good payments that look like it still get high scores.
+        let (before, since) = rows.split_at(rows.partition_point(|row| row.at <= last.labelled_at));
+        let before = self.sum(before, 0);
+        let since = self.sum(since, 0);
+        if since.scores * before.scored < CALM_SHARE_MAX * before.scores * since.scored {
+            return None;
+        }
 
         let mut owed = 0.0;
         for row in rows.iter().filter(|row| !expects_no_label(row) && !row.context.is_imported) {
