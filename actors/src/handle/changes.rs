@@ -2,6 +2,7 @@
 
 mod outside;
 pub(crate) mod plan;
+mod plans;
 mod trials;
 
 use std::collections::BTreeSet;
@@ -308,6 +309,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         let put = change_set.changes.iter().filter(|change| change.op != Op::Delete);
         let put: Vec<ObjectId> = put.filter_map(|change| change.object().ok()).collect();
         report.refuse(&put);
+        report.findings.extend(plans::unfinishable_plans(core, &catalogue, &change_set, &put));
         if put.iter().any(|id| matches!(id.kind, ObjectKind::Flow | ObjectKind::Label)) {
             let days = core.recording.journal.default_keep_days();
             report.findings.extend(verdict_compiler::find_short_retentions(

@@ -157,7 +157,7 @@ pub enum JobPhase {
     Passed,
     /// The rollout controller has the challenger.
     RollingOut,
-    /// Terminal: the challenger is the champion, and its watch has ended.
+    /// Terminal: the challenger is the champion. Its watch can still withdraw it.
     Promoted,
     /// Terminal: the version came out again, bit for bit.
     Rebuilt,
