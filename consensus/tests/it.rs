@@ -25,9 +25,10 @@ mod history;
 mod kinds;
 #[path = "it/learning.rs"]
 mod learning;
-mod model_versions;
 #[path = "it/list_patches.rs"]
 mod list_patches;
+#[path = "it/model_versions.rs"]
+mod model_versions;
 #[path = "it/properties.rs"]
 mod properties;
 #[path = "it/raft.rs"]
