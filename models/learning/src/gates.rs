@@ -15,7 +15,7 @@ use verdict_suites::paired::NormalEstimate;
 use verdict_training::row_hash;
 
 use crate::error::LearningError;
-use crate::report::{measured, result};
+use crate::report::{measured, result, round};
 use crate::rows::{Row, Scores, Table};
 use crate::split::Split;
 pub use decisions::{Backtest, Rivals};
@@ -34,6 +34,8 @@ const TOLERATED_LOSS: f64 = 0.03;
 const TOLERATED_LOSS_SMALL_TEST: f64 = 0.1;
 /// The test rows of each label from which a useful model clearly beats a constant.
 const PROOF_ROWS_MIN: u64 = 100;
+/// The chance that a model of random labels seems to rank them.
+const RANKING_ALPHA: f64 = 0.001;
 /// The chance that validation prefers a model that is no better.
 const CHOICE_ALPHA: f64 = 0.025;
 
@@ -97,7 +99,7 @@ impl Trial<'_> {
         let mut gates = vec![
             result("finite", true, format!("The outputs of {rows} rows are probabilities.")),
             self.judge_champion([&new, &old]),
-            self.judge_base_rate(&new),
+            self.judge_base_rate(&new, &scored),
             self.judge_calibration(&scored),
             self.judge_inversion(),
             self.judge_forgetting(&scored),
@@ -118,7 +120,7 @@ impl Trial<'_> {
     }
 
     /// Compares with the constant forecast that was known before the test: the earlier label shares.
-    fn judge_base_rate(&self, new: &[f64]) -> GateResult {
+    fn judge_base_rate(&self, new: &[f64], challenger: &Scored) -> GateResult {
         let test = &self.split.test;
         let tested: BTreeSet<u128> = test.iter().map(|row| row.stored.decision).collect();
         let earlier = self.table.rows.iter().filter(|row| !tested.contains(&row.stored.decision));
@@ -127,10 +129,14 @@ impl Trial<'_> {
         let constant: Vec<f64> = test.iter().map(|row| brier_loss(&shares, row.class)).collect();
 
         if self.is_refitted && self.is_small() {
-            self.judge_loss("base_rate", [new, &constant])
-        } else {
-            self.judge_gain("base_rate", [new, &constant], 0.0)
+            return self.judge_loss("base_rate", [new, &constant]);
         }
+
+        // A model that ranks nothing can win by a luckier constant, so it must win by a margin.
+        let auc = measures::mean_auc(&challenger.test, test, &self.table.counts(test));
+        let ranks = auc.is_some_and(|auc| lower_bound(auc, RANKING_ALPHA) > 0.5);
+        let margin = if ranks { 0.0 } else { TOLERATED_LOSS * mean(&constant, test).value };
+        self.judge_gain("base_rate", [new, &constant], round(margin).unwrap_or(0.0))
     }
 
     fn is_small(&self) -> bool {
