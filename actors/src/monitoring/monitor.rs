@@ -33,10 +33,10 @@ use verdict_supervision::supervisor::{ChildSpec, DutyError, DutyHealth, RestartP
 use verdict_supervision::{clock, spawn};
 
 pub use intake::Intake;
-pub(crate) use prometheus::describe_metrics;
-pub(crate) use live::Sources;
 use live::LiveStore;
+pub(crate) use live::Sources;
 pub use offline::OfflineMonitor;
+pub(crate) use prometheus::describe_metrics;
 
 /// Interval between batches. The budgets of the samplers are for this time.
 const BATCH_INTERVAL: Duration = Duration::from_secs(1);

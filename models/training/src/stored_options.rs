@@ -20,7 +20,7 @@ pub struct StoredOptions {
     pub epochs: Option<u32>,
     /// `--batch-size`.
     pub batch_size: Option<usize>,
-    /// `--patience`.
+    /// The epochs without a gain before training stops.
     pub patience: Option<u32>,
     /// `--review-share`.
     pub review_share: Option<f64>,

@@ -31,8 +31,7 @@ pub(crate) struct Feedback {
 /// A decision that waits for its label.
 #[derive(Serialize, Deserialize)]
 struct Waiting {
-    #[serde(with = "serde_bytes")]
-    record: Vec<u8>,
+    record: serde_bytes::ByteBuf,
     unit: Option<u128>,
     arrivals: Arrivals,
     sample: Option<RolloutSample>,
@@ -79,7 +78,7 @@ impl Feedback {
         };
 
         let offset = self.records.append(&Waiting {
-            record: sealed.record.encode_open().map_err(record_fault)?,
+            record: sealed.record.encode_open().map_err(record_fault)?.into(),
             unit: decided.unit_hash(),
             arrivals: arrivals.clone(),
             sample: decided.sample.clone(),

@@ -1,4 +1,4 @@
-//! The meaning of silence for young rows and for declines. The other rows of the set show it.
+//! The meaning of silence for young rows and for declines, as the other rows of the set show it.
 
 use verdict_config::definition::{LabelValue, Outcome, SetLabel, SetQuery, Silence};
 use verdict_labels::delays::{Arrival, Delays, is_undated, pause_ms};
