@@ -1,5 +1,7 @@
 //! The rows of a history that a model may learn from, with the cells that a node would give it.
 
+mod hidden_frauds;
+
 use std::collections::BTreeSet;
 
 use serde::Serialize;
@@ -147,8 +149,11 @@ impl FeatureRows<'_> {
             let mature_until =
                 self.history.newest.0.saturating_sub(self.history.definition.mature_after_ms());
             let mature = set.times.partition_point(|at| *at <= mature_until as f64);
-            let weights = arrivals.weights(&set.times[mature..], &self.history);
+            let mut weights = arrivals.weights(&set.times[mature..], &self.history);
             weights.iter().for_each(|weight| hash.update(weight.unwrap_or(0.0).to_le_bytes()));
+
+            let kinds: Vec<ColumnKind> = columns.iter().map(|(_, kind)| *kind).collect();
+            set.discount_hidden_frauds(&mut weights, &kinds);
             set.draw_young_rows(&weights, sample);
         }
 

@@ -397,7 +397,7 @@ impl HistoryReport {
         if used_young > 0 {
             output.print(format!(
                 "{used_young} of the used rows are not mature. Each negative among them was drawn with the \
-                 share of the labels that have arrived at its age."
+                 share of the labels that have arrived at its age, or less if it looks like fraud."
             ));
         }
         if not_sampled > 0 {
