@@ -8,7 +8,7 @@ from .scored import BROKEN_FIELD, FLOW, MODEL, ScoredFlow
 
 # The second attack has the last quarter, and needs a month for enough chargebacks and a weekly job.
 DAYS_MIN = 180
-CHECKS = ("new attacks", "the replay", "a broken field", "a blind model")
+CHECKS = ("new attacks", "the replay", "a broken field", "a blind model", "the watches")
 ATTACKS = ("carousel", "phone_order")
 REPLAY_TOLERANCE = 0.1
 # Twice the review share of `train`, so that no attack counts as learnt by a flood of alarms.
@@ -140,7 +140,13 @@ class Learning:
         results["jobs"] = ", ".join(f"{count} {phase}" for phase, count in phases.most_common())
 
         failures = []
-        checks = (self.check_attacks, self.check_replay, self.check_broken_field, self.check_blind_model)
+        checks = (
+            self.check_attacks,
+            self.check_replay,
+            self.check_broken_field,
+            self.check_blind_model,
+            self.check_watches,
+        )
         for name, check in zip(CHECKS, checks, strict=True):
             try:
                 results[name] = check()
@@ -210,6 +216,18 @@ class Learning:
             rollout["phase"] == "rolled_back" and is_for_fraud,
             f"{rollout['phase']} after {days:.1f} days: {rollout['reason']}",
         )
+
+    def check_watches(self) -> str:
+        """A watch lasts until its labels are mature, although later jobs replace its version."""
+        rollouts = self.get("/v1/rollouts")["rollouts"]
+        completed = [rollout for rollout in rollouts if rollout["phase"] == "completed" and rollout["flow"] == FLOW]
+
+        for rollout in completed:
+            promoted_at = from_text(self.jobs[rollout["rollout"]]["job"]["promoted_at"])
+            days = (from_text(rollout["since"]) - promoted_at) / DAY
+            require(days >= self.flow.maturity_days, f"the watch {rollout['rollout']} has ended after {days:.1f} days")
+
+        return require(bool(completed), f"{len(completed)} have lasted until their labels were mature")
 
 
 def is_at_work(job: Json) -> bool:

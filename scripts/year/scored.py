@@ -40,6 +40,7 @@ class ScoredFlow:
         self.catalogue = self.folder / "catalogue"
         # A shorter calendar has shorter attacks, so its chargebacks come sooner too.
         self.scale = min(1, days / YEAR_DAYS)
+        self.maturity_days = round(MATURE_AFTER * self.scale / DAY)
 
         broken_at = start + round(days * 0.5) * DAY
         self.broken_week = range(broken_at, broken_at + 7 * DAY)
@@ -55,7 +56,7 @@ class ScoredFlow:
         shutil.copy(Path(__file__).with_suffix(".yaml"), self.catalogue / "flows")
         (self.catalogue / "labels/disputed.yaml").write_text(
             "label: disputed\noutcomes: [{ outcome: chargeback, means: positive }]\n"
-            f"mature_after: {round(MATURE_AFTER * self.scale / DAY)}d\n"
+            f"mature_after: {self.maturity_days}d\n"
         )
 
         now = self.firm.clock.now()

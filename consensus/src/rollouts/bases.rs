@@ -66,11 +66,11 @@ pub fn changed_base<'a>(objects: &Objects, state: &'a RolloutState) -> Option<&'
     changed.map(|(id, _)| id.as_str())
 }
 
-/// Returns whether the promotion of a later rollout has replaced what a watch guards.
+/// Counts the later promotions that have replaced what a watch guards.
 #[must_use]
-pub fn is_superseded(catalogue: &Catalogue, state: &RolloutState) -> bool {
+pub fn count_successors(catalogue: &Catalogue, state: &RolloutState) -> usize {
     let Some(id) = changed_base(&catalogue.objects, state).filter(|_| state.yields()) else {
-        return false;
+        return 0;
     };
     let object_of = |id: &str| match id.split_once('/') {
         Some((LEVELS, name)) => format!("flow/{name}"),
@@ -78,11 +78,13 @@ pub fn is_superseded(catalogue: &Catalogue, state: &RolloutState) -> bool {
     };
 
     let objects = catalogue.of_kind(ObjectKind::RolloutState);
-    objects.filter_map(|object| object.parse::<RolloutState>().ok()).any(|other| {
+    let runs = objects.filter_map(|object| object.parse::<RolloutState>().ok());
+    let successors = runs.filter(|other| {
         other.started_at > state.started_at
             && other.phase.is_promoted()
             && other.bases.keys().any(|base| object_of(base) == object_of(id))
-    })
+    });
+    successors.count()
 }
 
 /// Describes the change of the catalogue after which a run cannot go on.

@@ -39,7 +39,8 @@ pub fn plan(
     let was_promoted = phase.is_some_and(RolloutPhase::is_promoted);
     let restores = was_promoted && next.last.action.is_withdrawal();
     let moves = next.epoch != before.map_or(0, |it| it.epoch) && !next.phase.is_terminal();
-    if let Some(id) = changed_base(objects, &next).filter(|_| restores || moves) {
+    let needs_bases = restores || (moves && !next.awaits_labels());
+    if let Some(id) = changed_base(objects, &next).filter(|_| needs_bases) {
         return Err(state_fault(format!(
             "{id} was changed outside the rollout: put a new rollout, or restore a revision with \
              `verdict admin rollback`"

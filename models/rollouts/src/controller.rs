@@ -18,6 +18,8 @@ use crate::proof::{Proof, Test};
 use crate::rollout::Rollout;
 use crate::verdict::{Cause, StepVerdict, Wait, WaitKind};
 
+pub use watch::find_late_harm;
+
 /// The time between two steps of a gradual rollback, unless the rollout names one.
 const STEP_DOWN_INTERVAL: DurationMs = DurationMs(60_000);
 /// Readiness and suites get at least this time, however short the first step is.
@@ -51,6 +53,10 @@ pub fn step(rollout: &Rollout, evidence: &Evidence, now: TimestampMs) -> StepVer
     }
 
     let round = Round { rollout, evidence, now, step: current, is_last, assessment };
+    if evidence.successors > 0 {
+        return round.watch_replaced_version();
+    }
+
     round
         .check_obsolete()
         .or_else(|| round.find_harm())

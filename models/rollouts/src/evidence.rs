@@ -28,8 +28,8 @@ pub struct Evidence {
     pub suite: Check,
     /// Why the rollout cannot go on: a person changed one of its objects, or its model is erased.
     pub obsolete: Option<String>,
-    /// Whether the promotion of a later rollout has made it obsolete.
-    pub is_superseded: bool,
+    /// The later promotions that have replaced what its watch guards.
+    pub successors: usize,
     /// The findings of the experiment that the rollout ramps.
     pub experiment: Option<ExperimentEvidence>,
     /// The time after a decision at which its label is mature.

@@ -16,7 +16,7 @@ mod rollout;
 pub mod sequential;
 mod verdict;
 
-pub use controller::step;
+pub use controller::{find_late_harm, step};
 pub use guardrails::{Finding, Scope, Subject, findings};
 pub use reviews::{ReviewLoad, review_load};
 pub use rollout::Rollout;

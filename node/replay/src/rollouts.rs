@@ -8,15 +8,19 @@ use verdict_config::definition::{
     ROLLOUT_AUTHOR, RollbackStrategy, RolloutAction, RolloutDefinition, RolloutGuardrail,
     RolloutPhase, RolloutState, Transition,
 };
+use verdict_config::time::HOUR_MS;
 use verdict_config::{Fault, ObjectKind};
 use verdict_consensus::rollouts::{begin, plan, read};
 use verdict_journal::RolloutSample;
 use verdict_rollouts::evidence::{Check, Evidence, NodeEvidence, Tally};
-use verdict_rollouts::{ReviewLoad, Rollout, Wait, WaitKind, review_load, step};
+use verdict_rollouts::{ReviewLoad, Rollout, Wait, WaitKind, find_late_harm, review_load, step};
 
 use crate::cluster::Cluster;
 use crate::labels::Known;
 use crate::report::{Event, LoopReport};
+
+/// The time between two judgements of a watch that only waits for labels.
+const LABELS_INTERVAL_MS: i64 = 12 * HOUR_MS;
 
 #[derive(Default)]
 pub(crate) struct Rollouts {
@@ -35,7 +39,8 @@ struct Run {
     waits: Vec<Wait>,
     /// The kinds of waits that the timeline has for the present state.
     reported: Vec<WaitKind>,
-    has_doubled_reviews: bool,
+    /// The alerts that the timeline has.
+    alerts: Vec<&'static str>,
 }
 
 impl Rollouts {
@@ -100,7 +105,7 @@ impl Run {
             was_clear: false,
             waits: Vec::new(),
             reported: Vec::new(),
-            has_doubled_reviews: false,
+            alerts: Vec::new(),
         };
         run.commit(state, cluster, report)?;
         Ok(run)
@@ -112,6 +117,10 @@ impl Run {
 
     fn control(&mut self, cluster: &mut Cluster, report: &mut LoopReport) -> Result<(), Fault> {
         let now = cluster.now;
+        if self.state.awaits_labels() && now.0 % LABELS_INTERVAL_MS != 0 {
+            return Ok(());
+        }
+
         let Self { definition, state, guardrails, .. } = &*self;
         let tally = self.tally.compacted(state.evidence_from, state.epoch);
         let evidence = Evidence {
@@ -124,17 +133,20 @@ impl Run {
 
         let rollout = Rollout { definition, guardrails, state };
         let verdict = step(&rollout, &evidence, now);
-        if !self.has_doubled_reviews
-            && let ReviewLoad::Doubled(summary) = review_load(&rollout, &evidence)
+
+        let doubled = match review_load(&rollout, &evidence) {
+            ReviewLoad::Doubled(summary) => Some(summary),
+            ReviewLoad::Usual | ReviewLoad::Unknown => None,
+        };
+        let late_harm = find_late_harm(&rollout, &evidence);
+        for (name, summary) in
+            [("rollout_reviews_doubled", doubled), ("rollout_late_harm", late_harm)]
         {
-            self.has_doubled_reviews = true;
-            report.add_event(Event::new(
-                now,
-                "alert",
-                "rollout_reviews_doubled",
-                "firing",
-                &summary,
-            ));
+            if let Some(summary) = summary.filter(|_| !self.alerts.contains(&name)) {
+                self.alerts.push(name);
+                let reason = format!("{}: {summary}", self.key());
+                report.add_event(Event::new(now, "alert", name, "firing", &reason));
+            }
         }
 
         self.was_clear = verdict.clears_suspicion();

@@ -24,10 +24,11 @@ impl Condition {
     pub const BLOCKED: Self = Self("rollout_blocked", AlertSeverity::Warning);
     pub const BREAKER: Self = Self("rollout_breaker_open", AlertSeverity::Warning);
     pub const HARM: Self = Self("rollout_harm_continues", AlertSeverity::Critical);
+    pub const LATE_HARM: Self = Self("rollout_late_harm", AlertSeverity::Warning);
     pub const REVIEWS: Self = Self("rollout_reviews_doubled", AlertSeverity::Warning);
 
     pub(super) fn is_observed(alert: &Alert) -> bool {
-        [Self::APPROVAL, Self::BLOCKED, Self::BREAKER, Self::HARM, Self::REVIEWS]
+        [Self::APPROVAL, Self::BLOCKED, Self::BREAKER, Self::HARM, Self::LATE_HARM, Self::REVIEWS]
             .iter()
             .any(|known| known.0 == alert.name)
     }

@@ -13,10 +13,14 @@ use verdict_config::definition::{
     RolloutDefinition, RolloutGuardrail, RolloutMode, RolloutPhase, RolloutState, allows_region,
 };
 use verdict_consensus::learning::{is_paused, read_job};
-use verdict_consensus::rollouts::{Rollout, is_superseded, label_delay, obsolete, read_automation};
+use verdict_consensus::rollouts::{
+    Rollout, count_successors, label_delay, obsolete, read_automation,
+};
 use verdict_consensus::{Catalogue, Log};
 use verdict_rollouts::evidence::{Check, Evidence, ExperimentEvidence, Limits};
-use verdict_rollouts::{ReviewLoad, StepVerdict, Wait, WaitKind, review_load, step};
+use verdict_rollouts::{
+    ReviewLoad, StepVerdict, Wait, WaitKind, find_late_harm, review_load, step,
+};
 use verdict_supervision::clock;
 
 use crate::Automation;
@@ -46,6 +50,8 @@ pub(crate) struct Judgement {
     pub verdict: StepVerdict,
     /// The reason of the rollback that a freeze prevents.
     pub frozen_harm: Option<String>,
+    /// The proven harm of a version that a later promotion has replaced.
+    pub late_harm: Option<String>,
     /// Whether the challenger has a model, and no suite tests it.
     pub lacks_suite: bool,
     pub reviews: ReviewLoad,
@@ -74,7 +80,7 @@ pub fn catalogue_evidence(
 
     Evidence {
         obsolete: obsolete(catalogue, definition, state),
-        is_superseded: is_superseded(catalogue, state),
+        successors: count_successors(catalogue, state),
         label_delay: label_delay(catalogue, definition),
         limits,
         ..Evidence::default()
@@ -139,7 +145,8 @@ impl LiveRun {
         }
         let frozen_harm = self.find_frozen_harm(&evidence, now);
         let reviews = review_load(&self.view(), &evidence);
-        Judgement { evidence, verdict, frozen_harm, lacks_suite, reviews, now }
+        let late_harm = find_late_harm(&self.view(), &evidence);
+        Judgement { evidence, verdict, frozen_harm, late_harm, lacks_suite, reviews, now }
     }
 
     pub fn has_model(&self) -> bool {

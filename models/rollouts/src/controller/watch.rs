@@ -1,20 +1,24 @@
 //! The watch after a promotion.
 //!
 //! The previous champion first runs in shadow. That doubles the work of a decision, so the comparison
-//! ends once it is large enough. The watch then only waits until its labels have matured.
+//! ends once it is large enough. The watch then only waits until its labels have matured, also if a
+//! later promotion has replaced its version.
 
 use verdict_config::definition::{AdvanceTo, Measure, RolloutMode};
 use verdict_config::time::{DAY_MS, DurationMs};
 
 use super::Round;
-use crate::evidence::{Check, needs_labels};
-use crate::guardrails::{Finding, Subject};
+use crate::evidence::{Check, Evidence, needs_labels};
+use crate::guardrails::{Assessment, Finding, Subject};
+use crate::rollout::Rollout;
 use crate::verdict::{Cause, StepVerdict};
 
 /// The decisions that end the comparison after `watch_for`. At 0.2 percent they have 100 frauds.
 const DECISIONS_WANTED: i64 = 50_000;
 /// The longest comparison at low traffic.
 const COMPARISON_MAX: DurationMs = DurationMs(14 * DAY_MS);
+/// The later promotions that end a watch early. Each watch costs every node a count.
+const SUCCESSORS_MAX: usize = 32;
 
 /// Returns whether a test still applies after `watch_for`. Rates do not: a rule that stops next week's
 /// attack must not be withdrawn for its declines.
@@ -23,7 +27,40 @@ pub(super) fn outlasts_watch_for(finding: &Finding) -> bool {
     needs_labels(measure) || *measure == Measure::LostDeclines
 }
 
+/// Describes the harm that labels prove for a version that no longer serves.
+#[must_use]
+pub fn find_late_harm(rollout: &Rollout, evidence: &Evidence) -> Option<String> {
+    if evidence.successors == 0 {
+        return None;
+    }
+
+    let findings = Assessment::new(rollout, evidence).findings;
+    let harm =
+        findings.iter().find(|finding| outlasts_watch_for(finding) && finding.is_proven())?;
+    Some(format!(
+        "this version was worse than the one before it, and its successors may be too: {harm}"
+    ))
+}
+
 impl Round<'_> {
+    /// Goes on judging a version that a later promotion has replaced. A rollback would discard what
+    /// the successors have learnt since, so it happens only if this version serves again.
+    pub(super) fn watch_replaced_version(&self) -> StepVerdict {
+        let state = self.rollout.state;
+        if state.mode != RolloutMode::Running {
+            return self.proceed();
+        }
+
+        if self.evidence.successors >= SUCCESSORS_MAX {
+            let reason = format!("{SUCCESSORS_MAX} later promotions have ended the watch");
+            return StepVerdict::Advance(Cause::new(reason));
+        }
+        if state.awaits_labels() {
+            return self.proceed();
+        }
+        self.advance_watch(Cause::new("a later promotion has ended the comparison of decisions"))
+    }
+
     fn watches_labels(&self) -> bool {
         self.rollout.definition.has_long_watch(self.rollout.state) && self.guards_labels()
     }
@@ -59,7 +96,6 @@ impl Round<'_> {
         let state = self.rollout.state;
 
         let reason = match (&self.evidence.obsolete, &self.evidence.readiness) {
-            _ if self.evidence.is_superseded => "a later promotion has ended the watch".to_owned(),
             (Some(reason), _) => reason.clone(),
             (None, Check::Failed(reason)) if state.yields() && definition.has_long_watch(state) => {
                 format!(
@@ -69,9 +105,7 @@ impl Round<'_> {
             _ => return None,
         };
 
-        let is_expected =
-            self.evidence.is_superseded || definition.is_watch_extended(state, self.now);
-        if is_expected && state.mode == RolloutMode::Running {
+        if definition.is_watch_extended(state, self.now) && state.mode == RolloutMode::Running {
             return Some(StepVerdict::Advance(Cause::new(reason)));
         }
         Some(StepVerdict::Fail(Cause::new(reason)))

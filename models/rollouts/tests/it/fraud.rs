@@ -9,7 +9,7 @@ use verdict_rollouts::evidence::Action::{Approve, Decline, Review};
 use verdict_rollouts::evidence::{Action, Arm, Sample};
 use verdict_rollouts::pace::find_unreachable_step;
 use verdict_rollouts::proof::{Conclusion, verify};
-use verdict_rollouts::{ReviewLoad, WaitKind, review_load};
+use verdict_rollouts::{ReviewLoad, WaitKind, find_late_harm, review_load};
 use verdict_stats::random::SeededRandom;
 
 use crate::cluster::Cluster;
@@ -247,18 +247,52 @@ fn doubled_reviews_are_reported_under_any_guardrails() {
 }
 
 #[test]
-fn a_later_promotion_or_a_late_edit_completes_the_watch() {
-    for (is_superseded, hours, expected) in [
-        (true, 1, RolloutPhase::Completed),
-        (false, 1, RolloutPhase::Failed),
-        (false, 30, RolloutPhase::Completed),
+fn a_late_edit_or_many_later_promotions_complete_the_watch() {
+    for (successors, hours, expected) in [
+        (31, 1, RolloutPhase::Champion),
+        (32, 1, RolloutPhase::Completed),
+        (0, 1, RolloutPhase::Failed),
+        (0, 30, RolloutPhase::Completed),
     ] {
         let mut cluster = Shop::promoted(json!({})).cluster;
         cluster.evidence.obsolete = Some("alias/risk was changed".to_owned());
-        cluster.evidence.is_superseded = is_superseded;
+        cluster.evidence.successors = successors;
         cluster.tick(hours * HOUR_MS);
         assert_eq!(cluster.state.phase, expected);
     }
+}
+
+/// Returns a watch whose version was replaced before its first chargeback, a week later.
+fn replaced_after(kind: Kind) -> Shop {
+    let mut shop = Shop::promoted(backtest());
+    shop.hourly = 200;
+    shop.run(2 * 24, &[kind]);
+
+    shop.cluster.evidence.obsolete = Some("alias/risk was changed".to_owned());
+    shop.cluster.evidence.successors = 1;
+    shop.run(7 * 24, &[]);
+    assert!(shop.cluster.state.awaits_labels());
+    shop
+}
+
+#[test]
+fn the_watch_of_a_replaced_version_lasts_until_its_labels_are_mature() {
+    let mut shop = replaced_after(fraud(0.01, [Review; 2]));
+    assert_eq!(find_late_harm(&shop.cluster.rollout(), &shop.cluster.evidence), None);
+    assert_eq!(shop.run(12 * 24, &[]), RolloutPhase::Champion);
+    assert_eq!(shop.run(2 * 24, &[]), RolloutPhase::Completed);
+}
+
+#[test]
+fn a_replaced_version_with_late_harm_is_reported_and_withdrawn_if_it_returns() {
+    let mut shop = replaced_after(fraud(0.01, [Approve, Decline]));
+    let harm = find_late_harm(&shop.cluster.rollout(), &shop.cluster.evidence);
+    assert!(harm.unwrap().contains("missed_rate"));
+
+    shop.cluster.evidence.obsolete = None;
+    shop.cluster.evidence.successors = 0;
+    shop.run(1, &[]);
+    shop.assert_withdrawn("missed_rate");
 }
 
 #[test]

@@ -29,6 +29,8 @@ const FIRST_REPORTS_TIMEOUT: Duration = Duration::from_millis(250);
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 /// The analysis of an experiment costs more than a tally, so it runs once in so many intervals.
 const RAMP_INTERVALS: u32 = 5;
+/// A model can have dozens of watches that only wait for labels, so each polls once in so many intervals.
+const LABEL_INTERVALS: u32 = 10;
 const REASON_CHARS_MAX: usize = 480;
 
 struct Controller<'a> {
@@ -62,7 +64,8 @@ impl Controller<'_> {
     async fn poll(&self, node_id: u64) {
         let Context { cluster, runtime, .. } = self.context;
         let mut notices = cluster.trip_notices.subscribe();
-        let mut ticks = interval(cluster.rollout_interval.max(PAUSE_MIN));
+        let intervals = if self.run.state.awaits_labels() { LABEL_INTERVALS } else { 1 };
+        let mut ticks = interval(cluster.rollout_interval.max(PAUSE_MIN) * intervals);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         ticks.reset();
         loop {
@@ -154,6 +157,9 @@ impl Controller<'_> {
             let summary =
                 frozen_harm.as_ref().map(|harm| format!("a freeze stops the rollback: {harm}"));
             self.set(Condition::HARM, summary.as_deref());
+        }
+        if is_complete || judgement.late_harm.is_some() {
+            self.set(Condition::LATE_HARM, judgement.late_harm.as_deref());
         }
         let open = evidence.nodes.iter().find(|node| node.breaker.is_some());
         if is_complete || open.is_some() {
