@@ -4,7 +4,7 @@ use verdict_config::definition::{
     FlowDefinition, JobAction, JobEntry, JobPhase, LEARNING_AUTHOR, LearningDefinition,
     LearningJob, LearningMethod, TriggerKind,
 };
-use verdict_config::{Code, Fault, ObjectKind, TimestampMs};
+use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind, TimestampMs};
 
 use super::schedule::{held_for_bad_data, next_start};
 use super::versions::last_number;
@@ -56,11 +56,23 @@ fn check_again(catalogue: &Catalogue, held: &LearningJob, last: JobEntry) -> Lea
     if let Some(object) = object.filter(|_| held.erased_rows.is_none())
         && let Ok(definition) = object.parse()
     {
-        let written = catalogue.history.of_object_after(&object.id, 0).last();
         job.definition = definition;
-        job.defined_by = written.map(|entry| entry.head.author.name.clone());
+        job.defined_by = find_author(catalogue, &object.id);
     }
     job
+}
+
+/// Returns who has last edited a learning object. A pause approves no challenger, so it is no edit.
+fn find_author(catalogue: &Catalogue, id: &ObjectId) -> Option<String> {
+    let edits = catalogue.history.of_object_after(id, 0).filter(|entry| {
+        let [before, after] = [&entry.before, &entry.after].map(|value| {
+            let definition =
+                LearningDefinition::from_text(value.as_ref()?.body.as_deref()?).ok()?;
+            Some(LearningDefinition { paused: None, ..definition })
+        });
+        before.is_none() || before != after
+    });
+    edits.last().map(|entry| entry.head.author.name.clone())
 }
 
 fn start_new(catalogue: &Catalogue, model: &str, entry: JobEntry) -> Result<LearningJob, Fault> {
@@ -78,12 +90,11 @@ fn start_new(catalogue: &Catalogue, model: &str, entry: JobEntry) -> Result<Lear
     let mut hasher = PartsHasher::new("verdict learning seed 1");
     hasher.part(parent.content_hash.as_bytes()).number(number);
     let bits = hasher.finish().0.iter().take(8).fold(0, |bits, byte| bits << 8 | u64::from(*byte));
-    let written = catalogue.history.of_object_after(&object.id, 0).last();
     Ok(LearningJob {
         // Every reader of JSON keeps 53 bits.
         seed: definition.options.seed.unwrap_or(bits >> 11),
         definition,
-        defined_by: written.map(|it| it.head.author.name.clone()),
+        defined_by: find_author(catalogue, &object.id),
         cause: entry.reason.clone(),
         started_by: entry.by.clone(),
         as_of: entry.at,

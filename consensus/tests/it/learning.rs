@@ -200,3 +200,17 @@ fn a_job_that_bad_data_holds_checks_again_each_day_without_a_schedule() {
 
     assert_eq!(run_days(6, Json::Null, 3, &hold), [3, 4, 5].map(|day| (day, "risk-v2".to_owned())));
 }
+
+#[test]
+fn a_pause_makes_nobody_the_approver_of_later_challengers() {
+    let mut catalogue = catalogue();
+    for (author, paused) in [("bob", Json::Null), ("cy", json!(true)), ("di", Json::Null)] {
+        let learning = json!({ "learning": "risk", "flow": "pay", "paused": paused });
+        let set =
+            ChangeSet::new(author, "a test", vec![put(ObjectKind::Learning, "risk", &learning)]);
+        catalogue = commit(&catalogue, set, author, 2_000).unwrap();
+    }
+
+    let jobs = read_jobs(&take(&catalogue, start(), 2_000));
+    assert_eq!(jobs[0].defined_by.as_deref(), Some("bob"));
+}
