@@ -19,7 +19,7 @@ use crate::traffic::Traffic;
 use crate::{checks, report, suspicion};
 
 /// The default of `data.replay`.
-const REPLAY_SHARE: f64 = 0.3;
+pub const REPLAY_SHARE: f64 = 0.3;
 
 /// The result of [`learn`].
 #[derive(Debug, Clone)]

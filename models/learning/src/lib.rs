@@ -28,7 +28,8 @@ mod task;
 mod traffic;
 
 pub use error::LearningError;
-pub use learning::{Learned, learn};
+pub use learning::{Learned, REPLAY_SHARE, learn};
 pub use policy::Policy;
 pub use report::REPORT_BYTES_MAX;
+pub use rows::RECENT_ROWS;
 pub use task::{Task, default_definition};

@@ -12,7 +12,7 @@ use crate::set::{SetRow, TrainingSet};
 /// The largest weight of a row. Sums of squared weights stay far from an overflow.
 const WEIGHT_MAX: f64 = 1e9;
 /// The recent rows by default. With two labels they reach back until they have enough of each.
-const RECENT_ROWS: usize = 5_000;
+pub const RECENT_ROWS: usize = 5_000;
 const RECENT_ROWS_OF_LABEL: usize = 300;
 /// The rows that a model scores at once, which bounds the copies of their cells.
 const SCORED_AT_ONCE: usize = 4_096;

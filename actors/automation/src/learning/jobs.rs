@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use verdict_api::{JobList, JobReport, JobSummary, LearningModel};
 use verdict_cluster::ClusterError;
 use verdict_cluster::topic::{OlderForm, Senders, Topic};
-use verdict_config::definition::{JobPhase, LearningDefinition, LearningJob};
+use verdict_config::definition::{DataPlan, JobPhase, LearningDefinition, LearningJob};
 use verdict_config::{Code, Fault};
 use verdict_consensus::learning::{champion, read_definitions, read_job, read_jobs, used_today};
 use verdict_consensus::rollouts::is_frozen;
@@ -86,7 +86,7 @@ impl Automation {
         catalogue: &Catalogue,
         id: &str,
     ) -> Result<JobReport, ClusterError> {
-        let job = read_job(catalogue, id).ok_or_else(|| {
+        let mut job = read_job(catalogue, id).ok_or_else(|| {
             let detail = format!("There is no job {id:?}: GET /v1/learning/jobs lists them.");
             ClusterError::new(Code::ObjectNotFound, detail, false)
         })?;
@@ -94,8 +94,20 @@ impl Automation {
             Some(node) => self.work_of(node.into()).await.and_then(|node| node.of(&job)),
             None => None,
         };
+
+        job.definition.gates.gain_min.get_or_insert(0.0);
+        add_released_defaults(&mut job.definition.data);
+        if let Some(result) = &mut job.result {
+            add_released_defaults(&mut result.manifest.query.data);
+        }
         Ok(JobReport { summary: JobSummary::from(&job), progress: work.map(|it| it.progress), job })
     }
+}
+
+/// Fills the fields that clients of earlier releases read in every response.
+pub(super) fn add_released_defaults(data: &mut DataPlan) {
+    data.recent_rows.get_or_insert(data.rows_max.min(verdict_learning::RECENT_ROWS as u64));
+    data.replay.get_or_insert(verdict_learning::REPLAY_SHARE);
 }
 
 /// Lists the learning objects and their jobs.

@@ -116,7 +116,9 @@ fn describe(catalogue: &Catalogue, content_hash: String) -> VersionOrigin {
     VersionOrigin { content_hash, validation, overdue, ..origin }
 }
 
-fn of_job(catalogue: &Catalogue, lineage: Lineage) -> VersionOrigin {
+fn of_job(catalogue: &Catalogue, mut lineage: Lineage) -> VersionOrigin {
+    super::jobs::add_released_defaults(&mut lineage.manifest.query.data);
+
     let id = LearningJob::id_of(&lineage.definition.learning, lineage.number);
     VersionOrigin {
         name: Some(lineage.definition.learning),
