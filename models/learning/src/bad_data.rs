@@ -122,8 +122,9 @@ impl<'a> Screened<'a> {
                 }
                 State::Repaired(until) => {
                     let rows = self.leave_out(*since, until);
+                    let count = if rows > 0 { rows.to_string() } else { "The".to_owned() };
                     self.notes.push(format!(
-                        "{rows} rows from {since} to {until} are left out: {problem}."
+                        "{count} rows from {since} to {until} are left out: {problem}."
                     ));
 
                     let query = &self.set.manifest.query;

@@ -26,6 +26,11 @@ const CALM_SHARE_MAX: f64 = 0.5;
 /// The least share of the positives that makes a sender a feed.
 const FEED_SHARE_MIN: f64 = 0.1;
 
+/// After a silence of [`HOLD_MS_MAX`], so many due labels are enough. A small firm would wait for months.
+const LONG_SILENCE_OWED_MIN: f64 = 5.0;
+/// The mean gaps between labels that a past silence must span. The longest of many gaps is long by chance.
+const PAST_SILENCE_GAPS_MIN: f64 = 10.0;
+
 /// The positive labels of a set, and their timing.
 struct Feed<'a> {
     risk: &'a str,
@@ -79,6 +84,10 @@ pub(super) fn find(set: &TrainingSet, whole: &TrainingSet, risk: &str) -> Vec<Pe
         let state = if is_lasting { State::Lasting } else { State::Open };
         periods.push(Period { problem, since, state });
         blocks.truncate(start);
+    }
+
+    if periods.is_empty() {
+        periods.extend(feed.find_past_silence(&rows));
     }
     periods
 }
@@ -158,7 +167,7 @@ impl<'a> Feed<'a> {
 
     /// Returns the period since the last positive label, if many should have arrived in it.
     fn find_silence(&self, rows: &[&SetRow]) -> Option<Period> {
-        let pause_ms = self.pause_ms.filter(|pause_ms| is_overdue(*pause_ms, self.gap_ms))?;
+        self.pause_ms.filter(|pause_ms| is_overdue(*pause_ms, self.gap_ms))?;
         let last = self.positives.last()?;
 
         // After an attack, good payments that look like it still get high scores.
@@ -169,24 +178,57 @@ impl<'a> Feed<'a> {
             return None;
         }
 
-        let mut owed = 0.0;
-        for row in rows.iter().filter(|row| !expects_no_label(row) && !row.context.is_imported) {
-            let age_ms = self.age_ms(row.at);
-            let share =
-                self.arrived_share(age_ms) - self.arrived_share(age_ms.saturating_sub(pause_ms));
-            owed += share * row.context.traffic * row.context.score.unwrap_or(0.0);
-        }
-
+        let owed = self.count_owed(rows, last.labelled_at..self.as_of)?;
         let sender = Sender::of_row(last).last().filter(|_| !last.context.is_imported);
         let problem = format!(
             "the label feed{} has sent no positive label, although about {owed:.0} were due",
             sender.map(|sender| format!(" of {sender}")).unwrap_or_default()
         );
-        (owed >= OWED_MIN).then_some(Period {
-            problem,
-            since: last.labelled_at,
-            state: State::Open,
-        })
+        Some(Period { problem, since: last.labelled_at, state: State::Open })
+    }
+
+    /// Returns the labels that the scores predict for a silence, if they are enough to prove an outage.
+    fn count_owed(&self, rows: &[&SetRow], silence: Range<TimestampMs>) -> Option<f64> {
+        let mut owed = 0.0;
+        for row in rows.iter().filter(|row| !expects_no_label(row) && !row.context.is_imported) {
+            let share_at = |at: TimestampMs| self.arrived_share(at.0.saturating_sub(row.at.0));
+            let share = share_at(silence.end) - share_at(silence.start);
+            owed += share * row.context.traffic * row.context.score.unwrap_or(0.0);
+        }
+
+        let is_long = silence.end.0.saturating_sub(silence.start.0) >= HOLD_MS_MAX;
+        let needed = if is_long { LONG_SILENCE_OWED_MIN } else { OWED_MIN };
+        (owed >= needed).then_some(owed)
+    }
+
+    /// Returns the decisions whose labels the longest silence has lost. With few labels, the test of
+    /// rates cannot find them.
+    fn find_past_silence(&self, rows: &[&SetRow]) -> Option<Period> {
+        let length_ms = |span: &Range<TimestampMs>| span.end.0.saturating_sub(span.start.0);
+        let gaps = self.positives.windows(2).map(|pair| pair[0].labelled_at..pair[1].labelled_at);
+        let silence = gaps.max_by_key(length_ms)?;
+        let silent_ms = length_ms(&silence);
+
+        let whole = self.positives.first()?.labelled_at..self.positives.last()?.labelled_at;
+        let other_ms = length_ms(&whole).saturating_sub(silent_ms).max(1);
+        let expected = self.positives.len() as f64 * silent_ms as f64 / other_ms as f64;
+        if expected < PAST_SILENCE_GAPS_MIN || !is_overdue(silent_ms, self.gap_ms) {
+            return None;
+        }
+        self.count_owed(rows, silence.clone())?;
+
+        let mut delays: Vec<i64> =
+            self.positives.iter().map(|row| length_ms(&(row.at..row.labelled_at))).collect();
+        delays.sort_unstable();
+        let [since, until] = [silence.start, silence.end]
+            .map(|at| TimestampMs(at.0.saturating_sub(delays[delays.len() / 2])));
+
+        // The provider may have sent the labels afterwards.
+        let found = self.positives.iter().filter(|row| (since..until).contains(&row.at)).count();
+        let problem =
+            format!("no positive label arrived from {} to {}", silence.start, silence.end);
+        let is_lost = (found as f64) < expected / 2.0;
+        is_lost.then_some(Period { problem, since, state: State::Repaired(until) })
     }
 
     /// Returns the period since one sender has stopped while others go on. The rate of all labels shows

@@ -210,6 +210,29 @@ fn a_feed_that_stops_holds_the_job_and_its_gap_is_left_out_later() {
 }
 
 #[test]
+fn a_small_firms_outage_holds_the_job_and_is_left_out_unless_the_labels_follow() {
+    // One fraud in two days, of which the model predicts half.
+    let small = |days: u32, resent: Option<f64>| {
+        shop(days, &|payment| {
+            let arrival = payment.day + 3.0;
+            let arrival = if (60.0..88.0).contains(&arrival) { resent } else { Some(arrival) };
+            payment.charged_back = arrival.filter(|_| payment.day % 2.0 == 0.0);
+            payment.score = 0.00125;
+        })
+    };
+
+    assert!(check(&small(70, None), false).holds.is_empty());
+    assert!(check(&small(82, None), false).holds[0].contains("has sent no"));
+
+    for resent in [None, Some(88.0)] {
+        let set = small(100, resent);
+        let screened = check(&set, false);
+        assert!(screened.holds.is_empty());
+        assert_eq!(has_rows(&screened, 60.0..80.0), resent.is_some());
+    }
+}
+
+#[test]
 fn a_lasting_fall_of_the_labels_is_accepted() {
     let set = shop_with(70, 30.0..99.0, |payment| {
         payment.charged_back = payment.charged_back.filter(|_| payment.draw < 0.4);
