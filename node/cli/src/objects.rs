@@ -407,10 +407,12 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
         .collect();
     std::fs::create_dir_all(&arguments.dir)
         .map_err(|error| Failure::new(data::unwritable(&arguments.dir, &error)))?;
-    let text = read_files(&read_catalogue(&arguments.dir)?)?;
+    let stored_files = read_catalogue(&arguments.dir)?;
+    let text = read_files(&stored_files)?;
     let mut plan = plan_files(&text, &objects)?;
     texts::plan(&mut client, &text, &objects, &mut plan, output)?;
-    let (written, deleted) = (plan.writes.len(), plan.deletes.len() + plan.model_deletes.len());
+    let written = plan.writes.len();
+    let mut deleted = plan.deletes.len() + plan.model_deletes.len();
     let files: BTreeSet<&str> = text.objects.values().map(|object| object.file.as_str()).collect();
     reject_mass_deletes(deleted, files.len(), &arguments.dir)?;
     for (path, bytes) in &plan.writes {
@@ -425,7 +427,17 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
     write_schemas(&arguments.dir)?;
     let bar = output.progress(plan.models.len() as u64, "fetching models");
     for name in plan.models.keys() {
-        fetch_model(&client, &arguments.dir, name.as_str())?;
+        let fetched = fetch_model(&client, &arguments.dir, name.as_str())?;
+
+        // A file of the earlier version, such as its card, would make the folder another model.
+        let prefix = format!("models/{name}/");
+        let earlier = stored_files.keys().filter(|path| path.starts_with(&prefix));
+        for path in earlier.map(|path| arguments.dir.join(path)) {
+            if !fetched.contains(&path) {
+                std::fs::remove_file(path).map_err(anyhow::Error::from)?;
+                deleted += 1;
+            }
+        }
         bar.inc(1);
     }
     bar.finish_and_clear();
@@ -442,17 +454,20 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
     Ok(EXIT_OK)
 }
 
-fn fetch_model(client: &HttpClient, dir: &Path, name: &str) -> Result<(), Failure> {
+/// Writes the files of a model, and returns their paths.
+fn fetch_model(client: &HttpClient, dir: &Path, name: &str) -> Result<Vec<PathBuf>, Failure> {
     let folder = dir.join("models").join(name);
     let body = client.read_stream(&GET_MODEL.call(&ModelParameters { name: name.to_owned() }))?;
     let mut archive = tar::Archive::new(body);
+    let mut written = Vec::new();
     for entry in archive.entries().map_err(anyhow::Error::from)? {
         let mut entry = entry.map_err(anyhow::Error::from)?;
         // `unpack_in` never writes outside the folder, regardless of the paths in the stream.
         std::fs::create_dir_all(&folder).map_err(anyhow::Error::from)?;
         entry.unpack_in(&folder).map_err(anyhow::Error::from)?;
+        written.push(folder.join(entry.path().map_err(anyhow::Error::from)?));
     }
-    Ok(())
+    Ok(written)
 }
 
 #[cfg(test)]

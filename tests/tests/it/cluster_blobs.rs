@@ -94,6 +94,14 @@ fn a_model_given_to_a_follower_is_active_once_every_node_has_loaded_it() {
         assert!(nodes.len() == 3 && nodes.iter().all(ready), "{}", result.body);
     }
 
+    // An export over another version of a model leaves none of its files.
+    let exported = cluster.folder.path().join("exported");
+    let model = exported.join("models/fresh");
+    std::fs::rename(new_model(&cluster, "fresh-0"), &model).unwrap();
+    std::fs::write(model.join("earlier.md"), "The earlier version.").unwrap();
+    verdict(&cluster, 0, &["export"], &exported);
+    assert_eq!(verdict(&cluster, 0, &["apply"], &exported)["applied"], json!([]));
+
     // A running node that cannot fetch the model blocks the change, and the error names it.
     let broken = (follower + 1) % 3;
     cluster.signal(broken, "-KILL");

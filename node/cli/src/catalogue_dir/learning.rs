@@ -20,8 +20,8 @@ use super::PresentObject;
 /// Returns whether [`keep_learnt`] reads objects of a kind.
 #[must_use]
 pub const fn shapes_learning(kind: ObjectKind) -> bool {
-    use ObjectKind::{Alias, Flow, Learning, Lineage, Model};
-    matches!(kind, Alias | Flow | Learning | Lineage | Model)
+    use ObjectKind::{Alias, Flow, Learning, Lineage, Model, RolloutState};
+    matches!(kind, Alias | Flow | Learning | Lineage | Model | RolloutState)
 }
 
 /// Takes out of a folder's changes what would undo a promotion or a pause. With `force`, the folder's
@@ -101,6 +101,10 @@ impl<'a> Merge<'a> {
         let target = self.stored(ObjectKind::Alias, name)["model"].as_str().unwrap_or(name);
         let serving = self.stored(ObjectKind::Model, target);
         let wanted = self.wanted_hash(name);
+        if !self.force && wanted != serving["content_hash"].as_str() && self.keep_rollback(id) {
+            return;
+        }
+
         let promotions = self.promotions(name, text(&serving["content_hash"]), wanted);
         let Some(oldest) = promotions.last() else { return };
 
@@ -111,14 +115,8 @@ impl<'a> Merge<'a> {
         let kept = self.put_value(id.kind, name).filter(|_| is_ancestor && !self.force);
         let is_replaced = is_changed && kept.is_none();
 
-        if let Some(mut value) = kept {
-            // The folder still sets the owner and the purpose.
-            for field in ["model", "manifest", "files", "content_hash"] {
-                if let Some(stored) = self.stored(id.kind, name).get(field) {
-                    value[field] = stored.clone();
-                }
-            }
-            self.amend(id.kind, name, &value);
+        if let Some(value) = kept {
+            self.keep_model(id, value);
             self.notes.push(format!(
                 "{name} keeps the promoted version {label}, which descends from the folder's \
                  model: `verdict apply --force-models` brings back the folder's"
@@ -134,6 +132,46 @@ impl<'a> Merge<'a> {
         } else if !self.force {
             self.keep_thresholds(&label, &promotions);
         }
+    }
+
+    /// Puts the serving model into the folder's value, which still sets the owner and the purpose.
+    fn keep_model(&mut self, id: &ObjectId, mut value: Json) {
+        for field in ["model", "manifest", "files", "content_hash"] {
+            if let Some(stored) = self.stored(id.kind, id.name.as_str()).get(field) {
+                value[field] = stored.clone();
+            }
+        }
+        self.amend(id.kind, id.name.as_str(), &value);
+    }
+
+    /// Keeps the serving model and its thresholds if the folder has a version that was rolled back,
+    /// as an earlier export does. Returns whether it has.
+    fn keep_rollback(&mut self, id: &ObjectId) -> bool {
+        let name = id.name.as_str();
+        let lineage = self.stored(ObjectKind::Lineage, self.wanted_hash(name).unwrap_or_default());
+        let job = LearningJob::id_of(name, lineage["number"].as_u64().unwrap_or_default());
+        let is_withdrawn = lineage["definition"]["learning"] == name
+            && self.stored(ObjectKind::RolloutState, &job)["phase"] == "rolled_back";
+        let Some(value) = self.put_value(id.kind, name).filter(|_| is_withdrawn) else {
+            return false;
+        };
+        self.keep_model(id, value);
+
+        let flow_name = text(&lineage["definition"]["flow"]);
+        if let Some(mut flow) = self.put_value(ObjectKind::Flow, flow_name)
+            && comparison(lineage)["moves_thresholds"] == true
+            && comparison(lineage)["challenger"]["thresholds"] == thresholds_of(&flow)
+        {
+            flow["score"]["levels"] =
+                self.stored(ObjectKind::Flow, flow_name)["score"]["levels"].clone();
+            self.amend(ObjectKind::Flow, flow_name, &flow);
+        }
+
+        self.notes.push(format!(
+            "{name} keeps its serving version, because the folder's {job} was rolled back: \
+             `verdict apply --force-models` brings that back, with its thresholds"
+        ));
+        true
     }
 
     /// Returns the content hash of the model that the folder would serve under a name.

@@ -137,3 +137,16 @@ fn a_pause_stays_until_the_file_names_it() {
     team.write(Learning, "risk", json!({ "paused": false }));
     team.check(false, &json!({ "risk": { "paused": false } }), "keeps the promoted version");
 }
+
+#[test]
+fn an_export_from_before_a_rollback_does_not_undo_it() {
+    let mut team = Team::new(false);
+    team.write(Model, "risk", model(3));
+    team.write(Flow, "pay", flow(3));
+    team.store(Model, "risk", model(2));
+    team.store(Flow, "pay", flow(2));
+    team.store(ObjectKind::RolloutState, "risk-v3", json!({ "phase": "rolled_back" }));
+
+    team.check(false, &json!({}), "risk-v3 was rolled back");
+    team.check(true, &json!({ "pay": flow(3), "risk": model(3) }), "replaces the promoted");
+}
