@@ -4,6 +4,7 @@ mod outside;
 pub(crate) mod plan;
 mod plans;
 mod trials;
+mod watches;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -310,6 +311,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         let put: Vec<ObjectId> = put.filter_map(|change| change.object().ok()).collect();
         report.refuse(&put);
         report.findings.extend(plans::unfinishable_plans(core, &catalogue, &change_set, &put));
+        report.findings.extend(watches::ended_watches(&catalogue, &change_set, &put));
         if put.iter().any(|id| matches!(id.kind, ObjectKind::Flow | ObjectKind::Label)) {
             let days = core.recording.journal.default_keep_days();
             report.findings.extend(verdict_compiler::find_short_retentions(
@@ -383,7 +385,11 @@ fn withdrawn_challengers(catalogue: &Catalogue, change_set: &ChangeSet) -> Vec<O
         );
         ObjectFinding::new(object, "withdrawn_challenger", String::new(), message)
     };
-    restored_challengers(catalogue, change_set).into_iter().map(describe).collect()
+
+    // The earlier promotions of a model have the same objects as the withdrawn one.
+    let mut restored = restored_challengers(catalogue, change_set);
+    restored.retain(|key, _| !watches::is_promoted(catalogue, key));
+    restored.into_iter().map(describe).collect()
 }
 
 /// Loads every model that the changes add. Returns a fault for each that cannot be loaded here.

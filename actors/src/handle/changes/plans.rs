@@ -31,18 +31,13 @@ pub(super) fn unfinishable_plans(
         return findings;
     }
 
-    // The log reports a change set that cannot be applied.
-    let propose =
-        Propose { change_set: set.clone(), author: Author::default(), at: catalogue.at() };
-    let Ok(next) = apply(catalogue, &Command::Propose(propose), 0, &NoValidation) else {
-        return findings;
-    };
+    let Some(next) = preview(catalogue, set) else { return findings };
 
     for id in plans {
         let obstacles = if id.kind == ObjectKind::Learning {
-            check_learning(core, &next.catalogue, id)
+            check_learning(core, &next, id)
         } else {
-            check_rollout(core, &next.catalogue, id)
+            check_rollout(core, &next, id)
         };
         for (path, reason) in obstacles.unwrap_or_default() {
             let message = format!("this plan cannot finish: {reason}");
@@ -55,6 +50,13 @@ pub(super) fn unfinishable_plans(
         }
     }
     findings
+}
+
+/// Returns the catalogue after a change set. The log reports one that cannot be applied.
+pub(super) fn preview(catalogue: &Catalogue, set: &ChangeSet) -> Option<Catalogue> {
+    let propose =
+        Propose { change_set: set.clone(), author: Author::default(), at: catalogue.at() };
+    Some(apply(catalogue, &Command::Propose(propose), 0, &NoValidation).ok()?.catalogue)
 }
 
 fn check_rollout(

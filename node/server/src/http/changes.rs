@@ -241,7 +241,7 @@ const INDIRECT_FINDINGS: [&str; 4] =
     ["windows_partial", "model_misfit", "ineffective", "short_retention"];
 
 /// Kinds of findings that also the response to an applied change has.
-const APPLIED_FINDINGS: [&str; 9] = [
+const APPLIED_FINDINGS: [&str; 10] = [
     "cannot_finish",
     "short_retention",
     "shadow_mode",
@@ -251,6 +251,7 @@ const APPLIED_FINDINGS: [&str; 9] = [
     "model_failed_tests",
     "regions",
     "withdrawn_challenger",
+    "ends_watch",
 ];
 
 fn dry_run_response(run: &DryRun, check: &CheckReport) -> api::DryRun {

@@ -202,7 +202,7 @@ fn a_ramp_raises_the_allocation_until_a_guardrail_of_the_experiment_is_harmed() 
 }
 
 #[test]
-fn an_unreachable_step_is_reported_at_the_put_and_doubled_reviews_raise_an_alert() {
+fn an_unreachable_step_doubled_reviews_and_the_end_of_a_watch_are_reported() {
     let shop = Shop::open(&["eu"], "");
     for _ in 0..3 {
         shop.pay(0, SMALL);
@@ -220,6 +220,15 @@ fn an_unreachable_step_is_reported_at_the_put_and_doubled_reviews_raise_an_alert
     assert!(saved["findings"].to_string().contains("cannot_finish"), "{saved}");
 
     shop.drive(0, "/v1/alerts", || shop.pay(0, SMALL), fires("rollout_reviews_doubled"));
+
+    send(&shop.cluster, 0, "/v1/rollouts/r:force", json!({}));
+    shop.drive(0, REPORT, || shop.pay(0, SMALL), |report| report["phase"] == "champion");
+
+    let mut flow = shop.get(0, "/v1/objects/flow/pay")["body"].clone();
+    flow["score"]["levels"]["high"] = json!(200);
+    let changes = json!({ "changes": [put("flow", "pay", &flow)] });
+    let saved = send(&shop.cluster, 0, "/v1/changes", changes).body;
+    assert!(saved["findings"].to_string().contains("ends_watch"), "{saved}");
 }
 
 #[test]
