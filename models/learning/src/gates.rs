@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use verdict_config::definition::{GateResult, LearningGates};
 use verdict_engines::{Model, NeuralError};
+use verdict_stats::ranking::{Mass, Ranking};
 use verdict_stats::testing::normal_critical;
 use verdict_suites::paired::NormalEstimate;
 use verdict_training::row_hash;
@@ -52,6 +53,28 @@ impl Scored {
         let test = table.score(model, &split.test)?;
         Ok(Self { test, held_out: table.score(model, &split.held_out)? })
     }
+}
+
+/// Returns the AUC, the average precision and the Brier score of a model on some rows.
+pub fn measure(
+    model: &Model,
+    table: &Table<'_>,
+    rows: &[Row<'_>],
+) -> Result<[(&'static str, Option<f64>); 3], NeuralError> {
+    let scores = table.score(model, rows)?;
+    let auc = measures::mean_auc(&scores, rows, &table.counts(rows));
+
+    let positive = table.risk_class();
+    let risks = scores.iter().map(|scores| f64::from(scores[positive]));
+    let masses = rows.iter().map(|row| Mass::row(row.class == positive, row.weight, 0.0));
+
+    let losses = brier_losses(&scores, rows);
+    let brier = weighted_mean(losses.iter().copied().zip(rows.iter().map(|row| row.weight)));
+    Ok([
+        ("auc", auc.map(|auc| auc.value)),
+        ("average_precision", Ranking::new(risks.zip(masses)).average_precision()),
+        ("brier", Some(brier.value)),
+    ])
 }
 
 /// Returns the position of each slice among the columns of the set.

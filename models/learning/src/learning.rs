@@ -14,12 +14,16 @@ use crate::gates::{self, Backtest, Rivals, Scored, Trial};
 use crate::rows::{Table, has_text, label_by_risk};
 use crate::set::{SetRow, TrainingSet};
 use crate::split::Split;
+use crate::summary::{TEST_PREFIX, describe_full_reviews, record_positives};
 use crate::task::Task;
 use crate::traffic::Traffic;
 use crate::{checks, report, suspicion};
 
 /// The default of `data.replay`.
 pub const REPLAY_SHARE: f64 = 0.3;
+
+const UNFAIR_TEST: &str = "The loop waits for more labels: a fair test needs ten positives that the \
+                           champion has not learnt, and this one favours the champion. ";
 
 /// The result of [`learn`].
 #[derive(Debug, Clone)]
@@ -92,6 +96,15 @@ pub fn learn(
     if set.manifest.query.stage.is_some() {
         retrained.model = describe_traffic(retrained.model, table, traffic)?;
     }
+    if let Some(tested) = &tested {
+        let manifest = retrained.model.manifest_mut();
+        report.notes.extend(record_positives(table, manifest));
+        for (name, value) in gates::measure(tested, table, &split.test)? {
+            let key = format!("{TEST_PREFIX}{name}");
+            manifest.metrics.extend(value.and_then(report::round).map(|value| (key, value)));
+        }
+    }
+
     let challenger = stamp(&retrained, task, table, &split)?;
     report.notes.extend(note_lost_constraints(table.champion, challenger.manifest()));
 
@@ -106,12 +119,14 @@ pub fn learn(
         let let_in_max = limits.declines_let_in_max;
         let backtest = Backtest { table, test: &split.test, traffic, declines, policy, let_in_max };
         let rivals = Rivals { champion, tested, challenger: &challenger };
-        report.comparison = Some(backtest.run(&rivals, &mut report.gates)?);
+        let comparison = backtest.run(&rivals, &mut report.gates)?;
+        report.notes.extend(describe_full_reviews(&comparison));
+        report.comparison = Some(comparison);
     }
 
     let failed = report.gates.iter_mut().find(|gate| !gate.passed);
     if let Some(gate) = failed.filter(|_| split.favours_champion && !cannot_wait) {
-        gate.detail.insert_str(0, "Too few labels are new to the champion for a fair test. ");
+        gate.detail.insert_str(0, UNFAIR_TEST);
     }
 
     let model = have_passed(&report.gates).then_some(challenger);

@@ -17,6 +17,8 @@ use verdict_consensus::learning::{
     champion, is_paused, next_start, read_definitions, read_jobs, read_lineage, read_lineages,
 };
 use verdict_consensus::{Catalogue, rollouts};
+use verdict_learning::describe_full_reviews;
+use verdict_rollouts::WaitKind;
 use verdict_supervision::clock;
 
 use super::jobs::describe as describe_budget;
@@ -46,7 +48,9 @@ impl Automation {
         if let Some(key) = rolling.map(|job| job.summary.id.clone())
             && let Some(report) = self.describe_rollout(runtime, catalogue, key, caller).await?
         {
-            status.next.obstacles.extend(report.waits.into_iter().map(|wait| wait.detail));
+            let waits = report.waits.into_iter();
+            let unnamed = waits.filter(|wait| !status.paused || wait.kind != WaitKind::Paused);
+            status.next.obstacles.extend(unnamed.map(|wait| wait.detail));
             status.notes.extend(report.warnings);
         }
         Ok(status)
@@ -61,6 +65,10 @@ fn describe(catalogue: &Catalogue, name: &str) -> Option<ModelStatus> {
     jobs.retain(|job| job.definition.learning == model);
 
     let lineage = read_lineage(catalogue, &serving.content_hash);
+    let comparison = lineage.as_ref().and_then(|lineage| lineage.report.comparison.as_ref());
+    let full_reviews = comparison.and_then(describe_full_reviews);
+    let canary = jobs.first().and_then(|job| describe_canary(catalogue, &job.id()));
+
     let rollout = lineage.map(|lineage| LearningJob::id_of(&model, lineage.number));
     let phase = rollout.as_ref().and_then(|key| rollout_phase(catalogue, key));
     let watch = (phase == Some(RolloutPhase::Champion)).then(|| {
@@ -88,7 +96,7 @@ fn describe(catalogue: &Catalogue, name: &str) -> Option<ModelStatus> {
         next,
         versions: versions::list(catalogue, &model, flow.as_deref(), &jobs),
         jobs: jobs.into_iter().map(with_gates).collect(),
-        notes: watch.into_iter().collect(),
+        notes: [canary, watch, full_reviews].into_iter().flatten().collect(),
         flow,
         model,
     })
@@ -115,6 +123,16 @@ fn registered_name(catalogue: &Catalogue, name: &str) -> Option<String> {
         let names = aliases.map(|object| object.id.name.to_string());
         names.max_by_key(|alias| exists(ObjectKind::Learning, alias))
     })
+}
+
+fn describe_canary(catalogue: &Catalogue, key: &str) -> Option<String> {
+    let traffic =
+        rollouts::read(catalogue, key)?.state?.traffic.filter(|traffic| !traffic.shadow)?;
+    Some(format!(
+        "The challenger {key} decides {} % of the traffic, also during a pause: `verdict admin \
+         rollout abort {key}` withdraws it.",
+        serde_json::json!(traffic.share)
+    ))
 }
 
 fn rollout_phase(catalogue: &Catalogue, key: &str) -> Option<RolloutPhase> {

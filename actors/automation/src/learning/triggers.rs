@@ -104,10 +104,12 @@ pub fn alerts(
         (!names.is_empty())
             .then(|| format!("{text}: {}{more}", names[..names.len().min(NAMED_MAX)].join(", ")))
     };
-    let columns = health
+    let mut columns: Vec<&str> = health
         .quality
         .iter()
-        .map(|it| if it.column.is_empty() { "whole rows" } else { &it.column });
+        .map(|it| if it.column.is_empty() { "whole rows" } else { &it.column })
+        .collect();
+    columns.dedup();
     let unreliable = health.pessimistic_accuracy.map(|accuracy| {
         format!("many rows are outside the reference: if the model guesses on them, the accuracy is {accuracy:.3}")
     });
@@ -118,7 +120,7 @@ pub fn alerts(
             Warning,
             list("inputs drift", health.drifted.iter().map(String::as_str).collect()),
         ),
-        ("data_quality", Warning, list("the quality of inputs has changed", columns.collect())),
+        ("data_quality", Warning, list("the quality of inputs has changed", columns)),
         ("performance_loss", Critical, loss("performance_loss", true)),
         ("estimated_loss", Warning, loss("estimated_loss", false)),
         ("estimate_unreliable", Warning, unreliable),

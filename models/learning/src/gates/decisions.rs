@@ -267,7 +267,9 @@ impl Pairs {
         let passed = !has_more || !self.has_risen(cost);
         let judgement = match (has_more, passed) {
             (false, _) => "That is no significant rise",
-            (true, true) => "Its other gains pay for the rise",
+            (true, true) => {
+                "That is a rise, but the cost of all its errors has not risen significantly"
+            }
             (true, false) => "The rise is significant, and no other gain pays for it",
         };
 

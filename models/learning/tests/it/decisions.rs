@@ -191,3 +191,26 @@ fn a_job_repeats_and_passes_on_the_options_of_the_first_training() {
     let row = |step: i32| [0.0, 3.0, f64::from(step) / 10.0].map(ModelValue::Number).to_vec();
     assert!((-30..30).map(|step| risk(&model, row(step))).is_sorted());
 }
+
+#[test]
+fn a_version_stores_the_measures_of_its_test_and_reports_a_set_that_has_shrunk() {
+    let mut champion = CHAMPION.clone();
+    champion.manifest_mut().metrics.insert("set_positives".to_owned(), 5_000.0);
+    let learned = learn(json!({ "method": "full" }), &champion, &attack());
+    assert!(has_note(&learned, "the champion's had 5000"));
+
+    let metrics = &learned.model.as_ref().unwrap().manifest().metrics;
+    for (gate, key) in [("champion", "test.brier"), ("average_precision", "test.average_precision")]
+    {
+        assert!(find(&learned, gate).detail.contains(&format!("is {:.4} against", metrics[key])));
+    }
+}
+
+#[test]
+fn a_review_share_without_room_for_likely_fraud_is_reported() {
+    for (share, is_full) in [(0.001, true), (0.03, false)] {
+        let keys =
+            json!({ "method": "full", "thresholds": { "move": true, "review_share": share } });
+        assert_eq!(has_note(&learn(keys, &CHAMPION, &attack()), "reviews are full"), is_full);
+    }
+}

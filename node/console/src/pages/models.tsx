@@ -248,7 +248,7 @@ function Monitoring({ name }: { name: string }): VNode {
                 [
                   "Quality (AUC; 0.5 is chance)",
                   precise(found.realised?.auc),
-                  `${plural(found.realised?.n ?? 0, "label")}, also of earlier calls`,
+                  `${plural(found.realised?.n ?? 0, "label")}, also of earlier calls. Declined fraud has none, which lowers it`,
                 ],
                 ["Drifted columns", percent(found.drift?.drifted_share)],
               ]}
