@@ -101,6 +101,8 @@ impl BacktestArgs {
 pub fn backtest(arguments: &BacktestArgs, output: &Output) -> CommandResult {
     for path in arguments.out.iter().chain(&arguments.html) {
         data::check_out_file(path, output.is_json())?;
+        let adds_columns = !arguments.learning && arguments.out.as_ref() == Some(path);
+        arguments.history.check_not_overwritten(path, adds_columns)?;
     }
     if arguments.out.is_some() && arguments.out == arguments.html {
         return Err(Failure::new("--out and --html name the same file: name two"));

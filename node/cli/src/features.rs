@@ -37,6 +37,7 @@ pub struct FeaturesArgs {
 /// Writes one row for each row of a history.
 pub fn features(arguments: &FeaturesArgs, output: &Output) -> CommandResult {
     data::check_out_file(&arguments.out, output.is_json())?;
+    arguments.history.check_not_overwritten(&arguments.out, true)?;
     let folder = FolderFlow::open(&arguments.catalogue, &arguments.flow)?;
     let files = arguments.history.described(Some(&arguments.catalogue), &arguments.flow, output)?;
     let history = files.open(

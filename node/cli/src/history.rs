@@ -180,6 +180,23 @@ impl FolderFlow {
 }
 
 impl HistoryFileArgs {
+    /// Refuses an output in the place of an input, unless it only adds columns to all its rows.
+    pub(crate) fn check_not_overwritten(
+        &self,
+        out: &Path,
+        adds_columns: bool,
+    ) -> Result<(), Failure> {
+        let keeps_rows = adds_columns && self.more.since.is_none() && self.more.until.is_none();
+        let mut inputs = self.data.iter().filter(|_| !keeps_rows).chain(&self.more.outcomes);
+        if out.is_file() && inputs.any(|input| saved::is_same_file(Some(input), Some(out))) {
+            let file = out.display();
+            return Err(Failure::new(format!(
+                "the result would overwrite {file}: name another file"
+            )));
+        }
+        Ok(())
+    }
+
     /// Returns the options together with the saved description of a flow's files.
     ///
     /// # Errors

@@ -156,7 +156,6 @@ impl<'a> Jobs<'a> {
         let step = self.work(cluster, &job)?;
         let mut event = event_of(&self.take(cluster, &job, &step)?);
         if let Some(JobResult { report, manifest, .. }) = step.job.result {
-            event.checks = report.checks.len();
             event.gates = [report.checks, report.gates].concat();
             event.notes.push(format!("The set has {} rows with a label.", manifest.rows));
             event.notes.extend(report.notes);

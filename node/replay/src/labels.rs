@@ -1,10 +1,14 @@
 //! The outcomes of one decision, as far as the loop may know them at a time.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use verdict_actors::labels::{Reading, Truth};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{LabelValue, Outcome};
+use verdict_config::time::DAY_MS;
 use verdict_experiments::label::Label;
+use verdict_labels::delays::{Arrival, pause_ms};
 use verdict_labels::fate::{self, Facts, Reports, SilenceMeans};
 
 /// The rules by which a history's outcomes reach the loop.
@@ -34,6 +38,34 @@ pub(crate) struct Known {
 impl Known {
     pub fn mature_truth(&self) -> Option<Truth> {
         self.reading.truth.filter(|_| self.is_mature)
+    }
+}
+
+/// The arrivals of the history's positive labels, counted by day.
+#[derive(Default)]
+pub(crate) struct LabelDays(BTreeMap<i64, u64>);
+
+impl LabelDays {
+    pub fn add(&mut self, reported: &[(TimestampMs, Reports)]) {
+        let first =
+            reported.iter().find(|(_, reports)| reports.label == Some(LabelValue::Positive));
+        if let Some((at, _)) = first {
+            *self.0.entry(at.0.div_euclid(DAY_MS)).or_default() += 1;
+        }
+    }
+
+    /// Returns a warning if the labels end long before the rows do.
+    pub fn describe_early_end(&self, until: TimestampMs) -> Option<String> {
+        let last_day = until.0.div_euclid(DAY_MS);
+        let arrival =
+            |day: i64| Arrival { delay_ms: 0, age_ms: (last_day - day).saturating_mul(DAY_MS) };
+        let arrivals: Vec<_> = self.0.iter().map(|(day, count)| (arrival(*day), *count)).collect();
+
+        Some(format!(
+            "The positive labels end {} days before the rows do, so later frauds count as good \
+             rows: add the missing outcomes, or end the replay earlier with --until.",
+            pause_ms(&arrivals)? / DAY_MS
+        ))
     }
 }
 
@@ -128,7 +160,6 @@ impl Arrivals {
 mod tests {
     use serde_json::json;
     use verdict_config::definition::Outcome::{Approve, Decline, Review};
-    use verdict_config::time::DAY_MS;
 
     use super::*;
 
@@ -158,6 +189,18 @@ mod tests {
     fn labels_arrive_when_they_did() {
         assert_eq!(labels(Approve, Review, true, false), "none fraud fraud");
         assert_eq!(labels(Approve, Approve, false, false), "none none good");
+    }
+
+    #[test]
+    fn labels_that_end_long_before_the_rows_are_reported() {
+        let chargeback = Reports { label: Some(LabelValue::Positive), ..Reports::default() };
+        let mut days = LabelDays::default();
+        for day in 0..30 {
+            days.add(&[(TimestampMs(day * DAY_MS), chargeback)]);
+        }
+
+        assert_eq!(days.describe_early_end(TimestampMs(31 * DAY_MS)), None);
+        assert!(days.describe_early_end(TimestampMs(49 * DAY_MS)).unwrap().contains("20 days"));
     }
 
     #[test]

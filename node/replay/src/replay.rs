@@ -18,7 +18,7 @@ use crate::cluster::{Cluster, Serving, Version};
 use crate::feedback::Feedback;
 use crate::health::Health;
 use crate::jobs::Jobs;
-use crate::labels::Labelling;
+use crate::labels::{LabelDays, Labelling};
 use crate::models::Models;
 use crate::report::{LoopReport, ReplayReport};
 use crate::sets::Sets;
@@ -58,6 +58,7 @@ pub struct Replay<'a> {
     serving: Serving,
     stage: Stage,
     labelling: Labelling,
+    label_days: LabelDays,
     feedback: Feedback,
     health: Health,
     jobs: Jobs<'a>,
@@ -92,6 +93,7 @@ impl<'a> Replay<'a> {
             serving,
             stage,
             labelling: Labelling { label, labels_declines },
+            label_days: LabelDays::default(),
             health: Health::default(),
             report: LoopReport::new(&definition, since),
             jobs: Jobs::new(definition, sets, models, options.host),
@@ -104,7 +106,8 @@ impl<'a> Replay<'a> {
 
     /// Joins the results of the backtest with what the loop did.
     #[must_use]
-    pub fn finish(self, mut backtest: BacktestReport) -> ReplayReport {
+    pub fn finish(mut self, mut backtest: BacktestReport) -> ReplayReport {
+        self.report.warnings.extend(self.label_days.describe_early_end(self.cluster.now));
         backtest.notes.extend(self.jobs.describe_end(&self.cluster));
         backtest.notes.extend(self.feedback.rollouts.describe_waits());
         backtest.notes.extend(self.health.describe_repeats());
@@ -221,6 +224,7 @@ impl RowDecider for Replay<'_> {
         [request, _]: [Result<&PastDecision, RequestRejected>; 2],
     ) -> Result<Compared, Fault> {
         self.advance(case.past.as_of)?;
+        self.label_days.add(&row.reported);
 
         let decided = request.clone().and_then(|past| self.serve(backtest, &case, past));
         if let (Ok(past), Ok((served, _))) = (request, &decided) {

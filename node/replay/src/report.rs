@@ -14,6 +14,8 @@ use verdict_labels::fate::Truth;
 const EVENTS_MAX: usize = 20_000;
 /// The most days with results of their own. Later decisions count in the last one.
 const DAYS_MAX: usize = 20_000;
+/// The fewest frauds on which the two sides can differ by more than chance.
+const POSITIVES_MIN: u64 = 20;
 
 /// The result of a replay.
 #[derive(Serialize)]
@@ -40,6 +42,8 @@ pub(crate) struct LoopReport {
     /// The champions, each with the decisions until the next one.
     versions: Vec<Champion>,
     days: Vec<Day>,
+    /// The reasons not to trust the comparison.
+    pub warnings: Vec<String>,
 }
 
 /// One line of the timeline.
@@ -53,9 +57,6 @@ pub(crate) struct Event {
     pub reason: String,
     /// The checks and gates of a job that has ended its work.
     pub gates: Vec<GateResult>,
-    /// The number of checks of the set, which come first among them.
-    #[serde(skip)]
-    pub checks: usize,
     pub notes: Vec<String>,
 }
 
@@ -92,6 +93,8 @@ struct Results {
     declines: u64,
     /// The declines that are good, or undisputed so far.
     false_declines: u64,
+    /// Those of them that are not mature, and may still turn out to be fraud.
+    young_declines: u64,
     brier: Option<f64>,
     #[serde(skip)]
     scored: u64,
@@ -112,7 +115,6 @@ impl Event {
             state: state.to_owned(),
             reason: reason.to_owned(),
             gates: Vec::new(),
-            checks: 0,
             notes: Vec::new(),
         }
     }
@@ -133,6 +135,7 @@ impl LoopReport {
             total: Comparison::default(),
             versions: Vec::new(),
             days: Vec::new(),
+            warnings: Vec::new(),
         }
     }
 
@@ -177,7 +180,12 @@ impl LoopReport {
         }
     }
 
-    pub fn finish(self, mut backtest: BacktestReport) -> ReplayReport {
+    pub fn finish(mut self, mut backtest: BacktestReport) -> ReplayReport {
+        if self.total.positives < POSITIVES_MIN {
+            let warning = "These are too few frauds for a comparison: train the first model on \
+                           earlier rows with `verdict train --until TIME`, and replay from there.";
+            self.warnings.push(warning.to_owned());
+        }
         if self.events_left_out > 0 {
             backtest.notes.push(format!(
                 "The timeline ends after {EVENTS_MAX} events, and leaves out {}.",
@@ -220,6 +228,7 @@ impl Results {
             Outcome::Decline | Outcome::Block => {
                 self.declines += 1;
                 self.false_declines += u64::from(matches!(truth, Truth::Good | Truth::Undisputed));
+                self.young_declines += u64::from(truth == Truth::Undisputed);
             }
         }
 

@@ -12,7 +12,7 @@ use verdict_consensus::learning::champion;
 use verdict_consensus::{Catalogue, Change};
 use verdict_experiments::label::Label;
 use verdict_learning::default_definition;
-use verdict_training::resolve_method;
+use verdict_training::{StoredOptions, resolve_method};
 
 use crate::cluster::Cluster;
 
@@ -58,6 +58,7 @@ impl Setup {
         let model = champion(&cluster.catalogue, name);
         let (_, model) = model.ok_or_else(|| refuse(format!("the folder has no model {name}")))?;
         resolve_method(&model.manifest, definition.method, &definition.options).map_err(refuse)?;
+        notes.extend(describe_other_costs(&definition, &StoredOptions::read(&model.manifest)));
 
         if flow.is_shadow() {
             flow.mode = None;
@@ -154,6 +155,21 @@ fn propose_definition(
          train --learning` writes: {value}"
     ));
     serde_json::from_value(value).map_err(|error| refuse(error.to_string()))
+}
+
+/// Returns a note if the two sides choose their thresholds by different settings.
+fn describe_other_costs(
+    definition: &LearningDefinition,
+    trained: &StoredOptions,
+) -> Option<String> {
+    let plan = definition.thresholds.filter(|plan| plan.moves)?;
+    let differs = |own: Option<f64>, first: Option<f64>| own.is_some() && own != first;
+    let has_other = differs(plan.review_share, trained.review_share)
+        || differs(plan.cost_false_decline, trained.cost_false_decline);
+
+    let note = "The learning object has another review share or cost than the frozen model was \
+                trained with. A part of the difference comes from that, and not from learning.";
+    has_other.then(|| note.to_owned())
 }
 
 /// Removes what no history can answer.

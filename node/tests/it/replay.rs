@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Output};
 
 use serde_json::Value as Json;
 use verdict_config::TimestampMs;
@@ -56,9 +56,13 @@ fn write_history(root: &Path, days: i64) {
     fs::write(root.join("chargebacks.csv"), chargebacks).unwrap();
 }
 
-fn run(root: &Path, line: &str) -> Vec<u8> {
+fn start(root: &Path, line: &str) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_verdict"));
-    let output = command.current_dir(root).args(line.split_whitespace()).output().unwrap();
+    command.current_dir(root).args(line.split_whitespace()).output().unwrap()
+}
+
+fn run(root: &Path, line: &str) -> Vec<u8> {
+    let output = start(root, line);
     assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
     output.stdout
 }
@@ -100,7 +104,19 @@ fn the_loop_learns_an_attack_without_the_future_and_without_labels_of_declines()
     assert_ne!(shorter["learning"]["promotions"], 0);
     assert!(rows.starts_with(&first_rows), "later rows or labels have changed a decision");
 
+    for file in ["./pay.csv", "chargebacks.csv"] {
+        let output = start(root, &format!("backtest {FILES} --learning --out {file}"));
+        assert!(String::from_utf8_lossy(&output.stderr).contains("would overwrite"));
+    }
+
     // Only a chargeback of a declined payment could block the stolen card.
     assert!(!rows.contains("block"));
     assert!(replay(root, 13, "--label-declines").1.contains(",block,block,"));
+
+    let other = "learning: risk\nflow: pay\nthresholds: { move: true, review_share: 0.2 }\n";
+    fs::create_dir(root.join("shop/learning")).unwrap();
+    fs::write(root.join("shop/learning/risk.yaml"), other).unwrap();
+    let (brief, _) = replay(root, 11, "");
+    assert!(brief["notes"].to_string().contains("another review share"));
+    assert!(brief["learning"]["warnings"].to_string().contains("too few frauds"));
 }

@@ -30,12 +30,19 @@ impl ReplayReport {
     pub fn html(&self) -> String {
         let learning = &self.learning;
         let total = &learning.total;
-        let headline = [
+        let mut headline = vec![
             ("Promotions", learning.promotions.to_string()),
             ("Frauds missed, frozen → loop", total.change(&|side| side.missed.to_string())),
             ("Reviews", total.change(&|side| total.review_share(side))),
-            ("False declines", total.change(&|side| side.false_declines.to_string())),
+            (
+                "Declines without a dispute so far",
+                total.change(&|side| side.false_declines.to_string()),
+            ),
         ];
+        if self.has_money() {
+            let money = total.change(&|side| format!("{:.0}", side.amount_missed));
+            headline.insert(2, ("Money missed", money));
+        }
         let [versions, totals] = self.tables();
 
         let body = html! {

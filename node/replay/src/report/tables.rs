@@ -23,14 +23,14 @@ impl Event {
         format!("{} {} {}", self.kind, self.subject, self.state)
     }
 
-    /// Returns a line for each gate and each failed check, after one for the checks that passed.
+    /// Returns a line for each failure and for the missed fraud, after one that counts what passed.
     fn gate_lines(&self) -> impl Iterator<Item = String> {
-        let (checks, gates) = self.gates.split_at(self.checks);
-        let (passed, failed): (Vec<_>, Vec<_>) = checks.iter().partition(|check| check.passed);
+        let all = self.gates.len();
+        let passed = self.gates.iter().filter(|gate| gate.passed).count();
+        let summary = (all > 0).then(|| format!("{passed} of {all} checks and gates passed"));
 
-        let names: Vec<_> = passed.iter().map(|check| check.name.as_str()).collect();
-        let summary = (!names.is_empty()).then(|| format!("passed checks: {}", names.join(", ")));
-        summary.into_iter().chain(failed.into_iter().chain(gates).map(gate_text))
+        let shown = self.gates.iter().filter(|gate| !gate.passed || gate.name == "missed_fraud");
+        summary.into_iter().chain(shown.map(gate_text))
     }
 }
 
@@ -73,7 +73,7 @@ impl ReplayReport {
     pub fn summary_text(&self) -> String {
         let learning = &self.learning;
         let total = &learning.total;
-        format!(
+        let summary = format!(
             "The loop of {} decided {} rows from {} on, after {} imported rows. Jobs: {}. \
              Promotions: {}. Rollbacks: {}. It missed {} of {} frauds, and the frozen model missed {}.",
             learning.model,
@@ -86,7 +86,8 @@ impl ReplayReport {
             total.learning.missed,
             total.positives,
             total.frozen.missed,
-        )
+        );
+        learning.warnings.iter().fold(summary, |text, warning| format!("{text} {warning}"))
     }
 
     /// Returns the lines of the timeline. The gates and the new notes of a job follow it, indented.
@@ -151,6 +152,7 @@ impl ReplayReport {
             row("reviews", &|side| format!("{} ({})", side.reviews, total.review_share(side))),
             row("declines", &|side| side.declines.to_string()),
             row("false declines", &|side| side.false_declines.to_string()),
+            row("of them not mature", &|side| side.young_declines.to_string()),
             row("Brier score", &Results::brier_text),
         ]);
         if let Some((frozen, learning)) = self.backtest.base.cost.zip(self.backtest.draft.cost) {
