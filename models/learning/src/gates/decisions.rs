@@ -43,7 +43,7 @@ pub struct Backtest<'a> {
 }
 
 /// What one decision with a label adds to each measure.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Effect {
     missed: f64,
     money_missed: f64,
@@ -53,9 +53,11 @@ struct Effect {
 }
 
 /// The effects of the same rows with both models.
-struct Pairs {
-    champion: Vec<Effect>,
-    challenger: Vec<Effect>,
+struct Pairs<'a> {
+    champion: &'a [Effect],
+    challenger: &'a [Effect],
+    /// The share of the champion's errors by which the challenger's may be higher.
+    tolerance: f64,
 }
 
 type Measure<'a> = &'a dyn Fn(&Effect) -> f64;
@@ -87,8 +89,9 @@ impl Backtest<'_> {
 
         let served = self.decide_test(rivals.champion, self.policy)?;
         let pairs = Pairs {
-            champion: self.decide_test(rivals.champion, fair_policy)?,
-            challenger: self.decide_test(rivals.tested, tested_policy)?,
+            champion: &self.decide_test(rivals.champion, fair_policy)?,
+            challenger: &self.decide_test(rivals.tested, tested_policy)?,
+            tolerance: 0.0,
         };
         let tested = total_weight(self.test);
         let mut comparison = DecisionComparison {
@@ -97,7 +100,7 @@ impl Backtest<'_> {
             traffic_rows: self.traffic.rows.len() as u64,
             moves_thresholds,
             champion: self.measure(self.policy, &served, &old_risks),
-            challenger: self.measure(new_policy, &pairs.challenger, &new_risks),
+            challenger: self.measure(new_policy, pairs.challenger, &new_risks),
             ..DecisionComparison::default()
         };
         let forgotten = self.count_let_in(rivals.challenger, new_policy, &mut comparison)?;
@@ -193,7 +196,7 @@ impl Backtest<'_> {
 
     fn judge_errors(
         &self,
-        pairs: &Pairs,
+        pairs: &Pairs<'_>,
         policy: Policy,
         comparison: &DecisionComparison,
     ) -> Vec<GateResult> {
@@ -214,6 +217,10 @@ impl Backtest<'_> {
             effect.missed + review_price * (effect.false_reviews + effect.false_declines)
         };
 
+        // Thresholds that move hold the share in the traffic, so a test's few reviews differ by chance.
+        let tolerance = if comparison.moves_thresholds { REVIEW_EXCESS_MAX - 1.0 } else { 0.0 };
+        let tolerant = Pairs { tolerance, ..*pairs };
+
         let mut gates = vec![
             pairs.judge("missed_fraud", "Approved frauds", &|effect| effect.missed, &cost),
             pairs.judge(
@@ -222,7 +229,7 @@ impl Backtest<'_> {
                 &|effect| effect.false_declines,
                 &decline_cost,
             ),
-            pairs.judge(
+            tolerant.judge(
                 "reviews",
                 "Reviewed or challenged good requests",
                 &|effect| effect.false_reviews,
@@ -261,10 +268,10 @@ impl Backtest<'_> {
     }
 }
 
-impl Pairs {
+impl Pairs<'_> {
     fn judge(&self, name: &str, title: &str, errors: Measure<'_>, cost: Measure<'_>) -> GateResult {
-        let has_more = self.has_risen(errors);
-        let passed = !has_more || !self.has_risen(cost);
+        let has_more = self.has_risen(errors, self.tolerance);
+        let passed = !has_more || !self.has_risen(cost, 0.0);
         let judgement = match (has_more, passed) {
             (false, _) => "That is no significant rise",
             (true, true) => {
@@ -273,8 +280,8 @@ impl Pairs {
             (true, false) => "The rise is significant, and no other gain pays for it",
         };
 
-        let new = sum(&self.challenger, errors);
-        let old = sum(&self.champion, errors);
+        let new = sum(self.challenger, errors);
+        let old = sum(self.champion, errors);
         let detail = format!(
             "{title} in the test: {new:.0} with the challenger, and {old:.0} with the champion. \
              {judgement}."
@@ -282,16 +289,20 @@ impl Pairs {
         measured(result(name, passed, detail), new - old, None)
     }
 
-    /// Tests the paired differences. For counts this is McNemar's test.
-    fn has_risen(&self, measure: Measure<'_>) -> bool {
-        let mut rise = 0.0;
+    /// Tests the paired differences. For counts this is McNemar's test, with the continuity correction.
+    fn has_risen(&self, measure: Measure<'_>, tolerance: f64) -> bool {
+        let mut rise = -tolerance * sum(self.champion, measure);
+        let mut smallest = f64::INFINITY;
         let mut variance = 0.0_f64;
-        for (new, old) in self.challenger.iter().zip(&self.champion) {
+        for (new, old) in self.challenger.iter().zip(self.champion) {
             let difference = measure(new) - measure(old);
             rise += difference;
             variance += difference * difference;
+            if difference != 0.0 {
+                smallest = smallest.min(difference.abs());
+            }
         }
-        rise > normal_critical(ALPHA) * variance.sqrt()
+        rise - smallest > normal_critical(ALPHA) * variance.sqrt()
     }
 }
 
@@ -313,4 +324,30 @@ fn judge_review_share(share: f64, comparison: &DecisionComparison) -> GateResult
         detail += " Set thresholds.move to true, or raise thresholds.review_share.";
     }
     measured(result("review_share", new <= limit, detail), new, Some(limit))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reviewed(count: usize) -> Vec<Effect> {
+        let effect = |row| Effect { false_reviews: f64::from(row < count), ..Effect::default() };
+        (0..200).map(effect).collect()
+    }
+
+    #[test]
+    fn a_handful_of_further_errors_rejects_no_challenger() {
+        for (old, new, tolerance, passes) in [
+            (17, 17, 0.0, true),
+            // The exact chances of five and six errors on one side are 0.031 and 0.016.
+            (17, 22, 0.0, true),
+            (17, 23, 0.0, false),
+            (50, 65, 0.2, true),
+            (50, 80, 0.2, false),
+        ] {
+            let pairs = Pairs { champion: &reviewed(old), challenger: &reviewed(new), tolerance };
+            let reviews = |effect: &Effect| effect.false_reviews;
+            assert_eq!(pairs.judge("", "", &reviews, &reviews).passed, passes, "{old}, {new}");
+        }
+    }
 }
