@@ -9,6 +9,7 @@ use verdict_training::{
 };
 
 use crate::gates::is_clearly_better;
+use crate::hidden_frauds::HiddenFrauds;
 use crate::rows::{Row, Table, total_weight};
 use crate::split::Split;
 use crate::task::Task;
@@ -36,6 +37,7 @@ pub struct Fitter<'a> {
     pub table: &'a Table<'a>,
     /// The stopped payments with their drawn labels.
     pub declined: &'a [Row<'a>],
+    pub hidden: HiddenFrauds,
 }
 
 /// The models of a job.
@@ -123,6 +125,7 @@ impl<'a> Fitter<'a> {
     fn with_declined(&self, labelled: &[Row<'a>]) -> Vec<Row<'a>> {
         let mut rows = [labelled, self.declined].concat();
         rows.sort_by_key(|row| row.stored.order());
+        self.hidden.discount(&mut rows);
         rows
     }
 

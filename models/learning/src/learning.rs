@@ -11,6 +11,7 @@ use crate::declines::Declines;
 use crate::error::LearningError;
 use crate::fitting::{Fitted, Fitter};
 use crate::gates::{self, Backtest, Rivals, Scored, Trial};
+use crate::hidden_frauds::HiddenFrauds;
 use crate::rows::{Table, has_text, label_by_risk};
 use crate::set::{SetRow, TrainingSet};
 use crate::split::Split;
@@ -83,7 +84,8 @@ pub fn learn(
     }
 
     let declined = &declines.draw_labels(table);
-    let fitter = Fitter { task, champion, method, table, declined };
+    let hidden = HiddenFrauds::new(table, champion).map_err(LearningError::Champion)?;
+    let fitter = Fitter { task, champion, method, table, declined, hidden };
     let Fitted { challenger: mut retrained, tested } = if is_refitted {
         fitter.fit_all(&split, host)?
     } else {

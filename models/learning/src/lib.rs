@@ -16,6 +16,7 @@ mod declines;
 mod error;
 mod fitting;
 mod gates;
+mod hidden_frauds;
 mod learning;
 mod pace;
 mod policy;
