@@ -1,4 +1,4 @@
-//! What a person must know about a challenger beside its gates.
+//! The notes and measures that people need beside a challenger's gates.
 
 use verdict_config::definition::DecisionComparison;
 use verdict_config::model::ModelManifest;
