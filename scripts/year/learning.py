@@ -132,6 +132,11 @@ class Learning:
         self.blind_at = self.firm.clock.now()
         self.settle()
 
+    def pause(self) -> None:
+        """Stops the jobs when the payments end. Without traffic, a rollout rightly fails."""
+        self.firm.cluster.nodes[0].admin("learning", "pause", MODEL)
+        self.firm.cluster.wait_for_change()
+
     def check(self) -> None:
         """Runs all checks after the last payment. One that fails does not hide the others."""
         self.settle()

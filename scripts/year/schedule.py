@@ -79,6 +79,7 @@ class Year:
 
         if self.learning:
             self.learning.check()
+            self.learning.pause()
         self.run_out()
 
     def run_day(self, waiting: deque[Payment]) -> None:
