@@ -62,7 +62,7 @@ class Learning:
 
         def check_rollouts() -> None:
             rollouts = self.get("/v1/rollouts")["rollouts"]
-            loading = [rollout for rollout in rollouts if rollout["phase"] in PREPARING]
+            loading = [rollout for rollout in rollouts if self.is_loading(rollout)]
             expect("the rollouts that have not begun", loading, [])
 
             # The log rejects a step if the clock jumps between its plan and its commit.
@@ -76,6 +76,14 @@ class Learning:
                 self.record_job(self.get(f"/v1/learning/jobs/{job['id']}"))
 
         eventually(check_rollouts)
+
+    def is_loading(self, rollout: Json) -> bool:
+        """The cool-down after a rollback passes only with the calendar, so nothing may wait for it."""
+        if rollout["phase"] not in PREPARING:
+            return False
+
+        waits = self.get(f"/v1/rollouts/{rollout['rollout']}").get("waits", [])
+        return all(wait["kind"] != "cool_down" for wait in waits)
 
     def record_job(self, job: Json) -> None:
         self.jobs[job["id"]] = job
