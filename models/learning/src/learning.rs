@@ -112,14 +112,23 @@ pub fn learn(
 
     host.stage("running the gates");
     // A job after an erasure accepts a loss, and cannot wait for labels. Both models then know the test.
-    let cannot_wait = split.favours_champion && limits.gain_min.is_some_and(|margin| margin < 0.0);
+    let accepts_loss = limits.gain_min.is_some_and(|margin| margin < 0.0);
+    let cannot_wait = split.favours_champion && accepts_loss;
     let tested = tested.as_ref().filter(|_| !cannot_wait).unwrap_or(&challenger);
     let split = &split;
     let trial = Trial { table, split, limits, slices, amounts, champion: scored, is_refitted };
     report.gates = trial.run(tested);
     if let Some(policy) = task.policy {
         let let_in_max = limits.declines_let_in_max;
-        let backtest = Backtest { table, test: &split.test, traffic, declines, policy, let_in_max };
+        let backtest = Backtest {
+            table,
+            test: &split.test,
+            traffic,
+            declines,
+            policy,
+            let_in_max,
+            accepts_loss,
+        };
         let rivals = Rivals { champion, tested, challenger: &challenger };
         let comparison = backtest.run(&rivals, &mut report.gates)?;
         report.notes.extend(describe_full_reviews(&comparison));

@@ -22,6 +22,8 @@ const LET_IN_SHARE_MAX: f64 = 0.1;
 const KNOWN_RISK_SHARE: f64 = 0.5;
 /// The factor by which reviews may exceed the review share, or the champion's higher one.
 const REVIEW_EXCESS_MAX: f64 = 1.2;
+/// The further errors of each kind that a job accepts with a loss, as a share of the champion's.
+const ACCEPTED_RISE: f64 = 0.25;
 
 /// The models of a backtest.
 pub struct Rivals<'a> {
@@ -40,6 +42,8 @@ pub struct Backtest<'a> {
     /// The champion's policy.
     pub policy: Policy,
     pub let_in_max: Option<f64>,
+    /// Whether a slightly worse challenger may pass, as after an erasure.
+    pub accepts_loss: bool,
 }
 
 /// What one decision with a label adds to each measure.
@@ -91,7 +95,7 @@ impl Backtest<'_> {
         let pairs = Pairs {
             champion: &self.decide_test(rivals.champion, fair_policy)?,
             challenger: &self.decide_test(rivals.tested, tested_policy)?,
-            tolerance: 0.0,
+            tolerance: if self.accepts_loss { ACCEPTED_RISE } else { 0.0 },
         };
         let tested = total_weight(self.test);
         let mut comparison = DecisionComparison {
@@ -219,7 +223,7 @@ impl Backtest<'_> {
 
         // Thresholds that move hold the share in the traffic, so a test's few reviews differ by chance.
         let tolerance = if comparison.moves_thresholds { REVIEW_EXCESS_MAX - 1.0 } else { 0.0 };
-        let tolerant = Pairs { tolerance, ..*pairs };
+        let tolerant = Pairs { tolerance: pairs.tolerance.max(tolerance), ..*pairs };
 
         let mut gates = vec![
             pairs.judge("missed_fraud", "Approved frauds", &|effect| effect.missed, &cost),
