@@ -237,6 +237,12 @@ async fn erasure(shop: &Shop) -> Result<()> {
             versions.filter_map(|it| it["job"].as_str().map(str::to_owned)).collect::<Vec<_>>(),
         )
     };
+
+    // A training from the start would repeat the champion's three epochs, on far fewer rows.
+    let mut learning = get(shop, "/v1/objects/learning/risk").await?["body"].take();
+    learning["options"] = json!({ "epochs": 30 });
+    shop.put("learning", "risk", learning).await?;
+
     shop.ask(2, ApiRequest { method: Method::DELETE, ..ApiRequest::get("/v1/units/card-2000") })
         .await?;
     let job = until(shop, "risk-v6", "awaiting_approval").await?;
