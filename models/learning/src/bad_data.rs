@@ -5,6 +5,7 @@
 
 mod feed;
 mod inputs;
+mod rhythm;
 mod shape;
 mod shortfall;
 #[cfg(test)]
@@ -34,6 +35,17 @@ struct Period {
     problem: String,
     since: TimestampMs,
     state: State,
+}
+
+impl Period {
+    /// Returns whether it leaves out all rows that another period does.
+    fn covers(&self, other: &Self) -> bool {
+        let (State::Repaired(until), State::Repaired(other_until)) = (self.state, other.state)
+        else {
+            return false;
+        };
+        self.since <= other.since && other_until <= until
+    }
 }
 
 #[derive(Clone, Copy)]

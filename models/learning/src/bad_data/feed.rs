@@ -7,20 +7,18 @@ use std::ops::Range;
 
 use verdict_config::TimestampMs;
 use verdict_config::definition::Silence;
-use verdict_config::time::DAY_MS;
 use verdict_labels::delays::{Arrival, Delays, pause_ms};
 
+use super::rhythm::{
+    FIRST_GAP_MS, Outage, SLACK_MS, find_outages, is_overdue, length_ms, usual_gap_ms,
+};
 use super::shortfall::{OWED_MIN, Shortfall, Sums};
 use super::{HOLD_MS_MAX, Period, State};
 use crate::set::{SetRow, TrainingSet};
 use crate::suspicion::Sender;
 
 const BLOCKS: usize = 64;
-const PERIODS_MAX: usize = 3;
-/// Labels may be this much later than usual, as over a long weekend or before a weekly file.
-const SLACK_MS: i64 = 4 * DAY_MS;
-/// The assumed gap between files until a feed has shown its own.
-const FIRST_GAP_MS: i64 = 7 * DAY_MS;
+const PERIODS_MAX: usize = BLOCKS / 2;
 /// Below this share of its earlier mean score, the traffic itself explains a pause.
 const CALM_SHARE_MAX: f64 = 0.5;
 /// The least share of the positives that makes a sender a feed.
@@ -28,8 +26,6 @@ const FEED_SHARE_MIN: f64 = 0.1;
 
 /// After a silence of [`HOLD_MS_MAX`], so many due labels are enough. A small firm would wait for months.
 const LONG_SILENCE_OWED_MIN: f64 = 5.0;
-/// The mean gaps between labels that a past silence must span. The longest of many gaps is long by chance.
-const PAST_SILENCE_GAPS_MIN: f64 = 10.0;
 
 /// The positive labels of a set, and their timing.
 struct Feed<'a> {
@@ -51,14 +47,23 @@ pub(super) fn find(set: &TrainingSet, whole: &TrainingSet, risk: &str) -> Vec<Pe
     let mut rows = set.traffic();
     rows.retain(|row| row.at.0 > 0);
 
+    let silence = feed.find_silence(&rows).or_else(|| feed.find_silent_sender());
+    let mut periods = silence.map_or_else(|| find_shortfalls(&feed, &rows), |open| vec![open]);
+
+    for outage in find_outages(&feed.arrivals(&rows)) {
+        let past = feed.find_past_silence(&rows, outage);
+        let unknown = past.filter(|past| !periods.iter().any(|known| known.covers(past)));
+        periods.extend(unknown);
+    }
+    periods
+}
+
+/// Returns the periods in which the rate of positives is too low.
+fn find_shortfalls(feed: &Feed<'_>, rows: &[&SetRow]) -> Vec<Period> {
     let chunks: Vec<&[&SetRow]> = rows.chunks(rows.len().div_ceil(BLOCKS).max(1)).collect();
     let time = |block: usize| chunks.get(block).map_or(feed.as_of, |chunk| chunk[0].at);
     let slack_ms = feed.gap_ms.max(SLACK_MS).min(feed.maturity_ms / 2);
     let mut blocks: Vec<Sums> = chunks.iter().map(|chunk| feed.sum(chunk, slack_ms)).collect();
-
-    if let Some(silence) = feed.find_silence(&rows).or_else(|| feed.find_silent_sender()) {
-        return vec![silence];
-    }
 
     let mut periods = Vec::new();
     while periods.len() < PERIODS_MAX
@@ -86,9 +91,6 @@ pub(super) fn find(set: &TrainingSet, whole: &TrainingSet, risk: &str) -> Vec<Pe
         blocks.truncate(start);
     }
 
-    if periods.is_empty() {
-        periods.extend(feed.find_past_silence(&rows));
-    }
     periods
 }
 
@@ -126,6 +128,22 @@ impl<'a> Feed<'a> {
 
     const fn age_ms(&self, at: TimestampMs) -> i64 {
         self.as_of.0.saturating_sub(at.0)
+    }
+
+    fn median_delay_ms(&self) -> i64 {
+        let mut delays: Vec<i64> =
+            self.positives.iter().map(|row| length_ms(&(row.at..row.labelled_at))).collect();
+        delays.sort_unstable();
+        delays.get(delays.len() / 2).copied().unwrap_or(0)
+    }
+
+    /// Returns the arrivals, and the time when the first was due. A set may begin within an outage.
+    fn arrivals(&self, rows: &[&SetRow]) -> Vec<TimestampMs> {
+        let due = rows.first().map(|row| row.at.0.saturating_add(self.median_delay_ms()));
+        let mut arrivals: Vec<_> = self.positives.iter().map(|row| row.labelled_at).collect();
+        arrivals.extend(due.map(TimestampMs));
+        arrivals.sort_unstable();
+        arrivals
     }
 
     fn arrived_share(&self, age_ms: i64) -> f64 {
@@ -201,27 +219,18 @@ impl<'a> Feed<'a> {
         (owed >= needed).then_some(owed)
     }
 
-    /// Returns the decisions whose labels the longest silence has lost. With few labels, the test of
-    /// rates cannot find them.
-    fn find_past_silence(&self, rows: &[&SetRow]) -> Option<Period> {
-        let length_ms = |span: &Range<TimestampMs>| span.end.0.saturating_sub(span.start.0);
-        let gaps = self.positives.windows(2).map(|pair| pair[0].labelled_at..pair[1].labelled_at);
-        let silence = gaps.max_by_key(length_ms)?;
-        let silent_ms = length_ms(&silence);
-
-        let whole = self.positives.first()?.labelled_at..self.positives.last()?.labelled_at;
-        let other_ms = length_ms(&whole).saturating_sub(silent_ms).max(1);
-        let expected = self.positives.len() as f64 * silent_ms as f64 / other_ms as f64;
-        if expected < PAST_SILENCE_GAPS_MIN || !is_overdue(silent_ms, self.gap_ms) {
+    /// Returns the decisions whose labels an outage has lost. With few labels, the test of rates
+    /// cannot find them.
+    fn find_past_silence(&self, rows: &[&SetRow], outage: Outage) -> Option<Period> {
+        let Outage { span: silence, expected } = outage;
+        if !is_overdue(length_ms(&silence), self.gap_ms) {
             return None;
         }
         self.count_owed(rows, silence.clone())?;
 
-        let mut delays: Vec<i64> =
-            self.positives.iter().map(|row| length_ms(&(row.at..row.labelled_at))).collect();
-        delays.sort_unstable();
-        let [since, until] = [silence.start, silence.end]
-            .map(|at| TimestampMs(at.0.saturating_sub(delays[delays.len() / 2])));
+        let delay_ms = self.median_delay_ms();
+        let [since, until] =
+            [silence.start, silence.end].map(|at| TimestampMs(at.0.saturating_sub(delay_ms)));
 
         // The provider may have sent the labels afterwards.
         let found = self.positives.iter().filter(|row| (since..until).contains(&row.at)).count();
@@ -286,22 +295,4 @@ impl<'a> Feed<'a> {
 /// Reviewers go on while a feed has stopped, so their cases must not hide that.
 fn expects_no_label(row: &SetRow) -> bool {
     row.context.reports.resolution.is_some() || (row.context.is_stopped && !row.has_label())
-}
-
-/// Returns whether a pause is half as long again as the usual gap, and longer than a long weekend.
-const fn is_overdue(pause_ms: i64, gap_ms: i64) -> bool {
-    pause_ms >= SLACK_MS && pause_ms / 3 > gap_ms / 2
-}
-
-/// Returns the second longest time between live arrivals. The longest one may have been an outage.
-fn usual_gap_ms(positives: &[&SetRow]) -> i64 {
-    let live = positives.iter().filter(|row| !row.context.is_imported);
-    let times: Vec<i64> = live.map(|row| row.labelled_at.0).collect();
-    let mut gaps: Vec<i64> = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).collect();
-    gaps.sort_unstable();
-
-    let longest = gaps.pop().unwrap_or(0);
-    let has_shown_rhythm =
-        gaps.iter().fold(0_i64, |sum, gap| sum.saturating_add(*gap)) >= FIRST_GAP_MS;
-    gaps.pop().filter(|_| has_shown_rhythm).unwrap_or(longest.max(FIRST_GAP_MS))
 }

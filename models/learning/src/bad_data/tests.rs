@@ -47,7 +47,8 @@ fn shop(days: u32, change: &dyn Fn(&mut Payment)) -> TrainingSet {
     let definition = json!({"label": "fraud", "mature_after": "16d", "outcomes": outcomes});
     let columns = [("amount", "number"), ("channel", "category"), ("week", "category")];
     let query = json!({
-        "flow": "shop", "as_of": time(days.into()), "data": {}, "training": {}, "stage": "risk",
+        "flow": "shop", "as_of": time(days.into()), "data": {"window": "300d"}, "training": {},
+        "stage": "risk",
         "label": {"definition": definition, "classes": ["0", "1"], "positive": "1"},
         "columns": columns.map(|(name, kind)| json!({"name": name, "kind": kind})),
     });
@@ -230,6 +231,43 @@ fn a_small_firms_outage_holds_the_job_and_is_left_out_unless_the_labels_follow()
         assert!(screened.holds.is_empty());
         assert_eq!(has_rows(&screened, 60.0..80.0), resent.is_some());
     }
+}
+
+#[test]
+fn each_outage_of_a_small_firm_holds_the_job_and_is_left_out() {
+    let outages = [0.0..28.0, 60.0..88.0, 130.0..158.0, 200.0..226.0];
+    let small = |days: u32| {
+        shop(days, &|payment| {
+            let arrival = payment.day + 3.0;
+            let is_lost = outages.iter().any(|outage| outage.contains(&arrival));
+            payment.charged_back = (payment.day % 2.0 == 0.0 && !is_lost).then_some(arrival);
+            payment.score = 0.00125;
+        })
+    };
+
+    for day in [152, 222] {
+        assert!(check(&small(day), false).holds[0].contains("has sent no"));
+    }
+
+    let set = small(260);
+    let screened = check(&set, false);
+    assert_eq!(screened.holds, [""; 0]);
+    for outage in &outages {
+        assert!(!has_rows(&screened, outage.start..outage.end - 5.0), "{:?}", screened.notes);
+        assert!(has_rows(&screened, outage.end + 5.0..outage.end + 15.0), "{:?}", screened.notes);
+    }
+}
+
+#[test]
+fn a_small_firms_monthly_file_is_no_outage() {
+    let set = shop(205, &|payment| {
+        let arrival = ((payment.day + 3.0) / 30.0).ceil() * 30.0;
+        payment.charged_back = (payment.day % 2.0 == 0.0).then_some(arrival);
+        payment.score = 0.00125;
+    });
+
+    let Screened { holds, notes, .. } = check(&set, false);
+    assert!(holds.is_empty() && notes.is_empty(), "{holds:?} {notes:?}");
 }
 
 #[test]
