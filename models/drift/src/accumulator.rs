@@ -67,7 +67,8 @@ impl Accumulator {
         let mut all = self.series.iter_mut().zip(&reference.series);
         let mut is_outside = false;
         for (at, (counts, series)) in reference.inputs.iter().zip(&mut all) {
-            is_outside |= counts.observe(series, Cell::read(series.kind, row.get(*at)));
+            is_outside |= counts.observe(series, Cell::read(series.kind, row.get(*at)))
+                && !reference.temporal.contains(&series.name);
             if let (Some(words), Some(text)) = (&series.profile.words, row.get(*at).and_then(text))
             {
                 words.observe(&mut counts.words, text);

@@ -10,7 +10,7 @@ use crate::{DriftReport, FeatureDrift, Severity};
 /// Drift ends when the effect falls to this share of the floor.
 const LEAVING_EFFECT: f64 = 0.5;
 /// A warning needs this share of the floor, because enough rows make every difference significant.
-const WARNING_EFFECT: f64 = 0.25;
+pub(crate) const WARNING_EFFECT: f64 = 0.25;
 
 /// The tolerance for false alarms.
 #[derive(Debug, Clone, Copy, PartialEq)]

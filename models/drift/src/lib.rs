@@ -40,6 +40,7 @@ mod reference;
 mod report;
 mod signals;
 pub mod stream;
+mod temporal;
 mod window;
 
 pub use accumulator::Accumulator;

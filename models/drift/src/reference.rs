@@ -10,6 +10,7 @@ use verdict_config::model::{ColumnKind, ModelManifest};
 use crate::cells::{Census, OUTPUTS, OutputReader, distinct};
 use crate::profile::is_valid_baseline;
 use crate::signals::{Dependence, PairCounts};
+use crate::temporal::is_temporal;
 use crate::{Baseline, ColumnProfile, FeatureKind, Profile};
 
 /// The most input columns that live monitoring counts. It takes the most important ones.
@@ -43,6 +44,8 @@ pub struct Reference {
     /// The position in a row of each input of `series`.
     pub(crate) inputs: Vec<usize>,
     pub(crate) column_names: Vec<String>,
+    /// The columns that follow time.
+    pub(crate) temporal: Vec<String>,
     pub(crate) reader: OutputReader,
     pub(crate) dependence: Dependence,
     pub(crate) notes: Vec<String>,
@@ -133,6 +136,8 @@ impl Reference {
         let baseline = profile.baseline.map(|it| Baseline { average_precision: None, ..it });
         let shared = Profile { baseline, ..profile.clone() };
         let identity = serde_json::to_vec(&(&shared, &manifest.columns, &manifest.labels));
+
+        let temporal = manifest.definitions.iter().filter(|(_, text)| is_temporal(text));
         Self {
             id: siphasher::sip::SipHasher13::new().hash(&identity.unwrap_or_default()),
             source,
@@ -140,6 +145,7 @@ impl Reference {
             series,
             inputs,
             column_names: manifest.columns.iter().map(|column| column.name.clone()).collect(),
+            temporal: temporal.map(|(name, _)| name.clone()).collect(),
             reader: OutputReader::new(manifest),
             dependence,
             notes,

@@ -7,7 +7,7 @@ use crate::quality::{self, ColumnQuality};
 use crate::reference::Series;
 use crate::{
     Accumulator, Distribution, DriftError, DriftReport, FeatureDrift, Finding, Reference,
-    ReferenceSource, Thresholds, features,
+    ReferenceSource, Thresholds, features, temporal,
 };
 
 /// Compares one window with the reference. [`crate::Alarm`] judges a sequence of such reports.
@@ -60,12 +60,13 @@ pub fn compare(
         report.signals.extend(signal);
     }
     let names: Vec<&str> = reference.column_names.iter().map(String::as_str).collect();
-    report.signals.extend(reference.dependence.compare(&window.pairs, &names));
+    report.signals.extend(reference.dependence.compare(&window.pairs, &names, &reference.temporal));
     let shares =
         profile.duplicate_share.map(|before| [before, window.sample.duplicate_share(rows)]);
     let duplicates = shares.and_then(|shares| quality::duplicates(shares, [profile.rows, rows]));
     // The share is an estimate, so a small rise means nothing.
     report.quality.extend(duplicates.filter(|finding| finding.serious));
+    temporal::discount(&mut report, &reference.temporal);
     report.judge(thresholds);
     Ok(report)
 }

@@ -16,6 +16,8 @@ const CLASS_LABELS_MIN: u64 = 5;
 const AUC_ERROR_MAX: f64 = 0.05;
 /// The share of rows outside the reference from which the estimate gets a pessimistic variant.
 const OUTSIDE_SHARE_MIN: f64 = 0.2;
+/// The share of a small window's rows that shows a known problem to go on.
+const ONGOING_SHARE_MIN: f64 = 0.5;
 
 /// A measure of one or more windows.
 #[derive(Clone, Copy)]
@@ -147,9 +149,20 @@ fn losses(
     losses.filter(|loss| (loss.value + loss.standard_error).is_finite()).collect()
 }
 
-/// Returns the serious findings that occur in two of the windows, each once.
-fn lasting_findings(windows: &[&DriftReport]) -> Vec<Finding> {
-    let all = Vec::from_iter(windows.iter().flat_map(|it| &it.quality).filter(|it| it.serious));
+/// Returns the serious findings that occur in two of the windows, each once. A window of two rows
+/// proves nothing, so the `whole` time of the report may prove its problem.
+fn lasting_findings(windows: &[&DriftReport], whole: Option<&DriftReport>) -> Vec<Finding> {
+    let proven = |finding: &Finding| {
+        let known = whole?.quality.iter().find(|known| {
+            known.serious && (&known.column, known.problem) == (&finding.column, finding.problem)
+        });
+        known.filter(|_| finding.share >= ONGOING_SHARE_MIN)
+    };
+    let findings = windows.iter().flat_map(|window| &window.quality);
+    let all: Vec<&Finding> = findings
+        .filter_map(|finding| if finding.serious { Some(finding) } else { proven(finding) })
+        .collect();
+
     let is_first_of_two = |at: &usize| {
         let is_same = |other: &&Finding| {
             (&other.column, other.problem) == (&all[*at].column, all[*at].problem)
@@ -189,6 +202,32 @@ impl ModelHealth {
         let pessimistic_accuracy = estimate.zip(outside).map(|(estimate, outside)| {
             (1.0 - outside) * estimate.value + outside / labels.max(2) as f64
         });
-        Self { drifted, quality: lasting_findings(&drift), losses, pessimistic_accuracy }
+        let quality = lasting_findings(&drift, report.drift.as_ref());
+        Self { drifted, quality, losses, pessimistic_accuracy }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use verdict_drift::Problem;
+
+    use super::*;
+
+    fn missing(share: f64, serious: bool) -> DriftReport {
+        let column = "amount".to_owned();
+        let problem = Problem::MissingRate;
+        let finding = Finding { column, problem, share, serious, message: String::new() };
+        DriftReport { quality: vec![finding], ..DriftReport::default() }
+    }
+
+    #[test]
+    fn a_proven_problem_lasts_while_small_windows_have_it() {
+        let broken = &missing(1.0, false);
+        let sound = &DriftReport::default();
+        let proof = &missing(0.3, true);
+
+        assert_eq!(lasting_findings(&[broken, broken, sound], Some(proof)).len(), 1);
+        assert!(lasting_findings(&[sound, sound, broken], Some(proof)).is_empty());
+        assert!(lasting_findings(&[broken, broken, sound], Some(sound)).is_empty());
     }
 }

@@ -114,14 +114,22 @@ impl Dependence {
     }
 
     /// Tests all pairs with Bonferroni's correction. The bins show how often two bits agree.
-    pub fn compare(&self, current: &PairCounts, columns: &[&str]) -> Option<FeatureDrift> {
+    pub fn compare(
+        &self,
+        current: &PairCounts,
+        columns: &[&str],
+        skipped: &[String],
+    ) -> Option<FeatureDrift> {
+        let name = |split: usize| columns.get(self.splits[split].column).unwrap_or(&"?");
+        let is_tested = |split: usize| skipped.iter().all(|column| column != name(split));
+
         let tables = |i, j| [self.counts.table(i, j), current.table(i, j)];
         let pairs = (0..self.splits.len()).flat_map(|i| (0..i).map(move |j| (i, j)));
+        let pairs = pairs.filter(|(i, j)| is_tested(*i) && is_tested(*j));
         let mut tests: Vec<_> =
             pairs.filter_map(|(i, j)| Some((compare_tables(tables(i, j))?, i, j))).collect();
         tests.sort_by(|a, b| b.0.0.total_cmp(&a.0.0));
         let (statistic, change) = tests.first()?.0;
-        let name = |split: usize| columns.get(self.splits[split].column).unwrap_or(&"?");
         let bins = tests.iter().take(5).map(|&(_, i, j)| {
             let [reference, current] = tables(i, j).map(|[a, b, c, d]| share(a + d, a + b + c + d));
             Bin { label: format!("{} ~ {}", name(j), name(i)), reference, current }

@@ -3,7 +3,7 @@
 use serde_json::json;
 use verdict_config::definition::{ProfileSource, ProfileValue};
 use verdict_config::model::ModelValue::{Missing, Number, Text};
-use verdict_config::model::{ColumnKind, ModelColumn, ModelRow};
+use verdict_config::model::{ColumnKind, ModelColumn, ModelRow, ModelScores};
 use verdict_drift::files::Comparison;
 use verdict_drift::*;
 use verdict_stats::random::SeededRandom;
@@ -46,6 +46,49 @@ fn only_the_joint_tests_find_a_changed_correlation() {
     let report = live(&reference(&columns(), &before), &now);
     assert_eq!((drifted(&report), report.severity), (vec!["dependence"], Severity::Drift));
     assert_eq!(named(&report, "dependence").bins[0].label, "x ~ y");
+}
+
+#[test]
+fn a_column_that_follows_time_counts_only_with_other_predictions_or_without_its_values() {
+    let outputs = |positives: usize| -> Vec<ModelScores> {
+        let output = |at| ModelScores {
+            scores: if at < positives { vec![0.1, 0.9] } else { vec![0.9, 0.1] },
+            ood_distance: None,
+            kernel: String::new(),
+        };
+        (0..1_000).map(output).collect()
+    };
+    let mut profile = Profile::of_rows(&columns(), &rows(1, 1_000));
+    profile.set_outputs(&manifest(&columns(), &profile), &outputs(10));
+
+    let judge = |definition: &str, rows: &[ModelRow], positives: usize| {
+        let mut manifest = manifest(&columns(), &profile);
+        manifest.definitions.insert("x".to_owned(), definition.to_owned());
+        let reference = Reference::of_model(&manifest, None);
+
+        let mut window = Accumulator::new(&reference);
+        for (row, output) in rows.iter().zip(outputs(positives)) {
+            window.observe(&reference, row, Some(&output));
+        }
+        compare(&reference, &window, &Thresholds::default()).unwrap()
+    };
+    let is_serious = |report: &DriftReport| report.quality.iter().any(|finding| finding.serious);
+
+    let grown = mapped(rows(2, 1_000), 0, |x| 4.0 - x);
+    let mut lost = rows(2, 1_000);
+    lost.iter_mut().for_each(|row| row[0] = Missing);
+
+    for definition in ["getHours(as_of)", r#"window_count("ever", card)"#] {
+        let calm = judge(definition, &grown, 10);
+        assert_eq!(calm.severity, Severity::None);
+        assert!(!is_serious(&calm) && calm.outside_share < Some(0.2));
+
+        assert!(drifted(&judge(definition, &grown, 100)).contains(&"x"));
+        assert!(is_serious(&judge(definition, &lost, 10)));
+    }
+
+    let of_fields = judge("double(balance_as_of) / window_size", &grown, 10);
+    assert!(drifted(&of_fields).contains(&"x") && is_serious(&of_fields));
 }
 
 #[test]
