@@ -12,6 +12,7 @@ use verdict_consensus::learning::champion;
 use verdict_consensus::{Catalogue, Change};
 use verdict_experiments::label::Label;
 use verdict_learning::default_definition;
+use verdict_training::levels::REVIEW_SHARE;
 use verdict_training::{StoredOptions, resolve_method};
 
 use crate::cluster::Cluster;
@@ -164,7 +165,7 @@ fn describe_other_costs(
 ) -> Option<String> {
     let plan = definition.thresholds.filter(|plan| plan.moves)?;
     let differs = |own: Option<f64>, first: Option<f64>| own.is_some() && own != first;
-    let has_other = differs(plan.review_share, trained.review_share)
+    let has_other = differs(plan.review_share, trained.review_share.or(Some(REVIEW_SHARE)))
         || differs(plan.cost_false_decline, trained.cost_false_decline);
 
     let note = "The learning object has another review share or cost than the frozen model was \

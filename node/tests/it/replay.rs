@@ -99,6 +99,7 @@ fn the_loop_learns_an_attack_without_the_future_and_without_labels_of_declines()
     let page = fs::read_to_string(root.join("loop.html")).unwrap();
     assert_eq!(page.matches("<svg").count(), 4);
     assert!(page.contains(" promoted<"));
+    assert!(!page.contains("another review share"));
 
     let (shorter, first_rows) = replay(root, 17, "");
     assert_ne!(shorter["learning"]["promotions"], 0);
