@@ -19,6 +19,7 @@ use verdict_supervision::admission::Gate;
 use verdict_supervision::pool::Pool;
 use verdict_supervision::spawn::Spawner;
 use verdict_supervision::supervisor::{SupervisorMessage, TreeEntry};
+use verdict_time::BootInstant;
 
 use crate::error::RuntimeError;
 use crate::fitness::{Fitness, FitnessLimits};
@@ -123,7 +124,7 @@ pub(crate) struct SharedCore {
     pub job_states: parking_lot::Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
     pub stale: StaleCheck,
     /// The start of the times of `stale`.
-    pub started: Instant,
+    pub started: BootInstant,
 }
 
 impl RuntimeCore {

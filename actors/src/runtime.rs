@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use verdict_blobs::BlobStore;
 use verdict_compiler::LastCompiled;
@@ -19,6 +19,7 @@ use verdict_supervision::admission::Gate;
 use verdict_supervision::pool::{Pool, PoolOptions};
 use verdict_supervision::spawn::Spawner;
 use verdict_supervision::supervisor::{Supervisor, TreeEntry};
+use verdict_time::BootInstant;
 
 use crate::core::{CoreOptions, RuntimeCore, SharedCore};
 use crate::error::StartError;
@@ -323,7 +324,7 @@ impl Runtime {
             root,
             job_states: parking_lot::Mutex::default(),
             stale: StaleCheck::default(),
-            started: Instant::now(),
+            started: BootInstant::now(),
         };
         let core =
             Arc::new(RuntimeCore { recording: Recording { journal }, shared: Arc::new(shared) });

@@ -21,6 +21,7 @@ use verdict_config::definition::allows_region;
 use verdict_config::settings::WindowsSettings;
 use verdict_decisions::CompiledFlow;
 use verdict_journal::JournalError;
+use verdict_time::BootInstant;
 use verdict_windows::lag::{self, Departure};
 
 use crate::placement::PlacedMember;
@@ -92,7 +93,7 @@ pub(crate) struct Horizon {
 /// The other members as sources of window counts.
 pub struct WindowPeers {
     settings: WindowsSettings,
-    started: Instant,
+    started: BootInstant,
     roster: ArcSwap<Vec<WindowPeer>>,
     roster_version: AtomicU64,
     departures: DepartureFile,
@@ -118,7 +119,7 @@ impl WindowPeers {
         let departures = DepartureFile::open(folder);
         Self {
             settings,
-            started: Instant::now(),
+            started: BootInstant::now(),
             roster: ArcSwap::default(),
             roster_version: AtomicU64::new(0),
             is_alone: AtomicBool::new(departures.list.load().is_empty()),
@@ -136,7 +137,7 @@ impl WindowPeers {
         &self.settings
     }
 
-    /// Returns the monotonic time since the start, in which the exchange measures.
+    /// Returns the time since the start, with the machine's sleep, in which the exchange measures.
     #[must_use]
     pub fn now(&self) -> Duration {
         self.started.elapsed()
@@ -189,14 +190,15 @@ impl WindowPeers {
     /// no member, or without a complete batch since the start.
     #[must_use]
     pub fn complete_at(&self, node_id: u64) -> Option<Instant> {
-        let roster = self.roster.load();
-        Some(self.started + roster.iter().find(|peer| peer.node_id == node_id)?.complete_at()?)
+        Instant::now().checked_sub(self.lag_of(node_id)?)
     }
 
     /// Returns the age of [`Self::complete_at`].
     #[must_use]
     pub fn lag_of(&self, node_id: u64) -> Option<Duration> {
-        self.complete_at(node_id).map(|at| at.elapsed())
+        let roster = self.roster.load();
+        let peer = roster.iter().find(|peer| peer.node_id == node_id)?;
+        peer.complete_at().map(|at| self.now().saturating_sub(at))
     }
 
     /// Returns the time between a member's last decision and its removal. A member with a larger lag

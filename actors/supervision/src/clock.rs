@@ -5,6 +5,7 @@
 //!
 //! A running node does not follow a jump of the clock until it accepts the jump. Meanwhile [`now`]
 //! continues the earlier time by the monotonic clock, so a short error leaves no wrong time behind.
+//! A sleep of the machine is no jump, because [`CalendarInstant`] counts it too.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};

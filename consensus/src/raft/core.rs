@@ -256,7 +256,7 @@ impl RaftCore {
     pub async fn linearizable(&self) -> Result<Arc<Catalogue>, ReadError> {
         let until = Instant::now() + self.leader_timeout();
         while Instant::now() < until {
-            let sent = self.network.now();
+            let sent = self.network.uptime();
             let index = match self.leadership() {
                 Leadership::Local(_) => self.read_index().await.ok(),
                 Leadership::Remote(peer) => {

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use verdict_time::BootInstant;
 
 pub use client::RaftClients;
 use freshness::Freshness;
@@ -34,6 +35,8 @@ pub struct PeerNetwork {
     /// The timeouts of the settings. Measurements only lengthen them.
     configured: Timeouts,
     started: Instant,
+    /// The same moment for [`Self::uptime`].
+    up_since: BootInstant,
     /// Whether this node sends heartbeats while it leads.
     sends_heartbeats: AtomicBool,
     /// The time when this node was asked to take over the leadership.
@@ -117,6 +120,7 @@ impl PeerNetwork {
             links: Mutex::default(),
             configured,
             started: Instant::now(),
+            up_since: BootInstant::now(),
             sends_heartbeats: AtomicBool::new(true),
             nominated: Mutex::new(None),
             last_responses: Mutex::new(BTreeMap::new()),

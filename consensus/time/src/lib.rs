@@ -2,12 +2,16 @@
 //!
 //! A test program can step both forward together, so that a year passes in minutes. A step is not a
 //! jump: for the node, that time has really passed. Timeouts, heartbeats and latencies use
-//! [`Instant`], which ignores steps. The shipped program never calls [`follow_steps`].
+//! [`std::time::Instant`], which ignores steps. The shipped program never calls [`follow_steps`].
+//!
+//! That standard clock stops while the machine sleeps. [`BootInstant`] goes on, and ignores steps. It
+//! measures the age of data from other nodes, which may have been awake meanwhile.
 
 use std::ops::Add;
 use std::sync::{LazyLock, OnceLock};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
+pub use boot_time::Instant as BootInstant;
 use tokio::sync::watch;
 
 type StepSource = Box<dyn Fn() -> Duration + Send + Sync>;
@@ -46,16 +50,16 @@ fn with_steps<T: Add<Duration, Output = T>>(time: T) -> T {
     }
 }
 
-/// A monotonic instant that follows steps. Schedules use it, so that a wrong wall clock cannot
-/// move them.
+/// A monotonic instant that follows steps and the machine's sleep. Schedules use it, so that a wrong
+/// wall clock cannot move them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct CalendarInstant(Instant);
+pub struct CalendarInstant(BootInstant);
 
 impl CalendarInstant {
     /// Returns the present instant.
     #[must_use]
     pub fn now() -> Self {
-        Self(with_steps(Instant::now()))
+        Self(with_steps(BootInstant::now()))
     }
 
     /// Returns the time since this instant.

@@ -91,10 +91,10 @@ impl RaftNetwork<TypeConfig> for RaftClient {
         };
         let round_trip = self.network.links.lock().round_trip(self.peer.node_id);
         let timeout = self.network.configured.append_timeout(round_trip, self.last_append);
-        let sent = self.network.now();
+        let sent = self.network.uptime();
         let response =
             self.network.send_request(&self.peer, PeerChannel::Raft, body, timeout).await;
-        self.last_append = self.network.now().saturating_sub(sent);
+        self.last_append = self.network.uptime().saturating_sub(sent);
         let response = response.map_err(|error| rpc_error(&error))?;
         if matches!(&response, Response::Append(it) if !matches!(it, AppendResponseV1::HigherVote(_)))
             && complete_commit(vote, committed).is_some()

@@ -20,7 +20,7 @@ use crate::log::NO_CONTACT;
 /// a node seem fresher than it is, by at most that time.
 const SILENCE_HEARTBEATS: u32 = 3;
 
-/// The evidence that a node is up to date. Times count from its start.
+/// The evidence that a node is up to date. Times are those of [`PeerNetwork::uptime`].
 #[derive(Debug, Default)]
 pub(super) struct Freshness {
     /// The time of the last message or read whose commit index this node has applied.
@@ -75,9 +75,14 @@ pub fn complete_commit(vote: VoteV1, committed: Option<LogIdV1>) -> Option<u64> 
 }
 
 impl PeerNetwork {
+    /// Returns the time since the start, with the machine's sleep: a sleeping node misses entries.
+    pub fn uptime(&self) -> Duration {
+        self.up_since.elapsed()
+    }
+
     /// Records the commit index of a leader's message. `applied` is this node's applied index.
     pub fn record_commit(&self, leader: NodeId, committed: u64, applied: u64) {
-        let (heartbeat, now) = (self.timeouts().heartbeat, self.now());
+        let (heartbeat, now) = (self.timeouts().heartbeat, self.uptime());
         let mut freshness = self.freshness.lock();
         if freshness.follows_silence(now, heartbeat) {
             freshness.doubted_leader = Some(leader);
@@ -118,7 +123,7 @@ impl PeerNetwork {
         let mut freshness = self.freshness.lock();
         let as_leader = freshness.accepted_by(others, voters.len() / 2);
         let latest = freshness.confirmed(applied).max(as_leader);
-        latest.map_or(NO_CONTACT, |at| self.now().saturating_sub(at))
+        latest.map_or(NO_CONTACT, |at| self.uptime().saturating_sub(at))
     }
 }
 

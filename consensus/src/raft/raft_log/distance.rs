@@ -134,7 +134,7 @@ pub(super) async fn read_after_silence(core: Arc<RaftCore>) {
         let node_id = core.network.next_doubted_leader().await;
         let Some(leader) = core.members().get(node_id).cloned() else { continue };
         let peer = Peer { node_id, attributes: Arc::new(leader.attributes) };
-        let (sent, timeout) = (core.network.now(), core.network.timeouts().lease);
+        let (sent, timeout) = (core.network.uptime(), core.network.timeouts().lease);
         let response = core.network.call(&peer, RequestBody::ReadIndex, timeout.max(PROBE_TIMEOUT));
         if let Ok(Response::ReadIndex { index }) = response.await {
             core.record_read(sent, index);
