@@ -4,6 +4,7 @@
 //! from one member, until that member is gone.
 
 mod comparison;
+mod holders;
 mod lag;
 mod old_snapshot;
 mod pushing;
@@ -11,6 +12,7 @@ mod repair;
 mod scrub;
 mod upkeep;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -25,6 +27,7 @@ use verdict_supervision::spawn;
 
 use crate::Records;
 use crate::handle::Incoming;
+use holders::{Site, rank_holders};
 pub(crate) use lag::WatchLag;
 pub(crate) use pushing::PushCopies;
 pub(crate) use repair::RepairJournals;
@@ -202,42 +205,20 @@ async fn within<T>(
     tokio::time::timeout(timeout, request).await.unwrap_or_else(late)
 }
 
-/// A member with its place.
-#[derive(Debug, Clone, Copy)]
-struct Site<'a> {
-    node: u64,
-    region: &'a str,
-    zone: &'a str,
-}
-
-/// Returns the members that may hold a node's copies, the best first: in another zone, then in its
-/// region, then the next ones on the ring of ids.
-fn rank_holders(
-    own: Site<'_>,
-    mut sites: Vec<Site<'_>>,
-    allows: &dyn Fn(&str) -> bool,
-) -> Vec<u64> {
-    sites
-        .retain(|site| site.node != own.node && (site.region == own.region || allows(site.region)));
-    sites.sort_by_key(|site| {
-        let is_near = site.region == own.region;
-        let shares_zone = is_near && site.zone == own.zone && !own.zone.is_empty();
-        (shares_zone, !is_near, site.node < own.node, site.node)
-    });
-    sites.iter().map(|site| site.node).collect()
-}
-
 /// Returns the members to which this node's records may go now, the best holder first.
 pub(crate) fn permitted_holders(cluster: &Records, runtime: &Handle) -> Vec<u64> {
     let (members, placement) = (cluster.log().members().members, cluster.placement());
-    let sites = members.iter().filter_map(|member| {
-        let (node, zone) = (member.node_id, member.attributes.zone.as_str());
-        Some(Site { node, region: placement.region_of(node)?, zone })
-    });
-    let sites: Vec<Site<'_>> = sites.collect();
-    let own = sites.iter().find(|site| site.node == cluster.node_id()).copied();
-    let allows = |region: &str| runtime.journals().may_go_to(region);
-    own.map(|own| rank_holders(own, sites, &allows)).unwrap_or_default()
+
+    let mut open_regions = BTreeMap::new();
+    let mut sites = Vec::new();
+    for member in &members {
+        let Some(region) = placement.region_of(member.node_id) else { continue };
+        let is_open =
+            *open_regions.entry(region).or_insert_with(|| runtime.journals().may_go_to(region));
+        sites.push(Site { node: member.node_id, region, zone: &member.attributes.zone, is_open });
+    }
+
+    rank_holders(cluster.node_id(), sites)
 }
 
 impl Records {
@@ -251,26 +232,5 @@ impl Records {
     pub async fn wait_for_copies(&self, runtime: &Handle) {
         let owned = runtime.journals().owned();
         futures::future::join_all(owned.iter().map(|it| self.wait_for_copy(runtime, it))).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_holder_is_in_another_zone_and_in_a_permitted_region() {
-        let rank = |own: usize, places: &[(&'static str, &'static str)], allowed: &str| {
-            let sites =
-                (1..).zip(places).map(|(node, &(region, zone))| Site { node, region, zone });
-            let sites: Vec<Site<'_>> = sites.collect();
-            rank_holders(sites[own - 1], sites, &|region| region == allowed)
-        };
-        assert_eq!(rank(2, &[("", ""); 4], ""), [3, 4, 1]);
-        assert_eq!(rank(1, &[("eu", ""), ("us", ""), ("eu", "")], "us"), [3, 2]);
-        let places = [("eu", "a"), ("eu", "a"), ("us", "a"), ("eu", "b")];
-        assert_eq!(rank(1, &places, "us"), [4, 3, 2]);
-        assert_eq!(rank(1, &places, "eu"), [4, 2]);
-        assert!(rank(3, &places, "us").is_empty());
     }
 }
