@@ -127,7 +127,7 @@ impl<'a> Searcher<'a> {
     }
 
     /// Adds the nodes that have lost decisions of the search's period to the gaps.
-    fn note_losses(&mut self, search: &Search) {
+    fn note_losses(&mut self, search: &Search, has_found: bool) {
         let Some(cluster) = self.cluster else { return };
         let (since, until) = (search.query.since, search.query.until);
         let mut nodes = cluster.nodes_with_losses(&self.sources, since, until);
@@ -135,7 +135,22 @@ impl<'a> Searcher<'a> {
             let found = &self.sources.found;
             nodes.retain(|node| found.iter().any(|it| u64::from(it.journal.node()) == *node));
         }
+
+        // A request has one decision. Once that is found, records that may never have existed are no gap.
+        if has_found && search.query.request_id.is_some() {
+            nodes.retain(|node| self.has_certain_loss(cluster, *node, search));
+        }
+
         self.gaps.missing.extend(nodes);
+    }
+
+    fn has_certain_loss(&self, cluster: &Records, node: u64, search: &Search) -> bool {
+        let ledger = cluster.ledger();
+        let mut losses = ledger.open().filter(|loss| loss.node == node && loss.is_certain);
+        let mut journals = ledger.journals.iter().filter(|id| u64::from(id.node()) == node);
+
+        losses.any(|loss| loss.overlaps(search.query.since, search.query.until))
+            || journals.any(|id| self.sources.found.iter().all(|source| source.journal != *id))
     }
 
     /// Returns a page of the decisions that a search finds.
@@ -145,7 +160,6 @@ impl<'a> Searcher<'a> {
     pub async fn page(&mut self, search: &Search, view: View) -> Result<Lines, ClusterError> {
         let (cursor, limit) = (search.query.cursor.as_deref(), search.query.limit);
         cursor.map(str::parse::<Rank>).transpose().map_err(RuntimeError::from)?;
-        self.note_losses(search);
         let mut shares: Vec<(Source, usize)> =
             self.sources.found.iter().map(|it| (*it, limit)).collect();
         let mut pages = Vec::new();
@@ -162,7 +176,11 @@ impl<'a> Searcher<'a> {
             pages.push(Lines { lines: Vec::new(), ..merged });
         }
         pages.extend(self.read_pages(search, view, &shares).await?.into_iter().map(|it| it.1));
-        Ok(Lines::merge(pages, limit))
+
+        let page = Lines::merge(pages, limit);
+        // An earlier page has found the decision, or has named the losses.
+        self.note_losses(search, !page.lines.is_empty() || cursor.is_some());
+        Ok(page)
     }
 
     async fn read_pages(
@@ -196,7 +214,6 @@ impl<'a> Searcher<'a> {
         search: &Search,
         interval_ms: i64,
     ) -> Result<Counts, ClusterError> {
-        self.note_losses(search);
         let (sources, mut total) = (self.sources.found.clone(), Counts::default());
         let counting: Vec<_> =
             sources.iter().map(|source| self.count_at(*source, search, interval_ms)).collect();
@@ -207,6 +224,8 @@ impl<'a> Searcher<'a> {
                 Err(error) => self.note_failure(source, error)?,
             }
         }
+
+        self.note_losses(search, !total.buckets.is_empty());
         Ok(total)
     }
 

@@ -457,6 +457,14 @@ fn recover_takes_from_the_store_what_the_survivor_lacks() {
     erased.iter().for_each(|id| site.wait_until_erased(0, id));
     eventually(|| site.loss_alerts(0), |severities| *severities == ["warning"; 2]);
 
+    // A possible loss matters only for a request that the search does not find.
+    site.post(0, "/v1/decisions/pay", &json!({ "request_id": "known", "input": { "card": "c" } }));
+    eventually(
+        || site.search(0, "&request_id=known"),
+        |(found, missing)| found.len() == 1 && *missing == json!([]),
+    );
+    eventually(|| site.search(0, "&request_id=unknown").1, |missing| *missing == json!(lost_ids));
+
     assert_eq!(site.admin(1, &["losses", "accept", "no-such-loss"]).status.code(), Some(1));
     let accepted = parse(&site.admin(0, &["losses", "accept", "--why", "a drill"]));
     assert!(accepted["losses"].as_array().unwrap().iter().all(|it| it["accepted_by"].is_string()));
