@@ -4,8 +4,8 @@
 //! on a node without a cause reads one atomic flag.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -19,7 +19,7 @@ use verdict_supervision::clock;
 pub enum Cause {
     /// The node is no member any more.
     Retired,
-    /// Raft has stopped on this node.
+    /// Raft or the journal has stopped on this node.
     LogStopped,
     /// An earlier process has this node's identity.
     Cloned,
@@ -82,6 +82,7 @@ pub struct FitnessLimits {
 pub(crate) struct Fitness {
     has_cause: AtomicBool,
     causes: Mutex<BTreeMap<Cause, Unfit>>,
+    stopped_journal: OnceLock<Unfit>,
 }
 
 impl Fitness {
@@ -106,6 +107,18 @@ impl Fitness {
             gauge.set(1.0);
             tracing::warn!(cause, detail, "this node has a fault, and goes on deciding");
         }
+    }
+
+    /// Returns the cause for a failed journal. Only reports have it: the journal refuses records itself,
+    /// with its own code.
+    pub(crate) fn describe_stopped_journal(&self, failure: &str) -> Unfit {
+        let describe = || Unfit {
+            cause: Cause::LogStopped,
+            detail: format!("its journal has stopped: {failure}"),
+            has_left: true,
+            since_ms: clock::now().0,
+        };
+        self.stopped_journal.get_or_init(describe).clone()
     }
 
     pub(crate) fn clear(&self, cause: Cause) {

@@ -337,6 +337,12 @@ impl Outbox {
         self.state.lock().rows.contains_key(&node_id)
     }
 
+    /// Returns why the outbox accepts no entries until it is opened again, if so.
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        self.state.lock().failed.clone()
+    }
+
     /// Returns the status of the outbox.
     #[must_use]
     pub fn status(&self) -> OutboxStatus {

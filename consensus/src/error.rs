@@ -90,16 +90,28 @@ impl ChangeRejected {
 const DISK_FULL: &str = "the disk is full";
 const TRY_AGAIN: &str = "; free space and try again";
 
+/// The system's texts for `ENOSPC`, `EDQUOT` and `EFBIG`, in lower case.
+const NO_ROOM: [&str; 3] = ["no space left on device", "quota exceeded", "file too large"];
+
+/// Returns whether the text of a failure names a lack of space. The stores keep only such texts.
+#[must_use]
+pub fn is_disk_full(failure: &str) -> bool {
+    // The advice mentions a full disk, whatever the cause.
+    let failure = failure.replace(Code::StorageFailed.advice(), "").to_ascii_lowercase();
+    failure.contains(DISK_FULL) || NO_ROOM.iter().any(|text| failure.contains(text))
+}
+
 /// Adds the remedy to a disk failure. A node whose disk failed accepts no changes or records until
-/// it is restarted, because the state of its open files is unknown.
+/// its next start, because the state of its open files is unknown.
 #[must_use]
 pub fn disk_failure(failure: &str) -> String {
-    // ENOSPC, EDQUOT and EFBIG as the standard library formats them.
-    let is_full = ["(os error 28)", "(os error 122)", "(os error 27)", DISK_FULL, "File too large"];
-    let is_full = is_full.into_iter().any(|number| failure.contains(number));
-    let first = if is_full { "free space" } else { "check the disk" };
+    let remedy = if is_disk_full(failure) {
+        "free space, and the node restarts by itself"
+    } else {
+        "check the disk, then restart the node"
+    };
     let failure = verdict_config::error_messages::without_numbers(failure.replace(TRY_AGAIN, ""));
-    format!("{failure}; {first}, then restart the node")
+    format!("{failure}; {remedy}")
 }
 
 /// The error of a failed proposal.

@@ -68,7 +68,9 @@ pub use command::{
 };
 pub use digest::ContentHash;
 pub use durable::{EngineBatch, EngineOpener, LogEngine, open_sled};
-pub use error::{ChangeRejected, Conflict, LogError, ProposeError, ReadError, disk_failure};
+pub use error::{
+    ChangeRejected, Conflict, LogError, ProposeError, ReadError, disk_failure, is_disk_full,
+};
 pub use fault_paths::split_fault_path;
 pub use log::{Log, LogFuture, NO_CONTACT};
 pub use members::{Member, MemberCommand, Members, NodeAttributes, NodeId};

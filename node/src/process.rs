@@ -4,12 +4,15 @@
 //! settings -> bind -> log and peers -> runtime (state folder) -> catch up
 //!          -> synchronise the catalogue folder -> ready
 //!          -> SIGTERM, SIGINT -> drain the server -> flush records -> end
+//!          -> a full disk has room again -> drain -> run the program again
 //! ```
 
 mod checks;
 mod events;
 mod folder;
 mod key_files;
+mod restart;
+mod room;
 mod runtime;
 mod signals;
 
@@ -17,6 +20,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use verdict_actors::Handle;
@@ -62,6 +66,7 @@ pub use runtime::{RuntimeParts, open_blobs, start_runtime};
 use events::{EventHandler, ready_event};
 use folder::CatalogueFolder;
 use key_files::{key_ring, local_key, read_folder_key};
+use restart::{Restart, RunningNode};
 use signals::watch_signals;
 
 /// Time for which the server still accepts connections after a stop.
@@ -97,12 +102,16 @@ pub fn run(
     let on_event = runtime::adapt_to_platform(&mut start.settings, on_event);
     checks::select_device(&start.settings).map_err(|fault| NodeError::Settings(vec![fault]))?;
     runtime::trim_journal(&start.settings)?;
+    let restart = Restart::prepare(&mut start.settings);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("verdict-http")
         .build()
         .map_err(|error| NodeError::Process(error.to_string()))?;
-    let ended = runtime.block_on(serve(start, Arc::new(on_event)));
+
+    let (on_running, running) = oneshot::channel();
+    let serving = Box::pin(serve(start, Arc::new(on_event), on_running));
+    let ended = runtime.block_on(restart.watch(serving, running));
     runtime.shutdown_timeout(Duration::from_secs(1));
     ended
 }
@@ -117,7 +126,11 @@ struct Member {
     leave: CancellationToken,
 }
 
-async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError> {
+async fn serve(
+    start: NodeStart,
+    on_event: EventHandler,
+    on_running: oneshot::Sender<RunningNode>,
+) -> Result<(), NodeError> {
     let NodeStart { settings, mut keys, folder_key, is_development, console, live } = start;
     keys.extend(local_key(&settings, &keys)?);
     let folder_key = read_folder_key(&settings, folder_key)?;
@@ -137,7 +150,10 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     }
     let joining = join_cluster(&settings, addresses, &keys, &tasks, &stop, &waiting);
     let Some(member) = server.accept_during(joining).await? else { return Ok(()) };
-    let Member { cluster, runtime, .. } = &member;
+    let Member { cluster, features, runtime, .. } = &member;
+    let running =
+        RunningNode { runtime: runtime.clone(), features: features.clone(), stop: stop.clone() };
+    drop(on_running.send(running));
     if let Some(certificate) = certificate {
         supervise(runtime, certificate.child()).await?;
     }
@@ -195,8 +211,22 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     }
     gateway.set_ready();
     on_event(ready_event(runtime, server.address(), !settings.http.tls_certificate.is_empty()));
+    serve_requests(server, &gateway, runtime, &stop).await;
+    if let Some(operators) = operators {
+        operators.stop().await;
+    }
+    shut_down(&settings, &member, &tasks, telemetry).await
+}
+
+/// Serves HTTP until the node stops, and moves the homes of exact windows during the drain.
+async fn serve_requests(
+    server: Server,
+    gateway: &Arc<Gateway>,
+    runtime: &Handle,
+    stop: &CancellationToken,
+) {
     let serving = async {
-        let is_in_time = server.run(Arc::clone(&gateway), stop.clone()).await;
+        let is_in_time = server.run(Arc::clone(gateway), stop.clone()).await;
         stop.cancel();
         is_in_time
     };
@@ -209,10 +239,6 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
             "requests were still running at the end of node.drain_timeout_ms and were cut off"
         );
     }
-    if let Some(operators) = operators {
-        operators.stop().await;
-    }
-    shut_down(&settings, &member, &tasks, telemetry).await
 }
 
 /// Leaves the cluster and flushes what the node holds, after its last request.

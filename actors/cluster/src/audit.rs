@@ -143,6 +143,14 @@ async fn record(
     Ok(())
 }
 
+/// Writes the waiting accesses again, because a full disk has left some in memory only.
+///
+/// # Errors
+/// The disk refuses.
+pub async fn save_waiting(cluster: &Cluster) -> Result<(), ClusterError> {
+    on_disk(cluster, |store| store.remove_waiting(0)).await?.map_err(disk_error)
+}
+
 /// Bounds the texts of an access, and keeps them from controlling a terminal.
 fn shortened(mut access: ReportedAccess) -> ReportedAccess {
     let ReportedAccess { id, author, address, op, subject, .. } = &mut access;

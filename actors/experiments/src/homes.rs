@@ -51,6 +51,12 @@ enum Update {
 }
 
 impl Experiments {
+    /// Returns why a store of rows accepts no writes until the node's next start, if so.
+    #[must_use]
+    pub fn storage_failure(&self) -> Option<String> {
+        self.all_homes().iter().find_map(|handle| handle.home().store.failure())
+    }
+
     fn home(&self) -> &Home {
         self.rows.as_ref().unwrap_or(&self.homes.shared)
     }

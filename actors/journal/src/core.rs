@@ -95,7 +95,7 @@ pub struct JournalCore {
     pub lock: Mutex<Option<File>>,
 }
 
-/// When the compaction of each segment failed. Its lock lets one thread change closed segments.
+/// When each failed compaction is tried again. Its lock lets one thread change closed segments.
 pub type Failures = BTreeMap<u64, Instant>;
 
 /// Counts since the start.

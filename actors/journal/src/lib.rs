@@ -146,7 +146,7 @@ pub use repair_list::JournalPart;
 pub use rollout_sample::{ArmResult, RolloutSample};
 pub use sender::Sender;
 pub use series_names::KeyWindows;
-pub use space::{default_bytes_max, disk_space, stored_bytes, trim_if_full};
+pub use space::{default_bytes_max, disk_space, room_to_resume, stored_bytes, trim_if_full};
 pub use tail::{EventBatch, EventFrame};
 pub use tombstones::TOMBSTONES_MAX;
 pub use valkey_outbox::{ValkeyOutbox, ValkeyStart};
@@ -486,6 +486,12 @@ impl Journal {
     /// Returns the number of records that were written since the start.
     pub fn records_written(&self) -> u64 {
         self.core().counts.records.load(Ordering::Relaxed)
+    }
+
+    /// Returns why the journal accepts no writes until it is opened again, if so.
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        self.core().sync.failure()
     }
 
     /// Returns the journal's status.

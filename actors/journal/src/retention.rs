@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use verdict_config::time::HOUR_MS;
+use verdict_consensus::is_disk_full;
 
 use super::compaction::Cut;
 use super::core::JournalCore;
@@ -17,6 +18,8 @@ use super::{DecisionId, Journal, JournalError, JournalPart, JournalRole, files, 
 
 /// Time after which a segment that could not be compacted is tried again.
 const RETRY_AFTER: Duration = Duration::from_secs(600);
+/// The same after a full disk, which may have room again soon.
+const FULL_RETRY_AFTER: Duration = Duration::from_secs(20);
 
 impl JournalCore {
     /// Returns the closed segments, oldest first.
@@ -163,7 +166,7 @@ impl JournalCore {
     /// Does the most urgent compaction. Returns whether there was one.
     pub fn compact_next(&self) -> Result<bool, JournalError> {
         let mut failures = self.upkeep.lock();
-        failures.retain(|_, at| at.elapsed() < RETRY_AFTER);
+        failures.retain(|_, retry_at| Instant::now() < *retry_at);
         let retention = self.retention();
         let (policy, closed) = (&retention.policy, self.closed_segments());
         // A record's window events go only if a lost checkpoint can be filled again.
@@ -205,7 +208,11 @@ impl JournalCore {
             } else if must_scrub || needs_work != Some(false) {
                 let done =
                     self.require_checkpoint(segment).and_then(|()| self.compact(segment, cut));
-                failures.extend(done.is_err().then(|| (segment.number, Instant::now())));
+                if let Err(error) = &done {
+                    let is_full = is_disk_full(&error.to_string());
+                    let pause = if is_full { FULL_RETRY_AFTER } else { RETRY_AFTER };
+                    failures.insert(segment.number, Instant::now() + pause);
+                }
                 return done.map(|()| true);
             }
         }

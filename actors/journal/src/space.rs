@@ -12,9 +12,17 @@ use super::{JournalError, files};
 /// Maximum bytes that the journal leaves free. With smaller segments it leaves one segment.
 const RESERVE_BYTES_MAX: u64 = 32 << 20;
 
+const NO_RESERVE: &str = "No space left on device beside the reserve";
+
 /// Returns the free bytes that a new segment needs, with the reserve.
 fn needed_bytes(segment_bytes: u64) -> u64 {
     segment_bytes + segment_bytes.min(RESERVE_BYTES_MAX)
+}
+
+/// Returns the free bytes that a journal needs if this failure was its refusal of a new segment.
+#[must_use]
+pub fn room_to_resume(failure: &str, segment_bytes: u64) -> Option<u64> {
+    failure.contains(NO_RESERVE).then(|| needed_bytes(segment_bytes))
 }
 
 /// Returns the free bytes of a folder's disk. A disk that reports no size counts as large.
@@ -104,7 +112,7 @@ impl JournalCore {
             return Ok(());
         }
         Err(JournalError::Failed(format!(
-            "{}: No space left on device beside the reserve (os error 28); lower \
+            "{}: {NO_RESERVE} (os error 28); lower \
              journal.retention_bytes if the disk cannot hold it",
             self.folder.display()
         )))

@@ -128,12 +128,7 @@ impl GroupCommit {
         let mut state = self.state.lock();
         let failure = disk_failure(failure);
         if state.failed.is_none() {
-            tracing::error!(
-                code = "VD0704",
-                failure,
-                "the journal takes no more records: free space or check the disk, then \
-                     restart the node"
-            );
+            tracing::error!(code = "VD0704", failure, "the journal takes no more records");
             state.failed = Some(failure.clone());
         }
         drop(state);
@@ -168,6 +163,10 @@ impl GroupCommit {
             Some(ended) if state.position < position => Err(ended.clone()),
             _ => Ok(()),
         }
+    }
+
+    pub fn failure(&self) -> Option<String> {
+        self.state.lock().failed.clone()
     }
 
     pub fn status(&self) -> SyncStatus {

@@ -102,7 +102,7 @@ impl<'a> Health<'a> {
         }
         for Unfit { cause, detail, has_left, .. } in self.causes() {
             match cause {
-                // The status of the log has named these above.
+                // The statuses of the log and the journal have named these above.
                 Cause::Retired | Cause::LogStopped => {}
                 _ if has_left => reasons.push(format!("{} {detail}", cause.code())),
                 _ => marked.push(detail),
@@ -147,7 +147,11 @@ impl<'a> Health<'a> {
     /// Returns the causes for which the node refuses or marks decisions.
     #[must_use]
     pub fn causes(self) -> Vec<Unfit> {
-        self.core.fitness.causes()
+        let mut causes = self.core.fitness.causes();
+        if let Some(failure) = self.core.recording.journal.failure() {
+            causes.push(self.core.fitness.describe_stopped_journal(&failure));
+        }
+        causes
     }
 
     /// Checks that the node has not left the service.

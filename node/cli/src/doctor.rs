@@ -213,7 +213,7 @@ fn check_status(status: &NodeStatus, report: &mut Report) {
     let faults = runtime.publisher.faults.len();
     // The reason about the catalogue is the last one, and it may quote an object.
     for reason in runtime.readiness.reasons.iter().take(reasons.saturating_sub(faults.min(1))) {
-        let remedy = "Remove the cause. After a failure of its disk, restart the node.";
+        let remedy = "Remove the cause. After a repair of its disk, restart the node.";
         report.add("node", Level::Failure, &format!("not ready: {reason}"), remedy);
     }
     if faults > 0 {

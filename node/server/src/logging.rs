@@ -194,6 +194,8 @@ pub fn start(settings: &LogSettings) -> Result<(), String> {
     let builder = tracing_subscriber::fmt()
         .with_env_filter(first)
         .with_writer(std::io::stderr)
+        // The library reports a failed line by `eprintln!`, which panics if the log's disk is full.
+        .log_internal_errors(false)
         .with_span_events(FmtSpan::NONE);
     // A process that embeds the node may have its own subscriber, which stays with its filter.
     let change: Option<FilterSetter> = match settings.format {

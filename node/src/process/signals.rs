@@ -6,7 +6,7 @@
 use std::io::IsTerminal;
 use std::sync::Arc;
 
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use verdict_server::listener::StopNotice;
@@ -16,6 +16,23 @@ use verdict_supervision::spawn;
 use super::events::{EventHandler, NodeEvent};
 use crate::node_error::NodeError;
 
+/// Returns a future that ends with the first SIGTERM or SIGINT after this call.
+pub(super) fn stop_signal() -> Result<impl Future<Output = ()>, NodeError> {
+    let mut terminate = listen(SignalKind::terminate())?;
+    let mut interrupt = listen(SignalKind::interrupt())?;
+
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    })
+}
+
+fn listen(kind: SignalKind) -> Result<Signal, NodeError> {
+    signal(kind).map_err(|error| NodeError::Process(error.to_string()))
+}
+
 /// Handles signals until one of them, or another task, cancels `stop`.
 pub(super) fn watch_signals(
     tasks: &TaskTracker,
@@ -24,7 +41,6 @@ pub(super) fn watch_signals(
     certificate: Option<Arc<HttpCertificate>>,
     on_event: EventHandler,
 ) -> Result<(), NodeError> {
-    let listen = |kind| signal(kind).map_err(|error| NodeError::Process(error.to_string()));
     let mut terminate = listen(SignalKind::terminate())?;
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut hangup = listen(SignalKind::hangup())?;

@@ -111,7 +111,7 @@ async fn a_write_succeeds_although_connections_to_the_leader_drop_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_is_reported_with_a_remedy_and_fails_health_until_the_restart() {
+async fn a_full_disk_is_reported_with_a_remedy_and_fails_health_until_it_has_room() {
     // Below the maximum size of a value in the log.
     const BODY_BYTES: usize = 30 << 10;
     let folder = tempfile::tempdir().expect("a folder");
@@ -122,13 +122,14 @@ async fn a_full_disk_is_reported_with_a_remedy_and_fails_health_until_the_restar
     cluster.spawn_limited(1, 1 << 20).expect("it starts");
     cluster.wait_ready(1).await.expect("it is ready");
     let mut refused = None;
+    let mut acknowledged = None;
     for number in 0..500 {
         let body = json!({ "request_id": format!("f{number}"), "why": "a test", "changes": [
             { "kind": "setting", "name": "s", "op": "put",
                 "body": { "n": number, "text": "x".repeat(BODY_BYTES) } } ] });
         let answer = cluster.ask(1, ApiRequest::post("/v1/changes", &body).within(TIMEOUT)).await;
         match answer {
-            Ok(answer) if answer.status == 200 => {}
+            Ok(answer) if answer.status == 200 => acknowledged = answer.body["revision"].as_u64(),
             other => {
                 refused = other.ok();
                 break;
@@ -139,7 +140,7 @@ async fn a_full_disk_is_reported_with_a_remedy_and_fails_health_until_the_restar
     assert_eq!(refused.body["code"], "VD0704", "{}", refused.body);
     let says_what_to_do = |text: &Json| {
         let text = text.as_str().unwrap_or_default();
-        text.contains("free space, then restart") && !text.contains("Os {")
+        text.contains("free space, and the node restarts") && !text.contains("Os {")
     };
     assert!(says_what_to_do(&refused.body["detail"]), "{}", refused.body);
     for path in ["/healthz", "/readyz"] {
@@ -147,9 +148,10 @@ async fn a_full_disk_is_reported_with_a_remedy_and_fails_health_until_the_restar
         assert_eq!(answer.status, 503, "{path}: {}", answer.body);
         assert!(says_what_to_do(&answer.body["status"]), "{path}: {}", answer.body);
     }
-    cluster.kill(1);
-    cluster.restart(1).await.expect("it starts");
-    until_status(&cluster, 1, "/v1/changes", &setting("after", 1), 200).await;
+
+    cluster.lift_limit(1).expect("the disk has room");
+    let after = until_status(&cluster, 1, "/v1/changes", &setting("after", 1), 200).await;
+    assert!(after.body["revision"].as_u64() > acknowledged, "{}", after.body);
     let healthy = cluster.ask(1, ApiRequest::get("/healthz")).await.expect("an answer");
     assert_eq!(healthy.status, 200);
 }

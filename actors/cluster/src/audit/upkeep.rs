@@ -39,6 +39,9 @@ impl Duty for ReportAccesses {
         };
         let accesses = on_disk(cluster, oldest).await?;
         let count = accesses.len();
+        if count == 0 {
+            agent.runtime.journals().set_trouble("audit_unwritten", None);
+        }
         if count == 0 || cluster.log().command_version() < AUDIT_SINCE {
             return Ok(Next::Change);
         }

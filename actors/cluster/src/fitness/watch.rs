@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use verdict_actors::{Cause, Handle};
-use verdict_consensus::{Log, NAMED_LOSSES_SINCE};
+use verdict_consensus::{Log, NAMED_LOSSES_SINCE, is_disk_full};
 use verdict_supervision::clock;
 
 use super::judgement::{Lasting, Voters};
@@ -114,7 +114,9 @@ impl WatchFitness {
             health.end_cause(Cause::Retired);
         }
         if let Some(failure) = status.failed {
-            let detail = format!("its log has stopped ({failure}): restart the node");
+            let remedy =
+                if is_disk_full(&failure) { "it waits for free space" } else { "restart the node" };
+            let detail = format!("its log has stopped ({failure}): {remedy}");
             health.leave_service(Cause::LogStopped, detail);
         }
         if self.retiring.observe(is_retiring.then_some(()), interval) >= RETIRING_MAX {
