@@ -35,7 +35,8 @@ pub use gates::{gate_message, read_answer};
 pub use plan::plan;
 pub(crate) use plan::{plan_deletions, reach};
 pub use rules::SILENT_MEMBER_REQUEST;
-pub(crate) use rules::{Commit, check_freeze, check_version, is_timely};
+pub use rules::is_timely;
+pub(crate) use rules::{Commit, check_freeze, check_version};
 pub use start::{begin, check_plan, label_delay};
 pub use verb::RolloutChange;
 

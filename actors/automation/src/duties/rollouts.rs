@@ -24,9 +24,9 @@ use tokio::time::{sleep, timeout};
 use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, report_failed_step, watch_step};
-use verdict_config::ObjectKind;
 use verdict_config::definition::RolloutDefinition;
-use verdict_consensus::rollouts::{Rollout, begin, is_frozen, read};
+use verdict_config::{ObjectKind, TimestampMs};
+use verdict_consensus::rollouts::{Rollout, begin, is_frozen, is_timely, read};
 use verdict_consensus::{Catalogue, Log, ROLLOUTS_SINCE};
 use verdict_supervision::clock;
 
@@ -167,23 +167,38 @@ impl Context {
         let (definition, mut failures) = (&rollout.definition, 0);
         loop {
             if !is_frozen(&self.cluster.log().catalogue()) {
+                let began = clock::now();
                 let first = |catalogue: &Catalogue, key: &str| begin(catalogue, key, clock::now());
                 let result = self.commit(&definition.rollout, rollout.state_revision, first).await;
-                self.record_attempt(definition, result, &mut failures);
+                self.record_attempt(definition, began, result, &mut failures);
+            } else {
+                self.conditions.set(definition, Condition::BLOCKED, None);
             }
             sleep(RETRY_PAUSE).await;
         }
     }
 
-    /// Raises an alert if the steps of a rollout keep failing.
+    /// Raises an alert for as long as the steps of a rollout keep failing.
     fn record_attempt(
         &self,
         definition: &RolloutDefinition,
+        began: TimestampMs,
         result: Result<(), commit::StepError>,
         failures: &mut u32,
     ) {
-        *failures = if result.is_ok() { 0 } else { failures.saturating_add(1) };
-        if let Some(error) = result.err().filter(|_| *failures >= FAILURES_MAX) {
+        let Err(error) = result else {
+            *failures = 0;
+            self.conditions.set(definition, Condition::BLOCKED, None);
+            return;
+        };
+
+        // The log rejects a plan from before a sleep or a step of the clock. The next plan is new.
+        if !is_timely(began, clock::now()) {
+            return;
+        }
+
+        *failures = failures.saturating_add(1);
+        if *failures >= FAILURES_MAX {
             let summary = format!("the next step cannot be committed: {error}");
             self.conditions.set(definition, Condition::BLOCKED, Some(&summary));
         }

@@ -41,6 +41,9 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a search in multiples of its time, because it reads every open case.
 const EXPIRY_PAUSE_FACTOR: u32 = 100;
 const ALERT_INTERVAL: Duration = Duration::from_secs(5);
+const WAITING_ALERT: &str = "resolutions_waiting";
+/// The time that the leader gets for resolutions that are late, as all are after a sleep or a stop.
+const CATCH_UP_TIME: Duration = Duration::from_secs(60);
 const ALERT_SCOPE: &str = "cases";
 /// The most cases that the text of an alert names.
 const NAMED_MAX: usize = 10;
@@ -54,6 +57,7 @@ pub(crate) struct TidyCases {
     expire_at: CalendarInstant,
     /// The old cases that still had a record in this pass, as under a hold.
     kept: usize,
+    late: LateReceivers,
 }
 
 impl LeaderDuty for TidyCases {
@@ -64,7 +68,14 @@ impl LeaderDuty for TidyCases {
     fn new(agent: &Agent) -> Self {
         let runtime = agent.runtime.clone();
         let now = CalendarInstant::now();
-        Self { runtime, erased: None, alert_at: now, expire_at: now, kept: 0 }
+        Self {
+            runtime,
+            erased: None,
+            alert_at: now,
+            expire_at: now,
+            kept: 0,
+            late: LateReceivers::default(),
+        }
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
@@ -75,7 +86,7 @@ impl LeaderDuty for TidyCases {
             bytes as u64,
             OPEN_BYTES_MAX as u64,
         );
-        if bytes == 0 {
+        if bytes == 0 && cluster.firing_alerts(ALERT_SCOPE).is_empty() {
             return Ok(Next::Change);
         }
         self.erase(leader).await?;
@@ -83,7 +94,7 @@ impl LeaderDuty for TidyCases {
             cluster.change_book(drop_oldest).await?;
         }
         if self.alert_at <= CalendarInstant::now() {
-            set_alerts(cluster).await?;
+            set_alerts(cluster, &mut self.late).await?;
             self.alert_at = CalendarInstant::now() + ALERT_INTERVAL;
         }
         if self.expire_at <= CalendarInstant::now() {
@@ -232,13 +243,34 @@ fn remove_expired(book: &mut Book, expired: &[Expiring]) -> u64 {
     removed
 }
 
-async fn set_alerts(cluster: &People) -> Result<(), ClusterError> {
+/// The receivers whose resolutions are late, each with the time at which this leader first saw that.
+#[derive(Default)]
+struct LateReceivers(BTreeMap<String, Instant>);
+
+impl LateReceivers {
+    /// Removes the new alerts about receivers that may still catch up.
+    fn hold_back(&mut self, alerts: &mut Vec<Alert>, firing: &[Alert], now: Instant) {
+        let earlier = std::mem::take(&mut self.0);
+
+        alerts.retain(|alert| {
+            if alert.name != WAITING_ALERT || firing.contains(alert) {
+                return true;
+            }
+            let seen_at = earlier.get(&alert.subject).copied().unwrap_or(now);
+            self.0.insert(alert.subject.clone(), seen_at);
+            now.duration_since(seen_at) >= CATCH_UP_TIME
+        });
+    }
+}
+
+async fn set_alerts(cluster: &People, late: &mut LateReceivers) -> Result<(), ClusterError> {
     let book = cluster.book().await?;
     let mut alerts = compute(move || find_alerts(&book)).await?;
     // An alert keeps its first text. So one whose numbers have changed ends, and then fires again.
     let firing = cluster.firing_alerts(ALERT_SCOPE);
     alerts
         .retain(|alert| firing.iter().all(|it| !it.is_same(alert) || it.summary == alert.summary));
+    late.hold_back(&mut alerts, &firing, Instant::now());
     cluster.set_alerts(ALERT_SCOPE, alerts).await
 }
 
@@ -318,7 +350,7 @@ fn find_alerts(book: &Book) -> Vec<Alert> {
         let next = book.ascending((Index::Stream, ""), done.cast_signed() + 1).next();
         if next.is_some_and(|(at_ms, ..)| now.0 - at_ms > HOUR_MS / 12) {
             alerts.push(Alert::new(
-                "resolutions_waiting",
+                WAITING_ALERT,
                 subject,
                 AlertSeverity::Warning,
                 "resolutions have waited for over five minutes",
@@ -326,4 +358,27 @@ fn find_alerts(book: &Book) -> Vec<Alert> {
         }
     }
     alerts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn late_resolutions_raise_an_alert_only_if_the_leader_does_not_catch_up() {
+        let waiting = [Alert::new(WAITING_ALERT, "lists", AlertSeverity::Warning, "")];
+        let start = Instant::now();
+        let mut late = LateReceivers::default();
+        let mut fires = |found: &[Alert], firing: &[Alert], periods: u32| {
+            let mut alerts = found.to_vec();
+            late.hold_back(&mut alerts, firing, start + CATCH_UP_TIME * periods);
+            !alerts.is_empty()
+        };
+
+        assert!(fires(&waiting, &waiting, 0), "a new leader keeps the alert");
+        assert!(!fires(&waiting, &[], 1));
+        assert!(!fires(&[], &[], 2));
+        assert!(!fires(&waiting, &[], 3));
+        assert!(fires(&waiting, &[], 4));
+    }
 }

@@ -16,6 +16,7 @@ use verdict_cluster::duty::watch_step;
 use verdict_config::definition::{RollbackStrategy, RolloutAction, RolloutPhase, Transition};
 use verdict_consensus::Log;
 use verdict_rollouts::{ReviewLoad, StepVerdict, WaitKind};
+use verdict_supervision::clock;
 
 use super::commit::StepError;
 use super::{Context, RETRY_PAUSE};
@@ -161,6 +162,9 @@ impl Controller<'_> {
         if is_complete || judgement.late_harm.is_some() {
             self.set(Condition::LATE_HARM, judgement.late_harm.as_deref());
         }
+        if is_complete && !*self.is_due.borrow() {
+            self.set(Condition::BLOCKED, None);
+        }
         let open = evidence.nodes.iter().find(|node| node.breaker.is_some());
         if is_complete || open.is_some() {
             let summary =
@@ -191,13 +195,14 @@ impl Controller<'_> {
     async fn confirm_steps(&self) {
         let (mut is_due, mut failures) = (self.is_due.subscribe(), 0);
         while is_due.wait_for(|is_due| *is_due).await.is_ok() {
+            let began = clock::now();
             let result = tokio::select! {
                 result = self.confirm() => result,
                 _ = is_due.wait_for(|is_due| !*is_due) => continue,
             };
             let pause =
                 if result.is_ok() { self.context.cluster.rollout_interval } else { RETRY_PAUSE };
-            self.context.record_attempt(&self.run.definition, result, &mut failures);
+            self.context.record_attempt(&self.run.definition, began, result, &mut failures);
             sleep(pause).await;
         }
     }
