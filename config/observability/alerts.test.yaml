@@ -2,6 +2,101 @@
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
+  - name: A lost majority pages once
+    interval: 1m
+    input_series:
+      - { series: 'up{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'verdict_raft_leader_known{job="verdict",instance="a"}', values: 1x30 0x29 }
+      - { series: 'up{job="verdict",instance="b"}', values: 0x60 }
+      - { series: 'verdict_alerts_paging{job="verdict",instance="a",alert="voter_down"}', values: 1x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{page="true",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{alertname="VerdictUnavailable"}', value: 1 }]
+  - name: The stop of all nodes pages once
+    interval: 1m
+    input_series:
+      - { series: 'up{job="verdict",instance="a"}', values: 0x60 }
+      - { series: 'up{job="verdict",instance="b"}', values: 0x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{page="true",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{alertname="VerdictUnavailable"}', value: 1 }]
+  - name: Stopped logs page once
+    interval: 1m
+    input_series:
+      - { series: 'up{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'verdict_raft_leader_known{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'verdict_log_failed{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'verdict_alerts_paging{job="verdict",instance="a",alert="node_out_of_service"}', values: 1x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{page="true",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{alertname="VerdictUnavailable"}', value: 1 }]
+  - name: Failing decisions page once
+    interval: 1m
+    input_series:
+      - { series: 'up{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'verdict_raft_leader_known{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'verdict_http_requests_total{job="verdict",instance="a",route="/v1/decisions",status="5xx"}', values: 0+99x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{page="true",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{alertname="VerdictUnavailable"}', value: 1 }]
+  - name: A node that refuses decisions pages once
+    interval: 1m
+    input_series:
+      - { series: 'up{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'verdict_raft_leader_known{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'verdict_http_requests_total{job="verdict",instance="a",route="/v1/decisions",status="5xx"}', values: 0+99x60 }
+      - { series: 'verdict_alerts_paging{job="verdict",instance="a",alert="node_out_of_service"}', values: 1x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{page="true",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{alertname="VerdictClusterPages"}', value: 1 }]
+  - name: A dead voter pages once
+    interval: 1m
+    input_series:
+      - { series: 'up{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'verdict_raft_leader_known{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'up{job="verdict",instance="b"}', values: 0x60 }
+      - { series: 'verdict_alerts_paging{job="verdict",instance="a",alert="voter_down"}', values: 1x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{page="true",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{alertname="VerdictClusterPages"}', value: 1 }]
+  - name: A cluster with a pager of its own gets no second page
+    interval: 1m
+    input_series:
+      - { series: 'up{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'verdict_raft_leader_known{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'up{job="verdict",instance="b"}', values: 0x60 }
+      - { series: 'verdict_alerts_paging{job="verdict",instance="a",alert="voter_down"}', values: 1x60 }
+      - { series: 'verdict_alerts_pagers{job="verdict",instance="a"}', values: 1x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{page="true",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: []
+  - name: A restart with an election pages nobody
+    interval: 1m
+    input_series:
+      - { series: 'up{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'up{job="verdict",instance="b"}', values: 1x56 0x3 }
+      - { series: 'verdict_raft_leader_known{job="verdict",instance="a"}', values: 1x59 0 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{page="true",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: []
+  - name: A model that was withdrawn pages nobody
+    interval: 1m
+    input_series:
+      - { series: 'verdict_model_errors_total{job="verdict",instance="a",model="risk"}', values: 0x54 500 900x4 }
+      - { series: 'verdict_model_requests_total{job="verdict",instance="a",model="risk"}', values: 0+1000x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{page="true",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: []
+
   - name: NodeDown fires
     interval: 1m
     input_series:
@@ -110,7 +205,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: verdict, instance: a }
             exp_annotations:
-              summary: A write to the disk failed. Repair the disk and restart the node.
+              summary: A write to the disk failed. Free space, or repair the disk and restart the node.
               runbook: docs/runbook.md#verdictstoragefailed
   - name: StorageFailed does not fire
     interval: 1m
@@ -270,7 +365,7 @@ tests:
       - alertname: VerdictModelErrors
         eval_time: 1h
         exp_alerts:
-          - exp_labels: { severity: critical, job: verdict, model: risk }
+          - exp_labels: { severity: critical, page: "true", job: verdict, model: risk }
             exp_annotations:
               summary: More than 1 % of the model's calls fail. Run `verdict admin monitor`.
               runbook: docs/runbook.md#verdictmodelerrors

@@ -1,6 +1,40 @@
 # Alert rules for Prometheus (docs/monitoring/telemetry.md). They expect the job `verdict` for one cluster.
 # The gauges of models are NaN without data. `>= 0` keeps such a node out of an average.
+# Only rules with the label `page` should wake a person. Each fires once for a cause, not for each node.
 groups:
+  - name: verdict-cluster
+    rules:
+      - alert: VerdictUnavailable
+        expr: >-
+          (
+            count by (job) (up{job="verdict"})
+            unless on (job) (verdict_raft_leader_known == 1 unless verdict_log_failed == 1)
+          ) or (
+            (
+              sum by (job) (rate(verdict_http_requests_total{route=~"/v1/decisions.*",status="5xx"}[2m]))
+              / sum by (job) (rate(verdict_http_requests_total{route=~"/v1/decisions.*"}[2m])) > 0.05
+              or count by (job) (verdict_node_unfit{cause=~"disk_stalled|clock_in_doubt"} == 1)
+            )
+            unless on (job) verdict_alerts_paging{alert=~"node_.*|cluster_split"} > 0
+          )
+        for: 3m
+        labels: { severity: critical, page: "true" }
+        annotations:
+          summary: The cluster has no leader or fails decisions, and cannot page. Run `verdict doctor`.
+          runbook: docs/runbook.md#verdictunavailable
+      # A node without a leader or a log has an old list of alerts.
+      - alert: VerdictClusterPages
+        expr: >-
+          max by (job, alert) (
+            verdict_alerts_paging > 0
+            and on (job, instance) max_over_time(verdict_raft_leader_known[2m]) == 1
+            unless on (job, instance) verdict_log_failed == 1
+          )
+          unless on (job) max_over_time(verdict_alerts_pagers[2m]) > 0
+        labels: { severity: warning, page: "true" }
+        annotations:
+          summary: An alert of the cluster pages. `verdict admin alerts list` has its action.
+          runbook: docs/runbook.md#verdictclusterpages
   - name: verdict-nodes
     rules:
       - alert: VerdictNodeDown
@@ -34,7 +68,7 @@ groups:
         expr: verdict_journal_failed == 1 or verdict_log_failed == 1
         labels: { severity: critical }
         annotations:
-          summary: A write to the disk failed. Repair the disk and restart the node.
+          summary: A write to the disk failed. Free space, or repair the disk and restart the node.
           runbook: docs/runbook.md#verdictstoragefailed
       - alert: VerdictNodeUnfit
         expr: verdict_node_unfit > 0
@@ -150,8 +184,9 @@ groups:
         expr: >-
           sum by (job, model) (rate(verdict_model_errors_total[5m]))
           / sum by (job, model) (rate(verdict_model_requests_total[5m])) > 0.01
+          and sum by (job, model) (rate(verdict_model_errors_total[3m])) > 0
         for: 5m
-        labels: { severity: critical }
+        labels: { severity: critical, page: "true" }
         annotations:
           summary: More than 1 % of the model's calls fail. Run `verdict admin monitor`.
           runbook: docs/runbook.md#verdictmodelerrors

@@ -111,6 +111,9 @@ pub struct Notification {
     pub since: TimestampMs,
     /// The time of the notification.
     pub at: TimestampMs,
+    /// Whether the alert has the label `page`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub page: bool,
 }
 
 impl Notification {

@@ -10,11 +10,13 @@
 //! repetition by the notification's id.
 
 mod alert;
+mod paging;
 mod state;
 mod template;
 mod webhook;
 
 pub use alert::{Alert, AlertStatus, Notification, Sender};
+pub use paging::{PAGE_RULES, PageRule, Pager};
 pub use state::{AlertState, Cursor, FIRING_MAX, FiringAlert, NOTIFICATIONS_MAX};
 pub use verdict_config::settings::AlertSeverity;
 pub use webhook::{DeliveryError, Webhook};

@@ -27,6 +27,9 @@ pub struct FiringAlert {
     pub since: TimestampMs,
     /// The sequence and the severity of its last notification; `None` if it is silenced.
     pub notified: Option<(u64, AlertSeverity)>,
+    /// Whether it has the label `page`. Older programs ignore the field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub page: bool,
 }
 
 /// The progress of one target.
@@ -71,15 +74,11 @@ impl AlertState {
             known.scope == scope && !alerts.iter().any(|alert| alert.is_same(&known.alert))
         };
         let ended: Vec<_> = self.firing.extract_if(.., has_ended).collect();
-        for known in ended {
+        for mut known in ended {
             // A silence does not hold this back, or an incident at the receiver would stay open.
             if let Some((_, severity)) = known.notified {
-                self.push(
-                    AlertStatus::Resolved,
-                    Alert { severity, ..known.alert },
-                    known.since,
-                    now,
-                );
+                known.alert.severity = severity;
+                self.push(AlertStatus::Resolved, &known, now);
             }
         }
         for alert in alerts {
@@ -88,7 +87,13 @@ impl AlertState {
                 Some(_) => {}
                 None => {
                     let scope = scope.to_owned();
-                    self.firing.push(FiringAlert { scope, alert, since: now, notified: None });
+                    self.firing.push(FiringAlert {
+                        scope,
+                        alert,
+                        since: now,
+                        notified: None,
+                        page: false,
+                    });
                 }
             }
         }
@@ -100,11 +105,21 @@ impl AlertState {
         for known in &mut firing {
             let is_due = known.notified.is_none_or(|(_, sent)| sent < known.alert.severity);
             if is_due && !is_silenced(&known.alert) {
-                self.push(AlertStatus::Firing, known.alert.clone(), known.since, now);
+                self.push(AlertStatus::Firing, known, now);
                 known.notified = Some((self.sequence, known.alert.severity));
             }
         }
         self.firing = firing;
+    }
+
+    /// Gives the label `page` to the alert at a position of `firing`, and queues a notification.
+    pub(crate) fn page(&mut self, position: usize, now: TimestampMs) {
+        let mut known = self.firing[position].clone();
+        known.page = true;
+
+        self.push(AlertStatus::Firing, &known, now);
+        known.notified = Some((self.sequence, known.alert.severity));
+        self.firing[position] = known;
     }
 
     /// Adds a cursor for each new target, at the oldest retained alert that still fires.
@@ -141,10 +156,16 @@ impl AlertState {
         self.trim();
     }
 
-    fn push(&mut self, status: AlertStatus, alert: Alert, since: TimestampMs, at: TimestampMs) {
+    fn push(&mut self, status: AlertStatus, known: &FiringAlert, at: TimestampMs) {
         self.sequence = self.sequence.saturating_add(1);
-        let sequence = self.sequence;
-        self.notifications.push_back(Notification { sequence, status, alert, since, at });
+        self.notifications.push_back(Notification {
+            sequence: self.sequence,
+            status,
+            alert: known.alert.clone(),
+            since: known.since,
+            at,
+            page: known.page,
+        });
         self.trim();
     }
 

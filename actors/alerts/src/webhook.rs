@@ -135,10 +135,17 @@ impl Webhook {
         self.target.queues.is_empty() || self.target.queues.iter().any(|name| name == queue)
     }
 
-    /// Returns whether a notification is severe enough for the target.
+    /// Returns whether the target gets only the alerts that page.
+    #[must_use]
+    pub const fn is_pager(&self) -> bool {
+        self.target.page_only
+    }
+
+    /// Returns whether a notification is urgent enough for the target.
     #[must_use]
     pub fn accepts(&self, notification: &Notification) -> bool {
         notification.alert.severity >= self.target.severity_min
+            && (notification.page || !self.is_pager())
     }
 
     /// Sends a notification once, signed as version 1 of Standard Webhooks specifies. It blocks for

@@ -39,6 +39,12 @@ pub struct AlertReport {
     pub resolved_at: Option<TimestampMs>,
     /// The name of a silence that covers the alert.
     pub silenced_by: Option<String>,
+    /// The label `page`: a person must act now. Absent on other alerts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub page: bool,
+    /// What the paged person does. Absent without `page`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub action: Option<String>,
 }
 
 /// One silence.

@@ -88,4 +88,10 @@ pub struct AlertEvent {
     pub since: TimestampMs,
     /// The section of the manual that says what to do.
     pub runbook: String,
+    /// The label `page`: a person must act now. Absent on other alerts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub page: bool,
+    /// What the paged person does. Absent without `page`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub action: Option<String>,
 }

@@ -2,11 +2,12 @@
 //! no revision, and is not subject to a freeze.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use verdict_alerts::{
-    Alert, AlertSeverity, AlertState, AlertStatus, DeliveryError, Notification, Sender, Webhook,
+    Alert, AlertSeverity, AlertState, AlertStatus, DeliveryError, Notification, Pager, Sender,
+    Webhook,
 };
 use verdict_config::definition::SilenceDefinition;
 use verdict_config::settings::AlertsSettings;
@@ -30,6 +31,7 @@ pub struct Alerts {
     pub retry: Duration,
     /// Silence of a voter from which an alert fires.
     pub voter_down: Duration,
+    pager: Mutex<Pager>,
     /// The checkpoint that was parsed last.
     parsed: Mutex<(Arc<[u8]>, Arc<AlertState>)>,
     /// Held during a write, so that the leader's duties do not conflict with each other.
@@ -43,12 +45,14 @@ impl Alerts {
     pub(crate) fn open(settings: &AlertsSettings) -> Result<Self, Fault> {
         let targets = Webhook::open_all(settings)?.into_iter().map(Arc::new);
         let (webhooks, of_events) = targets.partition(|it| it.gets_alerts());
+        let voter_down = Duration::from_millis(settings.voter_down_ms);
         Ok(Self {
             webhooks,
             of_events,
             started_at: clock::now(),
             retry: Duration::from_millis(settings.retry_ms),
-            voter_down: Duration::from_millis(settings.voter_down_ms),
+            voter_down,
+            pager: Mutex::new(Pager::new(voter_down)),
             parsed: Mutex::default(),
             writing: tokio::sync::Mutex::default(),
             testing: tokio::sync::Mutex::default(),
@@ -98,6 +102,7 @@ impl Alerts {
         let is_silenced = |alert: &Alert| {
             silences.iter().any(|(_, it)| is_held_back(it, &alert.name, &alert.subject, now))
         };
+        self.pager.lock().label(&mut state, &is_silenced, Instant::now(), now);
         state.notify(is_silenced, now);
         if state != *before {
             let value = serde_json::to_vec(&state).unwrap_or_default();
@@ -121,8 +126,14 @@ impl Alerts {
         let alert =
             &Alert::new("test", subject, AlertSeverity::Info, format!("a test by {author}"));
         let at = clock::now();
-        let build =
-            |status| Notification { sequence: 0, status, alert: alert.clone(), since: at, at };
+        let build = |status| Notification {
+            sequence: 0,
+            status,
+            alert: alert.clone(),
+            since: at,
+            at,
+            page: false,
+        };
         let tests = self.webhooks.iter().chain(&self.of_events).map(|webhook| async move {
             let both = async {
                 self.send(webhook, build(AlertStatus::Firing), log).await?;
@@ -193,6 +204,11 @@ fn log_difference(before: &AlertState, after: &AlertState) {
             let Alert { name, subject, severity, summary, .. } = alert;
             let runbook = alert.runbook();
             tracing::warn!(alert = name, subject, ?severity, summary, runbook, "an alert fires");
+        }
+    }
+    for alert in after.firing.iter().filter(|known| known.page).map(|known| &known.alert) {
+        if !before.firing.iter().any(|known| known.page && known.alert.is_same(alert)) {
+            tracing::warn!(alert = alert.name, subject = alert.subject, "an alert pages");
         }
     }
     for alert in before.firing.iter().map(|known| &known.alert) {

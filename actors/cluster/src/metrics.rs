@@ -6,6 +6,7 @@ use std::time::Duration;
 use metrics::{Unit, describe_counter, describe_gauge, gauge};
 use rustls_pki_types::{CertificateDer, UnixTime};
 use verdict_alerts::AlertSeverity::{Critical, Info, Warning};
+use verdict_alerts::PAGE_RULES;
 use verdict_config::ObjectKind;
 use verdict_config::definition::{RolloutAction, RolloutPhase, Traffic};
 use verdict_consensus::rollouts::read_automation;
@@ -36,6 +37,8 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_raft_lease_seconds", Unit::Seconds, "Silence after which a leader counts as lost."),
     ("verdict_checkpoints_bytes", Unit::Bytes, "Bytes of all checkpoints in the replicated state."),
     ("verdict_alerts_firing", Unit::Count, "Alerts of the cluster that fire, by severity."),
+    ("verdict_alerts_paging", Unit::Count, "Alerts of the cluster with the label page, by name."),
+    ("verdict_alerts_pagers", Unit::Count, "Targets with page_only that have no failed delivery."),
     ("verdict_alerts_pending", Unit::Count, "Notifications that wait, by target."),
     ("verdict_rollouts", Unit::Count, "Rollouts in the catalogue, by phase."),
     ("verdict_rollout_share_max", Unit::Percent, "The share of units in the largest canary."),
@@ -163,6 +166,21 @@ fn record_alerts(cluster: &Cluster) {
         let firing = state.firing.iter().filter(|known| known.alert.severity == severity);
         gauge!("verdict_alerts_firing", "severity" => label).set(firing.count() as f64);
     }
+
+    for rule in &PAGE_RULES {
+        let pages = state.firing.iter().filter(|known| known.page && known.alert.name == rule.name);
+        gauge!("verdict_alerts_paging", "alert" => rule.name).set(pages.count() as f64);
+    }
+
+    let works =
+        |target: &str| state.cursors.get(target).is_some_and(|cursor| cursor.error.is_none());
+    let pagers = cluster
+        .alerts()
+        .webhooks
+        .iter()
+        .filter(|webhook| webhook.is_pager() && works(webhook.name()));
+    gauge!("verdict_alerts_pagers").set(pagers.count() as f64);
+
     for target in cluster.alerts().webhooks.iter().map(|webhook| webhook.name()) {
         let labels = [("target", target.to_owned())];
         gauge!("verdict_alerts_pending", &labels).set(state.pending(target).count() as f64);

@@ -71,6 +71,9 @@ pub struct AlertTarget {
     /// The lowest severity that the target gets.
     #[serde(default)]
     pub severity_min: AlertSeverity,
+    /// Whether the target gets only the alerts with the label `page`.
+    #[serde(default)]
+    pub page_only: bool,
     /// A PEM file with the certificate authority of the receiver, in place of the public ones.
     #[serde(default)]
     pub ca_file: Option<String>,
@@ -207,6 +210,13 @@ impl AlertsSettings {
             }
             if !target.events.is_empty() && target.format != AlertFormat::Json {
                 report("events", "events need the format json");
+            }
+            let gets_events = !target.events.is_empty() || !target.queues.is_empty();
+            if target.page_only && gets_events {
+                report("page_only", "it selects alerts: leave out events and queues");
+            }
+            if target.page_only && target.severity_min == AlertSeverity::Critical {
+                report("page_only", "some warnings page too: leave out severity_min");
             }
             let has_cases = target.events.contains(&WebhookEvent::CaseOpened)
                 || target.events.contains(&WebhookEvent::CaseResolved);

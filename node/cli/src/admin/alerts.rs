@@ -128,6 +128,9 @@ fn show(list: AlertList, output: &Output) {
         let state = output.styled(style, &format!("{state:<8}"));
         output.print(format!("{state}  {name} of {subject}, began {since}"));
         output.print(format!("          {summary}"));
+        if let (Some(action), None) = (&alert.action, alert.resolved_at) {
+            output.print(format!("          {} {action}", output.styled(BAD, "page:")));
+        }
     }
     if !list.silences.is_empty() {
         let or_all = |text: Option<String>| text.unwrap_or_else(|| "all".to_owned());

@@ -23,6 +23,11 @@ export function Alerts(): VNode {
                     {words(it.name)} {it.subject}
                     <br />
                     <small>{it.summary}</small>
+                    {it.page && (
+                      <p>
+                        <Badge word="critical" text="page" /> {it.action}
+                      </p>
+                    )}
                   </>
                 ),
               ],

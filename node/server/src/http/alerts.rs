@@ -1,7 +1,8 @@
 //! The routes `/v1/alerts` and `/v1/admin/alerts/test`.
 
 use axum::extract::State;
-use verdict_alerts::{Alert, AlertStatus};
+use verdict_actors::Cause;
+use verdict_alerts::{Alert, AlertStatus, PageRule};
 use verdict_api::{
     AlertList, AlertReport, AlertTargetReport, AlertTest, SilenceReport, TestedTarget,
 };
@@ -13,6 +14,9 @@ use verdict_consensus::Log;
 
 use super::{Handled, Incoming, SharedServices, caller, json};
 
+/// The time after which a node labels the alert about its own disk, if the log has not taken it.
+const OWN_PAGE_AFTER_MS: i64 = 30_000;
+
 /// Lists the alerts that the caller may see.
 pub(super) async fn list(State(services): SharedServices, request: Incoming) -> Handled<AlertList> {
     request.check_query()?;
@@ -20,26 +24,31 @@ pub(super) async fn list(State(services): SharedServices, request: Incoming) -> 
     let (state, now) = (cluster.alerts().state(cluster.log()), verdict_supervision::clock::now());
     let mut silences = silences(&cluster.log().catalogue());
     silences.retain(|(_, silence)| now < silence.until);
-    let known = state.firing.iter().map(|known| (known.alert.clone(), known.since));
-    let mut firing: Vec<(Alert, TimestampMs)> = known.collect();
+    let known = state.firing.iter().map(|known| (known.alert.clone(), known.since, known.page));
+    let mut firing: Vec<(Alert, TimestampMs, bool)> = known.collect();
     // A node that is retired, or alone with a stalled disk, gets no alert into the log.
     for unfit in services.runtime.health().causes() {
+        let is_disk = matches!(unfit.cause, Cause::LogStopped | Cause::StalledDisk);
+        let page = is_disk && now.0.saturating_sub(unfit.since_ms) >= OWN_PAGE_AFTER_MS;
         for alert in alerts_of(cluster.node_id(), std::slice::from_ref(&unfit)) {
-            if !firing.iter().any(|(known, _)| known.is_same(&alert)) {
-                firing.push((alert, TimestampMs(unfit.since_ms)));
+            if !firing.iter().any(|(known, ..)| known.is_same(&alert)) {
+                firing.push((alert, TimestampMs(unfit.since_ms), page));
             }
         }
     }
-    let firing = firing.iter().map(|(alert, since)| {
+    let firing = firing.iter().map(|(alert, since, page)| {
         let Alert { name, subject, .. } = alert;
         let silence =
             silences.iter().find(|(_, silence)| is_held_back(silence, name, subject, now));
         let silenced_by = silence.map(|(name, _)| name.clone());
-        AlertReport { silenced_by, ..report(alert, *since) }
+        AlertReport { silenced_by, ..report(alert, *since, *page) }
     });
     let resolved = (state.notifications.iter().rev())
         .filter(|sent| sent.status == AlertStatus::Resolved)
-        .map(|sent| AlertReport { resolved_at: Some(sent.at), ..report(&sent.alert, sent.since) });
+        .map(|sent| AlertReport {
+            resolved_at: Some(sent.at),
+            ..report(&sent.alert, sent.since, sent.page)
+        });
     let is_visible = |alert: &AlertReport| caller.may_read_flow(alert.flow.as_deref());
     let mut list = AlertList {
         alerts: firing.filter(is_visible).collect(),
@@ -61,7 +70,7 @@ pub(super) async fn list(State(services): SharedServices, request: Incoming) -> 
     json(&list)
 }
 
-fn report(alert: &Alert, since: TimestampMs) -> AlertReport {
+fn report(alert: &Alert, since: TimestampMs, page: bool) -> AlertReport {
     let Alert { name, subject, severity, summary, flow } = alert.clone();
     AlertReport {
         name,
@@ -72,6 +81,8 @@ fn report(alert: &Alert, since: TimestampMs) -> AlertReport {
         since,
         resolved_at: None,
         silenced_by: None,
+        page,
+        action: PageRule::of(alert).filter(|_| page).map(|rule| rule.action.to_owned()),
     }
 }
 

@@ -4,13 +4,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use verdict_alerts::AlertSeverity::{Critical, Warning};
 use verdict_alerts::AlertStatus::{Firing, Resolved};
 use verdict_alerts::{
-    Alert, AlertState, DeliveryError, FIRING_MAX, NOTIFICATIONS_MAX, Notification, Sender, Webhook,
+    Alert, AlertState, DeliveryError, FIRING_MAX, NOTIFICATIONS_MAX, Notification, Pager, Sender,
+    Webhook,
 };
 use verdict_config::TimestampMs;
 use verdict_config::settings::AlertsSettings;
@@ -92,7 +94,14 @@ fn alert(subject: impl ToString) -> Alert {
 }
 
 fn notification() -> Notification {
-    Notification { sequence: 7, status: Firing, alert: alert("model/m"), since: NOW, at: NOW }
+    Notification {
+        sequence: 7,
+        status: Firing,
+        alert: alert("model/m"),
+        since: NOW,
+        at: NOW,
+        page: false,
+    }
 }
 
 #[test]
@@ -174,6 +183,90 @@ fn only_a_beginning_an_escalation_and_an_end_are_sent() {
     assert_eq!(report(vec![Alert { summary: "new".into(), ..alert("a") }], false), [Firing]);
     assert_eq!(report(vec![Alert { severity: Critical, ..alert("a") }], false), [Firing; 2]);
     assert_eq!(report(Vec::new(), true), [Firing, Firing, Resolved]);
+}
+
+/// A leader's alerts over time. Those about node 9 are silenced.
+struct Timeline {
+    state: AlertState,
+    pager: Pager,
+    start: Instant,
+}
+
+impl Timeline {
+    fn new() -> Self {
+        let pager = Pager::new(Duration::from_secs(60));
+        Self { state: AlertState::default(), pager, start: Instant::now() }
+    }
+
+    /// Reports alerts, each as its name and its node, and returns those that page.
+    fn pages(&mut self, second: u64, firing: &[&str]) -> Vec<String> {
+        let alerts = firing.iter().map(|text| text.split_once(' ').unwrap());
+        let alerts = alerts.map(|(name, node)| Alert::new(name, node, Warning, ""));
+        // The wall clock steps by a day in each second.
+        let at = TimestampMs(NOW.0 + second.cast_signed() * 86_400_000);
+        self.state.set("scope", alerts.collect(), at);
+
+        let is_silenced = |alert: &Alert| alert.subject == "9";
+        let now = self.start + Duration::from_secs(second);
+        self.pager.label(&mut self.state, &is_silenced, now, at);
+        self.state.notify(is_silenced, at);
+
+        let pages = self.state.firing.iter().filter(|known| known.page);
+        pages.map(|known| format!("{} {}", known.alert.name, known.alert.subject)).collect()
+    }
+}
+
+#[test]
+fn restarts_silences_and_possible_losses_page_nobody() {
+    let mut timeline = Timeline::new();
+
+    for (began, restart) in [(0, "voter_down 1"), (240, "voter_down 2"), (480, "voter_down 1")] {
+        let firing = [restart, "voter_down 9", "records_lost 1", "backup_old 3", "drift 1"];
+        assert_eq!(timeline.pages(began, &firing), [""; 0]);
+        assert_eq!(timeline.pages(began + 239, &firing), [""; 0]);
+    }
+}
+
+#[test]
+fn one_cause_pages_once_and_hides_no_other_cause() {
+    let mut timeline = Timeline::new();
+    let disk = ["backup_old 1", "voter_down 2", "copy_missing 2", "node_out_of_service 2"];
+    timeline.pages(0, &disk);
+    assert_eq!(timeline.pages(4_000, &disk), ["node_out_of_service 2"]);
+
+    let more = [&disk[..], &["voter_down 3", "valkey_failing 1", "valkey_failing 4"]].concat();
+    timeline.pages(5_000, &more);
+    assert_eq!(
+        timeline.pages(6_000, &more),
+        ["node_out_of_service 2", "voter_down 3", "valkey_failing 1"]
+    );
+
+    // An alert that outlasts the page of its cause gets a whole delay.
+    assert_eq!(timeline.pages(6_002, &["valkey_failing 4"]), [""; 0]);
+    assert_eq!(timeline.pages(6_122, &["valkey_failing 4"]), ["valkey_failing 4"]);
+}
+
+#[test]
+fn a_pager_gets_only_the_page_and_its_end() {
+    let mut timeline = Timeline::new();
+    timeline.pages(0, &["voter_down 1", "copy_missing 2"]);
+    timeline.pages(240, &["voter_down 1", "copy_missing 2"]);
+    timeline.pages(241, &[]);
+
+    let receiver = Receiver::start(&[]);
+    let target = json!({ "url": receiver.url(), "secret": SECRET, "page_only": true });
+    let webhooks = Webhook::open_all(&settings(target, "127.0.0.1", &["127.0.0.1/32"])).unwrap();
+    for sent in timeline.state.notifications.iter().filter(|sent| webhooks[0].accepts(sent)) {
+        webhooks[0].send(sent, SENDER, NOW).unwrap();
+    }
+
+    let received = receiver.all();
+    let types: Vec<_> = received.iter().map(|request| &request.body["type"]).collect();
+    assert_eq!(types, ["alert.firing", "alert.resolved"]);
+
+    let data = &received[0].body["data"];
+    assert_eq!(data["page"], true);
+    assert!(data["action"].as_str().unwrap().starts_with("Start the node"));
 }
 
 #[test]

@@ -127,6 +127,11 @@ fn a_dead_voter_has_an_alert_until_it_returns() {
     };
     shop.cluster.signal(dead, "-KILL");
     shop.wait(leader, "/v1/alerts", fires);
+    shop.wait(leader, "/v1/alerts", |list| {
+        let alerts = list["alerts"].as_array().into_iter().flatten();
+        let pages = alerts.filter(|alert| alert["page"] == true);
+        pages.map(|alert| alert["name"].as_str()).eq([Some("voter_down")])
+    });
     shop.cluster.restart(dead);
     shop.wait(leader, "/v1/alerts", |list| list["alerts"].is_array() && !fires(list));
 }

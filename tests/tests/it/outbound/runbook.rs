@@ -57,3 +57,15 @@ fn the_runbook_has_a_section_for_each_alert_and_for_no_other() {
     let sections = BTreeSet::from_iter(sections);
     assert_eq!(Vec::from_iter(alerts.symmetric_difference(&sections)), [""; 0]);
 }
+
+#[test]
+fn the_runbook_has_the_action_of_each_page() {
+    let runbook = std::fs::read_to_string(Path::new(ROOT).join("docs/runbook.md")).unwrap();
+
+    for rule in &verdict_alerts::PAGE_RULES {
+        let link = format!("| [`{0}`](#{0})", rule.name);
+        let row = runbook.lines().find(|line| line.starts_with(&link));
+        assert!(row.is_some_and(|row| row.contains(rule.action)), "{rule:?}");
+        assert!(runbook.contains(&format!("### {}\n", rule.name)), "{rule:?}");
+    }
+}
