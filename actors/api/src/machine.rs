@@ -25,6 +25,12 @@ pub struct Machine {
     /// The limits that growth reaches, as far as this node measures them.
     #[serde(default)]
     pub limits: Vec<GrowthLimit>,
+    /// The operator keys that a new secret in `admin.first_key` has replaced, until their revocation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced_keys: Vec<String>,
+    /// Whether this node's `admin.first_key` is new, and its operator key is not enrolled yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub first_key_waits: bool,
 }
 
 /// A limit that growth reaches.

@@ -1,8 +1,8 @@
 //! Handle of this node's membership in its cluster.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -67,6 +67,8 @@ pub(crate) struct Inner {
     /// Whether this node has fetched its pending erasures.
     pub(crate) may_read: AtomicBool,
     pub(crate) sightings: Sightings,
+    /// The public key that `admin.first_key` gives, in hexadecimal digits.
+    pub(crate) secret_key: OnceLock<String>,
 }
 
 impl std::fmt::Debug for Cluster {
@@ -134,6 +136,7 @@ impl Cluster {
             authoriser: parts.authoriser,
             may_read: AtomicBool::new(false),
             sightings: Sightings::default(),
+            secret_key: OnceLock::new(),
         };
         Self { inner: Arc::new(inner), term: None }
     }

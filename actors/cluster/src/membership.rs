@@ -14,5 +14,6 @@ pub(crate) mod presence;
 pub mod provided_certificates;
 pub(crate) mod renewal;
 pub mod rotation;
+pub mod secret_keys;
 pub mod token;
 pub mod voter_regions;

@@ -5,6 +5,7 @@
 
 mod duties;
 mod machine;
+mod secrets;
 
 use serde::Serialize;
 use verdict_admin::Request;
@@ -163,6 +164,7 @@ pub fn check_node(client: &mut dyn Client) -> Report {
         let ahead_ms = machine.now.0.saturating_sub(machine.now.0.max(asked_at.0).min(now().0));
         check_clock(ahead_ms, &mut report);
         check_machine(machine, &mut report);
+        secrets::check_secrets(machine, &mut report);
     } else {
         let found = "the node does not report its limits, disk, clock and certificates";
         let remedy = "Run `verdict doctor --config FILE` on its machine.";
@@ -199,7 +201,9 @@ fn check_alerts(client: &mut dyn Client, report: &mut Report) {
             _ => Level::Warning,
         };
         let found = format!("{} of {}: {}", alert.name, alert.subject, alert.summary);
-        report.add("alerts", level, &found, &format!("Follow the runbook under {}.", alert.name));
+        let action = alert.action.map(|action| format!("It pages. {action} ")).unwrap_or_default();
+        let remedy = format!("{action}Follow the runbook under {}.", alert.name);
+        report.add("alerts", level, &found, &remedy);
     }
 }
 

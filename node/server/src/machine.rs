@@ -45,6 +45,8 @@ pub fn read(node: NodeFacts<'_>) -> Machine {
     });
     Machine {
         limits: Vec::new(),
+        replaced_keys: Vec::new(),
+        first_key_waits: false,
         now: verdict_supervision::clock::shown(),
         // A node raises its soft limit by itself.
         open_files_max: rlimit::Resource::NOFILE

@@ -187,6 +187,39 @@ fn nodes_wait_with_the_cause_until_all_expected_peers_have_the_secret() {
 }
 
 #[test]
+fn a_new_secret_enrols_its_key_and_a_revoked_key_stays_revoked() {
+    let root = tempfile::tempdir().unwrap();
+    let [machine] = machines(root.path());
+    machine.configure("");
+    let start_with = |letter: &str| {
+        write_files(&machine.folder, &[("operator", &letter.repeat(32))]);
+        machine.start()
+    };
+    let admin = |line: &str| {
+        let words: Vec<&str> = ["admin"].into_iter().chain(line.split(' ')).collect();
+        run(&machine.folder, KEY, &words).status.success()
+    };
+
+    let node = start_with("a");
+    eventually(|| admin("--key data/operator.key status"), |works| *works);
+    assert!(!machine.doctor().1.contains("revoke"));
+    drop(node);
+
+    let node = start_with("b");
+    eventually(|| admin("--key data/operator.key.old status"), |works| *works);
+    assert!(machine.doctor().1.contains("`verdict admin keys revoke operator`"));
+    assert!(admin(&format!("--url {} keys revoke operator", machine.addresses[0])));
+    assert!(!machine.doctor().1.contains("revoke"));
+    drop(node);
+
+    let node = start_with("a");
+    assert!(admin("--key data/operator.key status"));
+    assert!(!admin("--key data/operator.key.old status"));
+    assert!(!machine.doctor().1.contains("revoke"));
+    assert_eq!(node.get("/v1/objects/key").json()["objects"].as_array().unwrap().len(), 1);
+}
+
+#[test]
 #[ignore = "long: many changes of members"]
 fn each_node_in_turn_loses_its_volume_and_a_fourth_joins() {
     let root = tempfile::tempdir().unwrap();

@@ -16,14 +16,13 @@ use verdict_consensus::{
     Author, Change, ChangeRejected, ChangeSet, HistoryQuery, Log, Proof, ProofV1, ProposeError,
 };
 
-use crate::keys::{operator_key, public_key_of};
+use super::secret_keys::{FIRST_COMMENT, FIRST_OPERATOR, SecretKeys, adopt_own_secret};
+use crate::keys::operator_key;
 use crate::proof::Sender;
 use crate::secrets::read_secret;
 use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
 use crate::{Cluster, ClusterError};
 
-/// The name of the first operator's key.
-const FIRST_OPERATOR: &str = "operator";
 /// The pause after an attempt at the first enrolment that the cluster could not serve.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -82,22 +81,39 @@ async fn enrol_first_operator(
     first: &FirstOperator,
 ) -> Result<FirstEnrolment, ClusterError> {
     let path = &first.path;
-    let catalogue = cluster.log().linearizable().await?;
-    let keys = catalogue.of_kind(ObjectKind::Key);
-    let enrolled: Vec<String> =
-        keys.filter_map(|object| public_key_of(object)).map(hex::encode).collect();
-    if let Ok(existing) = KeyFile::load(path)
-        && enrolled.contains(&existing.public_key)
-        && !existing.chain.is_empty()
-    {
-        refresh_key_file(cluster, &existing, path).await?;
+    let own = first.derived.as_ref().map(|derived| &derived.public_key);
+    if let Some(own) = own {
+        cluster.inner.secret_key.get_or_init(|| own.clone());
+    }
+
+    cluster.log().linearizable().await?;
+    adopt_own_secret(cluster).await;
+    let keys = SecretKeys::read(cluster);
+
+    // The key of this node's secret replaces that of another secret, but no person's key.
+    let successor = own.filter(|own| keys.name_of(own).is_some());
+    let kept = KeyFile::load(path).ok().filter(|file| {
+        let is_outdated =
+            keys.is_known(&file.public_key) && successor.is_some_and(|own| *own != file.public_key);
+        keys.name_of(&file.public_key).is_some() && !file.chain.is_empty() && !is_outdated
+    });
+    if let Some(existing) = &kept {
+        refresh_key_file(cluster, existing, path).await?;
+    }
+    if keys.awaits_enrolment() {
+        return Err(ClusterError::new(Code::NoLeader, "no leader has the new secret yet", true));
+    }
+    if kept.is_some() {
         return Ok(FirstEnrolment::AlreadyEnrolled);
     }
+
+    let has_operators = keys.enrolled().next().is_some();
     let pending = path.with_extension("key.pending");
     let state_folder = std::fs::metadata(&cluster.inner.folder).map_err(|error| failed(&error))?;
     let file = match first.derived.clone().or_else(|| load_own_key(&pending, state_folder.uid())) {
-        Some(file) if enrolled.contains(&file.public_key) => Some(file),
-        _ if !enrolled.is_empty() => None,
+        Some(file) if keys.name_of(&file.public_key).is_some() => Some(file),
+        Some(file) if keys.is_replaced(&file.public_key) => None,
+        _ if has_operators => None,
         _ if cluster.inner.peers.is_some() && cluster.log().leader() != Some(cluster.node_id()) => {
             return Err(ClusterError::new(Code::NoLeader, "the leader enrols the operator", true));
         }
@@ -106,9 +122,14 @@ async fn enrol_first_operator(
             propose_first_key(cluster, &file.public_key).await?.then_some(file)
         }
     };
-    let Some(file) = file else { return Ok(FirstEnrolment::OtherOperators) };
+    let Some(mut file) = file else { return Ok(FirstEnrolment::OtherOperators) };
+    if let Some(name) = keys.name_of(&file.public_key) {
+        file.name = name;
+    }
+
+    let file = certify_file(cluster, file).await?;
     keep_older_file(path).map_err(|error| failed(&error))?;
-    save_certified(cluster, file, path).await?;
+    file.save(path).map_err(|error| failed(&error))?;
     if first.derived.is_none() {
         std::fs::remove_file(&pending).map_err(|error| failed(&error))?;
     }
@@ -135,7 +156,7 @@ fn generate_key(path: &Path) -> Result<KeyFile, ClusterError> {
 /// Adds the first operator's key to the catalogue. Returns false if another node came first.
 async fn propose_first_key(cluster: &Cluster, public_key: &str) -> Result<bool, ClusterError> {
     let body = json!({ "role": "operator", "public_key": public_key,
-        "comment": "made at the first start" });
+        "comment": FIRST_COMMENT });
     let mut change = Change::put(ObjectKind::Key, FIRST_OPERATOR, body.to_string());
     // The first enrolment wins: two nodes cannot both enrol an operator.
     change.expected_revision = Some(0);
@@ -148,16 +169,12 @@ async fn propose_first_key(cluster: &Cluster, public_key: &str) -> Result<bool, 
     }
 }
 
-/// Writes a key file with a new certificate and the current certificate authorities.
-async fn save_certified(
-    cluster: &Cluster,
-    mut file: KeyFile,
-    path: &Path,
-) -> Result<(), ClusterError> {
+/// Gives a key file a new certificate and the current certificate authorities.
+async fn certify_file(cluster: &Cluster, mut file: KeyFile) -> Result<KeyFile, ClusterError> {
     let public = hex::decode(&file.public_key).map_err(|error| failed(&error))?;
     let enrolment = cluster.certify(&file.name, &public, None).await?;
     file.complete(enrolment).map_err(|error| failed(&error))?;
-    file.save(path).map_err(|error| failed(&error))
+    Ok(file)
 }
 
 /// Updates the key file after a change of the cluster's certificate authorities, even if nobody
@@ -172,12 +189,13 @@ async fn refresh_key_file(
     if trusted.iter().map(hex::encode).eq(existing.authorities.iter().cloned()) {
         return Ok(());
     }
-    save_certified(cluster, existing.clone(), path).await?;
+    let file = certify_file(cluster, existing.clone()).await?;
+    file.save(path).map_err(|error| failed(&error))?;
     tracing::info!(file = %path.display(), "the key file of the first operator was renewed");
     Ok(())
 }
 
-/// Renames an older file at the path, from before operators signed requests.
+/// Renames an older file at the path, such as that of an earlier secret.
 fn keep_older_file(path: &Path) -> std::io::Result<()> {
     match std::fs::rename(path, path.with_extension("key.old")) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
@@ -193,14 +211,16 @@ pub async fn follow_first_operator(cluster: Cluster, first: FirstOperator, mut i
         tracing::warn!(
             file = %first.path.display(),
             "the key of the first operator is not checked or written yet: the node tries again \
-             until the cluster responds"
+             until the cluster responds, and its leader has the same admin.first_key"
         );
     }
-    while is_due || changes.changed().await.is_ok() {
-        if is_due {
-            tokio::time::sleep(RETRY_INTERVAL).await;
+    loop {
+        match tokio::time::timeout(RETRY_INTERVAL, changes.changed()).await {
+            Ok(Err(_closed)) => return,
+            // This node may have become the leader, or the cluster's version may have risen.
+            Err(_elapsed) if !is_due => adopt_own_secret(&cluster).await,
+            _ => is_due = enrol_first(&cluster, &first).await,
         }
-        is_due = enrol_first(&cluster, &first).await;
     }
 }
 

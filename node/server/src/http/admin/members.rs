@@ -8,6 +8,7 @@ use verdict_actors::Handle;
 use verdict_api::{self as api, MemberAction};
 use verdict_cluster::membership::audit::ChangeOrigin;
 use verdict_cluster::membership::members::{IssuedToken, TokenOptions};
+use verdict_cluster::membership::secret_keys::SecretKeys;
 use verdict_cluster::request_ids::{TOKEN_REASON, member_change_reason};
 use verdict_cluster::{Cluster, ClusterError};
 use verdict_config::Code;
@@ -54,6 +55,7 @@ pub(in crate::http) async fn members(
 async fn read_machine(services: &Arc<Services>, cluster: &Cluster) -> HandlerResult<api::Machine> {
     let (services, identity) = (Arc::clone(services), cluster.tls_identity());
     let has_cluster_id = cluster.has_id_setting();
+    let keys = SecretKeys::read(cluster);
     let reading = spawn::blocking("members", move || {
         let metrics = services.prometheus.render();
         let limit = find_number(&metrics, "verdict_memory_limit_bytes ");
@@ -75,7 +77,13 @@ async fn read_machine(services: &Arc<Services>, cluster: &Cluster) -> HandlerRes
                 max: it.max,
                 remedy: it.is_near().then(|| it.limit.remedy.to_owned()),
             });
-        api::Machine { memory, limits: limits.collect(), ..machine }
+        api::Machine {
+            memory,
+            limits: limits.collect(),
+            replaced_keys: keys.replaced_names(),
+            first_key_waits: keys.awaits_enrolment(),
+            ..machine
+        }
     });
     reading.await.map_err(|_| Problem::of(Code::Internal))
 }
