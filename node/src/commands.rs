@@ -13,9 +13,9 @@ use clap_complete::env::{CompleteEnv, Shells};
 use verdict_cli::connect::OverHttp;
 use verdict_cli::output::{Colour, Output};
 use verdict_cli::{
-    CommandResult, EXIT_FAILED, EXIT_FAULTS, EXIT_OK, Failure, admin, cases, check, client, drafts,
-    drift, explanation, export_decisions, import, login, model, objects, recovery, screening,
-    stats, train,
+    CommandResult, EXIT_FAILED, EXIT_FAULTS, EXIT_OK, Failure, admin, cases, check, drafts, drift,
+    explanation, export_decisions, import, login, model, objects, recovery, screening, stats,
+    train,
 };
 use verdict_config::Fault;
 
@@ -176,7 +176,7 @@ enum Command {
     Admin(Box<admin::AdminArgs>),
     /// Show the nodes, what they serve, and their state. Same as `verdict admin status`.
     #[command(after_help = "Example: verdict status --json")]
-    Status(client::AdminTarget),
+    Status(verdict_cli::admin_target::AdminTarget),
     /// Write the generated training data of the demo's models, and print the training commands.
     #[command(after_help = "Example: verdict demo-data ./demo-data")]
     DemoData(demo_data::DemoDataArgs),

@@ -1,12 +1,13 @@
-//! The commands `verdict admin ...`, sent to a node's admin port.
+//! The commands `verdict admin ...`, sent to a node's admin port or over HTTP.
 //!
 //! `--key` names the key file. Without it, the key comes from the folder that `verdict dev` or
-//! `scripts/cluster-up` created. Every command that writes has `--dry-run`, which shows the
-//! difference.
+//! `scripts/cluster-up` created, or else the command uses the session of `verdict login`. Every
+//! command that writes has `--dry-run`, which shows the difference.
 
 use clap::{Args, Subcommand};
 
-use super::client::{AdminClient, AdminTarget, Client};
+use super::admin_target::AdminTarget;
+use super::client::Client;
 use super::drafts::{self, Drafting};
 use super::explanation::{self, ExplainArgs};
 use super::{CommandResult, recovery};
@@ -203,7 +204,7 @@ enum AdminCommand {
 
 /// Runs `verdict status`, which equals `verdict admin status`.
 pub fn status(target: &AdminTarget, output: &Output) -> CommandResult {
-    operations::status(&mut AdminClient::open(target)?, output)
+    operations::status(&mut *target.connect()?, output)
 }
 
 /// Runs an admin command.
@@ -240,9 +241,16 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
         return recovery::restore(restore, output);
     }
     if let C::Evidence(evidence) = &arguments.command {
-        return drafts::evidence::run(evidence, || AdminClient::open(&arguments.target), output);
+        return drafts::evidence::run(evidence, || arguments.target.connect(), output);
     }
-    let client = &mut AdminClient::open(&arguments.target)?;
+    if matches!(
+        arguments.command,
+        C::Drain { .. } | C::Clock(operations::ClockCommand::Confirm { .. })
+    ) {
+        arguments.target.require_named_node()?;
+    }
+    let mut connection = arguments.target.connect()?;
+    let client = &mut *connection;
     match &arguments.as_draft {
         Some(name) => send(&arguments.command, &mut Drafting::new(client, name, output), output),
         None => send(&arguments.command, client, output),

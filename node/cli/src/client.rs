@@ -29,7 +29,7 @@ mod admin;
 mod http;
 mod pieces;
 
-pub use admin::{AdminClient, AdminTarget, ask_passphrase, read_passphrase};
+pub use admin::{AdminClient, ask_passphrase, read_passphrase};
 pub use http::{ApiResponse, HttpClient, require_success};
 
 /// A connection to a node.

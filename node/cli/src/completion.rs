@@ -18,7 +18,7 @@ use verdict_config::{ObjectKind, ObjectType};
 
 use super::admin::changes;
 use super::admin::rules::RuleSet;
-use super::client::{AdminClient, AdminTarget, Client};
+use super::admin_target::AdminTarget;
 
 /// Maximum time that a shell waits for names.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -62,8 +62,8 @@ fn part_names<Value: DeserializeOwned + 'static>(
         let words = std::env::args_os().filter_map(|word| word.into_string().ok());
         let Some(name) = name_after(words, subcommand) else { return Vec::new() };
         fetch_candidates(move || {
-            let mut client = AdminClient::open_without_prompt(&target(std::env::args_os()))?;
-            let object = changes::read(&mut client, kind, &name).ok()?;
+            let mut client = target(std::env::args_os()).connect_without_prompt()?;
+            let object = changes::read(&mut *client, kind, &name).ok()?;
             Some(parts(changes::value(&object).ok()?))
         })
     })
@@ -98,7 +98,7 @@ fn fetch_candidates(
 }
 
 fn fetch(kind: ObjectKind) -> Option<Vec<String>> {
-    let mut client = AdminClient::open_without_prompt(&target(std::env::args_os()))?;
+    let mut client = target(std::env::args_os()).connect_without_prompt()?;
     let response = client.call(&Request::Objects { kind, names_only: true }).ok()?;
     let ObjectList { objects } = response.read().ok()?;
     Some(objects.into_iter().map(|object| object.name).collect())
@@ -114,7 +114,13 @@ fn target(words: impl Iterator<Item = OsString>) -> AdminTarget {
         apart.chain(together.map(str::to_owned)).collect::<Vec<_>>()
     };
     let path = |option: &str| values(option).pop().map(PathBuf::from);
-    AdminTarget::new(values("--node"), path("--key"), path("--passphrase-file"))
+    AdminTarget {
+        nodes: values("--node"),
+        key: path("--key"),
+        passphrase_file: path("--passphrase-file"),
+        url: values("--url").pop(),
+        ca: path("--ca"),
+    }
 }
 
 #[cfg(test)]
@@ -125,16 +131,16 @@ mod tests {
     fn the_typed_words_select_node_and_key() {
         let words = "verdict -- verdict admin --node a:1 --key=own.key --node b:2 flag get x";
         let found = target(words.split(' ').map(OsString::from));
-        let expected = AdminTarget::new(
-            vec!["a:1".to_owned(), "b:2".to_owned()],
-            Some(PathBuf::from("own.key")),
-            None,
-        );
+        let expected = AdminTarget {
+            nodes: vec!["a:1".to_owned(), "b:2".to_owned()],
+            key: Some(PathBuf::from("own.key")),
+            ..AdminTarget::default()
+        };
         assert_eq!(found, expected);
         let words = "verdict -- verdict admin --node a:1 flag set --dry-run new-checkout o";
         let name = name_after(words.split(' ').map(str::to_owned), "set");
         assert_eq!(name.as_deref(), Some("new-checkout"));
         let none = target("verdict -- verdict admin flag get --key".split(' ').map(OsString::from));
-        assert_eq!(none, AdminTarget::new(Vec::new(), None, None));
+        assert_eq!(none, AdminTarget::default());
     }
 }

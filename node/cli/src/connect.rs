@@ -65,7 +65,8 @@ impl Target {
                 sessions.get(url.trim_end_matches('/')).or(of_folder).cloned()
             }
         };
-        let ca = self.ca.clone().or_else(|| found.and_then(|found| found.ca));
+        let ca = self.ca.clone().or_else(|| crate::login::ca_file(&url));
+        let ca = ca.or_else(|| found.and_then(|found| found.ca));
         HttpClient::new(url, key, ca.as_deref())
     }
 }
@@ -105,6 +106,14 @@ fn find_node(folder: &Path) -> Result<Option<FoundNode>, Failure> {
 
 pub(crate) fn read_key(file: &Path) -> Result<String, Failure> {
     let bytes = super::data::read_bytes(file)?;
+    // A private key must not reach a header.
+    if serde_json::from_slice::<verdict_admin::KeyFile>(&bytes).is_ok() {
+        return Err(Failure::new(format!(
+            "{} is an operator's key file, not an API key: use it with `verdict admin`, and \
+             without --url",
+            file.display()
+        )));
+    }
     String::from_utf8(bytes)
         .map(|text| text.trim().to_owned())
         .map_err(|_| Failure::new(format!("{} holds no key", file.display())))

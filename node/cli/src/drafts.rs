@@ -127,7 +127,9 @@ pub fn run_over_http(
 ) -> CommandResult {
     match &arguments.command {
         HttpCommand::Shared(command) => run(command, &mut connect()?, output),
-        HttpCommand::Evidence(arguments) => evidence::run(arguments, connect, output),
+        HttpCommand::Evidence(arguments) => {
+            evidence::run(arguments, || Ok(Box::new(connect()?)), output)
+        }
         HttpCommand::Backtest { draft, flow, since } => {
             let (mut client, flow, name) =
                 (connect()?, Some(flow.clone()), Some(draft.name.clone()));

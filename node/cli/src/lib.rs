@@ -4,6 +4,7 @@
 //! `verdict-node` lists all commands.
 
 pub mod admin;
+pub mod admin_target;
 pub mod backtest;
 pub mod cases;
 pub mod catalogue_dir;

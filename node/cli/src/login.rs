@@ -26,6 +26,8 @@ const HEAD_BYTES_MAX: u64 = 64 << 10;
 const KEYS_FILE: &str = "sessions.json";
 /// The ID token of each session. Some providers need it for their sign-out.
 const ID_TOKENS_FILE: &str = "id-tokens.json";
+/// The path of `--ca` at the last login with that option, so that later commands need no option.
+const CA_PATHS_FILE: &str = "ca-paths.json";
 
 /// Arguments of `login`.
 #[derive(Debug, Args)]
@@ -45,6 +47,14 @@ fn file(name: &str) -> Option<PathBuf> {
 
 pub(crate) fn sessions() -> Sessions {
     load(KEYS_FILE)
+}
+
+/// Returns the CA file of the login at a URL.
+pub(crate) fn ca_file(url: &str) -> Option<PathBuf> {
+    load(CA_PATHS_FILE)
+        .get(url.trim_end_matches('/'))
+        .map(PathBuf::from)
+        .filter(|path| path.exists())
 }
 
 fn load(name: &str) -> Sessions {
@@ -138,6 +148,9 @@ pub fn login(arguments: &LoginArgs, target: &Target, output: &Output) -> Command
     let SignedOn { key, name, role, expires, id_token, .. } = finished?.read()?;
     store(KEYS_FILE, client.url(), Some(key))?;
     store(ID_TOKENS_FILE, client.url(), id_token)?;
+    if let Some(ca) = target.ca.as_ref().and_then(|ca| std::path::absolute(ca).ok()) {
+        store(CA_PATHS_FILE, client.url(), Some(ca.display().to_string()))?;
+    }
     if output.is_json() {
         output.json(&json!({ "name": name, "role": role, "expires": expires }));
     }
@@ -162,6 +175,7 @@ pub fn logout(target: &Target, output: &Output) -> CommandResult {
     let sign_out_url = ended["sign_out_url"].as_str().map(|url| format!("{url}{hint}"));
     store(KEYS_FILE, client.url(), None)?;
     store(ID_TOKENS_FILE, client.url(), None)?;
+    store(CA_PATHS_FILE, client.url(), None)?;
     if output.is_json() {
         output.json(&json!({ "signed_out": client.url(), "sign_out_url": sign_out_url }));
     }

@@ -519,12 +519,31 @@ test("signing out ends the provider's session, and the next sign-on asks who is 
   tabs.delete("flo");
 });
 
-test("verdict login gives later commands a session, and logout ends it", async () => {
+/** Runs `verdict login`, and returns its output. */
+async function logIn(account) {
   const login = elsewhere("login", "--url", node, "--port", String(basePort));
   for await (const line of createInterface(login.child.stderr)) {
-    if (line.startsWith(provider.issuer)) await fetch(await visit(line, "ann"));
+    if (line.startsWith(provider.issuer)) await fetch(await visit(line, account));
   }
-  assert.match((await login).stdout, /Signed on as ann@example.com, with the role reviewer/);
+  return (await login).stdout;
+}
+
+test("the commands of operators take a session, with its role and its name", async () => {
+  await logIn("bo");
+  assert.match((await elsewhere("status")).stdout, /^node \d/);
+  await elsewhere("admin", "losses");
+  await elsewhere("admin", "alerts", "silence", "--alert", "drift", "--for", "1m", "--comment", "a drill");
+  const history = async () => (await elsewhere("admin", "history", "silence")).stdout;
+  await eventually(async () => (await history()).includes("bo@example.com"), "the author of the silence");
+
+  await assert.rejects(elsewhere("admin", "alerts", "test"), /role operator/);
+  await assert.rejects(elsewhere("admin", "drain"), /name it with --url/);
+  await elsewhere("logout");
+  await assert.rejects(elsewhere("status"), /verdict login/);
+});
+
+test("verdict login gives later commands a session, and logout ends it", async () => {
+  assert.match(await logIn("ann"), /Signed on as ann@example.com, with the role reviewer/);
   const key = JSON.parse(readFileSync(join(folder, "home/verdict/sessions.json"), "utf8"))[node];
   const { decision_id } = await pay("terminal", 500);
   await eventually(async () => (await api(`/v1/cases?decisions=${decision_id}`)).cases[0], "a free case");

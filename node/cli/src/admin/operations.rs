@@ -26,7 +26,11 @@ pub fn report_done(response: &Response, text: &str, output: &Output) -> CommandR
 
 /// Returns the name of the node that responded.
 fn node_name(response: &Response) -> String {
-    response.node_id.map_or_else(|| "the node".to_owned(), |id| format!("node {id}"))
+    // Over HTTP, only the body can name the node.
+    let body = &response.json;
+    let named = body["node_id"].as_u64().or_else(|| body["cluster"]["node_id"].as_u64());
+
+    response.node_id.or(named).map_or_else(|| "the node".to_owned(), |id| format!("node {id}"))
 }
 
 /// Shows the nodes as seen by the responding one.
@@ -39,7 +43,8 @@ pub fn status(client: &mut dyn Client, output: &Output) -> CommandResult {
 /// Drains and stops the node, or shows the effect.
 pub fn drain(dry_run: bool, client: &mut dyn Client, output: &Output) -> CommandResult {
     let response = client.call(&Request::Drain { dry_run })?;
-    let node = node_name(&response).replacen('n', "N", 1);
+    let mut node = node_name(&response);
+    node[..1].make_ascii_uppercase();
     if !dry_run {
         return report_done(&response, &format!("{node} finishes what runs and ends."), output);
     }

@@ -1,11 +1,9 @@
-//! Client of the nodes' admin ports, with an operator's key; and the choice of both.
+//! Client of the nodes' admin ports, with an operator's key.
 
 use std::fs::File;
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use clap::Args;
 use verdict_admin::{CallError, ClientOptions, DecryptedKey, KeyFile, Request};
 use verdict_api::{AuthorityStatus, RotationStep};
 
@@ -13,89 +11,10 @@ use super::{Client, Response, WrittenFile, faults_of, pieces};
 use crate::output::Output;
 use crate::{Failure, data};
 
-/// Timeout for checking whether a node listens on an address.
-const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
-
 /// After the removal of a voter: maximum time to wait until this key's file is renewed for the new
 /// certificate authority, and the interval between checks.
 const ROTATION_TIMEOUT: Duration = Duration::from_secs(30);
 const ROTATION_POLL_INTERVAL: Duration = Duration::from_millis(300);
-
-/// Nodes and operator's key of a command.
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct AdminTarget {
-    /// Admin address of a node; can be repeated. Default: the nodes of this folder.
-    #[arg(long = "node", value_name = "ADDR", global = true)]
-    nodes: Vec<String>,
-    /// Key file of the operator.
-    #[arg(long, value_name = "FILE", global = true)]
-    key: Option<PathBuf>,
-    /// File with the key's passphrase. Without it, the command asks for the passphrase if needed.
-    #[arg(long, value_name = "FILE", global = true)]
-    passphrase_file: Option<PathBuf>,
-}
-
-impl AdminTarget {
-    /// Creates a target. Without nodes, those of this folder are used.
-    pub const fn new(
-        nodes: Vec<String>,
-        key: Option<PathBuf>,
-        passphrase_file: Option<PathBuf>,
-    ) -> Self {
-        Self { nodes, key, passphrase_file }
-    }
-}
-
-/// Key files to look for in the working folder, with the clusters that they are for.
-const KEY_FILES: [(&str, Option<&str>); 2] =
-    [("verdict-dev/operator.key", None), ("verdict-cluster/operator.key", Some("verdict-cluster"))];
-
-/// A key file found in the folder, and the nodes of its cluster.
-#[derive(Debug)]
-struct FoundKey {
-    key: PathBuf,
-    nodes: Vec<String>,
-}
-
-/// Finds the operator's key of a folder. A running cluster takes precedence.
-fn find_key(folder: &Path) -> Option<FoundKey> {
-    let found = KEY_FILES.iter().filter_map(|(key, cluster)| {
-        let key = folder.join(key);
-        let nodes = match cluster {
-            None => Vec::new(),
-            Some(cluster) => admin_addresses(&folder.join(cluster)),
-        };
-        key.is_file().then_some(FoundKey { key, nodes })
-    });
-    let mut found: Vec<FoundKey> = found.collect();
-    let runs =
-        found.iter().position(|found| found.addresses().iter().any(|node| is_listening(node)));
-    (!found.is_empty()).then(|| found.swap_remove(runs.unwrap_or(0)))
-}
-
-impl FoundKey {
-    fn addresses(&self) -> Vec<String> {
-        if !self.nodes.is_empty() {
-            return self.nodes.clone();
-        }
-        let file = KeyFile::load(&self.key);
-        let known = file.map(|file| file.addresses).unwrap_or_default();
-        known.into_iter().map(|known| known.address).collect()
-    }
-}
-
-fn is_listening(address: &str) -> bool {
-    let addresses = address.to_socket_addrs().into_iter().flatten();
-    let mut addresses: Vec<SocketAddr> = addresses.collect();
-    addresses.truncate(2);
-    addresses.iter().any(|address| TcpStream::connect_timeout(address, PROBE_TIMEOUT).is_ok())
-}
-
-fn admin_addresses(cluster: &Path) -> Vec<String> {
-    let description = crate::local_cluster::read_description(cluster).ok().flatten();
-    let nodes = description.into_iter().flat_map(|cluster| cluster.nodes);
-    nodes.filter_map(|node| node.admin).collect()
-}
 
 /// Client of the nodes' admin ports.
 pub struct AdminClient {
@@ -163,44 +82,16 @@ impl Client for AdminClient {
 }
 
 impl AdminClient {
-    /// Creates a client with the operator's key.
-    ///
-    /// # Errors
-    /// No key is found, it cannot be used, or no node is known.
-    pub fn open(target: &AdminTarget) -> Result<Self, Failure> {
-        Self::open_with(target, || ask_passphrase("Passphrase: "))
-    }
-
-    /// Like [`AdminClient::open`], but never asks for a passphrase and returns `None` on any error.
-    pub fn open_without_prompt(target: &AdminTarget) -> Option<Self> {
-        Self::open_with(target, || Err(Failure::new("the key has a passphrase"))).ok()
-    }
-
-    fn open_with(
-        target: &AdminTarget,
-        ask: impl FnOnce() -> Result<String, Failure>,
+    /// Creates a client with an operator's key. Without nodes, it uses those of the key file.
+    pub(crate) fn open(
+        key_path: PathBuf,
+        nodes: Vec<String>,
+        passphrase: &dyn Fn() -> Result<String, Failure>,
     ) -> Result<Self, Failure> {
-        let found = if target.key.is_none() { find_key(Path::new(".")) } else { None };
-        let key_path = target.key.clone().or_else(|| found.as_ref().map(|found| found.key.clone()));
-        let key_path = key_path.ok_or_else(|| {
-            Failure::new(
-                "no operator's key here: name one with --key, or work in a folder with \
-                 verdict-dev or verdict-cluster",
-            )
-        })?;
         let file = KeyFile::load(&key_path).map_err(|error| Failure::new(error.to_string()))?;
-        let passphrase = match (&target.passphrase_file, file.is_sealed()) {
-            (_, false) => None,
-            (Some(path), true) => Some(read_passphrase(path)?),
-            (None, true) => Some(ask()?),
-        };
+        let passphrase = file.is_sealed().then(passphrase).transpose()?;
         let key = file.open(passphrase.as_deref());
         let key = key.map_err(|error| Failure::new(error.to_string()))?;
-        let nodes = match (&target.nodes, found) {
-            (named, _) if !named.is_empty() => named.clone(),
-            (_, Some(found)) => found.nodes,
-            (_, None) => Vec::new(),
-        };
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -308,25 +199,5 @@ mod tests {
     fn advice_is_not_repeated() {
         assert_eq!(with_advice("It is late", "Go home."), "It is late. Go home.");
         assert_eq!(with_advice("It is late. Go home..", "Go home."), "It is late. Go home.");
-    }
-
-    #[test]
-    fn the_key_of_a_running_cluster_takes_precedence() {
-        let folder = tempfile::tempdir().unwrap();
-        assert!(find_key(folder.path()).is_none());
-        for name in ["verdict-dev", "verdict-cluster"] {
-            std::fs::create_dir(folder.path().join(name)).unwrap();
-            std::fs::write(folder.path().join(name).join("operator.key"), "{}").unwrap();
-        }
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        let cluster = folder.path().join("verdict-cluster/cluster.json");
-        std::fs::write(&cluster, format!(r#"{{"nodes":[{{"admin":"{address}"}}]}}"#)).unwrap();
-        let found = find_key(folder.path()).unwrap();
-        assert_eq!(found.key, folder.path().join("verdict-cluster/operator.key"));
-        assert_eq!(found.nodes, [address]);
-        drop(listener);
-        let found = find_key(folder.path()).unwrap();
-        assert_eq!(found.key, folder.path().join("verdict-dev/operator.key"));
     }
 }

@@ -195,10 +195,11 @@ impl HttpClient {
     }
 
     fn send_once(&self, call: &RouteCall) -> Result<ApiResponse, Failure> {
-        let Some(body) = &call.body else {
+        if call.body.is_none() && call.method != "POST" {
             let method = if call.method == "DELETE" { Method::DELETE } else { Method::GET };
             return self.read_within(&mut self.call_at(&method, call)?, RESPONSE_BYTES_MAX);
-        };
+        }
+        let body = call.body.as_deref().unwrap_or_default();
         let request = self.with_key(self.client.post(&self.address(call)));
         let mut request = request.header("Content-Type", "application/json");
         if body.len() > EXPECT_CONTINUE_BYTES_MIN {
@@ -207,7 +208,7 @@ impl HttpClient {
             // reason.
             request = request.header("Expect", "100-continue");
         }
-        self.read(request.send(&body[..]))
+        self.read(request.send(body))
     }
 
     fn read(
@@ -357,7 +358,8 @@ pub fn require_success(response: ApiResponse) -> Result<Json, Failure> {
         // The node's advice is about headers.
         format!(
             "{code} the node does not take the API key, or got none: name the file of a key that it knows \
-             with --key, for example --key verdict-dev/api-key"
+             with --key, for example --key verdict-dev/api-key. If you sign on, run `verdict login` \
+             for this URL"
         )
     } else {
         format!("{code} {title}: {detail}")

@@ -96,9 +96,9 @@ fn export(
 }
 
 /// Exports the evidence of a revision, or verifies a file. `connect` is called for an export only.
-pub fn run<C: Client>(
+pub fn run(
     arguments: &EvidenceArgs,
-    connect: impl FnOnce() -> Result<C, Failure>,
+    connect: impl FnOnce() -> Result<Box<dyn Client>, Failure>,
     output: &Output,
 ) -> CommandResult {
     let revision = arguments.revision.unwrap_or_default();
@@ -118,7 +118,7 @@ pub fn run<C: Client>(
     } else if page_path == path || data::is_stdout(&path) {
         return Err(Failure::new("--out names the file beside the page: end it with .json"));
     } else {
-        export(&mut connect()?, revision, output)?
+        export(&mut *connect()?, revision, output)?
     };
     let report = match file.verify() {
         Ok(report) => report,

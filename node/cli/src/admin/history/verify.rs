@@ -17,7 +17,8 @@ use verdict_rollouts::proof::{self, Conclusion, NodeSums, Proof, Test};
 use verdict_rollouts::sequential::Statistic;
 
 use super::export::Pages;
-use crate::client::{AdminClient, AdminTarget, Client, call_route};
+use crate::admin_target::AdminTarget;
+use crate::client::{Client, call_route};
 use crate::output::{BAD, GOOD, HEAD, Output, WARN, as_text};
 use crate::{CommandResult, Failure, data};
 
@@ -140,7 +141,7 @@ impl Report {
         let mut client = None;
         match &arguments.audit {
             Some(path) => self.check_file(path)?,
-            None => self.check_history(client.insert(AdminClient::open(target)?))?,
+            None => self.check_history(client.insert(target.connect()?).as_mut())?,
         }
         if self.rollouts.is_empty() && self.result == Status::Equal {
             return Err(Failure::new(format!(
@@ -150,11 +151,11 @@ impl Report {
             )));
         }
         if arguments.records {
-            let mut client = client.map_or_else(|| AdminClient::open(target), Ok)?;
+            let mut client = client.map_or_else(|| target.connect(), Ok)?;
             for index in 0..self.rollouts.len() {
                 let Some(proof) = self.rollouts[index].evidence.clone() else { continue };
                 self.rollouts[index].records =
-                    Some(self.check_records(&proof, &mut client, output)?);
+                    Some(self.check_records(&proof, &mut *client, output)?);
             }
         }
         Ok(())
