@@ -26,7 +26,7 @@ pub use files::{
     schema_line, write_files,
 };
 pub use flag_files::{FLAG_FILE_ENDING, relax_flag_files};
-pub use ignored_files::HISTORY_FILE;
+pub use ignored_files::{EXPORT_FILE, FOLDER_FILE, HISTORY_FILE};
 pub use json_schema::editor_schemas;
 pub use plan::{FilePlan, are_equivalent, plan_files};
 pub use sources::{fit_text, plain_text};

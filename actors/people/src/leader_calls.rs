@@ -63,6 +63,7 @@ const HANDLERS: &[(&Route, Handler)] = &[
     (&api::APPROVE_DRAFT.route, |it| Box::pin(it.approve_draft())),
     (&api::PUBLISH_DRAFT.route, |it| Box::pin(it.publish_draft())),
     (&api::UNSCHEDULE_DRAFT.route, |it| Box::pin(it.unschedule_draft())),
+    (&api::SAVE_FOLDER.route, |it| Box::pin(it.save_folder())),
     (&api::SIGN_OUT.route, |it| Box::pin(it.sign_out())),
 ];
 

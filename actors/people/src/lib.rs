@@ -4,6 +4,7 @@ mod case_book;
 mod cases;
 mod draft_locks;
 pub mod drafts;
+mod folders;
 mod handle;
 mod identity_provider;
 pub mod leader_calls;
@@ -25,6 +26,7 @@ pub const TABLES: Tables<People> = Tables {
         leading::<cases::delivery::DeliverResolutions>().endless(),
         leading::<cases::screening::monitoring::MonitorUnits>().lasting_hours(1),
         leading::<cases::screening::alerts::WatchLists>(),
+        leading::<cases::screening::failing_tests::WatchTests>(),
         leading::<drafts::publication::PublishDrafts>().lasting_hours(1),
     ],
     topics: &[

@@ -12,6 +12,10 @@ fn folders() -> impl Iterator<Item = &'static str> {
 
 /// The description of the files from which `init` wrote the catalogue. Only commands read it.
 pub const HISTORY_FILE: &str = "history.yaml";
+/// The folder's name, and its default for `apply`.
+pub const FOLDER_FILE: &str = "verdict-folder.yaml";
+/// The note of the cluster and revision from which `export` wrote the folder.
+pub const EXPORT_FILE: &str = "verdict-folder.lock";
 
 /// Other files that are common next to a catalogue.
 const OTHER_FILES: [&str; 6] =
@@ -34,7 +38,7 @@ pub fn report_ignored_file(path: &str) -> Option<Fault> {
     let is_hidden = path.split('/').any(|part| part.starts_with('.'));
     let file = path.rsplit('/').next().unwrap_or(path);
     let is_known = OTHER_FILES.contains(&file)
-        || path == HISTORY_FILE
+        || [HISTORY_FILE, FOLDER_FILE, EXPORT_FILE].contains(&path)
         || belongs_to_other_program(file)
         || [".md", ".txt", ".partial"].iter().any(|ending| file.ends_with(ending))
         || path.starts_with("schemas/");

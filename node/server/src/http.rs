@@ -13,6 +13,7 @@ mod drafts;
 mod experiments;
 mod files;
 mod flow_readiness;
+mod folders;
 mod kinds;
 mod leader;
 mod learning;

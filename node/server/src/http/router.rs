@@ -89,6 +89,8 @@ pub fn table() -> RouteTable {
         .add(&api::LIST_KINDS, super::kinds::list)
         .add(&api::LIST_OBJECTS, objects::list)
         .add(&api::GET_OBJECT, objects::get)
+        .add(&api::LIST_FOLDERS, super::folders::list)
+        .add(&api::SAVE_FOLDER, super::folders::save)
         .add(&api::LIST_FILES, super::files::list)
         .add(&api::GET_FILE, super::files::get)
         .add(&api::CHECK_DRAFT, super::drafts::post_check)
