@@ -14,7 +14,9 @@ mod contents;
 mod disk;
 mod key;
 mod learning;
+mod lists;
 mod mass_deletes;
+mod merging;
 mod messages;
 mod patches;
 mod texts;
@@ -31,6 +33,7 @@ use tokio_util::sync::CancellationToken;
 use verdict_actors::{Handle, Proposal, RuntimeError};
 use verdict_cli::catalogue_dir;
 use verdict_cli::catalogue_dir::{FolderError, accompanies, batches_with_sources};
+use verdict_cli::merge::{FolderSettings, WATCHED_REASON};
 use verdict_config::catalogue::{CatalogueText, relax_flag_files};
 use verdict_config::model::{ModelObject, sha256_hex};
 use verdict_config::{Code, Fault, Faults, FromText, ObjectKind};
@@ -98,6 +101,9 @@ struct AgreedHashes {
     /// The variant that the file of a killed flag had.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     off: Option<String>,
+    /// The base for merges, if the folder is read-only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    base: Option<serde_json::Value>,
 }
 
 /// Synchronisation of one folder with one node.
@@ -115,6 +121,8 @@ pub struct FolderSync {
     is_waiting: bool,
     /// Whether the folder refused the last write.
     is_read_only: bool,
+    /// Whether the folder asks for merges.
+    merges: bool,
     /// Whether flags must match flagd's schema.
     flags_strict: bool,
     /// Findings about files that were already logged.
@@ -138,6 +146,7 @@ impl FolderSync {
             settled: None,
             is_waiting: false,
             is_read_only: false,
+            merges: false,
             flags_strict: true,
             logged_remarks: HashSet::new(),
             known_hashes: KnownHashes::new(),
@@ -190,6 +199,10 @@ impl FolderSync {
             return Ok(Synced::Unchanged);
         }
         self.settled = None;
+        match FolderSettings::read(&files.files) {
+            Ok(settings) => self.merges = settings.merge,
+            Err(faults) => return Ok(self.reject(fingerprint, faults)),
+        }
         let text = match blocking(move || files.parse()).await? {
             Ok(text) => text,
             Err(faults) => return Ok(self.reject(fingerprint, faults)),
@@ -259,7 +272,8 @@ impl FolderSync {
         text: &CatalogueText,
     ) -> Result<Option<(u64, Vec<String>)>, ApplyError> {
         let catalogue = self.runtime.log().catalogue();
-        let changes = aside(|| self.saved_changes(text, &catalogue));
+        let mut changes = aside(|| self.saved_changes(text, &catalogue));
+        aside(|| self.keep_later_changes(text, &catalogue, &mut changes))?;
         let mut sources = self.saved_texts(text, &catalogue, &changes);
         // Comments alone are no reason to refuse a folder whose key may not store them.
         sources.retain(|source| {
@@ -292,7 +306,7 @@ impl FolderSync {
     async fn propose(&self, text: &CatalogueText, changes: Vec<Change>) -> Result<u64, ApplyError> {
         let touched: Vec<Change> = changes.clone();
         let id = ulid::Ulid::generate().to_string();
-        let set = ChangeSet::new(id, "saved in the catalogue folder", changes);
+        let set = ChangeSet::new(id, WATCHED_REASON, changes);
         let locate = |error: RuntimeError| ApplyError {
             faults: located_faults(text, &touched, &error),
             retryable: error.is_retryable(),
@@ -344,6 +358,7 @@ impl FolderSync {
                 changes.push(change.expecting(object.revision));
             }
         }
+        lists::keep_facts(catalogue, &mut changes);
         learning::keep_promotions(text, catalogue, &mut changes);
         changes
     }

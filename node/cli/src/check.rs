@@ -55,6 +55,7 @@ fn check_folder(
     let files =
         catalogue_dir::read_dir(&arguments.dir).map_err(|error| Failure::new(error.to_string()))?;
     let text = read_files(&files).map_err(Failure::Faults)?;
+    crate::merge::FolderSettings::read(&files)?;
     let models = FolderModels::new(files);
     let bar = output.progress(0, "compiling");
     let mut objects = CatalogueObjects::from(&text);

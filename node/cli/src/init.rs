@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::{Value as Json, json};
 use verdict_config::Code;
-use verdict_config::catalogue::HISTORY_FILE;
+use verdict_config::catalogue::{FOLDER_FILE, HISTORY_FILE};
 use verdict_config::definition::FlowMode;
 use verdict_config::time::DurationMs;
 use verdict_history_files::description::Description;
@@ -20,6 +20,7 @@ use verdict_history_files::design::Design;
 
 use crate::admin::monitor::parse_duration;
 use crate::history::{HistoryFileArgs, saved};
+use crate::merge::FolderSettings;
 use crate::output::{GOOD, Output};
 use crate::{CommandResult, EXIT_OK, Failure, data};
 pub use folder::has_lost_model;
@@ -147,6 +148,10 @@ fn design_and_write(
         warn_of_new_flow(dir, &found.description, output);
     }
     crate::objects::write_schemas(dir)?;
+    if !had_catalogue && !dir.join(FOLDER_FILE).exists() {
+        let settings = FolderSettings::text(&found.description.flow, true);
+        data::write_bytes(&dir.join(FOLDER_FILE), settings.as_bytes())?;
+    }
 
     let mut written = next::plan(dir, &found);
     written.report["catalogue"] = json!(dir);

@@ -27,6 +27,7 @@ pub mod import;
 pub mod init;
 pub mod local_cluster;
 pub mod login;
+pub mod merge;
 mod meter;
 pub mod model;
 pub mod objects;

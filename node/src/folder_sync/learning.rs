@@ -28,7 +28,7 @@ pub(super) fn keep_promotions(
     if !notes.is_empty() {
         notes.extend(keep_versions(folder, &present, changes));
     }
-    for detail in notes {
+    for detail in notes.into_iter().map(|note| note.text) {
         tracing::warn!(detail, "the catalogue folder differs from what the cluster has learnt");
     }
 }

@@ -26,6 +26,7 @@ fn state_of(
         folder: sha256_hex(folder.yaml_text(id)?.as_bytes()),
         catalogue: catalogue.get(&source).map(|it| it.hash.to_hex()).unwrap_or_default(),
         off: None,
+        base: None,
     };
     Some((source.to_string(), hashes))
 }

@@ -1,7 +1,7 @@
 //! The way from the catalogue to the folder, and the record of what both agree on.
 //!
 //! A read-only folder gets no files. A change by the API then lasts until the folder changes the
-//! same object.
+//! same object, unless the folder asks for merges.
 
 use std::io::ErrorKind;
 
@@ -124,10 +124,10 @@ impl FolderSync {
             reread = self.read().await?.with_writes(plan, written).parse().unwrap_or_default();
             &reread
         };
-        let hashes = |source: &SourceObject, catalogue: String| AgreedHashes {
-            folder: sha256_hex(source.body.to_string().as_bytes()),
-            catalogue,
-            off: catalogue_dir::killed_variant(&source.id, &source.body).map(str::to_owned),
+        let hashes = |source: &SourceObject, catalogue: String| {
+            let folder = sha256_hex(source.body.to_string().as_bytes());
+            let off = catalogue_dir::killed_variant(&source.id, &source.body).map(str::to_owned);
+            AgreedHashes { base: self.base_of(source, &folder), folder, catalogue, off }
         };
         let mut agreed = super::texts::agreed_texts(catalogue, [text, after], written);
         if self.is_read_only {

@@ -17,6 +17,15 @@ use verdict_consensus::{Change, Op};
 
 use super::PresentObject;
 
+/// A sentence about a result of learning that differs from a folder.
+#[derive(Debug)]
+pub struct LearntNote {
+    /// The sentence.
+    pub text: String,
+    /// Whether it announces a change. A merge may still keep the cluster's value, or refuse.
+    pub is_replacement: bool,
+}
+
 /// Returns whether [`keep_learnt`] reads objects of a kind.
 #[must_use]
 pub const fn shapes_learning(kind: ObjectKind) -> bool {
@@ -31,7 +40,7 @@ pub fn keep_learnt(
     present: &BTreeMap<ObjectId, PresentObject>,
     changes: &mut Vec<Change>,
     force: bool,
-) -> Vec<String> {
+) -> Vec<LearntNote> {
     let mut merge = Merge { folder, present, changes, force, notes: Vec::new() };
     for id in present.keys() {
         match id.kind {
@@ -49,7 +58,7 @@ pub fn keep_versions(
     folder: &CatalogueText,
     present: &BTreeMap<ObjectId, PresentObject>,
     changes: &mut Vec<Change>,
-) -> Option<String> {
+) -> Option<LearntNote> {
     let count = changes.len();
     for (_, lineage) in present.iter().filter(|(id, _)| id.kind == ObjectKind::Lineage) {
         let name = text(&lineage.body["definition"]["learning"]);
@@ -66,8 +75,8 @@ pub fn keep_versions(
     }
 
     let kept = count - changes.len();
-    (kept > 0)
-        .then(|| format!("the models and rollouts of learning jobs are not pruned ({kept} in all)"))
+    let text = format!("the models and rollouts of learning jobs are not pruned ({kept} in all)");
+    (kept > 0).then_some(LearntNote { text, is_replacement: false })
 }
 
 /// The changes of a folder, while the results of learning are merged into them.
@@ -76,10 +85,18 @@ struct Merge<'a> {
     present: &'a BTreeMap<ObjectId, PresentObject>,
     changes: &'a mut Vec<Change>,
     force: bool,
-    notes: Vec<String>,
+    notes: Vec<LearntNote>,
 }
 
 impl<'a> Merge<'a> {
+    fn note_kept(&mut self, text: String) {
+        self.notes.push(LearntNote { text, is_replacement: false });
+    }
+
+    fn note_replaced(&mut self, text: String) {
+        self.notes.push(LearntNote { text, is_replacement: true });
+    }
+
     fn keep_pause(&mut self, name: &str) {
         let kind = ObjectKind::Learning;
         if self.stored(kind, name)["paused"] == true
@@ -88,7 +105,7 @@ impl<'a> Merge<'a> {
         {
             wanted["paused"] = true.into();
             self.amend(kind, name, &wanted);
-            self.notes.push(format!(
+            self.note_kept(format!(
                 "the learning of {name} stays paused: end that with `verdict admin learning \
                  resume {name}`"
             ));
@@ -117,7 +134,7 @@ impl<'a> Merge<'a> {
 
         if let Some(value) = kept {
             self.keep_model(id, value);
-            self.notes.push(format!(
+            self.note_kept(format!(
                 "{name} keeps the promoted version {label}, which descends from the folder's \
                  model: `verdict apply --force-models` brings back the folder's"
             ));
@@ -128,7 +145,9 @@ impl<'a> Merge<'a> {
             .put_value(ObjectKind::Model, target)
             .is_some_and(|model| model["content_hash"] != serving["content_hash"]);
         if is_overwritten || is_replaced {
-            self.notes.push(format!("the folder replaces the promoted version {label} of {name}"));
+            self.note_replaced(format!(
+                "the folder replaces the promoted version {label} of {name}"
+            ));
         } else if !self.force {
             self.keep_thresholds(&label, &promotions);
         }
@@ -167,7 +186,7 @@ impl<'a> Merge<'a> {
             self.amend(ObjectKind::Flow, flow_name, &flow);
         }
 
-        self.notes.push(format!(
+        self.note_kept(format!(
             "{name} keeps its serving version, because the folder's {job} was rolled back: \
              `verdict apply --force-models` brings that back, with its thresholds"
         ));
@@ -221,7 +240,7 @@ impl<'a> Merge<'a> {
             moves.iter().any(|lineage| comparison(lineage)["champion"]["thresholds"] == wanted);
         let has_model = stages_of(stored).all(|model| stages_of(&flow).any(|own| own == model));
         if !is_outdated || !has_model {
-            self.notes.push(format!(
+            self.note_replaced(format!(
                 "the flow {name} gets the folder's thresholds {wanted} in place of {present}, \
                  with which the promoted version {label} has served"
             ));
@@ -233,10 +252,11 @@ impl<'a> Merge<'a> {
             json!({ "medium": promoted[0], "high": promoted[1], "critical": promoted[2] });
         self.amend(ObjectKind::Flow, name, &flow);
         let verb = if *promoted == present { "keeps" } else { "returns to" };
-        self.notes.push(format!(
+        let text = format!(
             "the flow {name} {verb} the thresholds {promoted} of {label}: the folder's {wanted} \
              belong to an older version, and any other values would apply"
-        ));
+        );
+        self.notes.push(LearntNote { text, is_replacement: *promoted != present });
     }
 
     /// Returns the value of an object in the catalogue, or null.

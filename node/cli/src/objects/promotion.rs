@@ -16,7 +16,11 @@ use verdict_config::definition::RolloutState;
 use verdict_config::{ObjectId, ObjectKind, ObjectName, ObjectType};
 use verdict_consensus::{Change, Op};
 
-use super::{ApplyArgs, fetch_kinds, fetch_model, shapes_files, texts};
+use super::applying::{report_drift, report_no_changes, send};
+use super::bases::Identity;
+use super::exporting::{fetch_model, record_export};
+use super::plan::Folder;
+use super::{ApplyArgs, fetch_kinds, shapes_files, texts};
 use crate::admin::{changes, models};
 use crate::catalogue_dir::{self, PresentObject, killed_variant};
 use crate::client::{Client, HttpClient, call_route, require_success};
@@ -30,7 +34,7 @@ pub(super) struct SourceArgs {
     /// Promote the catalogue and the models of the cluster at this URL, in place of a folder.
     #[arg(long, value_name = "URL", conflicts_with = "dir")]
     pub from: Option<String>,
-    /// File with an API key of that cluster; default: VERDICT_FROM_API_KEY. A viewer's key is enough.
+    /// File with an API key of that cluster; default: VERDICT_FROM_API_KEY, or your login. A viewer's key is enough.
     #[arg(long, value_name = "FILE", conflicts_with = "dir")]
     from_key: Option<PathBuf>,
     /// PEM file of the certificate authority that signed that cluster's certificate.
@@ -44,16 +48,19 @@ pub(super) struct SourceArgs {
 impl SourceArgs {
     /// Creates the client of the source. It never gets the target's key.
     fn connect(&self, url: &str) -> Result<HttpClient, Failure> {
+        let url = with_scheme(url.to_owned());
+        let session = || crate::login::sessions().shift_remove(url.trim_end_matches('/'));
         let key = match &self.from_key {
             Some(file) => read_key(file)?,
-            None => std::env::var("VERDICT_FROM_API_KEY").map_err(|_| {
+            None => std::env::var("VERDICT_FROM_API_KEY").ok().or_else(session).ok_or_else(|| {
                 Failure::new(
                     "the cluster of --from needs its own API key: name its file with --from-key, \
                      or set VERDICT_FROM_API_KEY",
                 )
             })?,
         };
-        HttpClient::new(with_scheme(url.to_owned()), Some(key), self.from_ca.as_deref())
+        let ca = self.from_ca.clone().or_else(|| crate::login::ca_file(&url));
+        HttpClient::new(url, Some(key), ca.as_deref())
     }
 }
 
@@ -61,6 +68,8 @@ impl SourceArgs {
 struct Source {
     /// The cluster and the revision, for the history.
     origin: String,
+    /// The name under which the target remembers the last promotion.
+    name: String,
     objects: BTreeMap<ObjectId, Json>,
 }
 
@@ -76,7 +85,7 @@ fn read_source(client: &mut HttpClient) -> Result<Source, Failure> {
     if client.send(&GET_SESSION.call(&()))?.json["is_limited"] == true {
         return Err(Failure::new("its key is limited to flows or regions: name one that is not"));
     }
-    super::record_export(client)?;
+    record_export(client)?;
     let revision = &status["runtime"]["log"]["revision"];
     let mut objects = BTreeMap::new();
     for kind in changes::kinds_of_cluster(client)? {
@@ -91,7 +100,8 @@ fn read_source(client: &mut HttpClient) -> Result<Source, Failure> {
         }
     }
     let cluster = status["cluster"]["cluster_id"].as_str().unwrap_or_default();
-    Ok(Source { origin: format!("revision {revision} of the cluster {cluster}"), objects })
+    let origin = format!("revision {revision} of the cluster {cluster}");
+    Ok(Source { origin, name: format!("cluster-{}", cluster.to_lowercase()), objects })
 }
 
 /// Returns whether an object belongs to the traffic or the units of one cluster.
@@ -216,21 +226,28 @@ fn copy_model(
 pub(super) fn promote(arguments: &ApplyArgs, url: &str, output: &Output) -> CommandResult {
     let mut source = arguments.source.connect(url)?;
     let mut target = arguments.target.connect()?;
-    let Source { origin, mut objects } = read_source(&mut source).map_err(|it| match it {
+    let Source { origin, name, mut objects } = read_source(&mut source).map_err(|it| match it {
         Failure::Failed(text) => Failure::new(format!("the cluster of --from: {text}")),
         faults @ Failure::Faults(_) => faults,
     })?;
+    objects.iter_mut().for_each(|(id, body)| catalogue_dir::drop_reviewed_entries(id, body));
     let mut present = fetch_kinds(&mut target, shapes_files)?;
     leave_out(&mut objects, &mut present, output);
     if objects.is_empty() {
         return Err(Failure::new(format!("{origin} has nothing to promote: check --from")));
     }
-    let folder = as_folder(&mut source, objects, output)?;
-    let plan = super::plan(&mut target, &folder, &present, arguments, output)?;
+    let text = as_folder(&mut source, objects, output)?;
+    let identity = Identity { name: Some(name), ..Identity::default() };
+    let folder = Folder::open(&mut target, &text, &identity, false, arguments, output)?;
+    let plan = folder.plan(&mut target, &present, arguments, output)?;
     if plan.is_empty() {
-        return super::report_no_changes("The target has what the source has already.", output);
+        let message = "The target has what the source has already.";
+        return report_no_changes(&mut target, &plan, message, arguments, output);
     }
     plan.changes.iter().for_each(|change| show_change(change, &present, output));
+    if arguments.exit_code {
+        return Ok(report_drift(&plan, output));
+    }
     if !arguments.dry_run && !arguments.source.yes {
         texts::describe(&plan.sources, &plan.changes).iter().for_each(|line| output.print(line));
         confirm(&origin, output)?;
@@ -247,5 +264,5 @@ pub(super) fn promote(arguments: &ApplyArgs, url: &str, output: &Output) -> Comm
     }
     models::wait_until_loaded(&mut target, &staged, output)?;
     let why = format!("{} (from {origin})", arguments.why);
-    super::send(&mut target, plan, &why, arguments, output)
+    send(&mut target, &plan, &why, arguments, output)
 }

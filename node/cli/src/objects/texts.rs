@@ -9,11 +9,15 @@ use verdict_config::definition::{SOURCE_BYTES_MAX, SourceValue};
 use verdict_config::model::sha256_hex;
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::Change;
+use verdict_consensus::sources::put_source;
 
+use super::bases::Bases;
+use super::later_changes::Reconciled;
 use crate::Failure;
 use crate::admin::changes::kinds_of_cluster;
 use crate::catalogue_dir::{accompanies, source_change, source_deletes};
 use crate::client::{HttpClient, call_route};
+use crate::merge::merge_texts;
 use crate::output::Output;
 
 type StoredTexts = BTreeMap<ObjectId, ObjectFile>;
@@ -31,17 +35,28 @@ fn fetch(client: &mut HttpClient) -> Result<Option<StoredTexts>, Failure> {
     Ok(Some(listed.files.into_iter().filter_map(with_id).collect()))
 }
 
-/// Returns the changes that make the stored texts those of a folder.
-pub(crate) fn changes(
+/// Returns the changes that make the stored texts those of a folder. A merge gives its `bases`, and
+/// stores only the texts that the folder has changed.
+pub(super) fn changes(
     client: &mut HttpClient,
     folder: &CatalogueText,
-    of_objects: &[Change],
+    reconciled: &Reconciled,
+    bases: Option<&Bases>,
     output: &Output,
 ) -> Result<Vec<Change>, Failure> {
     let Some(stored) = fetch(client)? else { return Ok(Vec::new()) };
+    let of_objects = reconciled.changes.as_slice();
     let mut changes = source_deletes(of_objects, |id| stored.contains_key(id));
     for (id, object) in &folder.objects {
         let Some(text) = folder.yaml_text(id) else { continue };
+        if bases.is_some_and(|bases| bases.has_text(id)) {
+            continue;
+        }
+        if let Some(value) = reconciled.merged.get(id) {
+            changes.extend(value.as_ref().and_then(|value| merge_source(id, value, text, &stored)));
+            continue;
+        }
+
         let hash = sha256_hex(text.as_bytes());
         let is_known = |file: &ObjectFile| file.text == text || file.stored.first() == Some(&hash);
         if text.len() > SOURCE_BYTES_MAX {
@@ -55,6 +70,13 @@ pub(crate) fn changes(
         changes.retain(|source| accompanies(source, of_objects));
     }
     Ok(changes)
+}
+
+/// Returns the change that stores the text of a merged object, unless the cluster has that text.
+fn merge_source(id: &ObjectId, value: &Json, ours: &str, stored: &StoredTexts) -> Option<Change> {
+    let theirs = stored.get(id).map(|file| file.text.clone()).or_else(|| plain_text(id, value))?;
+    let merged = merge_texts(id, value, ours, &theirs).filter(|merged| *merged != theirs)?;
+    put_source(id, &merged)
 }
 
 /// Returns whether the client's key may change the text of any object.

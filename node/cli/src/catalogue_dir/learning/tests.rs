@@ -64,7 +64,8 @@ impl Team {
     #[track_caller]
     fn check(&self, force: bool, expected: &Json, warning: &str) {
         let mut changes = crate::catalogue_dir::changes(&self.folder, &self.present, true).unwrap();
-        let notes = keep_learnt(&self.folder, &self.present, &mut changes, force).join("\n");
+        let notes = keep_learnt(&self.folder, &self.present, &mut changes, force);
+        let notes: String = notes.into_iter().map(|note| note.text + "\n").collect();
         keep_versions(&self.folder, &self.present, &mut changes);
 
         let mut values = json!({});

@@ -1,0 +1,263 @@
+//! The base of a folder: what it last applied, or the export that it comes from.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::{Map, Value as Json, json};
+use verdict_admin::Request;
+use verdict_api::{AppliedFolder, FolderBase, FolderParameters, LIST_FOLDERS, SAVE_FOLDER};
+use verdict_config::ObjectId;
+use verdict_config::catalogue::{CatalogueText, EXPORT_FILE};
+use verdict_config::model::sha256_hex;
+use verdict_consensus::FATES_SINCE;
+
+use crate::Failure;
+use crate::client::{Client, HttpClient, call_with_retries};
+use crate::merge::{base_of, digest, whole_base_of};
+
+/// The most bytes of a base, which must fit into a checkpoint.
+const BASE_BYTES_MAX: usize = 3 << 20;
+/// The beginning of the names of folders that have none of their own.
+const UNNAMED: &str = "unnamed-";
+/// The beginning of the names that `export` gives to new folders.
+pub(super) const EXPORTED: &str = "export-";
+/// The beginning of the keys under which a base has the hashes of YAML texts.
+const TEXT_PREFIX: &str = "source/";
+
+/// The bases of objects, by `KIND/NAME`.
+pub(super) type Outlines = Map<String, Json>;
+
+/// A cluster at one moment.
+pub(super) struct ClusterState {
+    pub id: String,
+    pub revision: u64,
+    pub stores_bases: bool,
+}
+
+impl ClusterState {
+    pub fn fetch(client: &mut HttpClient) -> Result<Self, Failure> {
+        let status = client.call(&Request::Status {})?.json;
+        Ok(Self {
+            id: status["cluster"]["cluster_id"].as_str().unwrap_or_default().to_owned(),
+            revision: status["runtime"]["log"]["revision"].as_u64().unwrap_or_default(),
+            stores_bases: status["cluster"]["version"].as_u64() >= Some(FATES_SINCE.into()),
+        })
+    }
+}
+
+/// The content of [`EXPORT_FILE`]. It has its own hashes, so it outlasts the cluster's history.
+pub(super) struct ExportNote {
+    pub cluster: String,
+    pub revision: u64,
+    pub objects: Outlines,
+}
+
+impl ExportNote {
+    pub fn parse(bytes: &[u8]) -> Option<Self> {
+        let json: Json = serde_json::from_slice(bytes).ok()?;
+        Some(Self {
+            cluster: json["cluster"].as_str()?.to_owned(),
+            revision: json["revision"].as_u64()?,
+            objects: json["objects"].as_object()?.clone(),
+        })
+    }
+
+    /// Returns the JSON with one line for each object, so that a diff is short.
+    pub fn text(&self) -> String {
+        let line = |(id, outline): (&String, &Json)| format!("    {}: {outline}", json!(id));
+        let lines: Vec<String> = self.objects.iter().map(line).collect();
+        format!(
+            "{{\n  \"cluster\": {},\n  \"revision\": {},\n  \"objects\": {{\n{}\n  }}\n}}\n",
+            json!(self.cluster),
+            self.revision,
+            lines.join(",\n")
+        )
+    }
+}
+
+/// Returns the base that a folder leaves. If it is too large, the largest objects get one hash each.
+pub(super) fn outline_folder(folder: &CatalogueText) -> Outlines {
+    let mut outlines = Outlines::new();
+    let mut by_size = BTreeMap::new();
+    for (id, object) in &folder.objects {
+        let outline = base_of(id, &object.body);
+        by_size.insert((outline.to_string().len(), id), &object.body);
+        outlines.insert(id.to_string(), outline);
+        if let Some(text) = folder.yaml_text(id) {
+            outlines.insert(format!("{TEXT_PREFIX}{id}"), digest(&text.into()).into());
+        }
+    }
+
+    let mut bytes = serde_json::to_vec(&outlines).map_or(0, |text| text.len());
+    while bytes > BASE_BYTES_MAX
+        && let Some(((size, id), body)) = by_size.pop_last()
+    {
+        let whole = whole_base_of(id, body);
+        bytes = bytes + whole.to_string().len() - size;
+        outlines.insert(id.to_string(), whole);
+    }
+    outlines
+}
+
+fn short_hash(text: &str) -> String {
+    format!("{:.10}", sha256_hex(text.as_bytes()))
+}
+
+pub(super) fn hash_path(dir: &Path) -> String {
+    short_hash(&dir.canonicalize().unwrap_or_default().to_string_lossy())
+}
+
+/// The facts by which a cluster recognises a folder.
+#[derive(Default)]
+pub(super) struct Identity<'a> {
+    pub name: Option<String>,
+    pub path_hash: String,
+    pub export_note: Option<&'a [u8]>,
+}
+
+/// Finds the base of a folder without a name. A fresh clone has another path, but most of the objects.
+fn recognise<'a>(
+    folders: &'a [AppliedFolder],
+    path_hash: &str,
+    objects: &Outlines,
+) -> Option<&'a AppliedFolder> {
+    let count_shared = |left: &Outlines, right: &Outlines| {
+        left.keys().filter(|id| !id.starts_with(TEXT_PREFIX) && right.contains_key(*id)).count()
+    };
+    let candidates = folders.iter().rev().filter_map(|folder| {
+        let is_same_path = folder.name.strip_prefix(UNNAMED)?.starts_with(path_hash);
+        let before = &folder.base.objects;
+        let shared = count_shared(before, objects);
+        let is_similar = 2 * shared > count_shared(before, before)
+            && 2 * shared >= count_shared(objects, objects);
+        (is_similar || (is_same_path && shared > 0)).then_some((shared, folder))
+    });
+    candidates.max_by_key(|(shared, _)| *shared).map(|(_, folder)| folder)
+}
+
+/// What is known about the past of one folder in one cluster.
+#[derive(Default)]
+pub(super) struct Bases {
+    /// The name under which the next base is stored, if the cluster stores any.
+    name: Option<String>,
+    applied: Option<AppliedFolder>,
+    /// An export from this cluster that the folder has not applied yet.
+    export: Option<ExportNote>,
+    /// The folder as it is now.
+    next: Outlines,
+}
+
+impl Bases {
+    pub fn fetch(
+        client: &HttpClient,
+        cluster: &ClusterState,
+        folder: &CatalogueText,
+        identity: &Identity<'_>,
+    ) -> Result<Self, Failure> {
+        let unreadable = || {
+            Failure::new(format!(
+                "{EXPORT_FILE} cannot be read: restore its newest version from git, or delete it"
+            ))
+        };
+        let export =
+            identity.export_note.map(|note| ExportNote::parse(note).ok_or_else(unreadable));
+        let export = export.transpose()?;
+
+        let mut folders = Vec::new();
+        if cluster.stores_bases {
+            folders = call_with_retries(client, &LIST_FOLDERS.call(&()))?.read()?.folders;
+        }
+
+        // A folder that gets a name keeps its base. A new export is a new folder.
+        let next = outline_folder(folder);
+        let mut applied = folders.iter().find(|found| Some(&found.name) == identity.name.as_ref());
+        if applied.is_none() && !identity.path_hash.is_empty() {
+            let is_new_export =
+                identity.name.as_ref().is_some_and(|name| name.starts_with(EXPORTED));
+            applied = recognise(&folders, &identity.path_hash, &next).filter(|_| !is_new_export);
+        }
+
+        let known_name = identity.name.clone().or_else(|| Some(applied?.name.clone()));
+        let name = known_name.unwrap_or_else(|| {
+            let ids: String = next.keys().map(String::as_str).collect();
+            format!("{UNNAMED}{}-{}", identity.path_hash, short_hash(&ids))
+        });
+        let applied_export = applied.map_or(0, |folder| folder.base.export_revision);
+        Ok(Self {
+            name: cluster.stores_bases.then_some(name),
+            applied: applied.cloned(),
+            export: export
+                .filter(|note| note.cluster == cluster.id && note.revision > applied_export),
+            next,
+        })
+    }
+
+    /// Returns the base from which the folder's files descend.
+    pub fn current(&self) -> Option<&Outlines> {
+        let exported = self.export.as_ref().map(|note| &note.objects);
+        exported.or(self.applied.as_ref().map(|folder| &folder.base.objects))
+    }
+
+    /// Returns a second base, if the folder was applied while its export waited on a branch.
+    pub fn concurrent(&self) -> Option<&Outlines> {
+        let applied = self.applied.as_ref()?;
+        (applied.revision > self.export.as_ref()?.revision).then_some(&applied.base.objects)
+    }
+
+    /// Returns whether an object's YAML is that of the base.
+    pub fn has_text(&self, id: &ObjectId) -> bool {
+        let key = format!("{TEXT_PREFIX}{id}");
+        let before = self.current().and_then(|base| base.get(&key));
+        before.is_some() && before == self.next.get(&key)
+    }
+
+    /// Stores the folder as its new base.
+    pub fn store(
+        &self,
+        client: &HttpClient,
+        unpruned: &[ObjectId],
+        draft: Option<&str>,
+    ) -> Result<(), Failure> {
+        let Some(name) = &self.name else { return Ok(()) };
+
+        // A deleted file stays in the base, so that a later --prune deletes its object.
+        let mut objects = self.next.clone();
+        for id in unpruned.iter().map(ObjectId::to_string) {
+            if let Some(outline) = self.current().and_then(|base| base.get(&id)) {
+                objects.entry(id).or_insert_with(|| outline.clone());
+            }
+        }
+
+        let applied = self.applied.as_ref();
+        let applied_export = applied.map_or(0, |folder| folder.base.export_revision);
+        let export_revision = self.export.as_ref().map_or(applied_export, |note| note.revision);
+        let base = FolderBase { objects, export_revision, draft: draft.map(str::to_owned) };
+        if applied.is_some_and(|folder| folder.name == *name && folder.base == base) {
+            return Ok(());
+        }
+
+        let call = SAVE_FOLDER.call(&FolderParameters { key: name.clone() }).body(&base);
+        call_with_retries(client, &call).map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_without_a_name_is_recognised_by_its_objects() {
+        let objects = |ids: &str| ids.split(' ').map(|id| (id.to_owned(), Json::Null)).collect();
+        let stored = [("unnamed-ci-1", "a b c"), ("unnamed-ci-2", "x y"), ("shop", "m n")];
+        let folders = stored.map(|(name, ids)| {
+            let base = FolderBase { objects: objects(ids), export_revision: 0, draft: None };
+            AppliedFolder { name: name.to_owned(), revision: 1, base }
+        });
+        let find = |path, ids| Some(recognise(&folders, path, &objects(ids))?.name.as_str());
+
+        assert_eq!(find("clone", "a b d"), Some("unnamed-ci-1"));
+        assert_eq!(find("ci", "x"), Some("unnamed-ci-2"));
+        assert_eq!(find("hotfix", "a"), None);
+        assert_eq!(find("ci", "m n"), None);
+    }
+}

@@ -1,0 +1,263 @@
+//! The changes that a cluster got after a folder's base: `apply` keeps them, or names what it replaces.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value as Json;
+use verdict_config::catalogue::CatalogueText;
+use verdict_config::definition::{ExperimentDefinition, inline_experiment};
+use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
+use verdict_consensus::Change;
+
+use super::authors::{self, LaterChange, walk_history};
+use super::bases::Bases;
+use crate::catalogue_dir::{PresentObject, exported_value, has_foreign_entries, is_applied};
+use crate::client::HttpClient;
+use crate::merge::{Edit, FolderSide, Merged, WATCHED_REASON, base_of, matches};
+
+/// The most conflicts that are shown for one object.
+const CONFLICTS_MAX: usize = 50;
+
+/// The treatment of later changes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Strategy {
+    Replace,
+    Merge,
+    /// A merge in which the folder wins each conflict.
+    PreferFolder,
+}
+
+/// A folder, its past, and the cluster's objects.
+pub(super) struct Comparison<'a> {
+    pub folder: &'a CatalogueText,
+    pub present: &'a BTreeMap<ObjectId, PresentObject>,
+    pub bases: &'a Bases,
+    pub strategy: Strategy,
+    pub force_models: bool,
+    /// Whether a node may have watched the folder, as it does those of `quickstart` and the demo.
+    pub may_be_watched: bool,
+}
+
+/// The changes of a folder, after the cluster's later changes were considered.
+#[derive(Default)]
+pub(super) struct Reconciled {
+    pub changes: Vec<Change>,
+    pub later: Vec<LaterChange>,
+    pub conflicts: Faults,
+    /// The objects that will differ from the folder, with their values.
+    pub merged: BTreeMap<ObjectId, Option<Json>>,
+}
+
+impl Comparison<'_> {
+    /// Compares each change of a plain `apply` with its object's base.
+    pub fn reconcile(&self, client: &mut HttpClient, changes: Vec<Change>) -> Reconciled {
+        let mut result = Reconciled::default();
+        for mut change in changes {
+            let id = change.object().ok();
+            let merged = id.as_ref().and_then(|id| self.examine(client, id, &change, &mut result));
+            if let Some((id, merged)) = id.zip(merged) {
+                change.body = merged.value.as_ref().map(|value| value.to_string().into_bytes());
+                result.merged.insert(id, merged.value);
+                if merged.is_applied {
+                    continue;
+                }
+            }
+            result.changes.push(change);
+        }
+        result
+    }
+
+    /// Adds the later changes and conflicts of one object. Returns the merge, if it replaces the change.
+    fn examine(
+        &self,
+        client: &mut HttpClient,
+        id: &ObjectId,
+        change: &Change,
+        result: &mut Reconciled,
+    ) -> Option<Merged> {
+        let stored = self.present.get(id).map(|object| &object.body);
+        let file = self.folder.objects.get(id).map(|object| &object.body);
+        let watched = stored.and(file).and_then(|_| self.watched_base(client, id));
+        let key = id.to_string();
+        let base = self.bases.current().and_then(|base| base.get(&key)).or(watched.as_ref());
+        if self.bases.concurrent().is_none() && matches(base, stored) {
+            return None;
+        }
+
+        // The put has what `apply` always keeps, such as promoted thresholds. That is no edit of the
+        // folder, so it must not cause a conflict.
+        let wanted = wanted_value(id, change, stored);
+        let mut theirs = self.comparable_value(id, base, file);
+        let has_facts =
+            file.zip(stored).is_some_and(|(file, stored)| has_foreign_entries(id, file, stored));
+        if has_facts && let Some((theirs, wanted)) = theirs.as_mut().zip(wanted.as_ref()) {
+            copy_facts(wanted, theirs);
+        }
+
+        let mut side = FolderSide { id, base, value: wanted.as_ref() };
+        let mut merged = self.merge(side, theirs.as_ref());
+        if merged.has_conflict() && self.strategy != Strategy::Replace && !has_facts {
+            let as_written = FolderSide { value: file, ..side };
+            let second = self.merge(as_written, theirs.as_ref());
+            if !second.has_conflict() {
+                side = as_written;
+                merged = second;
+            }
+        }
+        if merged.edits.is_empty() {
+            return None;
+        }
+
+        let later = authors::find(client, side, &merged.edits);
+        let is_forced =
+            self.force_models && matches!(id.kind, ObjectKind::Model | ObjectKind::Alias);
+        if self.strategy == Strategy::Replace || is_forced {
+            result.later.extend(later);
+            return None;
+        }
+
+        let conflicts = merged.edits.iter().filter(|edit| edit.is_conflict);
+        if self.strategy == Strategy::Merge {
+            let shown = conflicts.clone().take(CONFLICTS_MAX);
+            result.conflicts.extend(shown.map(|edit| self.describe_conflict(side, edit, &later)));
+        }
+
+        let replaced: BTreeSet<&str> = conflicts.map(Edit::label).collect();
+        for kept in [false, true] {
+            for mut change in later.iter().cloned() {
+                change.kept = kept;
+                change.places.retain(|place| replaced.contains(place.as_str()) != kept);
+                result.later.extend((!change.places.is_empty()).then_some(change));
+            }
+        }
+
+        if theirs.as_ref() != stored || !merged.is_applied {
+            let value = merged.value.as_ref();
+            merged.is_applied =
+                value.is_some_and(|value| is_applied(id, value, |id| self.stored(id)));
+        }
+        Some(merged)
+    }
+
+    /// Merges one object. Two bases that lead to different results are a conflict.
+    fn merge(&self, side: FolderSide<'_>, theirs: Option<&Json>) -> Merged {
+        let merged = side.merge(theirs);
+        let Some(concurrent) = self.bases.concurrent() else { return merged };
+        let second =
+            FolderSide { base: concurrent.get(&side.id.to_string()), ..side }.merge(theirs);
+        if merged.has_conflict() || second.has_conflict() || second.value == merged.value {
+            return merged;
+        }
+
+        let mut edits = merged.edits;
+        let known: BTreeSet<String> = edits.iter().map(|edit| edit.place.clone()).collect();
+        edits.extend(second.edits.into_iter().filter(|edit| !known.contains(&edit.place)));
+        edits.iter_mut().for_each(|edit| edit.is_conflict = true);
+        Merged { value: side.value.cloned(), edits, is_applied: false }
+    }
+
+    /// Returns the last save in a watched folder as the base of a folder that has no other.
+    fn watched_base(&self, client: &mut HttpClient, id: &ObjectId) -> Option<Json> {
+        if !self.may_be_watched || self.bases.current().is_some() {
+            return None;
+        }
+
+        let mut saved = None;
+        walk_history(client, id, &mut |entry| {
+            if entry.why == WATCHED_REASON {
+                saved = entry.after.as_ref().map(|version| version.body.clone());
+            }
+            entry.why != WATCHED_REASON
+        });
+        saved.filter(Json::is_object).map(|body| base_of(id, &body))
+    }
+
+    fn stored(&self, id: &ObjectId) -> Option<Json> {
+        Some(self.present.get(id)?.body.clone())
+    }
+
+    /// Returns the cluster's value in the form that the folder's file has.
+    fn comparable_value(
+        &self,
+        id: &ObjectId,
+        base: Option<&Json>,
+        file: Option<&Json>,
+    ) -> Option<Json> {
+        let mut value = self.stored(id)?;
+        let Some(file) = file else { return Some(value) };
+
+        match id.kind {
+            ObjectKind::Rollout if file["draft"] == true => {
+                value = exported_value(id, &value, |id| self.stored(id));
+            }
+            ObjectKind::Flow if self.force_models && self.strategy != Strategy::Replace => {
+                if let Some(levels) = file["score"].get("levels") {
+                    value["score"]["levels"] = levels.clone();
+                }
+            }
+            // The cluster has made an object of an inline experiment, and the flag has only its key.
+            ObjectKind::Flag
+                if inline_experiment(file).is_some_and(|rule| value["experiment"] == rule.key) =>
+            {
+                let mut inline = value.clone();
+                inline["experiment"] = file["experiment"].clone();
+                let before = base.and_then(|base| base.get("experiment"));
+                let is_edited = !matches(before, file.get("experiment"));
+                if is_edited || is_applied(id, &inline, |id| self.stored(id)) {
+                    value = inline;
+                }
+            }
+            _ => {}
+        }
+        Some(value)
+    }
+
+    fn describe_conflict(&self, side: FolderSide<'_>, edit: &Edit, later: &[LaterChange]) -> Fault {
+        let is_cause =
+            |change: &&LaterChange| change.places.iter().any(|place| place == edit.label());
+        let authors: Vec<String> =
+            later.iter().filter(is_cause).map(LaterChange::describe_author).collect();
+        let mut message = format!(
+            "{} has a conflict in {}, {}",
+            side.id,
+            edit.describe_sides(),
+            authors.join(" and ")
+        );
+        if side.base.is_none() {
+            message.push_str(". The cluster has no record that this folder applied the object");
+        }
+
+        let file = self.folder.objects.get(side.id).map_or(&Json::Null, |object| &object.body);
+        let item_path = ["rules", "entries"].into_iter().find_map(|field| {
+            let own = edit.ours.as_ref()?;
+            let key = ["id", "value"].into_iter().find(|key| own[*key].is_string())?;
+            let position = file[field].as_array()?.iter().position(|item| item[key] == own[key])?;
+            Some(format!("{field}[{position}]"))
+        });
+        let field_path = Some(edit.place.clone()).filter(|place| !place.contains(' '));
+        let path = item_path.or(field_path).unwrap_or_default();
+        self.folder.locate(side.id, Fault::new(Code::ChangeConflict, path, message))
+    }
+}
+
+/// Makes two lists agree in what a publisher or reviewers maintain, because that is never merged.
+fn copy_facts(from: &Json, to: &mut Json) {
+    let Some(fields) = to.as_object_mut() else { return };
+    for field in ["entries", "published", "shrinks_to"] {
+        match from.get(field) {
+            Some(value) => fields.insert(field.to_owned(), value.clone()),
+            None => fields.shift_remove(field),
+        };
+    }
+}
+
+/// Returns the value that a change would store. A running experiment keeps its slices and times.
+fn wanted_value(id: &ObjectId, change: &Change, stored: Option<&Json>) -> Option<Json> {
+    let body: Json = serde_json::from_slice(change.body.as_deref()?).ok()?;
+    let Some(stored) = stored.filter(|_| id.kind == ObjectKind::Experiment) else {
+        return Some(body);
+    };
+
+    let (present, _) = ExperimentDefinition::from_stored(id.name.as_str(), stored);
+    let completed = ExperimentDefinition::from_put(id.name.as_str(), &body, Some(&present));
+    Some(completed.map_or(body, |experiment| experiment.to_json()))
+}

@@ -1,0 +1,173 @@
+//! The plan of `apply`: the changes that a folder makes, and what they keep or replace.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use verdict_config::catalogue::CatalogueText;
+use verdict_config::{ObjectId, ObjectKind};
+use verdict_consensus::Change;
+
+use super::authors::LaterChange;
+use super::bases::{Bases, ClusterState, Identity};
+use super::later_changes::{Comparison, Strategy};
+use super::{ApplyArgs, fetch_kinds, texts};
+use crate::Failure;
+use crate::catalogue_dir::{self, LearntNote, PresentObject};
+use crate::client::{Client, HttpClient};
+use crate::output::Output;
+
+/// A folder that is about to be applied.
+pub(super) struct Folder<'a> {
+    text: &'a CatalogueText,
+    merges_by_default: bool,
+    pub strategy: Strategy,
+    pub bases: Bases,
+}
+
+/// The changes that make a node match a folder.
+pub(super) struct Plan<'a> {
+    pub folder: Folder<'a>,
+    pub changes: Vec<Change>,
+    /// The changes of the objects' texts.
+    pub sources: Vec<Change>,
+    /// Whether the results of learning differ from the folder.
+    pub keeps_learnt: bool,
+    pub later: Vec<LaterChange>,
+    /// The cluster's objects that the folder lacks, and that the changes do not delete.
+    pub unpruned: Vec<ObjectId>,
+}
+
+impl Plan<'_> {
+    pub const fn is_empty(&self) -> bool {
+        self.changes.is_empty() && self.sources.is_empty()
+    }
+}
+
+impl<'a> Folder<'a> {
+    /// Chooses the strategy, and fetches the base. A plain `apply` also works without one.
+    pub fn open(
+        client: &mut HttpClient,
+        text: &'a CatalogueText,
+        identity: &Identity<'_>,
+        merges_by_default: bool,
+        arguments: &ApplyArgs,
+        output: &Output,
+    ) -> Result<Self, Failure> {
+        let strategy = if arguments.prefer_folder {
+            Strategy::PreferFolder
+        } else if arguments.merge || (merges_by_default && !arguments.no_merge) {
+            Strategy::Merge
+        } else {
+            Strategy::Replace
+        };
+
+        let cluster = ClusterState::fetch(client)?;
+        let bases = match Bases::fetch(client, &cluster, text, identity) {
+            Err(Failure::Failed(reason)) if strategy == Strategy::Replace => {
+                output.warn(format!("what the folder last applied is not known: {reason}"));
+                Bases::default()
+            }
+            fetched => fetched?,
+        };
+        if !cluster.stores_bases && strategy != Strategy::Replace {
+            output
+                .warn("until its upgrade, the cluster does not remember what a folder has applied");
+        }
+        Ok(Self { text, merges_by_default, strategy, bases })
+    }
+
+    /// Compares the folder with the cluster's objects.
+    pub fn plan(
+        self,
+        client: &mut HttpClient,
+        present: &BTreeMap<ObjectId, PresentObject>,
+        &ApplyArgs { prune, force_models, .. }: &ApplyArgs,
+        output: &Output,
+    ) -> Result<Plan<'a>, Failure> {
+        let text = self.text;
+        let is_merge = self.strategy != Strategy::Replace;
+        let mut changes =
+            catalogue_dir::changes(text, present, prune).map_err(anyhow::Error::from)?;
+
+        let mut learnt = keep_learnt(client, text, &mut changes, force_models)?;
+        if is_merge && !force_models {
+            learnt.retain(|note| !note.is_replacement);
+        }
+        learnt.iter().for_each(|note| output.warn(&note.text));
+        for held in catalogue_dir::describe_held_kills(text, present, prune) {
+            output.warn(held);
+        }
+        for held in catalogue_dir::describe_held_lists(text, present, prune) {
+            output.warn(held);
+        }
+
+        let comparison = Comparison {
+            folder: text,
+            present,
+            bases: &self.bases,
+            strategy: self.strategy,
+            force_models,
+            may_be_watched: self.merges_by_default && is_merge,
+        };
+        let reconciled = comparison.reconcile(client, changes);
+        if !reconciled.conflicts.is_empty() {
+            output.note(
+                "Nothing is applied, because of conflicts. To keep the cluster's side, write it into \
+                 the file. To take the folder's, add --prefer-folder.",
+            );
+            return Err(reconciled.conflicts.into());
+        }
+
+        reconciled.later.iter().for_each(|change| output.warn(change.describe()));
+        if !is_merge && !reconciled.later.is_empty() {
+            output.note("`verdict apply --merge` keeps what others have changed.");
+        }
+
+        let bases = is_merge.then_some(&self.bases);
+        let sources = texts::changes(client, text, &reconciled, bases, output)?;
+
+        let changed: BTreeSet<ObjectId> =
+            reconciled.changes.iter().filter_map(|change| change.object().ok()).collect();
+        let unpruned =
+            present.keys().filter(|id| !changed.contains(*id) && !text.objects.contains_key(*id));
+        Ok(Plan {
+            folder: self,
+            changes: reconciled.changes,
+            sources,
+            keeps_learnt: !learnt.is_empty(),
+            later: reconciled.later,
+            unpruned: unpruned.cloned().collect(),
+        })
+    }
+}
+
+/// Takes out of a folder's changes what would undo the cluster's learning.
+fn keep_learnt(
+    client: &mut dyn Client,
+    text: &CatalogueText,
+    changes: &mut Vec<Change>,
+    force: bool,
+) -> Result<Vec<LearntNote>, Failure> {
+    let matters = |kind| catalogue_dir::shapes_learning(kind) || kind == ObjectKind::Rollout;
+    if !changes.iter().any(|change| matters(change.kind)) {
+        return Ok(Vec::new());
+    }
+
+    let present = fetch_kinds(client, catalogue_dir::shapes_learning)?;
+    let mut notes = catalogue_dir::keep_learnt(text, &present, changes, force);
+    if !force {
+        notes.extend(catalogue_dir::keep_versions(text, &present, changes));
+    }
+    Ok(notes)
+}
+
+/// Like [`keep_learnt`], and warns of each difference.
+pub(crate) fn merge_learnt(
+    client: &mut dyn Client,
+    text: &CatalogueText,
+    changes: &mut Vec<Change>,
+    force: bool,
+    output: &Output,
+) -> Result<(), Failure> {
+    keep_learnt(client, text, changes, force)?.iter().for_each(|note| output.warn(&note.text));
+    Ok(())
+}
