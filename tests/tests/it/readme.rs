@@ -1,4 +1,4 @@
-//! Tests that run the printed commands of `README.md`, `docs/tutorials` and `docs/models.md`.
+//! Tests that run the printed commands of `README.md`, `docs/tutorials`, `docs/git.md` and `docs/models.md`.
 //!
 //! The commands come from the files, so the text cannot differ from what works. Only the node's
 //! ports differ, set by the environment, because tests run in parallel.
@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use verdict_harness::launcher::Process;
 use verdict_test_support::until_blocking;
 use verdict_tests::ports::PortBlock;
 
-use crate::process::VERDICT;
+use crate::process::{KEY, Node, VERDICT};
 
 const HISTORY_TUTORIAL: &str = "docs/tutorials/history.md";
 const FIRST_TUTORIAL: &str = "docs/tutorials/first-decision.md";
@@ -405,4 +405,77 @@ fn the_tutorial_of_onboarding_leads_to_a_new_hit() {
     wait_for_case();
     let shown = run("## See the new hit");
     assert!(shown.contains("2:102") && !shown.contains("1:101"), "{shown}");
+}
+
+#[test]
+fn the_printed_pipeline_keeps_edits_reports_drift_and_refuses_a_conflict() {
+    const RULES: &str = "rule_set: pay\nflow: pay\nrules:\n  # From git.\n  - id: large\n    \
+        when: amount > 9000\n    then: { outcome: review }\n";
+    let flow = "flow: pay\nfields:\n  amount: { type: int }\nrules: [pay]\n";
+    let node = Node::start(&[("flows/pay.yaml", flow), ("rules/pay.yaml", RULES)]);
+    let stored = || node.get("/v1/objects/rule_set/pay").json()["body"].clone();
+    let set_small_rule = |limit: &str| {
+        let mut body = stored();
+        let small = json!({ "id": "small", "when": format!("amount < {limit}") });
+        body["rules"] = json!([body["rules"][0], small]);
+        let put = json!({ "kind": "rule_set", "name": "pay", "op": "put", "body": body });
+        let change = json!({ "request_id": limit, "why": "card testing", "changes": [put] });
+        assert_eq!(node.post("/v1/changes", &change).status, 200);
+    };
+
+    let readme_run = ReadmeRun::without_checkout();
+    let run = |script: &str, status: i32| {
+        let mut shell = readme_run.command(&format!("set -e\n{script}"));
+        shell.env("VERDICT_URL", &node.address).env("VERDICT_API_KEY", KEY);
+        let output = shell.env("GIT_CONFIG_GLOBAL", "/dev/null").output().unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(status), "{script}: {printed}");
+        printed
+    };
+    let job = |name: &str, status: i32| {
+        run(
+            &format!("cd $(mktemp -d -p .); git clone -q ../repo .; sh ../pipeline.sh {name}"),
+            status,
+        )
+    };
+    let commit = |edit: &str| {
+        run(&format!("cd repo; sed -i '{edit}' catalogue/rules/pay.yaml; git commit -am edit"), 0)
+    };
+
+    let guide = include_str!("../../../docs/git.md");
+    std::fs::write(readme_run.path("pipeline.sh"), shell_block(guide, "## The pipeline")).unwrap();
+    run("git init repo; cd repo; git config user.name Bo; git config user.email bo@example.com", 0);
+    run(&format!("cd repo\n{}", shell_block(guide, "## Put the catalogue into git")), 0);
+    job("drift", 0);
+
+    // The first merge has the export as its base, and the second one the stored base.
+    set_small_rule("2");
+    for edit in ["s/9000/8000/", "s/8000/7000/"] {
+        commit(edit);
+        job("check", 0);
+        assert!(job("deploy", 0).contains("(\"card testing\"): rule small"));
+    }
+    assert_eq!(stored()["rules"][0]["when"], "amount > 7000");
+    assert_eq!(stored()["rules"][1]["when"], "amount < 2");
+    let plain = run("verdict apply repo/catalogue --no-merge --dry-run", 0);
+    assert!(plain.contains("the folder replaces a change by"), "{plain}");
+
+    job("drift", 3);
+    run("cd repo; git merge cluster-changes; grep 'From git' catalogue/rules/pay.yaml", 0);
+    job("drift", 0);
+
+    set_small_rule("3");
+    commit("s/amount < 2/amount < 4/");
+    let refusal = job("deploy", 3);
+    assert!(refusal.contains("amount < 3") && refusal.contains("amount < 4"), "{refusal}");
+    assert_eq!(stored()["rules"][1]["when"], "amount < 3");
+    run("verdict apply repo/catalogue --prefer-folder", 0);
+    assert_eq!(stored()["rules"][1]["when"], "amount < 4");
+
+    // The folder's own published draft is no conflict for its next commit.
+    commit("s/7000/6000/");
+    run("verdict apply repo/catalogue --as-draft lower; verdict drafts publish lower", 0);
+    commit("s/6000/5000/");
+    job("deploy", 0);
+    assert_eq!(stored()["rules"][0]["when"], "amount > 5000");
 }
