@@ -106,7 +106,7 @@ pub(crate) fn apply_in_place(
     let reset = time::reset_by(next, set)?;
     let at = if reset.is_some() { propose.at } else { at };
     check_expectations(next, set, &objects)?;
-    let written = patches::write_all(next, set, &objects)?;
+    let written = patches::write_all(next, propose, &objects)?;
     let before = UndoState::of(next, &objects);
     next.revision = next.next_revision();
     next.at = at;

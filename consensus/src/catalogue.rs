@@ -279,7 +279,7 @@ impl Catalogue {
     }
 
     /// Iterates over the hashes of all values that are stored as blobs outside the log. It includes
-    /// the history, even where that no longer retains the value.
+    /// the history, even where that no longer retains the value, but not the imports of lists.
     pub fn blob_hashes(&self) -> impl Iterator<Item = ContentHash> + '_ {
         let is_large = |bytes: u64| bytes > INLINE_BYTES_MAX as u64;
         let objects = self.objects().filter(move |object| is_large(object.body.len() as u64));
@@ -287,6 +287,7 @@ impl Catalogue {
             .history
             .entries
             .iter()
+            .filter(|(_, entry)| !entry.is_import())
             .flat_map(|(_, entry)| [&entry.before, &entry.after].into_iter().flatten());
         let versions = versions.filter(move |version| is_large(version.bytes));
         objects.map(|object| object.hash).chain(versions.map(|version| version.hash))

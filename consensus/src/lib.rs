@@ -31,6 +31,7 @@ pub mod guards;
 mod json;
 mod kind_version;
 pub mod learning;
+pub mod lists;
 mod log;
 mod members;
 mod memory_log;
@@ -85,7 +86,7 @@ pub use raft::{
     recover_survivor, restore_backup, trust_leader, write_last_time,
 };
 pub use references::interface_hash;
-pub use rollback::plan_rollback;
+pub use rollback::{plan_rollback, plan_rollback_with_notes};
 pub use state_folder::{check_state_folder, write_whole};
 pub use status::{ClockDoubt, ClusterStatus, LogStatus, PeerStatus};
 pub use transport::{NoPeers, Peer, PeerChannel, PeerError, PeerFuture, PeerTransport};

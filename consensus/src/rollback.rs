@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use verdict_config::kinds::Restoration;
-use verdict_config::{Code, Fault, ObjectId};
+use verdict_config::{Code, Fault, ObjectId, ObjectKind};
 
 use crate::catalogue::Catalogue;
-use crate::command::{CHANGES_MAX, Change, ChangeSet, Op, Restores};
+use crate::command::{CHANGES_MAX, Change, ChangeSet, FATES_SINCE, Op, Restores};
 use crate::error::ChangeRejected;
 use crate::experiments::restored_value;
+use crate::lists::{ListNote, restore_list};
 
 /// Plans the change set that restores the given objects, or all of them, to their state at
 /// `to_revision`.
@@ -16,7 +17,8 @@ use crate::experiments::restored_value;
 /// It skips objects that record cluster state: CAs, one-time tokens and the membership audit. It
 /// restores keys only by name, because a rollback of everything would accept revoked keys again and
 /// delete newer ones. Each change expects the current revision of its object. If two rollbacks, or
-/// a rollback and an edit, race, only one takes effect.
+/// a rollback and an edit, race, only one takes effect. Lists keep the entries of publishers and
+/// reviewers, but a publisher's list that is named returns to its older edition.
 ///
 /// # Errors
 /// [`ChangeRejected::NotRetained`]; [`ChangeRejected::Invalid`] if there is nothing to restore, a
@@ -28,19 +30,36 @@ pub fn plan_rollback(
     to_revision: u64,
     objects: &[ObjectId],
 ) -> Result<ChangeSet, ChangeRejected> {
-    let (request_id, why) = (request_id.into(), why.into());
+    let planned =
+        plan_rollback_with_notes(catalogue, request_id.into(), why.into(), to_revision, objects);
+    planned.map(|(set, _)| set)
+}
+
+/// Plans a rollback like [`plan_rollback`], and also returns what it does to the facts in lists.
+///
+/// # Errors
+/// Those of [`plan_rollback`].
+pub fn plan_rollback_with_notes(
+    catalogue: &Catalogue,
+    request_id: String,
+    why: String,
+    to_revision: u64,
+    objects: &[ObjectId],
+) -> Result<(ChangeSet, Vec<ListNote>), ChangeRejected> {
+    let mut notes = Vec::new();
     let restores = Restores { to_revision, objects: objects.to_vec() };
     // A retry returns the recorded changes. A new plan would start from their result.
     let done = catalogue.changes_of_request(&request_id);
     if !done.is_empty() {
         let set = ChangeSet::new(request_id, why, done);
-        return Ok(ChangeSet { restores: Some(restores), ..set });
+        return Ok((ChangeSet { restores: Some(restores), ..set }, notes));
     }
-    let older = catalogue.at_revision(to_revision)?;
+    catalogue.check_retained(to_revision)?;
     let mut candidates: BTreeSet<&ObjectId> = objects.iter().collect();
     if objects.is_empty() {
-        let now = catalogue.objects().map(|object| &object.id);
-        candidates = now.chain(older.objects().map(|object| &object.id)).collect();
+        let later =
+            catalogue.history_entries().take_while(|entry| entry.head.revision > to_revision);
+        candidates = later.map(|entry| &entry.object).collect();
         candidates.retain(|id| restoration(id) == Restoration::Always);
     }
     let mut changes = Vec::new();
@@ -52,8 +71,15 @@ pub fn plan_rollback(
             faults.push(Fault::new(Code::InvalidValue, "objects", message));
             continue;
         }
-        let (now, then) = (catalogue.get(id), older.get(id));
-        let (op, body) = match (now, then) {
+        let now = catalogue.get(id);
+        // A leader of an earlier version plans a signed rollback again, and must get the same.
+        let then = if id.kind == ObjectKind::List && catalogue.version() >= FATES_SINCE {
+            restore_list(catalogue, id, &restores, &mut notes)?
+        } else {
+            catalogue.object_at(id, to_revision)?
+        };
+        let (op, body) = match (now, then.as_ref()) {
+            (None, None) if objects.is_empty() => continue,
             (None, None) => {
                 let message = format!("{id} exists neither now nor at revision {to_revision}");
                 faults.push(Fault::new(Code::UnknownReference, "objects", message));
@@ -86,10 +112,7 @@ pub fn plan_rollback(
         faults.push(Fault::new(Code::ExperimentState, "to_revision", message));
     }
     if faults.is_empty() && changes.is_empty() {
-        let message = format!(
-            "there is nothing to roll back: no object differs from revision {to_revision} (a key \
-             is restored only if you name it)"
-        );
+        let message = describe_no_effect(to_revision, &notes);
         faults.push(Fault::new(Code::InvalidValue, "to_revision", message));
     }
     if changes.len() > CHANGES_MAX {
@@ -101,7 +124,23 @@ pub fn plan_rollback(
         return Err(ChangeRejected::Invalid(faults));
     }
     let set = ChangeSet::new(request_id, why, changes);
-    Ok(ChangeSet { restores: Some(restores), ..set })
+    Ok((ChangeSet { restores: Some(restores), ..set }, notes))
+}
+
+fn describe_no_effect(to_revision: u64, notes: &[ListNote]) -> String {
+    if notes.is_empty() {
+        return format!(
+            "there is nothing to roll back: no object differs from revision {to_revision} (a key \
+             is restored only if you name it)"
+        );
+    }
+
+    let kept: Vec<&str> = notes.iter().map(|note| note.message.as_str()).collect();
+    format!(
+        "there is nothing to roll back: {}. To restore an older edition, name its list. To end a \
+         block, remove its entry",
+        kept.join("; ")
+    )
 }
 
 fn restoration(id: &ObjectId) -> Restoration {

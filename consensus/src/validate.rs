@@ -9,6 +9,7 @@ mod flow_keys;
 pub mod holds;
 mod learning_features;
 mod learning_steps;
+mod lists;
 mod model_features;
 mod newer_syntax;
 mod people;
@@ -114,6 +115,7 @@ impl Validator for DefinitionValidator {
         let faults = if faults.is_empty() { regions::check(next, replaced) } else { faults };
         let faults = if faults.is_empty() { rollout_steps::check(next, replaced) } else { faults };
         let faults = if faults.is_empty() { holds::check(next, replaced) } else { faults };
+        let faults = if faults.is_empty() { lists::check(next, replaced) } else { faults };
         if faults.is_empty() { learning_steps::check(next, replaced) } else { faults }
     }
 

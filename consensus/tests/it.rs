@@ -26,6 +26,7 @@ mod kinds;
 #[path = "it/learning.rs"]
 mod learning;
 #[path = "it/list_patches.rs"]
+mod list_facts;
 mod list_patches;
 #[path = "it/model_versions.rs"]
 mod model_versions;

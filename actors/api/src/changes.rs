@@ -207,6 +207,9 @@ pub struct HistoryEntry {
     pub evidence: Vec<ReadinessEvidence>,
     /// The revision that a rollback restored; `null` for other changes.
     pub restores: Option<u64>,
+    /// Whether the change is the work of a list's publisher or reviewers, which rollbacks leave alone.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub is_fact: bool,
 }
 
 /// Evidence that a node has fetched, verified, loaded and warmed a model.

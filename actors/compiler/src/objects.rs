@@ -91,10 +91,13 @@ impl CatalogueObjects {
                     next.objects.insert(id.clone(), Arc::new(Object::copied(id, body, revision)));
                 }
                 (Op::Patch, Some(patch)) => {
-                    let object = match Object::patched(next.objects.get(&id), patch, revision) {
-                        Ok((object, _)) => object,
-                        Err(faults) => Object::faulty_list(id.clone(), faults),
-                    };
+                    // No rule reads the author of an entry.
+                    let unsigned = verdict_config::definition::Signature::default();
+                    let object =
+                        match Object::patched(next.objects.get(&id), patch, revision, unsigned) {
+                            Ok((object, _)) => object,
+                            Err(faults) => Object::faulty_list(id.clone(), faults),
+                        };
                     next.objects.insert(id, Arc::new(object));
                 }
                 (Op::Delete, _) => next.delete(&id),

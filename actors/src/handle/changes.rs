@@ -1,5 +1,6 @@
 //! Catalogue changes: checked as a whole, proposed, and awaited until they are served.
 
+mod failing_tests;
 mod outside;
 pub(crate) mod plan;
 mod plans;
@@ -356,6 +357,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         report.faults = check_ways_back(&catalogue, &serving, &change_set.changes);
         report.faults.extend(crate::learning::checks::check(&catalogue, &change_set));
     }
+    failing_tests::excuse(core, &change_set, &objects, &mut report);
     (report, activation)
 }
 

@@ -7,7 +7,9 @@ use crate::csv::{
     CsvFault, CsvOptions, CsvReader, CsvRecord, CsvRow, CsvText, ExpectedColumns, check_header,
     decode_table, read_csv,
 };
-use crate::definition::{COLUMNS_MAX, ListDefinition, ListEntry, ROWS_MAX, TableDefinition};
+use crate::definition::{
+    COLUMNS_MAX, ListDefinition, ListEntry, ROWS_MAX, SIGNATURE_COLUMNS, TableDefinition,
+};
 use crate::fault::BoundedFaults;
 use crate::{Code, Fault, Faults, TimestampMs};
 
@@ -136,7 +138,10 @@ pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListD
     let mut unread = BoundedFaults::default();
     for column in others {
         let name = text.header.get(column).unwrap_or_default();
-        if name.starts_with('#') || PARTY_QUALIFIERS.contains(&name) {
+        if name.starts_with('#')
+            || PARTY_QUALIFIERS.contains(&name)
+            || SIGNATURE_COLUMNS.contains(&name)
+        {
             continue;
         }
         let message = format!(

@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 use serde_json::value::RawValue;
 
 use super::ObjectType;
+use crate::definition::Maintainer;
 use crate::time::DurationMs;
 use crate::{Date, TimestampMs};
 
@@ -66,12 +67,15 @@ pub(crate) struct OwnershipFile {
     /// The number of entries of a list of names that is meant to lose half of them or more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shrinks_to: Option<u64>,
+    /// Who maintains a list's entries. Rollbacks and folders leave those of a publisher or of reviewers alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub managed_by: Option<Maintainer>,
 }
 
 impl Ownership {
     /// The keys of the file beside an object.
-    pub const FILE_KEYS: [&'static str; 6] =
-        ["owner", "purpose", "review_by", "published", "max_age", "shrinks_to"];
+    pub const FILE_KEYS: [&'static str; 7] =
+        ["owner", "purpose", "review_by", "published", "max_age", "shrinks_to", "managed_by"];
 
     /// The keys, in the order in which files have them.
     pub const KEYS: [&'static str; 3] = ["owner", "purpose", "review_by"];

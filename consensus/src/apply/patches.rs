@@ -2,16 +2,19 @@
 
 use std::sync::Arc;
 
-use verdict_config::definition::{ListDefinition, ListEntry, ListPatch};
+use verdict_config::definition::{ListDefinition, ListEntry, ListPatch, Signature};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 
 use super::Difference;
 use crate::catalogue::{AppliedPatch, Catalogue, Object, PATCHES_SINCE};
-use crate::command::{Change, ChangeSet, Op};
+use crate::command::{Change, ChangeSet, FATES_SINCE, Op, Propose};
 use crate::error::ChangeRejected;
+use crate::lists::is_edition;
 
 /// The most entries of a list that programs without patches can compile.
 const EARLIER_ENTRIES_MAX: usize = 1_000_000;
+/// The length of a list from which the history keeps every put as a difference, and not only editions.
+const WHOLE_BYTES_MAX: usize = 128 << 10;
 
 /// The object after a change, and the history's record of a patch.
 pub(super) type Written = (Option<Arc<Object>>, Option<Arc<AppliedPatch>>);
@@ -19,13 +22,19 @@ pub(super) type Written = (Option<Arc<Object>>, Option<Arc<AppliedPatch>>);
 /// Returns what each change writes.
 pub(super) fn write_all(
     catalogue: &Catalogue,
-    set: &ChangeSet,
+    propose: &Propose,
     objects: &[ObjectId],
 ) -> Result<Vec<Written>, ChangeRejected> {
+    let set = &propose.change_set;
+    let signature = Signature { author: &propose.author.name, why: &set.why };
     let mut all = Vec::with_capacity(objects.len());
     let mut faults = Faults::new();
     for (position, (change, id)) in set.changes.iter().zip(objects).enumerate() {
-        match write(catalogue, change, id) {
+        match write(catalogue, change, id, signature) {
+            Ok((Some(object), None)) if id.kind == ObjectKind::List => {
+                let record = record_put(catalogue, set, &object);
+                all.push((Some(object), record.map(Arc::new)));
+            }
             Ok(written) => all.push(written),
             Err(found) => {
                 let path = format!("changes[{position}].body");
@@ -36,7 +45,24 @@ pub(super) fn write_all(
     if faults.is_empty() { Ok(all) } else { Err(ChangeRejected::Invalid(faults)) }
 }
 
-fn write(catalogue: &Catalogue, change: &Change, id: &ObjectId) -> Result<Written, Faults> {
+/// Returns the history's record of a put that imports a list.
+fn record_put(catalogue: &Catalogue, set: &ChangeSet, after: &Object) -> Option<AppliedPatch> {
+    if catalogue.version() < FATES_SINCE {
+        return None;
+    }
+
+    let before = catalogue.get(&after.id).map(|object| &**object);
+    let is_edition = is_edition(set, before, after);
+    let is_large = before.is_some_and(|before| before.body.len() > WHOLE_BYTES_MAX);
+    (is_edition || is_large).then(|| AppliedPatch::of_import(before, after, is_edition))
+}
+
+fn write(
+    catalogue: &Catalogue,
+    change: &Change,
+    id: &ObjectId,
+    signature: Signature<'_>,
+) -> Result<Written, Faults> {
     let Some(body) = &change.body else { return Ok((None, None)) };
     let revision = catalogue.next_revision();
     let version = catalogue.version();
@@ -62,14 +88,14 @@ fn write(catalogue: &Catalogue, change: &Change, id: &ObjectId) -> Result<Writte
         return too_early(Code::UnknownKey, "a patch");
     }
     let before = catalogue.get(id);
-    let (object, undo) = Object::patched(before, body, revision)?;
+    let (object, undo) = Object::patched(before, body, revision, signature)?;
     let undo = before.is_some_and(|before| before.is_long()).then_some(undo);
     Ok((Some(Arc::new(object)), Some(Arc::new(AppliedPatch { body: body.clone(), undo }))))
 }
 
 /// Reduces the values in the difference of a patch to the entries that it changes.
 pub(super) fn narrow(difference: &mut Difference, before: &Object, patch: &[u8]) -> Option<()> {
-    let delta = ListPatch::read(patch).ok()?.delta(&before.list().ok()?.entries).ok()?;
+    let delta = before.list().ok()?.delta_of(&ListPatch::read(patch).ok()?).ok()?;
     let text_of = |entries: Vec<ListEntry>| {
         let list = ListDefinition { entries: entries.into(), ..ListDefinition::default() };
         serde_json::to_vec(&list).ok().map(Arc::from)
@@ -91,8 +117,10 @@ mod tests {
         let mut catalogue = Catalogue::default();
         let list = Object::copied(id.clone(), br#"{"entries":[]}"#, 1);
         catalogue.objects.insert(id.clone(), Arc::new(list));
-        assert!(write(&catalogue, &change, &id).is_ok());
-        let faults = write(&catalogue.at_version(PATCHES_SINCE - 1), &change, &id).unwrap_err();
+        assert!(write(&catalogue, &change, &id, Signature::default()).is_ok());
+        let faults =
+            write(&catalogue.at_version(PATCHES_SINCE - 1), &change, &id, Signature::default())
+                .unwrap_err();
         assert!(faults[0].message.contains("needs version 12"), "{faults:?}");
     }
 }

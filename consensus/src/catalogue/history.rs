@@ -178,6 +178,8 @@ pub(crate) struct History {
     pub(crate) restorable_from: u64,
     /// Bytes of retained superseded values.
     body_bytes: u64,
+    /// The same for imports of lists. They have a budget of their own, so they displace no rule.
+    import_bytes: u64,
 }
 
 impl History {
@@ -211,9 +213,13 @@ impl History {
         Some(())
     }
 
+    fn bytes_for(&mut self, entry: &HistoryEntry) -> &mut u64 {
+        if entry.is_import() { &mut self.import_bytes } else { &mut self.body_bytes }
+    }
+
     pub(crate) fn push(&mut self, position: u32, entry: HistoryEntry) {
         let revision = entry.head.revision;
-        self.body_bytes += superseded_bytes(&entry);
+        *self.bytes_for(&entry) += superseded_bytes(&entry);
         self.by_object.insert((entry.object.clone(), revision), position);
         self.entries.insert((revision, position), Arc::new(entry));
     }
@@ -243,6 +249,29 @@ impl History {
             let Some((&(revision, _), _)) = self.entries.range_from(&oldest).next() else { break };
             self.drop_bodies(revision);
         }
+        while self.import_bytes > limits.history_bytes_max && self.drop_oldest_import().is_some() {}
+    }
+
+    /// Drops the values of the oldest import. Only the earlier versions of its list are lost.
+    fn drop_oldest_import(&mut self) -> Option<()> {
+        let has_values = |entry: &HistoryEntry| entry.is_import() && superseded_bytes(entry) > 0;
+        let (&key, entry) = self.entries.iter().find(|(_, entry)| has_values(entry))?;
+        let mut entry = HistoryEntry::clone(entry);
+
+        let body = entry.patch.as_ref()?.body.clone();
+        self.release_values(&mut entry);
+        entry.patch = Some(Arc::new(AppliedPatch { body, undo: None }));
+        self.entries.insert(key, Arc::new(entry));
+        Some(())
+    }
+
+    fn release_values(&mut self, entry: &mut HistoryEntry) {
+        let bytes = self.bytes_for(entry);
+        *bytes = bytes.saturating_sub(superseded_bytes(entry));
+        for version in [&mut entry.before, &mut entry.after].into_iter().flatten() {
+            version.body = None;
+        }
+        entry.patch = None;
     }
 
     /// Drops the values of one revision's entries. Earlier states can no longer be rebuilt.
@@ -257,11 +286,7 @@ impl History {
             .map(|(&key, entry)| (key, HistoryEntry::clone(entry)))
             .collect();
         for (key, mut entry) in entries {
-            self.body_bytes = self.body_bytes.saturating_sub(superseded_bytes(&entry));
-            for version in [&mut entry.before, &mut entry.after].into_iter().flatten() {
-                version.body = None;
-            }
-            entry.patch = None;
+            self.release_values(&mut entry);
             self.entries.insert(key, Arc::new(entry));
         }
         self.restorable_from = revision;
@@ -283,7 +308,8 @@ impl History {
 /// Returns the bytes that only the history retains.
 fn superseded_bytes(entry: &HistoryEntry) -> u64 {
     let whole = entry.before.as_ref().filter(|version| version.body.is_some());
-    let patch = entry.patch.as_ref().map_or(0, |patch| patch.body.len());
+    let patch =
+        entry.patch.as_ref().filter(|_| !entry.is_import()).map_or(0, |patch| patch.body.len());
     let undo = entry.undo().map_or(0, |undo| undo.bytes());
     whole.map_or(0, |version| version.bytes) + (patch + undo) as u64
 }

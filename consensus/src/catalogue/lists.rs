@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
-use verdict_config::definition::{ENTRIES_MAX, ListDefinition, ListPatch, TextUndo};
+use verdict_config::definition::{
+    ENTRIES_MAX, ListDefinition, ListPatch, Maintainer, Signature, TextUndo,
+};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 
 use super::{Catalogue, Object};
@@ -126,6 +128,7 @@ impl Object {
         before: Option<&Arc<Self>>,
         patch: &[u8],
         revision: u64,
+        signature: Signature<'_>,
     ) -> Result<(Self, TextUndo), Faults> {
         let Some(before) = before.filter(|object| object.id.kind == ObjectKind::List) else {
             let message = "there is no list of this name to patch: use `put`";
@@ -133,12 +136,17 @@ impl Object {
         };
         let mut key = PartsHasher::new("verdict list patch");
         key.part(&before.hash.0).part(patch);
-        let key = key.finish();
         let old = before.list()?;
+        if old.managed_by == Some(Maintainer::Reviewers) {
+            key.part(signature.author.as_bytes()).part(signature.why.as_bytes());
+        }
+        let key = key.finish();
         let (list, mut undo) = match find(key) {
             Some(known) => known,
             None => {
-                let (list, undo) = old.patched(&ListPatch::read(patch)?.delta(&old.entries)?);
+                let mut delta = old.delta_of(&ListPatch::read(patch)?)?;
+                old.sign(&mut delta, signature);
+                let (list, undo) = old.patched(&delta);
                 (Arc::new(list), undo)
             }
         };

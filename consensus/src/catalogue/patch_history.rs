@@ -1,26 +1,51 @@
-//! The history of patched lists.
+//! The history of patched and imported lists.
 //!
 //! Two whole versions of a long list would displace the values of all other objects. So the history
-//! keeps only the way back from each patch, and rebuilds an earlier version from a later one.
+//! keeps only the way back from each change, and rebuilds an earlier version from a later one.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::TextUndo;
 
-use super::{Catalogue, HistoryEntry};
+use super::{Catalogue, HistoryEntry, Object};
 use crate::digest::ContentHash;
 
-/// A patch in the history. Snapshots store it, so its form is fixed.
+/// The body of the record of a publisher's edition. It is no JSON, so no patch has it.
+const EDITION: &[u8] = b"edition";
+/// The body of the record of any other put of a large list.
+const REPLACEMENT: &[u8] = b"replacement";
+
+/// A patch or an import in the history. Snapshots store it, so its form is fixed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppliedPatch {
-    /// The patch as its author sent it.
+    /// The patch as its author sent it, or a word for the kind of import.
     pub body: Vec<u8>,
     /// The way back. A short list has none, because the history keeps its values whole.
     pub(crate) undo: Option<TextUndo>,
 }
 
+impl AppliedPatch {
+    pub(crate) fn of_import(before: Option<&Object>, after: &Object, is_edition: bool) -> Self {
+        let long = before.filter(|before| before.is_long());
+        let undo = long.map(|before| TextUndo::between(&before.body, &after.body));
+        let body = if is_edition { EDITION } else { REPLACEMENT };
+        Self { body: body.to_vec(), undo }
+    }
+}
+
 impl HistoryEntry {
+    /// Returns whether the change brought a publisher's edition.
+    #[must_use]
+    pub fn is_edition(&self) -> bool {
+        self.patch.as_ref().is_some_and(|patch| patch.body == EDITION)
+    }
+
+    /// Returns whether the change's values count against the history's budget for imports.
+    pub(crate) fn is_import(&self) -> bool {
+        self.is_edition() || self.patch.as_ref().is_some_and(|patch| patch.body == REPLACEMENT)
+    }
+
     pub(super) fn undo(&self) -> Option<&TextUndo> {
         self.patch.as_ref()?.undo.as_ref()
     }
@@ -28,7 +53,7 @@ impl HistoryEntry {
 
 impl Catalogue {
     /// Returns the value that a change replaced, if the history retains it.
-    pub(super) fn value_before(&self, entry: &HistoryEntry) -> Option<Arc<[u8]>> {
+    pub(crate) fn value_before(&self, entry: &HistoryEntry) -> Option<Arc<[u8]>> {
         let before = entry.before.as_ref()?;
         let Some(first) = entry.undo() else { return before.body.clone() };
         let mut undos = vec![first];

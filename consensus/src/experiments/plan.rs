@@ -18,6 +18,7 @@ use crate::catalogue::{Catalogue, Object, reference_index};
 use crate::command::{Change, ChangeSet, EXPERIMENTS_SINCE, REGIONS_SINCE};
 use crate::error::ChangeRejected;
 use crate::learning::{self, LearningChange};
+use crate::lists;
 use crate::regions::regions_of_experiment;
 use crate::rollouts::{RolloutChange, plan_deletions, written_state};
 
@@ -73,6 +74,7 @@ impl Intent {
                 || (change.kind == ObjectKind::Flag && !read_flag(text)["experiment"].is_null())
                 || version_gate::check(catalogue, change.kind, text).is_some()
                 || learning::versions::needs_number(catalogue, change)
+                || lists::needs_plan(catalogue, set, change)
         })
     }
 
@@ -139,6 +141,7 @@ impl Intent {
         for change in &mut set.changes {
             learning::versions::assign_numbers(base, latest, change);
         }
+        lists::keep_facts(base, latest, &mut set);
         set.changes.extend(plan_deletions(base, &set.changes));
         let mut planner = Planner { base, next: base.clone(), set, time, faults: Faults::new() };
         for (position, change) in planner.set.changes.iter().enumerate() {

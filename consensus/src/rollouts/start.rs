@@ -232,6 +232,9 @@ pub(super) fn check_start(
 ) -> Result<(), Fault> {
     let champion = Edits::new(&catalogue.objects);
     let challenger = edits_of(&catalogue.objects, rollout)?;
+    for change in &challenger.changes {
+        crate::lists::check_challenger(catalogue, change)?;
+    }
     if let Some(flow) = &rollout.flow {
         champion.require(ObjectKind::Flow, flow, "flow")?;
         challenger.require(ObjectKind::Flow, flow, "flow")?;

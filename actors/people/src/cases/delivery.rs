@@ -429,8 +429,9 @@ async fn extend_list(
         let lasts =
             |entry: &ListEntry| entry.value == value && entry.expires.is_none_or(|it| it >= *until);
         if !present.iter().map(|(_, entry)| entry).chain(&patch.add).any(lasts) {
-            let by = case.reviews.last().map_or("", |review| &review.lease.reviewer);
-            let comment = Some(format!("case {} by {by}", case.id));
+            let comment = case.reviews.last().map(|review| {
+                ListEntry::comment_of_case(case.id, &review.lease.reviewer, &review.reason)
+            });
             let expires = Some(*until);
             patch.add.push(ListEntry { value, expires, comment, qualifiers: Default::default() });
             causes.push(case.id.to_string());

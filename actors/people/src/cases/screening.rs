@@ -10,6 +10,7 @@
 //! and a new leader simply scans again.
 
 pub(crate) mod alerts;
+pub(crate) mod failing_tests;
 pub(crate) mod monitoring;
 mod requests;
 pub(crate) mod search;

@@ -1,14 +1,15 @@
 //! The checks of a change for lists of names, sources and the duties of compliance.
 
 use verdict_compiler::{CatalogueObjects, ObjectFault, ObjectFinding, ServingState};
-use verdict_config::definition::{ListDefinition, ListPatch, RolloutDefinition};
+use verdict_config::definition::{ListDefinition, ListPatch, Maintainer, RolloutDefinition};
 use verdict_config::{Code, Fault, ObjectKind};
 use verdict_consensus::{Catalogue, Change, Op};
 use verdict_supervision::clock;
 
 use crate::core::RuntimeCore;
 
-/// Returns a fault for each list of names that would lose half of its entries, also by a rollout.
+/// Returns a fault for each list of names or of a publisher that would lose half of its entries, also by
+/// a rollout.
 pub(super) fn shrinking_lists(
     changes: &[Change],
     next: &CatalogueObjects,
@@ -16,8 +17,14 @@ pub(super) fn shrinking_lists(
 ) -> Vec<ObjectFault> {
     let check = |name: &str, body: &[u8]| {
         let mut screens = serving.flows.values().flat_map(|served| served.flow.screens());
-        let before = screens.find(|screen| **screen.list == *name)?.definition;
-        serde_json::from_slice::<ListDefinition>(body).ok()?.shrinking_fault(before, clock::now())
+        let stored =
+            serving.objects_of(ObjectKind::List).find(|list| list.id.name.as_str() == name);
+        let before = stored?.list().ok()?;
+        let is_published = before.managed_by == Some(Maintainer::Publisher);
+        if !is_published && !screens.any(|screen| **screen.list == *name) {
+            return None;
+        }
+        serde_json::from_slice::<ListDefinition>(body).ok()?.shrinking_fault(&before, clock::now())
     };
     let fault_of = |change: &Change| {
         let fault = match change.kind {
@@ -130,7 +137,7 @@ pub(super) fn undone_patches(
         let kept = next.objects.get(&id)?.list().ok()?.entries.with_values(&values);
         let lost = present.len().saturating_sub(kept.len());
         let message = format!(
-            "this removes {lost} of the entries that were added one by one: if your file is older than they are, export the list again"
+            "this removes {lost} of the entries that were added one by one: to keep such entries, give the list `managed_by: reviewers`"
         );
         (lost > 0).then(|| ObjectFinding::new(id, "undone_patches", "entries".into(), message))
     };

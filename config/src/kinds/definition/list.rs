@@ -1,8 +1,10 @@
 //! Lists of values: keywords, codes, names.
 
 mod entries;
+mod facts;
 mod indexes;
 mod patch;
+mod signature;
 mod splice;
 
 use std::collections::BTreeSet;
@@ -11,8 +13,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use self::entries::ListEntries;
+pub use self::facts::Maintainer;
 pub use self::indexes::ListIndex;
 pub use self::patch::{ListDelta, ListPatch};
+pub use self::signature::{SIGNATURE_COLUMNS, Signature};
 pub use self::splice::TextUndo;
 use crate::fault::BoundedFaults;
 use crate::kinds::{CompiledInto, FileFormat, FileSpelling, Kind, Properties, parse_stored};
@@ -51,6 +55,9 @@ pub struct ListDefinition {
     /// The number of entries of a list of names that is meant to lose half of them or more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shrinks_to: Option<u64>,
+    /// Who maintains the entries. Rollbacks and folders leave those of a publisher or of reviewers alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub managed_by: Option<Maintainer>,
 }
 
 /// The number of names from which a list may not shrink by half.
@@ -106,16 +113,27 @@ impl ListDefinition {
     /// Returns the fault of a list of names that has lost half of its entries without saying so.
     #[must_use]
     pub fn shrinking_fault(&self, before: &Self, now: TimestampMs) -> Option<Fault> {
-        let valid = before.entries.iter().filter(|it| it.expires.is_none_or(|end| now < end));
-        let (old, new) = (valid.count(), self.entries.len());
-        let is_meant = self.shrinks_to == Some(new as u64) && self.shrinks_to != before.shrinks_to;
+        // An expiry within hours empties a list as surely as one in the past.
+        let tomorrow = TimestampMs(now.0.saturating_add(DAY_MS));
+        let counts = [now, tomorrow].map(|at| (before.count_valid(at), self.count_valid(at)));
+        let (old, new) =
+            counts.into_iter().find(|(old, new)| *old >= GUARDED_ENTRIES_MIN && 2 * new <= *old)?;
+
+        let rows = self.entries.len();
+        let is_named = self.shrinks_to == Some(new as u64)
+            || (self.shrinks_to == Some(rows as u64) && 2 * rows <= old);
+        let is_meant = is_named && self.shrinks_to != before.shrinks_to;
         let message = format!(
-            "the list of names would shrink from {old} to {new} entries, as after a failed download. \
-             If that is meant, add `shrinks_to: {new}` to the list in the same change (in a folder: \
-             to the file NAME.yaml beside it)"
+            "the list of names would shrink from {old} to {new} entries that have not expired, as \
+             after a failed download. If that is meant, add `shrinks_to: {new}` to the list in \
+             the same change (in a folder: to the file NAME.yaml beside it)"
         );
-        (old >= GUARDED_ENTRIES_MIN && 2 * new <= old && !is_meant)
-            .then(|| Fault::new(Code::InvalidValue, "entries", message))
+        (!is_meant).then(|| Fault::new(Code::InvalidValue, "entries", message))
+    }
+
+    fn count_valid(&self, at: TimestampMs) -> usize {
+        let ending = self.entries.select("with an end", |entry| entry.expires.is_some());
+        self.entries.len() - ending.filter(|(_, entry)| entry.expires <= Some(at)).count()
     }
 }
 
@@ -182,7 +200,9 @@ impl Kind for ListDefinition {
             );
             faults.push(Fault::new(Code::LimitExceeded, "entries", message));
         }
-        if self.max_age.is_some() && self.published.is_none() {
+        // A publisher's list gets its date from the first import.
+        let awaits_date = self.managed_by == Some(Maintainer::Publisher);
+        if self.max_age.is_some() && self.published.is_none() && !awaits_date {
             let message = "an age needs a date: add `published`";
             faults.push(Fault::new(Code::MissingKey, "max_age", message));
         }
@@ -204,6 +224,24 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn entries_that_a_change_expires_count_as_removed() {
+        let list = |expires: Option<&str>, shrinks_to: Option<u64>| {
+            let entries = vec![json!({ "value": "a", "expires": expires }); 100];
+            let value = json!({ "entries": entries, "shrinks_to": shrinks_to });
+            ListDefinition::deserialize(value).unwrap()
+        };
+        let now = TimestampMs::parse("2026-01-01").unwrap();
+        let is_refused =
+            |next: ListDefinition| next.shrinking_fault(&list(None, None), now).is_some();
+
+        assert!(is_refused(list(Some("2020-01-01"), None)));
+        assert!(is_refused(list(Some("2026-01-01T00:01:00Z"), None)));
+        assert!(is_refused(list(Some("2020-01-01"), Some(100))));
+        assert!(!is_refused(list(Some("2020-01-01"), Some(0))));
+        assert!(!is_refused(list(Some("2027-01-01"), None)));
+    }
 
     #[test]
     fn faults_of_a_value_are_bounded() {

@@ -13,10 +13,11 @@ use verdict_config::flags::relax_flag;
 use verdict_config::number::first_rounded_in_json;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName, ObjectType, is_invisible};
 use verdict_consensus::experiments::Intent;
+use verdict_consensus::lists::{self, ListNote};
 use verdict_consensus::permissions::{Action, cluster_objects};
 use verdict_consensus::{
     Applied, Change, ChangeSet, ChangeSummary, Difference, DryRun, HistoryEntry, HistoryQuery, Op,
-    Version, plan_rollback,
+    Version, plan_rollback_with_notes,
 };
 
 use super::keys::Caller;
@@ -80,7 +81,11 @@ pub(super) async fn plan_and_propose(
     dry_run: bool,
 ) -> Handled<api::ChangeResponse> {
     let needs_plan = intent.needs_plan(&services.runtime.log().catalogue());
-    let attempt = |intent| async move {
+    let attempt = |intent: Intent| async move {
+        let sent = match &intent {
+            Intent::Changes(set) if needs_plan => Some(set.clone()),
+            _ => None,
+        };
         let planning = services.runtime.changes().plan(intent);
         let planned = match needs_plan {
             true => super::majority::require(services, Code::NoLeader, planning).await?,
@@ -89,7 +94,8 @@ pub(super) async fn plan_and_propose(
         let (set, catalogue) = planned.map_err(|error| problem_of(&error))?;
         caller.require_permission(Action::Change(&set))?;
         caller.require_objects(&set, &catalogue)?;
-        propose_or_dry_run(services, caller, set, dry_run).await
+        let notes = sent.map(|mut sent| lists::keep_facts(&catalogue, &catalogue, &mut sent));
+        respond(services, caller, set, notes.unwrap_or_default(), dry_run).await
     };
     if needs_plan {
         for _ in 1..PLANS_MAX {
@@ -127,11 +133,12 @@ pub(super) async fn post_rollback(
     let log = services.runtime.log();
     let catalogue = super::majority::require(&services, Code::NoLeader, log.linearizable()).await?;
     let catalogue = catalogue.map_err(|error| problem_of(&error.into()))?;
-    let planned = plan_rollback(&catalogue, body.request_id, body.why, body.to_revision, &objects);
-    let set = planned.map_err(|refused| rejection_problem(&refused))?;
+    let planned =
+        plan_rollback_with_notes(&catalogue, body.request_id, body.why, body.to_revision, &objects);
+    let (set, notes) = planned.map_err(|refused| rejection_problem(&refused))?;
     caller.require_permission(Action::Rollback(&set))?;
     caller.require_objects(&set, &catalogue)?;
-    propose_or_dry_run(&services, &caller, set, body.dry_run).await
+    respond(&services, &caller, set, notes, body.dry_run).await
 }
 
 pub(super) async fn parse_value<P, T: serde::de::DeserializeOwned>(
@@ -147,6 +154,22 @@ pub(super) async fn propose_or_dry_run(
     set: ChangeSet,
     dry_run: bool,
 ) -> Handled<api::ChangeResponse> {
+    respond(services, caller, set, Vec::new(), dry_run).await
+}
+
+fn note_response(note: ListNote) -> api::ObjectFinding {
+    finding_response(&ObjectFinding::new(note.object, note.kind, "entries".into(), note.message))
+}
+
+/// Proposes or tries a change set. The notes of its plan come first among the findings.
+async fn respond(
+    services: &Arc<Services>,
+    caller: &Caller,
+    set: ChangeSet,
+    notes: Vec<ListNote>,
+    dry_run: bool,
+) -> Handled<api::ChangeResponse> {
+    let notes: Vec<_> = notes.into_iter().map(note_response).collect();
     let proposal = Proposal { change_set: set, author: caller.author() };
     if dry_run {
         let (run, mut check) = services
@@ -158,12 +181,16 @@ pub(super) async fn propose_or_dry_run(
         // Even a small change searches recent records, and may show a long list as it was before.
         let writing = async {
             super::recent_requests::add_findings(services, caller, &run, &mut check).await?;
-            json(&api::ChangeResponse::DryRun(dry_run_response(&run, &check)))
+            let mut effect = dry_run_response(&run, &check);
+            effect.findings = [notes, effect.findings].concat();
+            effect.findings.truncate(FINDINGS_MAX);
+            json(&api::ChangeResponse::DryRun(effect))
         };
         return verdict_supervision::spawn::aside(Box::pin(writing)).await;
     }
     let is_rollback = proposal.change_set.restores.is_some();
     let mut applied = propose(services, proposal).await?;
+    applied.findings = [notes, applied.findings].concat();
     let revision = applied.revision;
     if is_rollback {
         let findings = super::recent_requests::of_revision(services, caller, revision).await?;
@@ -237,11 +264,11 @@ pub(super) const fn operation(op: Op) -> Operation {
 pub(super) const FINDINGS_MAX: usize = 200;
 
 /// Kinds of findings that a change can cause in objects it does not touch.
-const INDIRECT_FINDINGS: [&str; 4] =
-    ["windows_partial", "model_misfit", "ineffective", "short_retention"];
+const INDIRECT_FINDINGS: [&str; 5] =
+    ["windows_partial", "model_misfit", "ineffective", "short_retention", "tests_failing"];
 
 /// Kinds of findings that also the response to an applied change has.
-const APPLIED_FINDINGS: [&str; 10] = [
+const APPLIED_FINDINGS: [&str; 11] = [
     "cannot_finish",
     "short_retention",
     "shadow_mode",
@@ -252,6 +279,7 @@ const APPLIED_FINDINGS: [&str; 10] = [
     "regions",
     "withdrawn_challenger",
     "ends_watch",
+    "tests_failing",
 ];
 
 fn dry_run_response(run: &DryRun, check: &CheckReport) -> api::DryRun {
@@ -351,7 +379,11 @@ pub(super) async fn get_history(
     if let Some(cluster) = &services.cluster {
         verdict_cluster::audit::older_history(cluster, &catalogue, &history, &mut page).await?;
     }
-    let entries = page.entries.iter().map(|entry| entry_response(entry, bodies)).collect();
+    let describe = |entry: &Arc<HistoryEntry>| api::HistoryEntry {
+        is_fact: lists::is_fact(&catalogue, entry),
+        ..entry_response(entry, bodies)
+    };
+    let entries = page.entries.iter().map(describe).collect();
     json(&api::HistoryPage { entries, next: page.next })
 }
 
@@ -382,5 +414,6 @@ pub(super) fn entry_response(entry: &HistoryEntry, bodies: bool) -> api::History
         patch: patch.and_then(|patch| serde_json::from_slice(&patch.body).ok()),
         evidence: evidence.collect(),
         restores: head.restores.as_ref().map(|restores| restores.to_revision),
+        is_fact: false,
     }
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ListEntries, ListEntry};
+use super::{ListDefinition, ListEntries, ListEntry, Maintainer, SIGNATURE_COLUMNS};
 use crate::fault::BoundedFaults;
 use crate::{Code, Fault, Faults};
 
@@ -50,10 +50,25 @@ impl ListDelta {
 /// A value with its qualifiers, which separate two parties of one name.
 type Identity<'a> = (&'a str, BTreeMap<&'a String, &'a String>);
 
+fn identify(entry: &ListEntry, is_signed: bool) -> Identity<'_> {
+    let is_signature = |name: &str| is_signed && SIGNATURE_COLUMNS.contains(&name);
+    (&entry.value, entry.qualifiers.iter().filter(|(name, _)| !is_signature(name)).collect())
+}
+
 /// Registers an entry under its identity and its plain value, unless an earlier entry has them.
-fn register<'a>(places: &mut BTreeMap<Identity<'a>, usize>, entry: &'a ListEntry, at: usize) {
-    places.entry((&entry.value, entry.qualifiers.iter().collect())).or_insert(at);
-    places.entry((&entry.value, BTreeMap::new())).or_insert(at);
+fn register<'a>(places: &mut BTreeMap<Identity<'a>, usize>, identity: Identity<'a>, at: usize) {
+    places.entry((identity.0, BTreeMap::new())).or_insert(at);
+    places.entry(identity).or_insert(at);
+}
+
+impl ListDefinition {
+    /// Computes what a patch does to this list. Two reviewers who add one value share its entry.
+    ///
+    /// # Errors
+    /// Those of [`ListPatch::delta`].
+    pub fn delta_of(&self, patch: &ListPatch) -> Result<ListDelta, Faults> {
+        patch.compare(&self.entries, self.managed_by == Some(Maintainer::Reviewers))
+    }
 }
 
 impl ListPatch {
@@ -70,6 +85,10 @@ impl ListPatch {
     /// # Errors
     /// The patch is empty or too long, adds a blank value, or removes an absent one.
     pub fn delta(&self, entries: &ListEntries) -> Result<ListDelta, Faults> {
+        self.compare(entries, false)
+    }
+
+    fn compare(&self, entries: &ListEntries, is_signed: bool) -> Result<ListDelta, Faults> {
         let removed: BTreeSet<&str> = self.remove.iter().map(String::as_str).collect();
         let added = self.add.iter().map(|entry| entry.value.as_str());
         let present = entries.with_values(&added.chain(removed.iter().copied()).collect());
@@ -81,16 +100,16 @@ impl ListPatch {
                 delta.removed.insert(*position, entry.clone());
                 delta.gaps.push(*position);
             } else {
-                register(&mut places, entry, *position);
+                register(&mut places, identify(entry, is_signed), *position);
             }
         }
         let mut written = BTreeMap::new();
         let mut end = entries.len();
         for entry in &self.add {
-            let identity = (entry.value.as_str(), entry.qualifiers.iter().collect());
+            let identity = identify(entry, is_signed);
             let position = places.get(&identity).copied().unwrap_or(end);
             if position == end {
-                register(&mut places, entry, end);
+                register(&mut places, identity, end);
                 end += 1;
             }
             let first = || entries.get(position).unwrap_or_else(|| entry.clone());
@@ -98,6 +117,9 @@ impl ListPatch {
             target.expires = entry.expires;
             if entry.expires.is_some() || entry.comment.is_some() {
                 target.comment.clone_from(&entry.comment);
+            }
+            if is_signed {
+                target.take_case_of(entry);
             }
         }
         for (position, entry) in written {

@@ -1,6 +1,7 @@
 //! The text of a patched list, joined from runs of old entries and the new ones, and the way back.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -23,6 +24,40 @@ impl TextUndo {
     #[must_use]
     pub fn whole(text: &[u8]) -> Self {
         Self { common: 0, parts: vec![(text.to_vec(), 0..0)] }
+    }
+
+    /// Creates the way from one whole list back to another. It compares the text between opening
+    /// braces, so it fits any spelling and any order of entries.
+    #[must_use]
+    pub fn between(earlier: &[u8], later: &[u8]) -> Self {
+        let common = earlier.iter().zip(later).take_while(|(old, new)| old == new).count();
+        let is_brace = |byte: &u8| *byte == b'{';
+
+        let mut starts = BTreeMap::new();
+        let mut offset = common;
+        for piece in later[common..].split_inclusive(is_brace) {
+            starts.entry(piece).or_insert(offset);
+            offset += piece.len();
+        }
+
+        let mut parts: Vec<(Vec<u8>, Range<usize>)> = Vec::new();
+        let mut dropped = Vec::new();
+        for piece in earlier[common..].split_inclusive(is_brace) {
+            if let Some((_, kept)) = parts.last_mut()
+                && dropped.is_empty()
+                && later[kept.end..].starts_with(piece)
+            {
+                kept.end += piece.len();
+            } else if let Some(&start) = starts.get(piece) {
+                parts.push((std::mem::take(&mut dropped), start..start + piece.len()));
+            } else {
+                dropped.extend_from_slice(piece);
+            }
+        }
+        parts.push((dropped, 0..0));
+
+        let undo = Self { common, parts };
+        if undo.bytes() < earlier.len() { undo } else { Self::whole(earlier) }
     }
 
     /// Returns the bytes that the undo holds.

@@ -1,0 +1,129 @@
+//! The maintainers of lists, and the parts of a list that no change of configuration may alter.
+//!
+//! A publisher's edition and a reviewer's block are facts. A file or an earlier revision has only an
+//! old copy of them.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{ListDefinition, ListEntry};
+
+/// The writer of a list's entries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Maintainer {
+    /// The catalogue folder. The entries are configuration.
+    Folder,
+    /// A publisher, whose editions arrive by imports.
+    Publisher,
+    /// People who add and remove single entries.
+    Reviewers,
+}
+
+impl ListDefinition {
+    /// Returns the maintainer if that is a publisher or reviewers.
+    #[must_use]
+    pub fn outside_maintainer(&self) -> Option<Maintainer> {
+        self.managed_by.filter(|maintainer| *maintainer != Maintainer::Folder)
+    }
+
+    /// Returns whether a deletion would lose entries of a publisher or of reviewers.
+    #[must_use]
+    pub fn has_facts(&self) -> bool {
+        self.outside_maintainer().is_some() && !self.entries.is_empty()
+    }
+
+    /// Returns whether the list has what every import writes: a date, and ids.
+    #[must_use]
+    pub fn is_imported(&self) -> bool {
+        let has_id = |entry: ListEntry| entry.qualifiers.contains_key("id");
+        self.published.is_some() && self.entries.get(0).is_some_and(has_id)
+    }
+
+    /// Returns whether this value would take an edition back. People may correct a date that they typed.
+    #[must_use]
+    pub fn is_older_than(&self, present: &Self) -> bool {
+        self.published < present.published
+            && (present.managed_by == Some(Maintainer::Publisher)
+                || present.is_imported()
+                || (self.published.is_some() && self.entries != present.entries))
+    }
+
+    /// Returns this declaration with the edition of another list.
+    #[must_use]
+    pub fn with_edition_of(&self, present: &Self) -> Self {
+        Self {
+            entries: present.entries.clone(),
+            published: present.published,
+            shrinks_to: present.shrinks_to,
+            // An import can set the age too, and its loss would end the alert `list_stale`.
+            max_age: self.max_age.or(present.max_age),
+            ..self.clone()
+        }
+    }
+
+    /// Returns what a change of configuration to this value makes of the present list. `None` means
+    /// that the entries are configuration too.
+    #[must_use]
+    pub fn keep_facts(&self, present: &Self) -> Option<Self> {
+        // A file that names no maintainer may be older than the declaration.
+        let managed_by = self.managed_by.or(present.outside_maintainer());
+        let wanted = Self { managed_by, ..self.clone() };
+
+        match managed_by {
+            Some(Maintainer::Folder) => None,
+            Some(Maintainer::Publisher) => Some(wanted.with_edition_of(present)),
+            Some(Maintainer::Reviewers) => {
+                Some(Self { entries: present.entries.clone(), ..wanted })
+            }
+            None => self.is_older_than(present).then(|| wanted.with_edition_of(present)),
+        }
+    }
+
+    /// Iterates over the entries that resolved cases have added.
+    pub fn entries_of_cases(&self) -> impl Iterator<Item = ListEntry> + '_ {
+        self.entries.select("of a case", |entry| entry.case().is_some()).map(|(_, entry)| entry)
+    }
+
+    /// Returns this list with the entries that resolved cases have added to the present one.
+    #[must_use]
+    pub fn with_cases_of(&self, present: &Self) -> Self {
+        let by_value = |entry: ListEntry| (entry.value.clone(), entry);
+        let mut pending: BTreeMap<_, _> = present.entries_of_cases().map(by_value).collect();
+        if pending.is_empty() {
+            return self.clone();
+        }
+
+        let mut entries = Vec::new();
+        for entry in self.entries.iter() {
+            let lasts_longer =
+                |listed: &ListEntry| entry.expires.is_some() && listed.expires > entry.expires;
+            let renewed = pending.remove(&entry.value).filter(lasts_longer);
+            entries.push(renewed.unwrap_or(entry));
+        }
+        entries
+            .extend(present.entries_of_cases().filter(|entry| pending.contains_key(&entry.value)));
+        Self { entries: entries.into(), ..self.clone() }
+    }
+
+    /// Names the entries that [`Self::keep_facts`] has kept, for a sentence with "keeps".
+    #[must_use]
+    pub fn describe_facts(&self) -> String {
+        let date = self.published.map(|date| format!(" of {date}")).unwrap_or_default();
+        match self.managed_by {
+            Some(Maintainer::Reviewers) => "the entries of its reviewers".to_owned(),
+            Some(Maintainer::Publisher) => format!("its publisher's edition{date}"),
+            _ => format!("its newer edition{date}"),
+        }
+    }
+
+    /// Describes how people change these entries.
+    #[must_use]
+    pub const fn describe_maintenance(&self) -> &'static str {
+        match self.managed_by {
+            Some(Maintainer::Reviewers) => "change them with `verdict admin list add` and `remove`",
+            _ => "load another with `verdict import sanctions --list`",
+        }
+    }
+}

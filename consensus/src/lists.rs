@@ -1,0 +1,193 @@
+//! The editions and the maintainers of lists in change sets. Pure.
+//!
+//! Plans keep the entries of publishers and reviewers, and the leader refuses a change set that would
+//! alter them (`validate/lists.rs`). The request id and the reason mark imports and requests for older
+//! editions, because these fields pass through signatures, drafts and the log as they are.
+
+mod restore;
+
+use verdict_config::definition::{ListDefinition, Maintainer};
+use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind};
+
+pub(crate) use self::restore::restore_list;
+use crate::catalogue::{Catalogue, HistoryEntry, Object};
+use crate::command::{Change, ChangeSet, FATES_SINCE, Op};
+
+/// The beginning of the request id of an import.
+pub const EDITION_PREFIX: &str = "edition-";
+/// The default reason of an import. Earlier command-line programs give no other sign of one.
+pub const IMPORT_REASON: &str = "verdict import sanctions";
+/// The beginning of a reason that asks for an older edition.
+pub const OLDER_EDITION_PREFIX: &str = "older edition: ";
+/// The kind of a finding about entries that a change leaves alone.
+pub const ENTRIES_KEPT: &str = "entries_kept";
+/// The kind of a finding about a rollback that takes an edition back.
+pub const OLDER_EDITION: &str = "older_edition";
+/// The most replaced editions of one day with which a file is compared.
+const EDITIONS_COMPARED_MAX: usize = 24;
+
+/// A remark for the author of a change about one list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListNote {
+    /// The list.
+    pub object: ObjectId,
+    /// [`ENTRIES_KEPT`] or [`OLDER_EDITION`].
+    pub kind: &'static str,
+    /// A sentence that names the list.
+    pub message: String,
+}
+
+impl ListNote {
+    fn kept(id: &ObjectId, what: &str) -> Self {
+        let message = format!("the list {} keeps {what}", id.name);
+        Self { object: id.clone(), kind: ENTRIES_KEPT, message }
+    }
+}
+
+fn is_import(request_id: &str, why: &str) -> bool {
+    request_id.starts_with(EDITION_PREFIX) || why == IMPORT_REASON
+}
+
+pub(crate) fn asks_for_older(set: &ChangeSet) -> bool {
+    set.why.strip_prefix(OLDER_EDITION_PREFIX).is_some_and(|reason| !reason.trim().is_empty())
+}
+
+/// Returns whether a put brings a publisher's edition. The history stores the result, so the rule is fixed.
+#[must_use]
+pub fn is_edition(set: &ChangeSet, before: Option<&Object>, after: &Object) -> bool {
+    let Ok(after) = after.list() else { return false };
+    let is_declared = after.managed_by == Some(Maintainer::Publisher);
+    if set.restores.is_some() || (after.managed_by.is_some() && !is_declared) {
+        return false;
+    }
+    if is_import(&set.request_id, &set.why) {
+        return true;
+    }
+
+    let Some(Ok(before)) = before.map(Object::list) else { return false };
+    let is_newer = after.published > before.published;
+    if is_declared || after.is_imported() {
+        // A publisher can issue two editions on one day.
+        is_newer || after.entries != before.entries
+    } else {
+        is_newer && before.published.is_some()
+    }
+}
+
+/// Returns whether a change of a list is no change of configuration.
+#[must_use]
+pub fn is_fact(catalogue: &Catalogue, entry: &HistoryEntry) -> bool {
+    if entry.object.kind != ObjectKind::List {
+        return false;
+    }
+
+    let list = catalogue.get(&entry.object).and_then(|object| object.list().ok());
+    let is_managed = list.is_some_and(|list| list.outside_maintainer().is_some());
+    let is_patch = entry.patch.is_some() && !entry.is_import();
+    // A plan has kept the whole list.
+    let versions = entry.before.as_ref().zip(entry.after.as_ref());
+    let is_kept = versions.is_some_and(|(before, after)| before.hash == after.hash);
+
+    entry.is_edition() || (is_patch && is_managed) || is_kept
+}
+
+/// Returns whether a change can be the `apply` of a file over a list with facts.
+pub(crate) fn needs_plan(catalogue: &Catalogue, set: &ChangeSet, change: &Change) -> bool {
+    let can_have_facts = |object: &Object| {
+        object.list().is_ok_and(|list| list.published.is_some() || list.managed_by.is_some())
+    };
+    change.kind == ObjectKind::List
+        && change.op == Op::Put
+        && change.expected_revision.is_some()
+        && catalogue.version() >= FATES_SINCE
+        && !is_import(&set.request_id, &set.why)
+        && !asks_for_older(set)
+        && catalogue.find(change.kind, &change.name).is_some_and(can_have_facts)
+}
+
+/// Puts the present facts into each file that names no maintainer. A refusal would stop the deployments
+/// of earlier command-line programs. `latest` has the history, which `base` lacks in a retry.
+pub fn keep_facts(base: &Catalogue, latest: &Catalogue, set: &mut ChangeSet) -> Vec<ListNote> {
+    let mut notes = Vec::new();
+    for position in 0..set.changes.len() {
+        let change = &set.changes[position];
+        if needs_plan(base, set, change)
+            && let Some(stored) = base.find(change.kind, &change.name)
+            && let Some(kept) = keep_in_file(latest, stored, change)
+        {
+            let what = format!("{}: {}", kept.describe_facts(), kept.describe_maintenance());
+            notes.push(ListNote::kept(&stored.id, &what));
+            set.changes[position].body = serde_json::to_vec(&kept).ok();
+        }
+    }
+    notes
+}
+
+fn keep_in_file(latest: &Catalogue, stored: &Object, change: &Change) -> Option<ListDefinition> {
+    let wanted = ListDefinition::from_text(change.body.as_deref()?).ok()?;
+    let present = stored.list().ok()?;
+    if wanted.managed_by.is_some() {
+        return None;
+    }
+
+    let is_of_same_day = wanted.published == present.published && wanted.entries != present.entries;
+    wanted.keep_facts(&present).or_else(|| {
+        let is_older = is_of_same_day && was_replaced(latest, stored, &wanted);
+        is_older.then(|| wanted.with_edition_of(&present))
+    })
+}
+
+/// Returns whether an import has replaced these very entries. Dates cannot order the editions of one day.
+fn was_replaced(catalogue: &Catalogue, stored: &Object, wanted: &ListDefinition) -> bool {
+    let imports = catalogue.history_entries().filter(|entry| {
+        entry.object == stored.id
+            && entry.head.revision <= stored.revision
+            && is_import(&entry.head.request_id, &entry.head.why)
+    });
+    imports
+        .take(EDITIONS_COMPARED_MAX)
+        .map_while(|entry| ListDefinition::read(&catalogue.value_before(entry)?).ok())
+        .take_while(|replaced| replaced.published == wanted.published)
+        .any(|replaced| replaced.entries == wanted.entries)
+}
+
+/// Refuses `managed_by` until every node can read it.
+pub(crate) fn check_declaration(catalogue: &Catalogue, list: &ListDefinition) -> Result<(), Fault> {
+    let version = catalogue.version();
+    if list.managed_by.is_none() || version >= FATES_SINCE {
+        return Ok(());
+    }
+
+    let message = format!(
+        "`managed_by` needs version {FATES_SINCE} of the cluster, which has version {version}: \
+         upgrade every node first, and release the version if it is held"
+    );
+    Err(Fault::new(Code::UnknownKey, "", message))
+}
+
+/// Checks that the promotion of a rollout's change would leave the facts of a list alone.
+pub(crate) fn check_challenger(catalogue: &Catalogue, change: &Change) -> Result<(), Fault> {
+    if change.kind != ObjectKind::List {
+        return Ok(());
+    }
+    let wanted = change.body.as_deref().and_then(|text| ListDefinition::from_text(text).ok());
+    if catalogue.version() < FATES_SINCE {
+        return wanted.map_or(Ok(()), |wanted| check_declaration(catalogue, &wanted));
+    }
+
+    let stored = catalogue.find(change.kind, &change.name);
+    let Some(Ok(present)) = stored.map(Object::list) else { return Ok(()) };
+    let alters_facts = wanted.map_or(present.has_facts(), |wanted| {
+        wanted.keep_facts(&present).map_or(present.has_facts(), |kept| kept != wanted)
+    });
+    if !alters_facts {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the list {} keeps {}: take it out of the rollout",
+        change.name,
+        present.describe_facts()
+    );
+    Err(Fault::new(Code::RolloutInvalid, "changes", message))
+}

@@ -1,0 +1,131 @@
+//! The entries of publishers and reviewers under rollbacks, old files and daily imports.
+
+use serde_json::{Value as Json, json};
+use verdict_config::{ObjectKind, TimestampMs};
+use verdict_consensus::catalogue::{decode_snapshot, encode_snapshot};
+use verdict_consensus::experiments::{Intent, PlanTime};
+use verdict_consensus::{
+    Catalogue, Change, ChangeSet, DefinitionValidator, Limits, apply, plan_rollback_with_notes,
+};
+
+use crate::support::{after, body, command, id, put, run, setting};
+
+fn list(value: &Json) -> Change {
+    put(ObjectKind::List, "l", value)
+}
+
+fn edition(day: u32, names: &[&str]) -> Json {
+    let entry = |name: &&str| json!({ "value": name, "qualifiers": { "id": name } });
+    let entries: Vec<_> = names.iter().map(entry).collect();
+    json!({ "entries": entries, "published": format!("2026-03-{day:02}") })
+}
+
+fn stored(catalogue: &Catalogue) -> Json {
+    body(catalogue, ObjectKind::List, "l").unwrap()
+}
+
+fn commit(catalogue: &Catalogue, set: ChangeSet) -> Catalogue {
+    apply(catalogue, &command(set, 1_000), 0, &DefinitionValidator).unwrap().catalogue
+}
+
+/// Rolls back past a new setting. Returns the list, and the kinds of the notes.
+fn roll_back(catalogue: &Catalogue, revision: u64, is_named: bool) -> (Json, Vec<&'static str>) {
+    let catalogue = after(catalogue, "setting", vec![setting("s", 7)]);
+    let named = [id(ObjectKind::List, "l"), id(ObjectKind::Setting, "s")];
+    let objects = if is_named { named.as_slice() } else { &[] };
+
+    let (set, notes) =
+        plan_rollback_with_notes(&catalogue, "back".into(), "w".into(), revision, objects).unwrap();
+    (stored(&commit(&catalogue, set)), notes.iter().map(|note| note.kind).collect())
+}
+
+#[test]
+fn an_edition_goes_back_only_on_request() {
+    let old = edition(1, &["a"]);
+    let first = after(&Catalogue::default(), "first", vec![list(&old)]);
+
+    for day in [1, 2] {
+        let new = edition(day, &["a", "b"]);
+        let second = after(&first, "edition-2", vec![list(&new)]);
+        assert_eq!(roll_back(&second, 0, false), (new.clone(), vec!["entries_kept"]));
+        assert_eq!(roll_back(&second, 1, false), (new.clone(), vec!["entries_kept"]));
+        assert_eq!(roll_back(&second, 1, true), (old.clone(), vec!["older_edition"]));
+
+        let file = Intent::Changes(ChangeSet::new("file", "w", vec![list(&old).expecting(2)]));
+        let planned = file.plan(&second, PlanTime::Now(TimestampMs(1))).unwrap();
+        let third = commit(&second, planned.clone());
+        assert_eq!(stored(&third), new);
+        assert_eq!(file.plan(&third, PlanTime::Now(TimestampMs(2))).unwrap(), planned);
+
+        assert_eq!(run(&second, "edition-3", vec![list(&old)]).is_ok(), day == 1);
+        let asked = ChangeSet::new("asked", "older edition: a cut file", vec![list(&old)]);
+        assert_eq!(stored(&commit(&second, asked)), old);
+    }
+}
+
+#[test]
+fn only_patches_change_the_entries_of_reviewers() {
+    let seed = json!({ "entries": [{ "value": "freed" }], "managed_by": "reviewers" });
+    let first = after(&Catalogue::default(), "first", vec![list(&seed)]);
+    let add = json!([{ "value": "thief", "qualifiers": { "author": "bob", "case": "7" } }]);
+    let patch = |value: Json| vec![Change::patch("l", value.to_string())];
+    let second = after(&first, "patch", patch(json!({ "remove": ["freed"], "add": add })));
+    let second = after(&second, "again", patch(json!({ "add": add })));
+
+    let qualifiers = json!({ "author": "ann", "case": "7" });
+    let signed = json!([{ "value": "thief", "comment": "test", "qualifiers": qualifiers }]);
+    assert_eq!(stored(&second)["entries"], signed);
+    for (revision, is_named) in [(0, false), (0, true), (1, false), (1, true)] {
+        assert_eq!(roll_back(&second, revision, is_named), (stored(&second), vec!["entries_kept"]));
+    }
+
+    let undeclared = list(&json!({ "entries": signed }));
+    for change in [list(&seed), undeclared, Change::delete(ObjectKind::List, "l")] {
+        assert!(run(&second, "refused", vec![change]).is_err());
+    }
+    let released = json!({ "entries": [], "managed_by": "folder" });
+    assert_eq!(stored(&after(&second, "release", vec![list(&released)])), released);
+}
+
+#[test]
+fn a_list_without_a_maintainer_keeps_only_the_entries_of_cases() {
+    let first = after(&Catalogue::default(), "first", vec![list(&json!({ "entries": [] }))]);
+    let of_case =
+        json!({ "value": "a", "expires": "2030-01-01T00:00:00Z", "comment": "case 7 by ann" });
+    let patch = json!({ "add": [{ "value": "typo" }, of_case] });
+    let second = after(&first, "patch", vec![Change::patch("l", patch.to_string())]);
+
+    assert_eq!(
+        roll_back(&second, 1, true),
+        (json!({ "entries": [of_case] }), vec!["entries_kept"])
+    );
+}
+
+#[test]
+fn imports_displace_only_older_imports_from_the_history() {
+    let empty = Catalogue::new(Limits { history_bytes_max: 100_000, ..Limits::default() });
+    let mut catalogue = after(&empty, "one", vec![setting("rule", 1)]);
+    catalogue = after(&catalogue, "two", vec![setting("rule", 2)]);
+    let shifted = |day: u32, first: u32| {
+        let names: Vec<_> = (first..first + 100).map(|number| format!("{number:x<300}")).collect();
+        edition(day, &names.iter().map(String::as_str).collect::<Vec<_>>())
+    };
+    let object = id(ObjectKind::List, "l");
+
+    for day in 3..12 {
+        catalogue = after(&catalogue, &format!("edition-{day}"), vec![list(&shifted(day, day))]);
+    }
+    for day in 3..12_u32 {
+        let found = catalogue.object_at(&object, day.into()).unwrap().unwrap();
+        assert_eq!(found.json().unwrap(), shifted(day, day));
+    }
+
+    for day in 12..16 {
+        let unrelated = shifted(day, day * 1_000);
+        catalogue = after(&catalogue, &format!("edition-{day}"), vec![list(&unrelated)]);
+    }
+    assert!(catalogue.object_at(&object, 3).is_err() && catalogue.object_at(&object, 14).is_ok());
+    assert_eq!(catalogue.restorable_from(), 0);
+    assert_eq!(roll_back(&catalogue, 3, false).0, stored(&catalogue));
+    assert!(decode_snapshot(&encode_snapshot(&catalogue).unwrap()).unwrap() == catalogue);
+}
