@@ -23,8 +23,10 @@ pub use batches::batches;
 pub use experiments::is_applied;
 pub(crate) use kills::describe_held_kills;
 pub use kills::{hold_kill, killed_variant};
-pub use learning::{keep_learnt, keep_versions, shapes_learning};
-pub use listed::hold_listed;
+pub use learning::{LearntNote, keep_learnt, keep_versions, shapes_learning};
+pub use listed::{
+    describe_held_lists, drop_reviewed_entries, has_foreign_entries, hold_listed, is_kept_list,
+};
 pub(crate) use rollouts::exported_value;
 pub use sources::{accompanies, batches_with_sources, source_change, source_deletes};
 pub use write::write;
@@ -179,7 +181,7 @@ pub struct PresentObject {
 
 /// Returns the changes that make a catalogue match a folder: puts of all differing objects and,
 /// with `prune`, deletes of objects that the folder lacks. Expired snoozes are not added, killed
-/// flags stay killed, and units that resolutions have listed stay listed.
+/// flags stay killed, and lists keep the entries of publishers and reviewers.
 ///
 /// # Errors
 /// A value that does not serialize. Values that were parsed always do.
@@ -213,7 +215,9 @@ pub fn changes(
             .iter()
             .filter(|(id, _)| has_files(id.kind) && !desired.objects.contains_key(*id))
             .filter(|(id, found)| {
-                !inline.contains(*id) && killed_variant(id, &found.body).is_none()
+                !inline.contains(*id)
+                    && killed_variant(id, &found.body).is_none()
+                    && !is_kept_list(id, &found.body)
             });
         changes.extend(gone.map(|(id, found)| {
             Change::delete(id.kind, id.name.as_str()).expecting(found.revision)

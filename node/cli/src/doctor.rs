@@ -4,6 +4,7 @@
 //! have the findings.
 
 mod duties;
+mod lists;
 mod machine;
 mod secrets;
 
@@ -183,6 +184,7 @@ pub fn check_node(client: &mut dyn Client) -> Report {
 /// Checks a node, and adds the alerts that fire. Their texts may quote people, so no bundle has them.
 pub fn check_node_and_alerts(client: &mut dyn Client) -> Report {
     let mut report = check_node(client);
+    lists::check_lists(client, &mut report);
     check_alerts(client, &mut report);
     report
 }

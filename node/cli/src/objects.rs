@@ -3,6 +3,7 @@
 mod applying;
 mod authors;
 mod bases;
+mod editions;
 mod exporting;
 mod later_changes;
 mod plan;

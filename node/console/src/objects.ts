@@ -60,6 +60,8 @@ export interface Table {
 }
 export interface List {
   entries: Record<string, string>[];
+  managed_by?: "folder" | "publisher" | "reviewers";
+  published?: string;
 }
 
 const known = signal<Stored<Flow>[]>([]);

@@ -13,12 +13,12 @@ use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use verdict_admin::{ObjectName, Request, RollbackRequest};
-use verdict_api::{HistoryEntry, RevisionDifferences};
+use verdict_api::{HISTORY, HistoryEntry, HistoryFilter, RevisionDifferences};
 use verdict_config::ObjectKind;
 use verdict_config::definition::{SESSION_PREFIX, is_cluster_author};
 
 use super::changes::{self, WriteArgs};
-use crate::client::{Client, Sent};
+use crate::client::{Client, Sent, call_route};
 use crate::output::{FAINT, GOOD, HEAD, Output, as_text};
 use crate::{CommandResult, EXIT_OK, Failure};
 
@@ -26,6 +26,8 @@ use crate::{CommandResult, EXIT_OK, Failure};
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of entries per request.
 const PAGE_ENTRIES: u32 = 200;
+/// Maximum number of pages in which `rollback --last` looks for a person's change.
+const SEARCHED_PAGES_MAX: usize = 500;
 
 /// Help of `log`.
 pub const LOG_HELP: &str = "Examples:\n  \
@@ -114,10 +116,12 @@ pub struct RollbackArgs {
     /// Revision to restore.
     #[arg(long, value_name = "REVISION")]
     to: Option<u64>,
-    /// Undo a person's last change set by restoring the previous state of its objects.
+    /// Undo a person's last change set by restoring the previous state of its objects. It skips the
+    /// work of publishers and reviewers in lists.
     #[arg(long)]
     last: bool,
-    /// Restore only these objects, as KIND/NAME; default: all.
+    /// Restore only these objects, as KIND/NAME; default: all. A publisher's list returns to an older
+    /// edition only if you name it.
     #[arg(long = "object", value_name = "KIND/NAME", value_parser = object_name)]
     objects: Vec<ObjectName>,
     #[command(flatten)]
@@ -323,7 +327,7 @@ pub fn rollback(
 ) -> CommandResult {
     let (to_revision, objects) = match arguments.to {
         Some(to) => (to, arguments.objects.clone()),
-        None => last_change(client, &arguments.objects)?,
+        None => last_change(client, &arguments.objects, output)?,
     };
     let why = arguments.write.why.clone();
     let request = Request::Rollback(RollbackRequest {
@@ -340,9 +344,45 @@ pub fn rollback(
 fn last_change(
     client: &mut dyn Client,
     only: &[ObjectName],
+    output: &Output,
 ) -> Result<(u64, Vec<ObjectName>), Failure> {
-    // A change set has no more objects than a page has entries.
-    choose_last_change(&entries(client, &page(1_000))?, only)
+    let found = read_past_last_change(client, only)?;
+    let (before, objects) = choose_last_change(&found, only)?;
+
+    for list in skipped_lists(&found, before + 1, only) {
+        output.note(format!("The list {list} keeps the changes of its publisher or reviewers."));
+    }
+    Ok((before, objects))
+}
+
+/// Reads the history up to the revision before a person's last change. Thousands of blocks may follow it.
+fn read_past_last_change(
+    client: &mut dyn Client,
+    only: &[ObjectName],
+) -> Result<Vec<Sent<HistoryEntry>>, Failure> {
+    let mut found: Vec<Sent<HistoryEntry>> = Vec::new();
+    let mut filter = HistoryFilter {
+        limit: Some(PAGE_ENTRIES.into()),
+        bodies: Some(false),
+        ..Default::default()
+    };
+    for _ in 0..SEARCHED_PAGES_MAX {
+        let page: export::Page<Sent<HistoryEntry>> = match call_route(client, HISTORY.call(&filter))
+        {
+            Ok(reply) => reply.untyped().read()?,
+            // An earlier release has only this request. A change set fits into its page.
+            Err(_) if found.is_empty() => return entries(client, &page(1_000)),
+            Err(failure) => return Err(failure),
+        };
+        found.extend(page.entries);
+        filter.cursor = page.next;
+
+        let last = revision_of(found.iter().find(|entry| is_candidate(entry, only)));
+        if filter.cursor.is_none() || revision_of(found.last()) < last {
+            break;
+        }
+    }
+    Ok(found)
 }
 
 /// Chooses among entries of the history, newest first. Changes that nodes make by themselves are
@@ -354,9 +394,7 @@ fn choose_last_change(
     found: &[Sent<HistoryEntry>],
     only: &[ObjectName],
 ) -> Result<(u64, Vec<ObjectName>), Failure> {
-    let last = revision_of(
-        found.iter().find(|entry| !is_cluster_author(&entry.author) && is_undoable(entry)),
-    );
+    let last = revision_of(found.iter().find(|entry| is_candidate(entry, only)));
     if last == 0 {
         return Err(Failure::new("nobody has changed anything lately: name a revision with --to"));
     }
@@ -367,12 +405,21 @@ fn choose_last_change(
              would bring back what it undid: name the revision to restore with --to"
         )));
     }
+    // The name of a list would ask for its older edition.
+    let skipped = skipped_lists(found, last, only);
     let mut objects = Vec::new();
     for entry in touched.filter(|entry| is_undoable(entry)) {
         let object = ObjectName { kind: entry.kind, name: entry.name.clone() };
-        if only.is_empty() || only.contains(&object) {
+        let is_skipped = entry.kind == ObjectKind::List && skipped.contains(entry.name.as_str());
+        if (only.is_empty() && !is_skipped) || only.contains(&object) {
             objects.push(object);
         }
+    }
+    if objects.is_empty() && only.is_empty() {
+        return Err(Failure::new(format!(
+            "the last change, revision {last}, touched only lists whose entries have changed since: \
+             name the revision before it with --to, which keeps these entries"
+        )));
     }
     if objects.is_empty() {
         return Err(Failure::new(format!(
@@ -381,6 +428,26 @@ fn choose_last_change(
     }
     let before = found.iter().map(|entry| revision_of(Some(entry))).find(|older| *older < last);
     Ok((before.unwrap_or(last - 1), objects))
+}
+
+/// Returns whether a change is the work of a publisher or a reviewer in a list that is not named.
+fn is_skipped_fact(entry: &HistoryEntry, only: &[ObjectName]) -> bool {
+    entry.is_fact && !only.iter().any(|named| named.kind == entry.kind && named.name == entry.name)
+}
+
+fn is_candidate(entry: &HistoryEntry, only: &[ObjectName]) -> bool {
+    !is_cluster_author(&entry.author) && is_undoable(entry) && !is_skipped_fact(entry, only)
+}
+
+/// Returns the lists that have such changes in a revision or after it.
+fn skipped_lists<'a>(
+    found: &'a [Sent<HistoryEntry>],
+    revision: u64,
+    only: &[ObjectName],
+) -> BTreeSet<&'a str> {
+    let skipped =
+        found.iter().filter(|entry| entry.revision >= revision && is_skipped_fact(entry, only));
+    skipped.map(|entry| entry.name.as_str()).collect()
 }
 
 /// A comment on a draft or a sign-out must not hide the change that a person wants to undo.
@@ -421,6 +488,16 @@ mod tests {
         assert!(choose_last_change(&found[4..], &[]).is_err());
         let rollback = sent(10, "alice", ("flag", "a"), Some(6));
         assert!(choose_last_change(&[rollback, entry(7, "alice", "flag", "a")], &[]).is_err());
+        let import = json!({ "revision": 8, "log_index": 8, "request_id": "r", "is_fact": true,
+            "at": "2026-01-02T03:04:05.000Z", "author": "cron", "why": "w", "kind": "list",
+            "name": "un", "op": "put", "evidence": [] });
+        let imported = [
+            serde_json::from_value(import).unwrap(),
+            entry(7, "alice", "flag", "a"),
+            entry(7, "alice", "list", "un"),
+        ];
+        assert_eq!(choose_last_change(&imported, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
+        assert_eq!(choose_last_change(&imported, &[name("list/un")]).ok().unwrap().0, 7);
         // The cluster was restored from revision 3.
         let restored = [entry(1_000_000, "alice", "flag", "a"), entry(3, "bob", "flag", "a")];
         assert_eq!(choose_last_change(&restored, &[]).ok().unwrap().0, 3);

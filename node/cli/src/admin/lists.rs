@@ -8,7 +8,7 @@ use serde_json::{Map, Value as Json, json};
 use verdict_admin::{ObjectChange, Request};
 use verdict_api::DryRun;
 use verdict_config::ObjectKind;
-use verdict_config::definition::{ListDefinition, ListPatch};
+use verdict_config::definition::{ListDefinition, ListPatch, SIGNATURE_COLUMNS};
 use verdict_consensus::{Op, PATCHES_SINCE};
 
 use super::changes::{self, Edit, WriteArgs};
@@ -23,6 +23,7 @@ const NAMED_BYTES_MAX: usize = 1_500;
 #[derive(Serialize, Deserialize)]
 struct List {
     entries: Vec<Entry>,
+    managed_by: Option<String>,
 }
 
 /// An entry of a list.
@@ -57,6 +58,9 @@ pub enum ListCommand {
         /// Comment on the values.
         #[arg(long, value_name = "TEXT")]
         comment: Option<String>,
+        /// The case that led to the values, in a list that reviewers manage. It needs --comment.
+        #[arg(long, value_name = "ID", requires = "comment")]
+        case: Option<u64>,
         #[command(flatten)]
         write: WriteArgs,
     },
@@ -86,12 +90,16 @@ pub fn run(command: &ListCommand, client: &mut dyn Client, output: &Output) -> C
     match command {
         ListCommand::Show { name: None } => show_all(client, output),
         ListCommand::Show { name: Some(name) } => show(client, name, output),
-        ListCommand::Add { name, values, expires, comment, write } => {
+        ListCommand::Add { name, values, expires, comment, case, write } => {
+            let mut others = Map::new();
+            if let Some(case) = case {
+                others.insert("qualifiers".to_owned(), json!({ "case": case.to_string() }));
+            }
             let entry = |value: &String| Entry {
                 value: value.clone(),
                 expires: expires.clone(),
                 comment: comment.clone(),
-                others: Map::new(),
+                others: others.clone(),
             };
             let entries: Vec<Entry> = values.iter().map(entry).collect();
             let why = format!("add {} to list {name}", describe(values));
@@ -184,21 +192,33 @@ fn show_all(client: &mut dyn Client, output: &Output) -> CommandResult {
         name: String,
         revision: u64,
         entries: usize,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        managed_by: Option<String>,
     }
     let lists = changes::list(client, ObjectKind::List)?;
     let sizes = lists.iter().map(|list| {
-        let entries = changes::value::<List>(list)?.entries.len();
-        Ok(Size { name: list.name.clone(), revision: list.revision, entries })
+        let List { entries, managed_by } = changes::value(list)?;
+        Ok(Size {
+            name: list.name.clone(),
+            revision: list.revision,
+            entries: entries.len(),
+            managed_by,
+        })
     });
     let lists = sizes.collect::<Result<Vec<_>, Failure>>()?;
     if output.is_json() {
         output.json(&Lists { lists });
         return Ok(EXIT_OK);
     }
-    let rows = lists
-        .into_iter()
-        .map(|list| vec![list.name, list.entries.to_string(), list.revision.to_string()]);
-    output.table(&["list", "entries", "revision"], rows.collect());
+    let rows = lists.into_iter().map(|list| {
+        vec![
+            list.name,
+            list.entries.to_string(),
+            list.revision.to_string(),
+            as_text(&list.managed_by),
+        ]
+    });
+    output.table(&["list", "entries", "revision", "managed by"], rows.collect());
     Ok(EXIT_OK)
 }
 
@@ -210,14 +230,21 @@ fn show(client: &mut dyn Client, name: &str, output: &Output) -> CommandResult {
         entries: Vec<Entry>,
     }
     let object = changes::read(client, ObjectKind::List, name)?;
-    let List { entries } = changes::value(&object)?;
+    let List { entries, managed_by } = changes::value(&object)?;
     if output.is_json() {
         output.json(&Shown { name, revision: object.revision, entries });
         return Ok(EXIT_OK);
     }
-    let rows = entries
-        .into_iter()
-        .map(|entry| vec![entry.value, as_text(&entry.expires), as_text(&entry.comment)]);
-    output.table(&["value", "expires", "comment"], rows.collect());
+
+    let is_signed = managed_by.as_deref() == Some("reviewers");
+    let further: &[&str] = if is_signed { &SIGNATURE_COLUMNS } else { &[] };
+    let to_row = |entry: Entry| {
+        let qualifiers = entry.others.get("qualifiers").unwrap_or(&Json::Null);
+        let mut row = vec![entry.value, as_text(&entry.expires), as_text(&entry.comment)];
+        row.extend(further.iter().map(|column| as_text(&qualifiers[*column])));
+        row
+    };
+    let header = [["value", "expires", "comment"].as_slice(), further].concat();
+    output.table(&header, entries.into_iter().map(to_row).collect());
     Ok(EXIT_OK)
 }

@@ -1,16 +1,108 @@
-//! Entries of lists that resolutions of cases have added, in the comparison of files with the catalogue.
+//! The entries of publishers and reviewers, in the comparison of files with the catalogue.
 //!
 //! The files do not know them. They stay, so that the next deployment does not unblock a fraudster.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use serde_json::Value as Json;
-use verdict_config::definition::ListEntry;
-use verdict_config::{ObjectId, ObjectKind};
+use verdict_config::catalogue::CatalogueText;
+use verdict_config::definition::{ListDefinition, ListEntry, Maintainer};
+use verdict_config::{FromText, ObjectId, ObjectKind};
 
-/// Returns the wanted list with the hashed, expiring entries that only the present one has, if any.
+use super::PresentObject;
+
+fn read_list(id: &ObjectId, value: &Json) -> Option<ListDefinition> {
+    let text = (id.kind == ObjectKind::List).then(|| value.to_string())?;
+    ListDefinition::from_text(text.as_bytes()).ok()
+}
+
+fn keep_facts(id: &ObjectId, wanted: &Json, present: &Json) -> Option<ListDefinition> {
+    // Most lists have no such field, and a long one takes seconds to parse.
+    let fields = [&wanted["managed_by"], &present["managed_by"], &present["published"]];
+    if fields.into_iter().all(Json::is_null) {
+        return None;
+    }
+    read_list(id, wanted)?.keep_facts(&read_list(id, present)?)
+}
+
+/// Returns the wanted list with the present entries that no file may replace, if there are any.
 #[must_use]
 pub fn hold_listed(id: &ObjectId, wanted: &Json, present: &Json) -> Option<Json> {
+    match keep_facts(id, wanted, present) {
+        Some(kept) => serde_json::to_value(kept).ok(),
+        None => hold_hashes(id, wanted, present),
+    }
+}
+
+/// Returns whether a file has no say in the entries of its list.
+#[must_use]
+pub fn has_foreign_entries(id: &ObjectId, wanted: &Json, present: &Json) -> bool {
+    keep_facts(id, wanted, present).is_some()
+}
+
+/// Returns whether an object is a list that `--prune` must not delete.
+#[must_use]
+pub fn is_kept_list(id: &ObjectId, present: &Json) -> bool {
+    read_list(id, present).is_some_and(|list| list.has_facts())
+}
+
+/// Removes the entries that reviewers have added to a list of theirs. They belong to one cluster.
+pub fn drop_reviewed_entries(id: &ObjectId, value: &mut Json) {
+    let Some(list) = read_list(id, value) else { return };
+    if list.managed_by == Some(Maintainer::Reviewers) {
+        let samples: Vec<_> = list.entries.iter().filter(|entry| !entry.is_signed()).collect();
+        value["entries"] = serde_json::json!(samples);
+    }
+}
+
+/// Returns a sentence for each list whose entries stay although the folder differs.
+#[must_use]
+pub fn describe_held_lists(
+    folder: &CatalogueText,
+    present: &BTreeMap<ObjectId, PresentObject>,
+    prune: bool,
+) -> Vec<String> {
+    let describe = |(id, stored): (&ObjectId, &PresentObject)| {
+        let effect = match folder.objects.get(id) {
+            Some(file) => describe_file(id, &file.body, &stored.body)?,
+            None if prune => {
+                let list = read_list(id, &stored.body).filter(ListDefinition::has_facts)?;
+                let facts = list.describe_facts();
+                format!(
+                    "keeps {facts}: to delete the list, apply it with `managed_by: folder` first"
+                )
+            }
+            None => return None,
+        };
+        Some(format!("the list {} {effect}", id.name))
+    };
+    present.iter().filter(|(id, _)| id.kind == ObjectKind::List).filter_map(describe).collect()
+}
+
+fn describe_file(id: &ObjectId, wanted: &Json, present: &Json) -> Option<String> {
+    if let Some(kept) = keep_facts(id, wanted, present) {
+        let file = read_list(id, wanted)?;
+        if file.entries != kept.entries || file.published != kept.published {
+            return Some(format!(
+                "keeps {}: {}",
+                kept.describe_facts(),
+                kept.describe_maintenance()
+            ));
+        }
+        let advice = "keeps its `managed_by`: add that field to the file, or set it to `folder`";
+        return (file.managed_by != kept.managed_by).then(|| advice.to_owned());
+    }
+
+    if wanted["managed_by"] == "folder" && is_kept_list(id, present) {
+        let facts = read_list(id, present)?.describe_facts();
+        return Some(format!("returns to the folder, whose file replaces {facts}"));
+    }
+    let effect = "keeps the hashes that reviewers and Block have added";
+    hold_hashes(id, wanted, present).map(|_| effect.to_owned())
+}
+
+/// Returns the wanted list with the hashed, expiring entries that only the present one has, if any.
+fn hold_hashes(id: &ObjectId, wanted: &Json, present: &Json) -> Option<Json> {
     let entries = wanted["entries"].as_array().filter(|_| id.kind == ObjectKind::List)?;
     let known: HashSet<&str> = entries.iter().filter_map(|entry| entry["value"].as_str()).collect();
     let is_held = |entry: &&Json| {

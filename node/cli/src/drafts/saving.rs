@@ -11,6 +11,7 @@ use verdict_api::{
     SAVE_DRAFT, SaveDraft,
 };
 use verdict_consensus::Op;
+use verdict_consensus::lists::{OLDER_EDITION, OLDER_EDITION_PREFIX};
 
 use super::CONTENT_CHARS;
 use crate::Failure;
@@ -70,21 +71,23 @@ impl<'a> Drafting<'a> {
         Ok(reply)
     }
 
-    /// Returns the changes that a request would make, from its dry run.
-    fn planned(&mut self, dry_run: &Request) -> Result<Vec<ObjectChange>, Failure> {
+    /// Returns the changes that a request would make, from its dry run. A draft is no rollback, so its
+    /// reason must ask for an older edition.
+    fn planned(
+        &mut self,
+        dry_run: &Request,
+        why: &mut String,
+    ) -> Result<Vec<ObjectChange>, Failure> {
         let change = |ObjectDifference { kind, name, op, before, after }: ObjectDifference| {
             let expected_revision = Some(before.map_or(0, |it| it.revision));
             let body = after.and_then(|it| to_raw_value(&it.body).ok());
             ObjectChange { kind, name, op, expected_revision, body }
         };
-        Ok(self
-            .client
-            .call(dry_run)?
-            .read::<DryRun>()?
-            .differences
-            .into_iter()
-            .map(change)
-            .collect())
+        let effect: DryRun = self.client.call(dry_run)?.read()?;
+        if effect.findings.iter().any(|found| found.finding == OLDER_EDITION) {
+            why.insert_str(0, OLDER_EDITION_PREFIX);
+        }
+        Ok(effect.differences.into_iter().map(change).collect())
     }
 }
 
@@ -116,7 +119,7 @@ fn drafted(change: &verdict_admin::ObjectChange) -> ObjectChange {
 impl Client for Drafting<'_> {
     fn call(&mut self, request: &Request) -> Result<Response, Failure> {
         let mut dry_run = request.clone();
-        let (is_dry, why) = match &mut dry_run {
+        let (is_dry, mut why) = match &mut dry_run {
             Request::Change(it) => (&mut it.dry_run, it.why.clone()),
             Request::Rollback(it) => (&mut it.dry_run, it.why.clone()),
             Request::Experiment(it) => (&mut it.body.dry_run, it.body.why.clone()),
@@ -131,7 +134,7 @@ impl Client for Drafting<'_> {
         }
         let changes = match request {
             Request::Change(set) => set.changes.iter().map(drafted).collect(),
-            _ => self.planned(&dry_run)?,
+            _ => self.planned(&dry_run, &mut why)?,
         };
         self.changes.extend(changes);
         let saved = self.save(why)?;

@@ -13,17 +13,21 @@ use std::time::UNIX_EPOCH;
 
 use clap::Args;
 use serde::Serialize;
+use verdict_admin::{ChangeRequest, ObjectChange, Request};
+use verdict_api::ChangeResponse;
 use verdict_config::catalogue::{read_files, write_files};
 use verdict_config::csv::decode_table;
-use verdict_config::definition::{ListDefinition, ListEntry};
+use verdict_config::definition::{ListDefinition, ListEntry, Maintainer};
 use verdict_config::time::DurationMs;
 use verdict_config::{Code, Date, ObjectId, ObjectKind, TimestampMs};
+use verdict_consensus::lists::{EDITION_PREFIX, IMPORT_REASON, OLDER_EDITION_PREFIX};
 use verdict_decisions::screening::changed_entries;
 use verdict_rules::names::NameList;
 use verdict_supervision::clock;
 
 use self::entries::Reading;
 use crate::admin::changes::{self, WriteArgs};
+use crate::client::Client;
 use crate::connect::Target;
 use crate::output::Output;
 use crate::{CommandResult, EXIT_OK, Failure, data};
@@ -59,6 +63,9 @@ pub struct SanctionsArgs {
     /// Accept the loss of half of the entries, or of a tenth of the aliases.
     #[arg(long)]
     allow_shrink: bool,
+    /// Accept files that are older than the list. It needs --why.
+    #[arg(long, requires = "why")]
+    allow_older: bool,
     #[command(flatten)]
     write: WriteArgs,
     #[command(flatten)]
@@ -180,6 +187,13 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
         let id;
         (id, before) = read_folder(out)?;
         list = update(&before)?;
+        if before.managed_by == Some(Maintainer::Publisher) {
+            notes.push(
+                "`apply` leaves a publisher's entries alone: update a cluster that has this list \
+                 with --list"
+                    .to_owned(),
+            );
+        }
         let files = write_files(&[(id, changes::to_value(&list)?)].into())?;
         let placed = files_of(out).map(|(name, path)| Some((path, files.get(&name)?.as_slice())));
         if !arguments.write.dry_run {
@@ -207,12 +221,7 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
                 present.map(|it| it.revision),
                 changes::to_value(&list)?,
             );
-            changes::read_change(&changes::send(
-                client,
-                vec![change],
-                &arguments.write,
-                "verdict import sanctions",
-            )?)?;
+            notes.extend(send_edition(client, change, arguments)?);
         }
     }
     if let Some(earlier) = before.published.filter(|_| list.published < before.published) {
@@ -225,12 +234,47 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
     Ok(EXIT_OK)
 }
 
+/// Sends the list as an edition, and returns the node's warnings about it.
+fn send_edition(
+    client: &mut dyn Client,
+    change: ObjectChange,
+    arguments: &SanctionsArgs,
+) -> Result<Vec<String>, Failure> {
+    let prefix = if arguments.allow_older { OLDER_EDITION_PREFIX } else { "" };
+    let reason = arguments.write.why.as_deref().unwrap_or(IMPORT_REASON);
+    let response = client.call(&Request::Change(ChangeRequest {
+        request_id: format!("{EDITION_PREFIX}{}", changes::request_id()),
+        why: format!("{prefix}{reason}"),
+        dry_run: arguments.write.dry_run,
+        changes: vec![change],
+    }))?;
+
+    let mut findings = match changes::read_change(&response)? {
+        ChangeResponse::Applied(done) => done.findings,
+        ChangeResponse::DryRun(effect) => effect.findings,
+    };
+    findings.retain(|found| found.finding == "tests_failing");
+    Ok(findings.into_iter().map(|found| found.message).collect())
+}
+
 fn check(
     arguments: &SanctionsArgs,
     list: &ListDefinition,
     before: &ListDefinition,
 ) -> Result<(), Failure> {
     NameList::build(list)?;
+    if before.managed_by == Some(Maintainer::Reviewers) {
+        return Err(invalid("reviewers manage this list: import into another one".to_owned()));
+    }
+
+    let may_go_back = arguments.allow_older || before.managed_by == Some(Maintainer::Folder);
+    if let Some(present) = before.published.filter(|_| !may_go_back && list.is_older_than(before)) {
+        let date = list.published.map(|date| format!(" of {date}")).unwrap_or_default();
+        return Err(invalid(format!(
+            "these files{date} are older than the list of {present}: check the download, or add \
+             --allow-older and --why"
+        )));
+    }
     if let Some(date) = list.published.filter(|date| date.days_until(clock::now()) < -1) {
         return Err(invalid(format!("the date {date} is in the future: give --published")));
     }

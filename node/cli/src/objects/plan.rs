@@ -9,7 +9,7 @@ use verdict_consensus::Change;
 use super::authors::LaterChange;
 use super::bases::{Bases, ClusterState, Identity};
 use super::later_changes::{Comparison, Strategy};
-use super::{ApplyArgs, fetch_kinds, texts};
+use super::{ApplyArgs, editions, fetch_kinds, texts};
 use crate::Failure;
 use crate::catalogue_dir::{self, LearntNote, PresentObject};
 use crate::client::{Client, HttpClient};
@@ -99,6 +99,7 @@ impl<'a> Folder<'a> {
         for held in catalogue_dir::describe_held_lists(text, present, prune) {
             output.warn(held);
         }
+        editions::drop_replaced(client, text, present, &mut changes, output);
 
         let comparison = Comparison {
             folder: text,

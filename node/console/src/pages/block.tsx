@@ -23,7 +23,7 @@ interface Target {
   rule: Rule;
 }
 // Each block has an end, because `apply` keeps only those hashes that have one.
-const ENDS: [days: string, title: string][] = [
+export const ENDS: [days: string, title: string][] = [
   ["1", "For a day"],
   ["7", "For a week"],
   ["30", "For 30 days"],

@@ -58,10 +58,25 @@ function Changed({ entry, isOpen }: { entry: Entry; isOpen: boolean }): VNode {
   );
 }
 
-function Revision({ head, entries, isChosen }: { head: Entry; entries: Entry[]; isChosen: boolean }): VNode {
+function Revision({
+  head,
+  entries,
+  facts,
+  isChosen,
+}: {
+  head: Entry;
+  entries: Entry[];
+  facts: Entry[];
+  isChosen: boolean;
+}): VNode {
   const [scope, setScope] = useState("these");
-  const objects =
-    scope === "these" ? entries.filter(({ kind }) => isRolledBack(kind)).map(({ kind, name }) => ({ kind, name })) : [];
+  const restorable = entries.filter(({ kind }) => isRolledBack(kind));
+  // The name of a list asks for its older edition. That is meant only if the revision has nothing else.
+  const hasMovedOn = ({ kind, name }: Entry): boolean =>
+    kind === "list" && facts.some((fact) => fact.name === name && fact.revision >= head.revision);
+  const spared = restorable.every(hasMovedOn) ? [] : restorable.filter(hasMovedOn);
+  const chosen = restorable.filter((entry) => !spared.includes(entry));
+  const objects = scope === "these" ? chosen.map(({ kind, name }) => ({ kind, name })) : [];
   const named = objects.flatMap(({ kind, name }) => ["--object", `${kind}/${name}`]);
   const canUndo = may("releaser") && (scope === "all" || objects.length > 0) && head.revision > 1;
   const canRecall = may("editor") && entries.some(({ kind }) => findKind(kind)?.alters_decisions);
@@ -82,6 +97,12 @@ function Revision({ head, entries, isChosen }: { head: Entry; entries: Entry[]; 
           ["all", "everything"],
         ]}
       />
+      {scope === "these" &&
+        spared.map(({ name }) => (
+          <Note key={name} tone="warn">
+            The list {name} keeps the changes of its publisher or reviewers.
+          </Note>
+        ))}
     </Action>
   );
   return (
@@ -135,6 +156,8 @@ async function readHistory({ kind, name, cursor, revision }: Record<string, stri
 export function HistoryPage(): VNode {
   const { query } = route.value;
   const loaded = useLoad(() => readHistory(query), [JSON.stringify(query)]);
+  const ofLists = useLoad(() => get("/v1/history", { kind: "list", limit: 1_000, bodies: false }), []);
+  const facts = ofLists.value?.entries.filter((entry) => entry.is_fact) ?? [];
   return (
     <>
       <Heading title="History" about={query.revision ? `Revision ${query.revision}` : query.name}>
@@ -159,7 +182,7 @@ export function HistoryPage(): VNode {
               </Card>
             )}
             {byRevision(query.kind || query.revision ? entries : entries.filter((it) => !isSession(it))).map((it) => (
-              <Revision key={it.head.revision} {...it} isChosen={!!query.revision} />
+              <Revision key={it.head.revision} {...it} facts={facts} isChosen={!!query.revision} />
             ))}
             {next && (
               <Note tone="plain">

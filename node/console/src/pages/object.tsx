@@ -12,6 +12,7 @@ import type { List, Table } from "../objects";
 import { link, objectLink, route } from "../router";
 import { Area, Badge, Card, Data, Failed, FilePicker, Heading, Note, Notes, Select } from "../ui/basics";
 import { Sheet } from "../ui/sheet";
+import { hasOutsideMaintainer, MaintainerSelect, ManagedList } from "./list";
 
 type Checked = Loaded<Api["DraftCheck"] | null>;
 interface Props {
@@ -276,18 +277,25 @@ function GridEditor(props: Props & { checked: Checked }): VNode {
   const { original, content, onEdit, checked } = props;
   const table = content as unknown as Table;
   const onColumns = onEdit && ((columns: string[], rows: string[][]): void => onEdit({ ...table, columns, rows }));
+  const stored = original.before as unknown as List;
+  const isManaged = original.kind === "list" && hasOutsideMaintainer(stored);
   return (
     <div class="aside">
-      <Card>
-        {original.kind === "list" ? (
-          <ListSheet {...props} />
-        ) : (
-          <Sheet {...table} onRows={onColumns && ((rows) => onColumns(table.columns, rows))} onColumns={onColumns} />
-        )}
-      </Card>
+      {isManaged ? (
+        <ManagedList name={original.name} list={stored} />
+      ) : (
+        <Card>
+          {original.kind === "list" ? (
+            <ListSheet {...props} />
+          ) : (
+            <Sheet {...table} onRows={onColumns && ((rows) => onColumns(table.columns, rows))} onColumns={onColumns} />
+          )}
+        </Card>
+      )}
       <div class="stack">
         <Remarks checked={checked} of={[original]} />
-        {onEdit && <Upload {...props} />}
+        {onEdit && !isManaged && <Upload {...props} />}
+        {onEdit && original.kind === "list" && <MaintainerSelect list={content as unknown as List} onEdit={onEdit} />}
       </div>
     </div>
   );

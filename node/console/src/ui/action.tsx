@@ -222,7 +222,9 @@ export function ChangeForm({
     route === "/v1/changes" ? body.changes : changesOf(effect.value?.differences ?? []);
   const save = async (): Promise<void> => {
     await guard?.();
-    await saveDraft(name, why, changes());
+    // A draft is no rollback, so its reason must ask for the older edition.
+    const goesBack = effect.value?.findings.some(({ finding }) => finding === "older_edition");
+    await saveDraft(name, goesBack ? `older edition: ${why}` : why, changes());
     onDrafted?.();
   };
   if (refusal) {

@@ -228,6 +228,36 @@ fn a_list_of_names_neither_shrinks_nor_ages_in_silence() {
 }
 
 #[test]
+fn an_edition_outlasts_a_failing_test_an_old_folder_and_a_rollback() {
+    let team = start(&["eu"], &flow());
+    let edition = |count: usize, published: &str| {
+        let value = json!({ "entries": list(count)["entries"], "published": published, "managed_by": "publisher" });
+        put("list", "names", &value)
+    };
+    let mut tested = flow();
+    let input = json!({ "shop": "t", "parties": [{ "name": NAMES[1] }], "ibans": [] });
+    tested["tests"] = json!([{ "input": input, "expect": { "outcome": "review" } }]);
+    team.put(&[edition(2, "2026-03-01")]);
+    team.put(&[put("flow", "join", &tested)]);
+    team.text("operator", "export folder");
+
+    team.put(&[edition(1, "2026-03-02")]);
+    let is_firing =
+        || team.get("viewer", "/v1/alerts")["alerts"].to_string().contains("tests_failing");
+    eventually(is_firing, |fires| *fires);
+    let applied = team.run("operator", &["apply", "folder"]);
+    assert!(applied.stderr.contains("edition of 2026-03-02"), "{}", applied.stderr);
+    team.put(&[put("list", "cards", &json!({ "entries": [{ "value": "other" }] }))]);
+
+    let revision = team.get("viewer", "/v1/objects/flow/join")["revision"].as_u64().unwrap();
+    let rollback = json!({ "request_id": "back", "why": "w", "to_revision": revision - 1 });
+    let done = team.ok("operator", "POST /v1/rollback", &rollback);
+    assert_eq!(done["findings"][0]["finding"], "entries_kept");
+    wait_for_hits(&team, "a", &NAMES, &["e0"]);
+    eventually(is_firing, |fires| !fires);
+}
+
+#[test]
 fn monitoring_neither_drops_names_nor_lays_them_open() {
     let team = start(&["eu"], &flow());
     apply(&team, 0, "a", &NAMES[2..], false);
