@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use verdict_config::definition::allows_region;
 use verdict_journal::{CompactedSegment, FileKind, Journal, JournalError, JournalFile, is_intact};
 use verdict_time::CalendarInstant;
 
@@ -13,8 +12,6 @@ use crate::table_files::TableFiles;
 use crate::tables::build_tables;
 use crate::{Store, StoreError};
 
-/// The object that names the cluster's region in which the store lies.
-const REGION: &str = "region";
 /// Time after which the store is listed again, so that a lost object is noticed.
 const LISTING_LIFE: Duration = Duration::from_secs(3_600);
 /// Time after which a step of a pass starts no further request, so that a drain need not wait long.
@@ -43,6 +40,8 @@ struct Known {
 /// The archive of one journal. Only the node that owns the journal may have one.
 pub struct Archiver {
     store: Store,
+    /// The place of the Parquet files.
+    table_store: Store,
     journal: Journal,
     grace: Duration,
     known: Option<Known>,
@@ -59,6 +58,7 @@ impl Archiver {
     pub fn new(store: Store, journal: Journal, grace: Duration) -> Self {
         let sweep = Sweep::open(journal.folder());
         Self {
+            table_store: store.clone(),
             store,
             journal,
             grace,
@@ -67,6 +67,12 @@ impl Archiver {
             pending_bytes: 0,
             refused: BTreeMap::new(),
         }
+    }
+
+    /// Writes the tables to another place, where queries of the archive do not find them.
+    #[must_use]
+    pub fn with_tables_in(self, table_store: Store) -> Self {
+        Self { table_store, ..self }
     }
 
     /// Returns the bytes that waited for their upload at the last pass.
@@ -93,7 +99,7 @@ impl Archiver {
             None => Known {
                 listed_at: CalendarInstant::now(),
                 files: stored_files(&self.store, id)?,
-                tables: TableFiles::load(&self.store, id)?,
+                tables: TableFiles::load(&self.table_store, id)?,
                 unreadable: BTreeMap::new(),
             },
         };
@@ -136,22 +142,9 @@ impl Archiver {
 
     /// Refuses a store that nodes of another region began, if a flow of this node must not go there.
     fn check_region(&self, region: &str) -> Result<(), StoreError> {
-        let named = match self.store.get(REGION, None) {
-            Err(StoreError::Absent(_)) => {
-                return self.store.put(REGION, format!("{region}\n").as_bytes());
-            }
-            named => String::from_utf8_lossy(&named?).trim().chars().take(64).collect::<String>(),
-        };
-        for (name, flow) in self.journal.policy().flows {
-            if allows_region(&flow.regions, region) && !allows_region(&flow.regions, &named) {
-                return Err(StoreError::Failed(format!(
-                    "the store's object `{REGION}` says that it lies in {named}, where the records \
-                     of the flow {name} must not go: give the nodes of {region} their own store, or \
-                     correct that object"
-                )));
-            }
-        }
-        Ok(())
+        let flows = self.journal.policy().flows.into_iter();
+        let flows: Vec<_> = flows.map(|(name, flow)| (name, flow.regions)).collect();
+        self.store.check_region(region, &flows)
     }
 
     /// Uploads what the store lacks. Like every step, it returns whether it has left work.
@@ -204,7 +197,7 @@ impl Archiver {
             Err(error @ JournalError::Corrupted { .. }) => {
                 known.unreadable.insert(segment.index.clone(), error.to_string());
             }
-            tables => known.tables.replace(&self.store, segment, tables?)?,
+            tables => known.tables.replace(&self.table_store, segment, tables?)?,
         }
         Ok(true)
     }
@@ -282,7 +275,7 @@ impl Archiver {
                     store.delete(object)?;
                     known.files.remove(name);
                 }
-                None => known.tables.delete(store, object)?,
+                None => known.tables.delete(&self.table_store, object)?,
             }
         }
         Ok(false)

@@ -5,6 +5,7 @@
 //! pins/JOURNAL/ANY         names of such files that a backup needs, one a line
 //! parquet/TABLE/...        decisions, outcomes and exposures, by flow and day
 //! tables/JOURNAL/...       which of these files each segment has
+//! clusters/CLUSTER/...     parquet/ and tables/ of a restored cluster, until it adopts the archive
 //! region                   the region of the cluster in which the store lies
 //! ```
 //!
@@ -18,6 +19,8 @@ mod folder;
 mod journals;
 mod object;
 mod parquet_file;
+mod prefixed;
+mod region;
 mod store;
 mod sweep;
 mod table_files;

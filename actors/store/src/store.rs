@@ -12,6 +12,7 @@ use verdict_disk::{Access, PendingFile};
 use crate::bucket::Bucket;
 use crate::folder::Folder;
 use crate::object::{Backend, Content, Object, StoreError};
+use crate::prefixed::Prefixed;
 
 /// A folder or a bucket with objects. Their names are paths with `/`. Clones share it.
 #[derive(Clone)]
@@ -61,6 +62,16 @@ impl Store {
             Some(_) => Ok(()),
             None => Folder::note_in_use(&self.settings.url, data_dir),
         }
+    }
+
+    /// Returns the part of the store in which a restored cluster keeps its tables.
+    ///
+    /// # Errors
+    /// The id is no valid name.
+    pub fn of_cluster(&self, cluster_id: &str) -> Result<Self, StoreError> {
+        let prefix = format!("clusters/{}/", checked(cluster_id)?);
+        let backend = Arc::new(Prefixed { whole: Arc::clone(&self.backend), prefix });
+        Ok(Self { backend, settings: Arc::clone(&self.settings) })
     }
 
     /// Returns its settings. Their `url` names the store in messages.
