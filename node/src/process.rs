@@ -296,6 +296,7 @@ async fn join_cluster(
         }
     };
     let OpenedNode { cluster, listener, joined, compiled } = opened;
+    let settings = &verdict_cluster::drill::effective_settings(settings, &cluster.cluster_id());
     let features = features::open(&cluster, provider, settings).await?;
     let log: Arc<dyn Log> = Arc::clone(cluster.log()) as Arc<dyn Log>;
     let cluster_blobs =

@@ -19,6 +19,7 @@ mod audit_store;
 pub mod blobs;
 pub mod catch_up;
 mod cluster;
+pub mod drill;
 mod duties;
 pub mod duty;
 mod error;

@@ -36,6 +36,7 @@ use verdict_rules::RuleLimits;
 use crate::alerts::Alerts;
 use crate::audit_store::AuditStore;
 use crate::cluster::ClusterParts;
+use crate::drill;
 use crate::keys::KeyRing;
 use crate::membership::forming::{Obstacle, find_place};
 use crate::membership::greeting::Peers;
@@ -181,7 +182,7 @@ pub async fn open(
     let folder = data_dir.join("identity");
     let listener = bind(settings, http);
     let bound = listener.as_ref().ok().and_then(|listener| listener.local_addr().ok());
-    let alerts = open_alerts(settings).await?;
+    let mut alerts = open_alerts(settings).await?;
     let mut attributes = attributes(settings, http, bound, admin);
     let files = ProvidedCertificatePaths::from_settings(&settings.cluster);
     let provided =
@@ -222,6 +223,11 @@ pub async fn open(
         // An unreachable node would use up the token and remain among the members.
         (None, Err(_)) => return Err(listener.err().unwrap_or(StartError::Process(String::new()))),
     };
+    if drill::is_drill(&stored_identity.cluster_id) {
+        tracing::warn!("this cluster is a drill: backups, webhooks, sources and Valkey are off");
+        alerts =
+            open_alerts(&drill::effective_settings(settings, &stored_identity.cluster_id)).await?;
+    }
     let first_authority = stored_identity.authorities.first().filter(|_| provided.is_none());
     let first_authority = first_authority.map(|der| sha256_hex(der));
     let identity = match provided {
