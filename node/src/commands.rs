@@ -166,7 +166,7 @@ enum Command {
     #[command(after_help = recovery::BACKUP_HELP)]
     Backup(OverHttp<recovery::BackupArgs>),
     /// Create a new cluster from a backup. The node in the settings must have no state.
-    #[command(after_help = "Example: verdict restore --config node.toml")]
+    #[command(after_help = recovery::RESTORE_HELP)]
     Restore(recovery::RestoreArgs),
     /// Create a new cluster from one node's state after the majority is permanently lost.
     #[command(after_help = recovery::RECOVER_HELP)]

@@ -74,7 +74,56 @@ pub struct BackupList {
     pub job: Option<BackupJob>,
     /// The complete backups, newest first; `null` while a job runs.
     pub backups: Option<Vec<StoredBackup>>,
+    /// The clusters in the store that this one has not adopted; empty while a job runs.
+    #[serde(default)]
+    pub others: Vec<OtherCluster>,
 }
+
+/// Another cluster in the store. Its backups are not rotated, erased or counted until their adoption.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct OtherCluster {
+    /// Its id.
+    pub cluster_id: String,
+    /// The number of its complete backups.
+    pub backups: u64,
+    /// The erased units whose keys its backups may still have. Only the newest erasures are counted.
+    pub erasures: u64,
+    /// Whether this cluster was restored from it, directly or not.
+    pub ancestor: bool,
+    /// Whether it may still use the store, so that its adoption needs `force`.
+    pub may_run: bool,
+    /// Whether it has adopted this cluster, and so deletes this cluster's backups.
+    pub adopter: bool,
+}
+
+/// A request to adopt the backups and the archive of other clusters.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct BackupAdoption {
+    /// Id of the cluster; if absent, all clusters from which this one was restored.
+    pub cluster: Option<String>,
+    /// Confirms that a cluster with `may_run` has stopped for good.
+    pub force: bool,
+}
+
+/// The result of an adoption.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AdoptedClusters {
+    /// The clusters as they were before; empty if nothing was left to adopt.
+    pub adopted: Vec<OtherCluster>,
+}
+
+/// `POST /v1/admin/backups/adopt`.
+pub const ADOPT_BACKUPS: Typed<(), BackupAdoption, AdoptedClusters> = Route::post(
+    "/v1/admin/backups/adopt",
+    "adopt_backups",
+    "Lets this cluster rotate and erase the backups of a stopped one, and continue its archive.",
+)
+.whole_scope(Role::Operator)
+.counted_as("/v1/admin")
+.body()
+.returns("The adopted clusters.")
+.refuses(&[404, 422]);
 
 /// `GET /v1/admin/backups`.
 pub const BACKUPS: Typed<(), (), BackupList> = Route::get(

@@ -138,6 +138,11 @@ impl Records {
     }
 }
 
+/// Returns whether the archive has its own alert, which names the cause of its lag.
+fn is_archive_failing(agent: &Agent) -> bool {
+    agent.runtime.journals().troubles().iter().any(|(alert, _)| alert == "archive_failing")
+}
+
 /// Duty of every member: the metric and the alerts of its followers' lags. It waits for nothing.
 pub(crate) struct WatchFollowers;
 
@@ -158,6 +163,7 @@ impl Duty for WatchFollowers {
         }
         for (follower, alert, text) in ALERTS {
             let is_behind = lags.get(follower).is_some_and(|lag| *lag > LAG_ALERTED);
+            let is_behind = is_behind && !(follower == ARCHIVE && is_archive_failing(agent));
             agent.runtime.journals().set_trouble(alert, is_behind.then(|| text.to_owned()));
         }
         Ok(if lags.is_empty() { Next::Change } else { Next::Period })

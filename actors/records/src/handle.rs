@@ -34,7 +34,8 @@ impl Records {
     /// # Errors
     /// The settings of a store are invalid.
     pub fn open(experiments: Experiments, settings: &Settings) -> Result<Self, StartError> {
-        let backups = Backups::open(settings).map_err(|fault| settings_error(&fault))?;
+        let backups = Backups::open(settings, experiments.log().cluster_id());
+        let backups = backups.map_err(|fault| settings_error(&fault))?;
         Ok(Self {
             experiments,
             backups: Arc::new(backups),

@@ -55,6 +55,8 @@ pub const TABLES: Tables<Records> = Tables {
         row::<backtests::BacktestRequest>(),
         row::<backups::jobs::BackupJobRequest>(),
         row::<backups::part::PartRequest>(),
+        row::<backups::adoption::AdoptionRequest>(),
+        row::<backups::region_messages::StoreRequest>(),
         row::<copies::CopyRequest>(),
         row::<decisions::DecisionRequest>(),
         row::<duties::doubles::FingerprintRequest>(),

@@ -10,26 +10,30 @@ mod journals;
 mod rows;
 mod survivor;
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufReader, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use verdict_blobs::{BlobStore, FolderWriter};
-use verdict_cluster::archive;
 use verdict_cluster::membership::provided_certificates::ProvidedCertificatePaths;
-use verdict_config::ObjectKind;
+use verdict_cluster::{archive, drill};
 use verdict_config::error_messages::{plain_io_error, plain_json_error_at};
 use verdict_config::settings::Settings;
+use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::peers::{CertificateAuthority, NodeKey, StoredIdentity};
 use verdict_consensus::{
-    BackupInfo, FolderIdentity, Log, NodeAttributes, read_backup, restore_backup, rollouts,
+    BackupInfo, Checkpoints, FolderIdentity, Log, NodeAttributes, read_backup, restore_backup,
+    rollouts,
 };
-use verdict_journal::{files, note_lost_events};
+use verdict_journal::{JournalId, files, note_lost_events};
+use verdict_store::Store;
 use verdict_supervision::clock::now;
 use verdict_supervision::spawn;
 
 use crate::Records;
+use crate::backups::ownership::Ownership;
 use crate::losses::ledger::{Ledger, OldMember};
 
 pub use journals::TakenJournal;
@@ -163,6 +167,42 @@ fn model_hashes(catalogue: &verdict_consensus::Catalogue) -> Vec<String> {
     hashes
 }
 
+/// What a restored cluster begins with, beside the backup's state.
+pub(crate) struct NewCluster {
+    /// The journals of the backup. A backup in a file has none.
+    pub journals: BTreeSet<JournalId>,
+    pub has_rows: bool,
+    pub is_drill: bool,
+    /// Whether the backup's cluster may use the same store.
+    pub shares_store: bool,
+    pub restored_at: TimestampMs,
+}
+
+impl NewCluster {
+    fn from_file(settings: &Settings, is_drill: bool) -> Self {
+        // A store that fails may be in use.
+        let shares_store = match Store::open(&settings.archive) {
+            Ok(store) => store.is_some_and(|store| store.region() != Ok(None)),
+            Err(_) => true,
+        };
+        Self {
+            journals: BTreeSet::new(),
+            has_rows: false,
+            is_drill,
+            shares_store,
+            restored_at: now(),
+        }
+    }
+
+    fn ownership(&self, checkpoints: &Checkpoints, parent: &str) -> Ownership {
+        if !self.shares_store {
+            return Ownership::default();
+        }
+        let journals = &Ledger::read(checkpoints).journals | &self.journals;
+        Ownership::read(checkpoints, parent).restored(self.restored_at, journals)
+    }
+}
+
 /// Reads a complete backup like [`restore`], without keeping the result.
 ///
 /// # Errors
@@ -170,10 +210,12 @@ fn model_hashes(catalogue: &verdict_consensus::Catalogue) -> Vec<String> {
 pub fn check_restore(
     backup: &Path,
     settings: &Settings,
+    is_drill: bool,
 ) -> Result<(BackupInfo, RowsReport), String> {
     require_no_state(Path::new(&settings.node.data_dir))?;
+    let new = NewCluster::from_file(settings, is_drill);
     unpack_for_trial(backup, |state, info| {
-        check_state(state, &info, settings, false).map(|rows| (info, rows))
+        check_state(state, &info, settings, &new).map(|rows| (info, rows))
     })
 }
 
@@ -201,11 +243,11 @@ pub(crate) fn check_state(
     state: &Path,
     info: &BackupInfo,
     settings: &Settings,
-    has_rows: bool,
+    new: &NewCluster,
 ) -> Result<RowsReport, String> {
-    new_cluster_identity(settings, u64::from(settings.node.id), &info.cluster_id)?;
+    new_cluster_identity(settings, u64::from(settings.node.id), &info.cluster_id, new.is_drill)?;
     let (catalogue, mut checkpoints) = read_backup(state).map_err(error_message)?;
-    Ok(RowsReport::record_restore(&catalogue, &mut checkpoints, has_rows, now()))
+    Ok(RowsReport::record_restore(&catalogue, &mut checkpoints, new.has_rows, now()))
 }
 
 pub(crate) fn require_no_state(data_dir: &Path) -> Result<(), String> {
@@ -220,12 +262,17 @@ pub(crate) fn require_no_state(data_dir: &Path) -> Result<(), String> {
 ///
 /// # Errors
 /// A description of the error: a folder that already has state, an incomplete backup, or the disk.
-pub fn restore(backup: &Path, settings: &Settings) -> Result<(BackupInfo, RowsReport), String> {
+pub fn restore(
+    backup: &Path,
+    settings: &Settings,
+    is_drill: bool,
+) -> Result<(BackupInfo, RowsReport), String> {
     let data_dir = PathBuf::from(&settings.node.data_dir);
     require_no_state(&data_dir)?;
     let state = data_dir.join("restore.state");
+    let new = NewCluster::from_file(settings, is_drill);
     let restored = unpack(backup, &state, &data_dir.join("blobs"))
-        .and_then(|info| begin_cluster(&state, &info, settings, false).map(|rows| (info, rows)));
+        .and_then(|info| begin_cluster(&state, &info, settings, &new).map(|rows| (info, rows)));
     let _ = std::fs::remove_file(&state);
     restored
 }
@@ -235,11 +282,15 @@ pub(crate) fn begin_cluster(
     state: &Path,
     info: &BackupInfo,
     settings: &Settings,
-    has_rows: bool,
+    new: &NewCluster,
 ) -> Result<RowsReport, String> {
     let data_dir = Path::new(&settings.node.data_dir);
-    let stored_identity =
-        new_cluster_identity(settings, u64::from(settings.node.id), &info.cluster_id)?;
+    let stored_identity = new_cluster_identity(
+        settings,
+        u64::from(settings.node.id),
+        &info.cluster_id,
+        new.is_drill,
+    )?;
     let identity = FolderIdentity {
         cluster_id: stored_identity.cluster_id.clone(),
         node_id: stored_identity.node_id,
@@ -251,15 +302,19 @@ pub(crate) fn begin_cluster(
     };
     let raft = data_dir.join("raft");
     let mut rows = RowsReport::default();
+    let mut ownership_written = Ok(());
     restore_backup(state, &raft, &identity, attributes, |catalogue, checkpoints| {
-        rows = RowsReport::record_restore(catalogue, checkpoints, has_rows, now());
-        // Only a backup in the store has rows and journals.
-        let describe = |&node: &u64| OldMember { node, has_journal: has_rows, whole_until: None };
+        rows = RowsReport::record_restore(catalogue, checkpoints, new.has_rows, now());
+        ownership_written = new.ownership(checkpoints, &info.cluster_id).write(checkpoints);
+
+        let has_journal = !new.journals.is_empty();
+        let describe = |&node: &u64| OldMember { node, has_journal, whole_until: None };
         let members: Vec<OldMember> = info.members.iter().map(describe).collect();
         let cause = "`restore` began a new cluster from a backup";
         Ledger::note_new_cluster(checkpoints, &info.cluster_id, &members, cause, now());
     })
     .map_err(error_message)?;
+    ownership_written?;
     record_restore_time(&raft, info.revision)?;
     // Every backup lacks the events after it. The folder comes first, because it is new, not lost.
     let journal = data_dir.join("journal");
@@ -380,15 +435,24 @@ fn new_cluster_identity(
     settings: &Settings,
     node_id: u64,
     before: &str,
+    is_drill: bool,
 ) -> Result<StoredIdentity, String> {
     let now = now();
+    let prefix = if is_drill { drill::ID_PREFIX } else { "" };
     let cluster_id = match ProvidedCertificatePaths::from_settings(&settings.cluster) {
-        None => ulid::Ulid::generate().to_string().to_lowercase(),
+        None => format!("{prefix}{}", ulid::Ulid::generate()).to_lowercase(),
         Some(files) => files
             .load(now)
             .and_then(|provided| provided.cluster_id_for(node_id))
             .map_err(error_message)?,
     };
+    if drill::is_drill(&cluster_id) != is_drill {
+        return Err(format!(
+            "cluster.tls_certificate names {cluster_id}: the name of a drill must begin with {}, and \
+             that of any other cluster must not",
+            drill::ID_PREFIX
+        ));
+    }
     if cluster_id == before {
         return Err(format!(
             "cluster.tls_certificate names {before}, the cluster of before: give one for another \

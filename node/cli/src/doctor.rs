@@ -3,6 +3,7 @@
 //! A finding quotes no text that a person or a request has supplied, because bundles of `admin debug`
 //! have the findings.
 
+mod backups;
 mod duties;
 mod lists;
 mod machine;
@@ -20,6 +21,7 @@ use crate::client::{Client, call_route};
 use crate::output::{BAD, FAINT, GOOD, Output, WARN, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
 
+pub(crate) use backups::describe_other_cluster;
 pub use machine::check_machine;
 
 /// Maximum difference between the clocks of two machines that is no warning.
@@ -311,6 +313,10 @@ fn check_members(response: &MembersResponse, is_stale: bool, report: &mut Report
 
 fn check_backups(client: &mut dyn Client, members: &MembersResponse, report: &mut Report) {
     let cluster_id = members.cluster.cluster_id.as_str();
+    if verdict_cluster::drill::is_drill(cluster_id) {
+        return report.add_drill();
+    }
+
     let has_cluster_id = members.machine.as_ref().is_some_and(|machine| machine.has_cluster_id);
     let remedy = "Run `verdict backup --list` for the cause, and check the store of archive.url.";
     let list = match call_route(client, BACKUPS.call(&())).and_then(|response| response.read()) {
@@ -337,4 +343,5 @@ fn check_backups(client: &mut dyn Client, members: &MembersResponse, report: &mu
     };
     let newest = backups.iter().find(|backup| backup.cluster_id == cluster_id);
     report.add_backup(newest.map(|backup| backup.at), BACKUP_INTERVAL_MS);
+    report.add_other_clusters(&list.others);
 }

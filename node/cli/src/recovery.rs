@@ -31,7 +31,21 @@ setting archive.url. A FILE has the state and the models only. --verify exits wi
 
 Example: verdict backup
          verdict backup --verify
+         verdict backup --adopt
          verdict backup verdict-2026-11-24.tar";
+
+/// The text below the options of `restore`.
+pub const RESTORE_HELP: &str =
+    "The new cluster leaves the old one's backups and archive alone. If \
+the old cluster is lost for good, run `verdict backup --adopt` in the new one.
+
+Example: verdict restore --config node.toml
+         verdict restore --config spare.toml --drill";
+
+const AFTER_DRILL: &str = "The cluster is a drill: it only reads the store, and its webhooks, sources and Valkey are off.";
+const AFTER_RESTORE: &str = "The cluster leaves the old one's backups and archive alone. If the old \
+cluster is lost for good, run `verdict backup --adopt`. If it still runs, both use the webhooks, \
+sources and Valkey of their settings: --drill turns these off.";
 
 /// The note about a backup in a file.
 const FILE_LACKS: &str = "A backup in a file has no records, outcomes, windows or rows of \
@@ -49,6 +63,13 @@ pub struct BackupArgs {
     /// List the backups in the store.
     #[arg(long, conflicts_with_all = ["file", "verify"])]
     list: bool,
+    /// Take over the backups and the archive of a stopped cluster; default: of those that this one was
+    /// restored from.
+    #[arg(long, value_name = "CLUSTER", conflicts_with_all = ["file", "verify", "list"])]
+    adopt: Option<Option<String>>,
+    /// With --adopt: confirm that a cluster which ran beside this one has stopped for good.
+    #[arg(long, requires = "adopt")]
+    force: bool,
     /// Verify on this machine, in the store of these settings of a node.
     #[arg(long, value_name = "FILE", requires = "verify")]
     config: Option<PathBuf>,
@@ -82,6 +103,19 @@ pub struct RestoreArgs {
     /// Go on without the files of journals that the store has lost. The new cluster names each loss.
     #[arg(long)]
     accept_loss: bool,
+    /// Rehearse: the new cluster only reads the store, and has no webhooks, sources or Valkey.
+    #[arg(long)]
+    drill: bool,
+    /// Also take the parts in another region's store, which these settings name. Repeat it for each.
+    #[arg(long, value_name = "FILE")]
+    with_store: Vec<PathBuf>,
+}
+
+impl RestoreArgs {
+    /// Returns what the new cluster does with the store and the services of the old one.
+    const fn consequences(&self) -> &'static str {
+        if self.drill { AFTER_DRILL } else { AFTER_RESTORE }
+    }
 }
 
 /// Arguments of `recover`.
@@ -175,6 +209,7 @@ struct RestorePlan<'a> {
     info: &'a BackupInfo,
     rows: &'a RowsReport,
     dry_run: bool,
+    drill: bool,
 }
 
 /// Creates a new cluster from a backup.
@@ -184,10 +219,15 @@ pub fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
         return store::restore(arguments, output);
     };
     let settings = crate::settings::load_file(&arguments.config, &[])?;
+    if !arguments.with_store.is_empty() {
+        return Err(Failure::new("--with-store needs a backup in the store: leave out the file"));
+    }
+
+    let drill = arguments.drill;
     if arguments.dry_run {
-        let (info, rows) = recovery::check_restore(file, &settings).map_err(Failure::new)?;
+        let (info, rows) = recovery::check_restore(file, &settings, drill).map_err(Failure::new)?;
         if output.is_json() {
-            output.json(&RestorePlan { info: &info, rows: &rows, dry_run: true });
+            output.json(&RestorePlan { info: &info, rows: &rows, dry_run: true, drill });
         } else {
             output.print(format!(
                 "Would restore revision {} of cluster {} into {}, as a new cluster.",
@@ -197,9 +237,9 @@ pub fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
         }
         return Ok(EXIT_OK);
     }
-    let (info, rows) = recovery::restore(file, &settings).map_err(Failure::new)?;
+    let (info, rows) = recovery::restore(file, &settings, drill).map_err(Failure::new)?;
     if output.is_json() {
-        output.json(&RestorePlan { info: &info, rows: &rows, dry_run: false });
+        output.json(&RestorePlan { info: &info, rows: &rows, dry_run: false, drill });
     } else {
         output.print(format!(
             "{} revision {} of cluster {} as a new cluster: start the node, then let others join",
@@ -208,6 +248,9 @@ pub fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
             info.cluster_id,
         ));
         output.print(rows.to_string());
+        if drill || !settings.archive.url.is_empty() {
+            output.print(arguments.consequences());
+        }
     }
     Ok(EXIT_OK)
 }

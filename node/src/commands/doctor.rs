@@ -13,6 +13,7 @@ use verdict_cli::{CommandResult, Failure, settings};
 use verdict_config::TimestampMs;
 use verdict_config::settings::Settings;
 use verdict_consensus::peers::StoredIdentity;
+use verdict_records::backups::others::read_overview;
 use verdict_server::machine::{self, NodeFacts};
 
 use crate::process;
@@ -151,24 +152,26 @@ fn check_peers(settings: &Settings, report: &mut Report) {
 }
 
 fn check_store(settings: &Settings, report: &mut Report) {
-    let store = match verdict_store::Store::open(&settings.archive) {
-        Ok(Some(store)) => store,
+    // `check_here` reports an identity that cannot be read.
+    let identity = StoredIdentity::load(&Path::new(&settings.node.data_dir).join("identity"));
+    let cluster_id = identity.ok().flatten().map(|identity| identity.cluster_id);
+    if cluster_id.as_deref().is_some_and(verdict_cluster::drill::is_drill) {
+        return report.add_drill();
+    }
+
+    match verdict_store::Store::open(&settings.archive) {
+        Ok(Some(_)) => {}
         Ok(None) => return report.add_no_store(!settings.cluster.id.is_empty()),
         // The check of the settings has reported it.
         Err(_) => return,
-    };
-    match store.list("backups/") {
-        Ok(objects) => {
-            let made_at = |name: &str| {
-                let id = name.strip_prefix("backups/")?.strip_suffix("/manifest.json")?;
-                i64::try_from(ulid::Ulid::from_string(id).ok()?.timestamp_ms())
-                    .ok()
-                    .map(TimestampMs)
-            };
-            let dates = objects.iter().filter_map(|object| made_at(&object.name));
+    }
+    match read_overview(settings, cluster_id.as_deref()) {
+        Ok(overview) => {
+            let dates = overview.backups.into_iter();
             let newest = dates.max_by_key(|at| (*at <= verdict_supervision::clock::now(), *at));
             let seconds = Some(settings.backup.interval_seconds).filter(|seconds| *seconds > 0);
             report.add_backup(newest, seconds.unwrap_or(86_400).cast_signed() * 1_000);
+            report.add_other_clusters(&overview.others);
         }
         Err(error) => {
             let remedy = "Check archive.url, its credentials and the network.";

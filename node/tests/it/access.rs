@@ -85,6 +85,7 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("get", "/v1/admin/backup", WholeScope(Operator)),
     ("get", "/v1/admin/backups", WholeScope(Operator)),
     ("post", "/v1/admin/backups", WholeScope(Operator)),
+    ("post", "/v1/admin/backups/adopt", WholeScope(Operator)),
     ("get", "/v1/admin/losses", WholeScope(Operator)),
     ("post", "/v1/admin/losses/accept", WholeScope(Operator)),
     ("get", "/v1/admin/safe-to-stop", WholeScope(Operator)),

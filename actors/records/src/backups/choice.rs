@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use verdict_api::StoredBackup;
 use verdict_config::settings::Settings;
 
-use super::places::{Manifest, NO_STORE, Places, Step};
+use super::owners::Owners;
+use super::places::{Manifest, Places, Step};
 
 /// Returns the stores of the settings, and the named backup or else the newest.
 pub(crate) fn open_backup(settings: &Settings, id: Option<&str>) -> Step<(Places, Manifest)> {
-    let places =
-        Places::open(settings, None).map_err(|it| format!("{}: {}", it.path, it.message))?;
-    let (places, url) = (places.ok_or(NO_STORE)?, &settings.archive.url);
+    let places = Places::require(settings)?;
+    let url = &settings.archive.url;
     let ids = places.complete_ids()?;
     if let Some(id) = id.filter(|id| ids.iter().any(|known| known == id)) {
         let manifest = places.manifest(id)??;
@@ -27,11 +27,16 @@ pub(crate) fn open_backup(settings: &Settings, id: Option<&str>) -> Step<(Places
     if let Some(id) = id {
         return Err(format!("{url} has no complete backup {id:?}: the newest is {newest}").into());
     }
-    let choices = newest_of_each_cluster(&all);
+    let owners = places.owners()?;
+    let choices = newest_of_each_cluster(&all, &owners);
     if choices.len() > 1 {
         let describe = |backup: &StoredBackup| {
             let StoredBackup { id, at, cluster_id, revision, records, .. } = backup;
-            format!("\n  {id}: {records} records, revision {revision}, {at}, cluster {cluster_id}")
+            let remark =
+                if owners.is_copy(cluster_id) { ", a copy of a running cluster" } else { "" };
+            format!(
+                "\n  {id}: {records} records, revision {revision}, {at}, cluster {cluster_id}{remark}"
+            )
         };
         let (first, lines) = (&choices[0].id, choices.iter().map(describe).collect::<String>());
         let text = format!("{url} has backups of several clusters: name one, such as {first}");
@@ -41,19 +46,28 @@ pub(crate) fn open_backup(settings: &Settings, id: Option<&str>) -> Step<(Places
     Ok((places, manifest))
 }
 
-/// Returns the newest backup of each lineage, the fullest first. A cluster that was founded by mistake
-/// after a loss has the newest backup, and little in it.
-fn newest_of_each_cluster(manifests: &[Manifest]) -> Vec<StoredBackup> {
-    let mut lineages = BTreeSet::new();
-    let newest = manifests.iter().filter(|manifest| lineages.insert(manifest.lineage.as_str()));
-    let mut newest: Vec<StoredBackup> = newest.map(Manifest::describe).collect();
-    newest.sort_by_key(|backup| Reverse((backup.records, backup.revision)));
-    newest
+/// Returns the newest backup of each cluster that no other one has replaced, the fullest first and copies
+/// last. A cluster that was founded by mistake after a loss has the newest backup, and little in it.
+fn newest_of_each_cluster(manifests: &[Manifest], owners: &Owners) -> Vec<StoredBackup> {
+    let mut newer: BTreeSet<&str> = BTreeSet::new();
+    let mut choices = Vec::new();
+    for manifest in manifests {
+        let owner = manifest.cluster_id.as_str();
+        if !newer.contains(owner) && !newer.iter().any(|other| owners.supersedes(other, owner)) {
+            choices.push(manifest.describe());
+        }
+        newer.insert(owner);
+    }
+
+    choices.sort_by_key(|backup| {
+        (owners.is_copy(&backup.cluster_id), Reverse((backup.records, backup.revision)))
+    });
+    choices
 }
 
 /// Returns the newest backup of the same cluster that has passed its verification, apart from one.
 pub(crate) fn other_verified(places: &Places, failed: &Manifest) -> Option<String> {
     let (all, results) = (places.manifests().ok()?.into_iter(), places.results().ok()?);
-    let others = all.filter(|it| it.lineage == failed.lineage && it.id != failed.id);
+    let others = all.filter(|it| it.cluster_id == failed.cluster_id && it.id != failed.id);
     others.map(|manifest| manifest.id).find(|id| results.has_passed(id) && !results.has_failed(id))
 }

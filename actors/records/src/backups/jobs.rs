@@ -1,7 +1,7 @@
 //! The jobs of the leader, which make or verify a backup, and the age of the last backup.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
@@ -18,10 +18,11 @@ use verdict_time::CalendarInstant;
 
 use super::making::{look, make};
 use super::newest::{Found, age_at};
-use super::places::{NO_STORE, Step};
-use super::restore::verify_in;
+use super::overdue::Overdue;
+use super::places::Step;
 use super::shared::blocking;
 use super::verified::Verification;
+use super::verifying::verify_everywhere;
 use crate::Records;
 use crate::handle::{Agent, Incoming, Leader};
 
@@ -33,6 +34,10 @@ const VERIFY_AGAIN: Duration = Duration::from_secs(3_600);
 const RESULT_STAYS: Duration = Duration::from_secs(2);
 /// Time between two looks at the store for the newest backup.
 const LOOK_INTERVAL: Duration = Duration::from_secs(60);
+/// Time between the leader's looks for restored clusters in a bucket, where each request has a price.
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(20);
+/// Least time that an overdue job gets before its alert.
+const GRACE_MIN: Duration = Duration::from_secs(10);
 
 /// The requests about the leader's job. The response is its last one.
 #[derive(Serialize, Deserialize)]
@@ -85,9 +90,7 @@ impl Records {
         &self,
         request: BackupJobRequest,
     ) -> Result<Option<BackupJob>, ClusterError> {
-        if self.backups.places.is_none() {
-            return Err(ClusterError::new(Code::RouteNotFound, NO_STORE, false));
-        }
+        self.backups.require_store()?;
         match self.log().leader() {
             Some(leader) if leader == self.node_id() => request.serve(self),
             Some(leader) => self.request(leader, &request).await,
@@ -114,7 +117,7 @@ impl Records {
     pub async fn list_backups(&self) -> Result<BackupList, ClusterError> {
         let (job, cluster) = (self.ask_about_backups(BackupJobRequest::Last).await?, self.clone());
         if job.as_ref().is_some_and(|job| !job.done) {
-            return Ok(BackupList { job, backups: None });
+            return Ok(BackupList { job, backups: None, others: Vec::new() });
         }
         let listing = blocking(move || {
             let (places, mut backups) = (cluster.backups.places()?, Vec::new());
@@ -124,17 +127,29 @@ impl Records {
                 let verified_at = passed.map(|last| last.at);
                 backups.push(StoredBackup { verified_at, ..manifest.describe() });
             }
-            Ok(backups)
+            Ok(BackupList { job, backups: Some(backups), others: cluster.other_clusters()? })
         });
         let failed = |error: String| ClusterError::new(Code::StorageFailed, error, true);
-        let backups = listing.await.map_err(|error| failed(error.to_string()))?;
-        Ok(BackupList { job, backups: Some(backups) })
+        listing.await.map_err(|error| failed(error.to_string()))
     }
 }
 
 /// Returns the age of the newest backup, if there is one and its age is known.
 fn age_of_newest(cluster: &Records) -> Option<Duration> {
     cluster.backups.found.lock().newest.as_ref()?.age()
+}
+
+/// Returns the pause before a leader's first scheduled job, and after a failed one.
+fn schedule_pause(cluster: &Records) -> Duration {
+    let settings = &cluster.backups.settings.backup;
+    let intervals = [settings.interval_seconds, settings.verify_interval_seconds];
+    let intervals = intervals.into_iter().filter(|seconds| *seconds > 0);
+    intervals.map(Duration::from_secs).fold(PAUSE_MAX, Duration::min)
+}
+
+/// Returns the time in which a new leader can begin and finish an overdue job.
+fn grace(cluster: &Records) -> Duration {
+    (2 * schedule_pause(cluster)).max(GRACE_MIN)
 }
 
 fn is_backup_due(cluster: &Records) -> bool {
@@ -144,7 +159,7 @@ fn is_backup_due(cluster: &Records) -> bool {
 
 fn is_verification_due(cluster: &Records) -> bool {
     let interval = Duration::from_secs(cluster.backups.settings.backup.verify_interval_seconds);
-    let Found { newest, verification } = cluster.backups.found.lock().clone();
+    let Found { newest, verification, .. } = cluster.backups.found.lock().clone();
     let Some(newest) = newest else { return false };
     let is_due = verification.is_none_or(|last| {
         let interval = match last.fault {
@@ -169,10 +184,7 @@ pub(crate) struct RunBackups {
 impl RunBackups {
     async fn scheduled_job(&mut self, leader: &Leader) -> Option<BackupRequest> {
         let cluster = &leader.cluster;
-        let settings = &cluster.backups.settings.backup;
-        let intervals = [settings.interval_seconds, settings.verify_interval_seconds];
-        let intervals = intervals.into_iter().filter(|seconds| *seconds > 0);
-        let pause = intervals.map(Duration::from_secs).fold(PAUSE_MAX, Duration::min);
+        let pause = schedule_pause(cluster);
         // The members of a new or restored cluster need time to join.
         if leader.since < pause
             || self.ended.is_some_and(|at| at.elapsed() < RESULT_STAYS)
@@ -215,36 +227,12 @@ impl RunBackups {
         look(cluster).await?;
         let newest = cluster.backups.found.lock().newest.as_ref().map(|it| it.id.clone());
         let none = "the store has no complete backup of this cluster: run `verdict backup`";
-        let (id, leader) = (job.backup.clone().or(newest).ok_or(none)?, cluster.clone());
-        let verified = blocking(move || verify_and_note(&leader, &id, is_scheduled)).await;
+        let id = job.backup.clone().or(newest).ok_or(none)?;
+        let verified = verify_everywhere(cluster, &id, is_scheduled).await;
         // After a failure, the next look finds the result.
         let _ = look(cluster).await;
-        verified
+        verified.map(|checks| (id, checks))
     }
-}
-
-/// Verifies a backup, and puts the result beside it. Blocking.
-fn verify_and_note(
-    cluster: &Records,
-    id: &str,
-    is_scheduled: bool,
-) -> Step<(String, Vec<BackupCheck>)> {
-    let (backups, places) = (&cluster.backups, cluster.backups.places()?);
-    // Only an operator may let records leave their regions.
-    let region = is_scheduled.then_some(backups.settings.node.region.as_str());
-    let progress = |step: &str| backups.set_step(step);
-    let verified = backups
-        .scratch()
-        .and_then(|scratch| verify_in(&scratch.0, &backups.settings, Some(id), region, &progress));
-    let describe = |it: &BackupCheck| Some(format!("{}: {}", it.part, it.fault.as_ref()?));
-    let fault = match &verified {
-        Ok((_, checks)) => checks.iter().find_map(describe),
-        Err(error) => Some(error.to_string()),
-    };
-    if places.complete_ids()?.iter().any(|known| known == id) {
-        places.put_verification(&Verification { backup: id.to_owned(), at: now(), fault })?;
-    }
-    verified
 }
 
 impl LeaderDuty for RunBackups {
@@ -310,9 +298,29 @@ pub(crate) struct WatchBackups {
     looked: Option<CalendarInstant>,
     /// Since when a verification has been due.
     due_since: Option<CalendarInstant>,
+    published: Option<Instant>,
+    backup: Overdue,
+    /// Whether the newest backup is old, and the leader has had a chance to make another.
+    is_failing: bool,
+    verification: Overdue,
 }
 
 impl WatchBackups {
+    /// Shows a cluster that was restored from this one's backup that this one still runs.
+    async fn publish_if_due(&mut self, cluster: &Records) {
+        let interval = match cluster.log().leader() {
+            // A survivor without a majority is no running cluster.
+            None => return,
+            Some(leader) if leader != cluster.node_id() => LOOK_INTERVAL,
+            Some(_) if cluster.backups.settings.archive.bucket().is_some() => PUBLISH_INTERVAL,
+            Some(_) => Duration::ZERO,
+        };
+        if self.published.is_none_or(|at| at.elapsed() >= interval) {
+            self.published = Some(Instant::now());
+            cluster.publish_ownership().await;
+        }
+    }
+
     /// Describes a verification that has failed, or is late by another interval.
     fn verification_trouble(&mut self, cluster: &Records, found: &Found) -> Option<String> {
         let since = self.due_since.unwrap_or_else(CalendarInstant::now);
@@ -322,8 +330,9 @@ impl WatchBackups {
             return Some(format!("backup {backup} failed its verification ({fault}); {advice}"));
         }
         let interval = Duration::from_secs(cluster.backups.settings.backup.verify_interval_seconds);
-        let late = self.due_since?.elapsed();
-        (late > interval.max(PAUSE_MAX)).then(|| {
+        let late = self.due_since.map_or(Duration::ZERO, |since| since.elapsed());
+        let is_late = late > interval.max(PAUSE_MAX);
+        self.verification.lasts(is_late, grace(cluster), Instant::now()).then(|| {
             format!("a verification is {} s late; run `verdict backup --verify`", late.as_secs())
         })
     }
@@ -335,7 +344,15 @@ impl Duty for WatchBackups {
     const PERIOD: Duration = Duration::from_secs(1);
 
     fn new(_: &Agent) -> Self {
-        Self { started: CalendarInstant::now(), looked: None, due_since: None }
+        Self {
+            started: CalendarInstant::now(),
+            looked: None,
+            due_since: None,
+            published: None,
+            is_failing: false,
+            backup: Overdue::default(),
+            verification: Overdue::default(),
+        }
     }
 
     async fn run(&mut self, Agent { cluster, runtime, .. }: &Agent) -> DutyResult {
@@ -349,6 +366,10 @@ impl Duty for WatchBackups {
             // Without the store, the known backup goes on ageing.
             let _ = look(cluster).await;
         }
+        if has_store {
+            self.publish_if_due(cluster).await;
+        }
+
         let found = backups.found.lock().clone();
         let age = match &found.newest {
             Some(newest) => newest.age().unwrap_or_else(|| newest.seen.elapsed()),
@@ -357,8 +378,10 @@ impl Duty for WatchBackups {
         metrics::gauge!("verdict_backup_age_seconds").set(age.as_secs_f64());
         metrics::gauge!("verdict_backup_interval_seconds").set(interval.as_secs_f64());
         let is_old = !interval.is_zero() && age > 2 * interval;
-        let text = (is_old && cluster.log().leading_term().is_some()).then(|| {
-            let cause = backups.job.lock().as_ref().and_then(|job| job.error.clone());
+        let cause = backups.job.lock().as_ref().and_then(|job| job.error.clone());
+        let has_lasted = self.backup.lasts(is_old, grace(cluster), Instant::now());
+        self.is_failing = is_old && (self.is_failing || has_lasted || cause.is_some());
+        let text = (self.is_failing && cluster.log().leading_term().is_some()).then(|| {
             let cause = cause.unwrap_or_else(|| "run `verdict backup`".to_owned());
             format!("no backup was completed for {} s; {cause}", age.as_secs())
         });

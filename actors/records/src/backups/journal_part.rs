@@ -14,7 +14,7 @@ use verdict_store::{StoreError, journal_object};
 
 use super::lanes::in_lanes;
 use super::places::{Item, JournalPart, Places, Step, path_in};
-use super::restore::open_journal;
+use super::unpacking::open_journal;
 use crate::Records;
 
 const CHECKPOINT: &str = "windows.checkpoint";
@@ -86,6 +86,12 @@ pub(crate) fn write_journal(cluster: &Records, id: &str, journal: &Journal) -> S
     Err(damage_error(journal, unaccepted.unwrap_or_default()).into())
 }
 
+/// Refuses a journal with records that must not go to the region of this node's store.
+pub(crate) fn check_region(cluster: &Records, journal: &Journal) -> Step<()> {
+    let region = &cluster.backups.settings.node.region;
+    Ok(cluster.backups.places()?.data.check_region(region, &journal.limited_flows())?)
+}
+
 fn damage_error(journal: &Journal, part: impl std::fmt::Display) -> String {
     let advice = "try again after the node has repaired it; if `verdict admin losses` lists it, \
         accept that loss";
@@ -132,6 +138,7 @@ fn write_files(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPa
         linked = linked.or_else(|_| link_files(journal, &folder, attempt == ATTEMPTS_MAX));
     }
     let ((end, listed), journal_id) = (linked?, journal.id());
+    check_region(cluster, journal)?;
     let has_units = listed.iter().any(|file| file.name == UNITS);
     let is_shared = |file: &JournalFile| matches!(file.kind, FileKind::Fixed | FileKind::Evicted);
     let (shared, own): (Vec<_>, Vec<_>) = listed.into_iter().partition(is_shared);
@@ -140,7 +147,9 @@ fn write_files(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPa
     let (mut keys, mut items, mut evicted) = (Vec::new(), Vec::new(), Vec::new());
     let mut damaged = BTreeSet::new();
     damaged.extend((!has_units).then(|| UNITS.to_owned()));
-    for (file, item, is_stored) in share_all(places, journal, &folder, &shared)? {
+    let own_prefix = format!("backups/{id}/journals/{journal_id}/");
+    let apart = (!cluster.ownership().may_archive(journal_id)).then_some(own_prefix.as_str());
+    for (file, item, is_stored) in share_all(places, journal, &folder, &shared, apart)? {
         let list = if file.kind == FileKind::Evicted { &mut evicted } else { &mut items };
         list.extend(item);
         damaged.extend((!is_stored).then(|| file.name.clone()));
@@ -148,7 +157,7 @@ fn write_files(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPa
     for JournalFile { name, bytes, kind } in own {
         let object = match kind {
             FileKind::Key => format!("keys/{id}/{journal_id}/{}", name.trim_start_matches("keys/")),
-            _ => format!("backups/{id}/journals/{journal_id}/{name}"),
+            _ => format!("{own_prefix}{name}"),
         };
         if name == UNITS && folder.join(UNITS).exists() {
             let path = path_in(&trial, UNITS)?;
@@ -221,6 +230,7 @@ fn share_all<'a>(
     journal: &Journal,
     folder: &Path,
     shared: &'a [JournalFile],
+    apart: Option<&str>,
 ) -> Step<Vec<(&'a JournalFile, Option<Item>, bool)>> {
     in_lanes(shared, |file| {
         let (name, local) = (&file.name, files::read_if_present(folder, &file.name)?);
@@ -229,24 +239,33 @@ fn share_all<'a>(
             journal.suspect(name);
         }
         let (item, is_stored) =
-            share(places, name, journal_object(journal.id(), name), local, is_good)?;
+            share(places, name, journal_object(journal.id(), name), local, is_good, apart)?;
         Ok((file, item, is_stored))
     })
 }
 
 /// Makes sure that the store has the best content of a file that backups share with the archive. Returns
-/// its entry in the manifest, and whether that content is intact.
+/// its entry in the manifest, and whether that content is intact. If the archive is another cluster's, a
+/// file that differs from it goes below the prefix `apart`.
 fn share(
     places: &Places,
     name: &str,
     object: String,
     local: Option<Vec<u8>>,
     is_local_good: bool,
+    apart: Option<&str>,
 ) -> Step<(Option<Item>, bool)> {
     let stored = match places.data.get(&object, None) {
         Err(StoreError::Absent(_)) => None,
         stored => Some(stored?),
     };
+    // Two clusters can give different indexes the same name.
+    if let (Some(prefix), Some(content)) = (apart, &local)
+        && (stored.is_none() || (is_local_good && stored != local))
+    {
+        return Ok((Some(places.put(name, format!("{prefix}{name}"), content)?), is_local_good));
+    }
+
     let is_stored_good = stored.as_deref().is_some_and(|content| is_intact(name, content));
     match (stored.filter(|_| is_stored_good || !is_local_good), local) {
         (Some(content), _) => {

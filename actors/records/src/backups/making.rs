@@ -1,38 +1,24 @@
 //! The leader's work on a new backup: the state, the parts of all members, and the manifest.
 
-use std::collections::BTreeMap;
-use std::io::{BufWriter, Write};
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::try_join_all;
 use verdict_actors::Handle;
 use verdict_actors::journals::JOURNALS_SINCE;
 use verdict_cluster::journals::sources;
-use verdict_config::model::sha256_hex;
-use verdict_consensus::Log;
+use verdict_consensus::{FATES_SINCE, Log};
 use verdict_journal::{JournalId, JournalRole};
-use verdict_store::StoreError;
 use verdict_supervision::clock::now;
 
 use super::newest::{Found, Listed, Newest};
+use super::ownership::Ownership;
 use super::part::PartRequest;
-use super::places::{FORMAT, Manifest, MemberPart, Step, manifest_object, model_object};
-use super::places::{hash_file, time_of};
+use super::places::{Places, Step};
+use super::region_messages::{StoreTask, TaskResult};
+use super::regions::{Polling, run_on};
 use super::shared::blocking;
+use super::writing::{begin, finish, summarise};
 use crate::Records;
-use crate::recovery::PreparedBackup;
-
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Time after which the part of a member counts as stuck.
-const PART_TIMEOUT: Duration = Duration::from_secs(12 * 3_600);
-/// Failed polls in a row after which a member counts as away.
-const FAILURES_MAX: u32 = 5;
-
-/// Returns a fingerprint of the key of units, which a restore keeps.
-pub(crate) fn lineage(cluster: &Records) -> String {
-    let key = cluster.log().unit_key().unwrap_or_default();
-    sha256_hex(&[b"backup lineage", &key[..]].concat())
-}
 
 /// Makes a backup, and deletes the oldest ones.
 pub(crate) async fn make(cluster: &Records, runtime: &Handle, id: &str) -> Step<()> {
@@ -52,29 +38,29 @@ pub(crate) async fn make(cluster: &Records, runtime: &Handle, id: &str) -> Step<
         return Err(format!("{text}: start them, or remove them from the cluster").into());
     }
     let known_losses = cluster.list_losses().losses;
-    rotate(cluster, id).await?;
-    backups.set_step("writing the state and the models");
-    let prepared = cluster.prepare_backup(&backups.data_dir(), runtime.models().blobs()).await?;
-    let (leader, own_id) = (cluster.clone(), id.to_owned());
-    let mut manifest = blocking(move || write_state(&leader, own_id, prepared)).await?;
-
     let mut journals: BTreeMap<u64, Vec<JournalId>> = BTreeMap::new();
     sources.found.iter().for_each(|it| journals.entry(it.member).or_default().push(it.journal));
+    let members: Vec<u64> = journals.keys().copied().collect();
+
+    backups.set_step("writing the state and the models");
+    let log_index = begin(cluster, runtime, id, 0).await?;
+    let delegates = begin_in_other_stores(cluster, id, log_index, &members).await?;
+
     let rows = journals.keys().map(|member| (*member, Vec::new())).collect();
     for (step, parts) in [("writing the journals", journals), ("writing the rows", rows)] {
         backups.set_step(step);
         let mut asking = Vec::new();
         for (member, journals) in parts {
-            asking.push(fetch_part(
+            asking.push(wait_for_part(
                 cluster,
                 runtime,
                 member,
                 PartRequest { id: id.into(), journals },
             ));
         }
-        manifest.members.extend(try_join_all(asking).await?);
+        try_join_all(asking).await?;
     }
-    manifest.members.sort_by_key(|member| member.node_id != cluster.node_id());
+
     // Rotation would take this backup for one from before the loss.
     let mut losses = cluster.list_losses().losses.into_iter().filter(|loss| loss.certain);
     if let Some(loss) = losses.find(|loss| known_losses.iter().all(|known| known.id != loss.id)) {
@@ -82,38 +68,85 @@ pub(crate) async fn make(cluster: &Records, runtime: &Handle, id: &str) -> Step<
         return Err(format!("{text}: see `verdict admin losses`, and try again").into());
     }
 
-    let leader = cluster.clone();
-    let finishing = blocking(move || {
-        let places = leader.backups.places()?;
-        let keys = places.keys.list(&format!("keys/{}/", manifest.id))?;
-        // A rotation by another cluster would have deleted the key of the state first.
-        let of_journals = manifest.journals().flat_map(|journal| &journal.keys);
-        let mut needed = of_journals.chain(manifest.state.key.as_deref());
-        if let Some(key) = needed.find(|key| !keys.iter().any(|it| it.name == key.object)) {
-            return Err(format!("{} is absent: give all nodes one backup.keys", key.object).into());
-        }
-        Ok(places.data.put(&manifest_object(&manifest.id), &serde_json::to_vec(&manifest)?)?)
-    });
-    finishing.await?;
-    if let Err(error) = rotate(cluster, id).await {
-        tracing::warn!(%error, "old backups are not deleted yet: check the store");
-    }
+    finish_in_all_stores(cluster, id, &members, &delegates).await?;
     // After a failure, the next look finds the backup.
     let _ = look(cluster).await;
     Ok(())
+}
+
+/// Begins the backup in the stores of other regions. Returns the member that has done so in each.
+async fn begin_in_other_stores(
+    cluster: &Records,
+    id: &str,
+    log_index: u64,
+    members: &[u64],
+) -> Step<Vec<u64>> {
+    let mut delegates = Vec::new();
+    if cluster.log().command_version() < FATES_SINCE {
+        return Ok(delegates);
+    }
+
+    let mut regions = BTreeSet::from([cluster.backups.settings.node.region.clone()]);
+    for member in cluster.log().members().members {
+        let takes_part = member.node_id != cluster.node_id() && members.contains(&member.node_id);
+        if !takes_part || !regions.insert(member.attributes.region) {
+            continue;
+        }
+
+        // One region at a time, because two of them may share a store.
+        let task = StoreTask::Begin { id: id.to_owned(), log_index };
+        if matches!(run_on(cluster, member.node_id, task).await?, TaskResult::Done) {
+            delegates.push(member.node_id);
+        }
+    }
+    Ok(delegates)
+}
+
+/// Writes a manifest to each store, if together they have the part of every member.
+async fn finish_in_all_stores(
+    cluster: &Records,
+    id: &str,
+    members: &[u64],
+    delegates: &[u64],
+) -> Step<()> {
+    let mut stores = Vec::new();
+    for delegate in delegates {
+        match run_on(cluster, *delegate, StoreTask::Summarise { id: id.to_owned() }).await? {
+            TaskResult::Summary(summary) => stores.push(summary),
+            _ => return Err(format!("node {delegate} does not describe its store").into()),
+        }
+    }
+    let own = summarise(cluster, id).await?;
+
+    for member in members {
+        if !stores.iter().chain([&own]).any(|store| store.members.contains(member)) {
+            let advice = match cluster.log().command_version() < FATES_SINCE {
+                true => "give all nodes one archive, or finish the upgrade",
+                false => "give all nodes of a region one archive",
+            };
+            return Err(format!("node {member} writes to another store: {advice}").into());
+        }
+    }
+
+    // The leader's manifest comes last, because it ends the attempts of the schedule.
+    for (position, delegate) in delegates.iter().enumerate() {
+        let mut elsewhere = stores.clone();
+        elsewhere[position] = own.clone();
+        run_on(cluster, *delegate, StoreTask::Finish { id: id.to_owned(), elsewhere }).await?;
+    }
+    finish(cluster, id, stores).await
 }
 
 /// Looks at the store, and notes what it finds.
 pub(crate) async fn look(cluster: &Records) -> Step<()> {
     let cluster = cluster.clone();
     let looking = blocking(move || {
-        let (backups, lineage) = (&cluster.backups, lineage(&cluster));
+        let backups = &cluster.backups;
+        let own = cluster.ownership();
         let (places, mut listed) = (backups.places()?, backups.listed.lock());
         let complete = places.complete_ids()?;
-        if complete != listed.complete || lineage != listed.lineage {
-            let own = places.manifests()?.into_iter().filter(|it| it.lineage == lineage);
-            let own = own.map(|manifest| manifest.id).collect();
-            *listed = Listed { complete, own, lineage };
+        if complete != listed.complete || own.adopted != listed.adopted {
+            *listed = list_own(places, own, complete)?;
         }
         let results = places.results()?;
         let verification = listed.own.iter().find_map(|id| results.last(id).transpose());
@@ -123,91 +156,45 @@ pub(crate) async fn look(cluster: &Records) -> Step<()> {
             let known = found.newest.clone().filter(|known| known.id == *id);
             known.unwrap_or_else(|| Newest::new(id, now()))
         });
-        *found = Found { newest, verification };
+        *found = Found { newest, verification, other_regions: listed.other_regions.clone() };
         Ok(())
     });
     looking.await
 }
 
-async fn rotate(cluster: &Records, id: &str) -> Step<()> {
-    let (cluster, id) = (cluster.clone(), id.to_owned());
-    let rotating = blocking(move || {
-        let backups = &cluster.backups;
-        let _turn = backups.keys_turn.lock();
-        let (keep, journals) = (backups.settings.backup.keep as usize, cluster.journals_to_keep());
-        backups.places()?.rotate(&id, &lineage(&cluster), keep, &journals)
-    });
-    rotating.await
-}
+fn list_own(places: &Places, own: Ownership, complete: Vec<String>) -> Step<Listed> {
+    let mut listed = Listed { complete, ..Listed::default() };
+    for manifest in places.manifests()? {
+        if !own.owns(&manifest.cluster_id) {
+            continue;
+        }
+        listed.other_regions.extend(manifest.elsewhere.into_iter().map(|store| store.region));
 
-/// Stores the state, the audit and the models that the store lacks or has corrupted. Returns the manifest without members.
-fn write_state(cluster: &Records, id: String, mut prepared: PreparedBackup) -> Step<Manifest> {
-    let backups = &cluster.backups;
-    let (places, scratch) = (backups.places()?, backups.scratch()?);
-    for hash in &prepared.hashes {
-        let (path, stored) = (scratch.0.join("model"), scratch.0.join("stored"));
-        let mut file = BufWriter::new(std::fs::File::create(&path)?);
-        verdict_cluster::archive::pack_folder(&mut file, &prepared.store.list(hash)?)?;
-        file.flush()?;
-        let is_stored = match places.data.get_to_file(&model_object(hash), &stored) {
-            Err(StoreError::Absent(_)) => false,
-            Err(error) => return Err(error.into()),
-            Ok(()) => hash_file(&stored)? == hash_file(&path)?,
-        };
-        if !is_stored {
-            places.data.put_file(&model_object(hash), &path)?;
+        // The backup of an adopted staging cluster would not bring this cluster back.
+        let owner = &manifest.cluster_id;
+        if *owner == own.cluster_id || own.origin.ancestors.contains(owner) {
+            listed.own.push(manifest.id);
         }
     }
-    let after_last = places.manifests()?.first().map(|last| last.position().saturating_add(1));
-    let mut state = Vec::new();
-    std::io::copy(&mut prepared.state, &mut state)?;
-    let mut audit = Vec::new();
-    for (name, path) in &prepared.audit {
-        audit.push(places.put_sealed(&id, &format!("audit/{name}"), std::fs::read(path)?)?);
-    }
-    Ok(Manifest {
-        format: FORMAT,
-        order: after_last.max(time_of(&id).map(|date| date.0)),
-        cluster_id: prepared.info.cluster_id,
-        lineage: lineage(cluster),
-        revision: prepared.info.revision,
-        // It has the key of units, and lists may name units.
-        state: places.put_sealed(&id, "state", state)?,
-        audit,
-        models: prepared.hashes,
-        members: Vec::new(),
-        id,
-    })
+    Ok(Listed { adopted: own.adopted, ..listed })
 }
 
-/// Waits until a member has written a part, and reads its description from the leader's store.
-async fn fetch_part(
+/// Waits until a member has written a part.
+async fn wait_for_part(
     cluster: &Records,
     runtime: &Handle,
     member: u64,
     request: PartRequest,
-) -> Step<MemberPart> {
-    let (deadline, mut failures) = (tokio::time::Instant::now() + PART_TIMEOUT, 0);
+) -> Step<()> {
+    let mut polling = Polling::new(member);
     loop {
         let polled = match member == cluster.node_id() {
             true => cluster.poll_part(runtime, &request),
             false => cluster.request(member, &request).await,
         };
         match polled {
-            Ok(true) => break,
-            Ok(false) if tokio::time::Instant::now() < deadline => failures = 0,
-            Ok(false) => return Err(format!("node {member} does not finish its part").into()),
-            Err(error) if error.retryable && failures < FAILURES_MAX => failures += 1,
-            Err(error) => return Err(format!("node {member}: {error}").into()),
+            Ok(true) => return Ok(()),
+            polled => polling.pause(polled.err()).await?,
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let store = cluster.backups.places()?.data.clone();
-    let reading = blocking(move || match store.get(&request.object(member), None) {
-        Err(StoreError::Absent(_)) => {
-            Err(format!("node {member} writes to another store: give all nodes one archive").into())
-        }
-        bytes => Ok(serde_json::from_slice(&bytes?)?),
-    });
-    reading.await
 }

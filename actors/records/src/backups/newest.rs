@@ -3,6 +3,7 @@
 //! A date may come from a wrong clock, and so may the present. So the node also counts the age of a
 //! backup on the monotonic clock.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use verdict_config::TimestampMs;
@@ -54,6 +55,8 @@ pub(crate) struct Found {
     pub newest: Option<Newest>,
     /// The result for the newest backup that has one.
     pub verification: Option<Verification>,
+    /// The regions whose stores have other parts of this cluster's backups.
+    pub other_regions: BTreeSet<String>,
 }
 
 /// The backups at the last look, so that the next one reads no manifest unless they have changed.
@@ -62,7 +65,8 @@ pub(crate) struct Listed {
     pub complete: Vec<String>,
     /// Those of this cluster, newest first.
     pub own: Vec<String>,
-    pub lineage: String,
+    pub other_regions: BTreeSet<String>,
+    pub adopted: BTreeSet<String>,
 }
 
 #[cfg(test)]

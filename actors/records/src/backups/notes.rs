@@ -21,11 +21,12 @@ use verdict_supervision::clock::now;
 
 use super::places::{Step, path_in};
 use super::shared::blocking;
+use super::stored_notes::{StoredNote, note_object};
 use crate::Records;
 use crate::handle::Agent;
 
-/// The folder of the notes in the store, and that of the queue in the state folder.
-pub(crate) const FOLDER: &str = "erasures";
+/// The folder of the queue in the state folder.
+const FOLDER: &str = "erasures";
 /// Time for which the response to an erasure waits for the store.
 const UPLOAD_WAIT: Duration = Duration::from_millis(1_500);
 /// The folder of the copies in the state folder.
@@ -33,14 +34,6 @@ pub(crate) const COPIES_FOLDER: &str = "copies";
 /// The alert about erasures in the queue.
 pub(crate) const WAITING_ALERT: &str = "erasures_waiting";
 const CONTEXT: &[u8] = b"waiting erasure";
-
-/// The object `erasures/JOURNAL/ID`.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct StoredNote {
-    pub unit: Option<UnitId>,
-    pub ordered: TimestampMs,
-    pub note: ErasureNote,
-}
 
 /// An erasure in the queue.
 #[derive(Serialize, Deserialize)]
@@ -144,19 +137,38 @@ fn upload(cluster: &Records, runtime: &Handle, path: PathBuf) -> Step<()> {
     };
     let waiting: Waiting = serde_json::from_slice(&bytes)?;
     let Waiting { ref id, unit, ordered, ref notes, .. } = waiting;
+    let own = cluster.ownership();
+    if !own.origin.ancestors.is_empty() {
+        // A restore needs the origin to apply these notes to an ancestor's backup.
+        places.publish(&own)?;
+    }
+
     let put = |journal: JournalId, note: ErasureNote| -> Step<()> {
-        let note = serde_json::to_vec(&StoredNote { unit, ordered, note })?;
-        Ok(places.data.put(&format!("{FOLDER}/{journal}/{id}"), &note)?)
+        let cluster_id = Some(own.cluster_id.clone());
+        let note = serde_json::to_vec(&StoredNote { unit, ordered, note, cluster_id })?;
+        Ok(places.data.put(&note_object(&own, journal, id), &note)?)
     };
     notes.iter().try_for_each(|(journal, note)| put(*journal, note.clone()))?;
-    let is_for_all = !waiting.is_passed_on || waiting.has_missed_journal(runtime);
+
+    // The node that got the request reaches only the store of its own region.
+    let has_other_stores = !backups.found.lock().other_regions.is_empty();
+    let is_for_all =
+        !waiting.is_passed_on || has_other_stores || waiting.has_missed_journal(runtime);
     if is_for_all && let Some(name) = waiting.unit_name(runtime)? {
+        // An unfinished backup may lack its master key, and stays if it is another cluster's.
+        let stored = places.keys.list("keys/")?;
+        let mut keys = places.backups_of_keys()?;
+        keys.retain(|(_, units)| {
+            let master = master_object(units);
+            stored.iter().any(|object| object.name == master)
+        });
+
         // The newest backup of each journal's keys comes last, and stays.
-        let mut others: BTreeMap<_, _> = places.backups_of_keys()?.into_iter().collect();
+        let mut others: BTreeMap<_, _> = keys.into_iter().collect();
         others.retain(|journal, _| notes.iter().all(|(own, _)| own != journal));
         for (journal, units) in others {
             let scratch = backups.scratch()?;
-            let master = format!("{}master", units.trim_end_matches("units"));
+            let master = master_object(&units);
             places.keys.get_to_file(&master, &path_in(&scratch.0, "keys/master")?)?;
             // The note names the keys, because their member may be away and never return.
             places.keys.get_to_file(&units, &scratch.0.join("keys/units"))?;
@@ -166,6 +178,10 @@ fn upload(cluster: &Records, runtime: &Handle, path: PathBuf) -> Step<()> {
     backups.must_erase.store(true, Ordering::SeqCst);
     let _ = std::fs::remove_file(path);
     Ok(())
+}
+
+fn master_object(units: &str) -> String {
+    format!("{}master", units.trim_end_matches("units"))
 }
 
 /// Applies the waiting erasures to the journals that `recover` has taken from the store without them.
@@ -191,14 +207,13 @@ pub(crate) async fn erase_by_stored_notes(cluster: &Records, journal: Journal) -
     let cluster = cluster.clone();
     blocking(move || {
         let Some(places) = &cluster.backups.places else { return Ok(()) };
-        let (mut notes, mut result) = (Vec::new(), Ok(()));
-        for object in places.data.list(&format!("{FOLDER}/{}/", journal.id()))? {
-            // One corrupted note must not hold up the others.
-            let read = places.get_json::<StoredNote>(&object.name);
-            result = result.and(read.map(|stored| notes.push(stored.note)));
-        }
-        journal.erase_by_notes(&notes)?;
-        result
+        let own = cluster.ownership();
+        let owners = places.owners()?.with(&own);
+
+        let applies = |author: &str| owners.erases_in(author, &own.cluster_id);
+        let found = places.notes_for(journal.id(), &applies)?;
+        journal.erase_by_notes(&found.erasures())?;
+        found.require_complete()
     })
     .await
 }

@@ -13,7 +13,7 @@ use verdict_cluster::topic::{OlderForm, Senders, Topic};
 use verdict_config::Code;
 use verdict_journal::JournalId;
 
-use super::journal_part::write_journal;
+use super::journal_part::{check_region, write_journal};
 use super::places::{Item, MemberPart, Step, time_of};
 use super::shared::blocking;
 use crate::Records;
@@ -90,6 +90,9 @@ async fn write_part(cluster: &Records, runtime: &Handle, request: PartRequest) -
         let (backups, id, node_id) = (&node.backups, &request.id, node.node_id());
         let places = backups.places()?;
         let mut part = MemberPart { node_id, journals: Vec::new(), rows: Vec::new(), outbox: None };
+        for journal in &journals {
+            check_region(&node, journal)?;
+        }
         if !journals.is_empty() {
             // First, so that an outcome that is being delivered is not missing in both.
             part.outbox = write_outbox(&node, id)?;

@@ -8,6 +8,7 @@
 //! journals/JOURNAL/...        compacted segments, shared with the archive and held by pins/JOURNAL/ID
 //! keys/ID/...                 keys, in their own store if the settings name one
 //! erasures/JOURNAL/ID         notes of erasures
+//! owners/CLUSTER/...          the relations between the clusters that share the store
 //! ```
 
 use std::io::Read;
@@ -78,6 +79,15 @@ pub(crate) struct MemberPart {
     pub outbox: Option<Item>,
 }
 
+/// The parts of a backup in the store of one region.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct StoreSummary {
+    pub region: String,
+    pub members: Vec<u64>,
+    pub journals: Vec<JournalId>,
+    pub records: u64,
+}
+
 /// The description of a complete backup.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Manifest {
@@ -86,14 +96,17 @@ pub(crate) struct Manifest {
     /// A number above those of all earlier backups, whatever the clocks showed. If absent, its date.
     pub order: Option<i64>,
     pub cluster_id: String,
-    /// A fingerprint that a cluster shares with those that are restored from it.
+    /// A fingerprint by which earlier releases find their own backups. Their restores kept it.
     pub lineage: String,
     pub revision: u64,
     pub state: Item,
     pub audit: Vec<Item>,
     pub models: Vec<String>,
-    /// The leader's part comes first.
+    /// The parts in this store. That of the manifest's writer comes first.
     pub members: Vec<MemberPart>,
+    /// The stores of other regions. Each has a manifest with the same id.
+    #[serde(default)]
+    pub elsewhere: Vec<StoreSummary>,
 }
 
 impl Manifest {
@@ -106,13 +119,17 @@ impl Manifest {
     }
 
     pub fn describe(&self) -> verdict_api::StoredBackup {
+        let other_journals = self.elsewhere.iter().flat_map(|store| &store.journals).count();
+        let other_records = self.elsewhere.iter().map(|store| store.records);
+        let records = self.journals().map(|journal| journal.contents.records);
+
         verdict_api::StoredBackup {
             id: self.id.clone(),
             at: time_of(&self.id).unwrap_or(TimestampMs(0)),
             cluster_id: self.cluster_id.clone(),
             revision: self.revision,
-            journals: self.journals().count() as u64,
-            records: self.journals().map(|journal| journal.contents.records).sum(),
+            journals: (self.journals().count() + other_journals) as u64,
+            records: records.chain(other_records).sum(),
             verified_at: None,
         }
     }
@@ -189,6 +206,13 @@ impl Places {
             |fault: Fault| Fault { path: fault.path.replace("archive", "backup.keys"), ..fault };
         let keys = Store::open(&settings.backup.keys).map_err(of_keys)?;
         Ok(Some(Self { keys: keys.unwrap_or_else(|| data.clone()), data }))
+    }
+
+    /// Returns the stores of the settings, for a command that runs without a node.
+    pub fn require(settings: &Settings) -> Step<Self> {
+        let opened = Self::open(settings, None);
+        let places = opened.map_err(|fault| format!("{}: {}", fault.path, fault.message))?;
+        Ok(places.ok_or(NO_STORE)?)
     }
 
     pub fn store_of(&self, object: &str) -> &Store {

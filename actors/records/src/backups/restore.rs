@@ -3,35 +3,20 @@
 //! The old journals become inherited ones. A new own journal gets all window counts, so no node id of
 //! the old cluster has a meaning in the new one. Every function blocks.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io::BufReader;
+use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
 
-use verdict_actors::journals::INHERITED_FOLDER;
-use verdict_actors::outbox::{Outbox, OutboxEntry, OutboxLimits};
 use verdict_api::{BackupCheck, StoredBackup};
-use verdict_blobs::BlobStore;
-use verdict_config::TimestampMs;
 use verdict_config::definition::allows_region;
 use verdict_config::settings::Settings;
 use verdict_consensus::{BackupInfo, check_backup};
-use verdict_experiment_runs::homes::import_rows;
-use verdict_experiments::event::{Event, EventKind};
-use verdict_journal::{
-    Journal, JournalHost, JournalOptions, JournalRecovery, JournalRole, erase_in_folder, files,
-};
-use verdict_rows::RowStore;
-use verdict_store::StoreError;
+use verdict_journal::files;
 use verdict_supervision::clock::now;
-use verdict_windows::{RestoredParts, UnitTag};
 
 use super::choice::{open_backup, other_verified};
-use super::lanes::in_lanes;
-use super::notes::{FOLDER, StoredNote};
-use super::places::{Item, JournalPart, Manifest, Places, Scratch, Step};
-use super::places::{model_object, path_in, time_of};
-use crate::recovery::{self, RowsReport};
+use super::places::{Manifest, Places, Scratch, Step, StoreSummary, time_of};
+use super::unpacking::Unpacking;
+use crate::recovery::{self, NewCluster, RowsReport};
 
 /// What a restore is asked to do.
 pub struct RestoreOptions<'a> {
@@ -43,6 +28,10 @@ pub struct RestoreOptions<'a> {
     pub outside_regions: bool,
     /// Whether it goes on without the files of journals that the store has lost.
     pub accept_loss: bool,
+    /// Whether the new cluster is a drill.
+    pub drill: bool,
+    /// Settings that name the stores of other regions, whose parts the node takes too.
+    pub other_stores: &'a [Settings],
     /// Gets the name of each step.
     pub progress: &'a dyn Fn(&str),
 }
@@ -57,6 +46,8 @@ pub struct Restored {
     pub rows: RowsReport,
     /// Its parts.
     pub checks: Vec<BackupCheck>,
+    /// What stays in the stores of other regions, and how to get it.
+    pub left_out: Vec<String>,
 }
 
 fn temporary_folder() -> Step<Scratch> {
@@ -78,21 +69,70 @@ pub fn verify(
     id: Option<&str>,
     progress: &dyn Fn(&str),
 ) -> Step<(String, Vec<BackupCheck>)> {
-    verify_in(&temporary_folder()?.0, settings, id, None, progress)
+    let (places, manifest) = &open_backup(settings, id)?;
+    let mut checks = verify_in(&temporary_folder()?.0, settings, places, manifest, None, progress)?;
+
+    for StoreSummary { region, records, .. } in &manifest.elsewhere {
+        let found = format!("{records} records: not read; verify them with settings of {region}");
+        checks.push(BackupCheck {
+            part: format!("store of {region}"),
+            found: Some(found),
+            fault: None,
+        });
+    }
+    Ok((manifest.id.clone(), checks))
 }
 
 /// Verifies a backup in a folder. With a `region`, it reads no journal whose records must not go there.
 pub(crate) fn verify_in(
     folder: &Path,
     settings: &Settings,
-    id: Option<&str>,
+    places: &Places,
+    manifest: &Manifest,
     region: Option<&str>,
     progress: &dyn Fn(&str),
-) -> Step<(String, Vec<BackupCheck>)> {
-    let (places, manifest) = &open_backup(settings, id)?;
-    let (is_trial, accept_loss) = (true, false);
-    let unpacking = Unpacking { places, manifest, settings, folder, is_trial, region, accept_loss };
-    Ok((manifest.id.clone(), unpacking.run(progress)))
+) -> Step<Vec<BackupCheck>> {
+    let unpacking = Unpacking {
+        places,
+        manifest,
+        owners: &places.owners()?,
+        other_stores: &[],
+        is_archive: true,
+        settings,
+        folder,
+        is_trial: true,
+        region,
+        accept_loss: false,
+        takes_rows: true,
+    };
+    Ok(unpacking.run(progress))
+}
+
+/// Opens the same backup in the stores of other regions.
+fn open_other_stores(manifest: &Manifest, all: &[Settings]) -> Step<Vec<(Places, Manifest)>> {
+    let mut seen: BTreeSet<_> = manifest.journals().map(|part| part.id).collect();
+    let mut stores = Vec::new();
+    for settings in all {
+        let (places, other) = open_backup(settings, Some(&manifest.id))?;
+        if !other.journals().all(|part| seen.insert(part.id)) {
+            return Err(
+                format!("{} is named twice: name each store once", settings.archive.url).into()
+            );
+        }
+        stores.push((places, other));
+    }
+    Ok(stores)
+}
+
+fn describe_left_out(store: &StoreSummary) -> String {
+    let StoreSummary { region, records, journals, .. } = store;
+    let ids: Vec<String> = journals.iter().map(ToString::to_string).collect();
+    format!(
+        "{records} records stay in the store of {region}, and running experiments begin again. Let a node \
+         of {region} join, stop it, and run `verdict recover --journal ID` there for {}. To restore \
+         everything on this node, use --with-store",
+        ids.join(", ")
+    )
 }
 
 /// Creates the state folder for the first node of a new cluster.
@@ -104,7 +144,26 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
     let (data_dir, region) = (Path::new(&settings.node.data_dir), &settings.node.region);
     recovery::require_no_state(data_dir)?;
     let (places, manifest) = &open_backup(settings, options.backup)?;
-    let limited = manifest.journals().flat_map(|journal| &journal.limited);
+    let other_stores = &open_other_stores(manifest, options.other_stores)?;
+    let owners = &places.owners()?;
+
+    let of_others = other_stores.iter().flat_map(|(_, manifest)| manifest.journals());
+    let parts: Vec<_> = manifest.journals().chain(of_others).collect();
+    let is_left_out =
+        |store: &&StoreSummary| !parts.iter().any(|part| store.journals.contains(&part.id));
+    let left_out: Vec<String> =
+        manifest.elsewhere.iter().filter(is_left_out).map(describe_left_out).collect();
+    let elsewhere = manifest.elsewhere.iter().flat_map(|store| &store.journals);
+    let new = NewCluster {
+        journals: parts.iter().map(|part| part.id).chain(elsewhere.copied()).collect(),
+        // The rows of an experiment are spread over all regions.
+        has_rows: left_out.is_empty(),
+        is_drill: options.drill,
+        shares_store: true,
+        restored_at: owners.backups.keys().filter_map(|id| time_of(id)).fold(now(), Ord::max),
+    };
+
+    let limited = parts.iter().flat_map(|journal| &journal.limited);
     let outside = limited.filter(|(_, regions)| !allows_region(regions, region));
     let outside: BTreeSet<_> =
         outside.map(|(flow, regions)| format!("{flow} {regions:?}")).collect();
@@ -120,8 +179,20 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
         if is_trial { temporary_folder() } else { Scratch::new(data_dir.join("restoring")) };
     let (scratch, state) = (scratch?, "state");
     let (folder, region, accept_loss) = (&scratch.0, None, options.accept_loss);
-    let checks = Unpacking { places, manifest, settings, folder, is_trial, region, accept_loss }
-        .run(options.progress);
+    let unpacking = Unpacking {
+        places,
+        manifest,
+        owners,
+        other_stores,
+        is_archive: true,
+        settings,
+        folder,
+        is_trial,
+        region,
+        accept_loss,
+        takes_rows: new.has_rows,
+    };
+    let checks = unpacking.run(options.progress);
     let faults =
         checks.iter().filter_map(|it| Some(format!("{}: {}", it.part, it.fault.as_ref()?)));
     let faults: Vec<String> = faults.collect();
@@ -138,7 +209,7 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
         return Err(format!("backup {id} cannot be restored\n  {faults}{other}{advice}").into());
     }
     let info = check_backup(&folder.join(state))?;
-    let rows = recovery::check_state(&folder.join(state), &info, settings, true)?;
+    let rows = recovery::check_state(&folder.join(state), &info, settings, &new)?;
     if !is_trial {
         let mut names = files::names(folder)?;
         names.retain(|name| name != state);
@@ -155,16 +226,9 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
             std::fs::rename(folder.join(&name), data_dir.join(&name))?;
         }
         files::sync_folder(data_dir)?;
-        recovery::begin_cluster(&folder.join(state), &info, settings, true)?;
+        recovery::begin_cluster(&folder.join(state), &info, settings, &new)?;
     }
-    Ok(Restored { backup: manifest.describe(), info, rows, checks })
-}
-
-/// Returns whether an error says nothing about an object, so that another attempt may get it.
-fn is_store_failure(error: &(dyn std::error::Error + 'static)) -> bool {
-    matches!(error.downcast_ref(), Some(StoreError::Failed(_)))
-        || error.is::<std::io::Error>()
-        || error.is::<verdict_journal::JournalError>()
+    Ok(Restored { backup: manifest.describe(), info, rows, checks, left_out })
 }
 
 /// Returns whether a path is a folder with nothing but folders below it.
@@ -172,275 +236,4 @@ fn has_only_folders(path: &Path) -> bool {
     let entries = std::fs::read_dir(path);
     entries
         .is_ok_and(|mut entries| entries.all(|it| it.is_ok_and(|it| has_only_folders(&it.path()))))
-}
-
-/// Opens a journal in which nothing expires, and which its size does not cut.
-pub(crate) fn open_journal(
-    places: &Places,
-    settings: &Settings,
-    folder: &Path,
-    node: u16,
-    role: JournalRole,
-) -> Step<(Journal, JournalRecovery)> {
-    let window_series_max = settings.journal.window_keys_max;
-    let options = JournalOptions { bytes_max: 0, window_series_max, ..Default::default() };
-    let (clock, may_expire) = (Arc::new(now), Arc::new(|| false));
-    let archive = Some(Arc::new(places.data.clone()) as _);
-    Ok(Journal::open_for(folder, options, JournalHost { node, role, clock, may_expire, archive })?)
-}
-
-/// The work of putting a backup into a folder.
-struct Unpacking<'a> {
-    places: &'a Places,
-    manifest: &'a Manifest,
-    settings: &'a Settings,
-    folder: &'a Path,
-    /// Whether it reads every frame, and then deletes each journal to save space.
-    is_trial: bool,
-    /// The region that decides which journals it leaves out.
-    region: Option<&'a str>,
-    accept_loss: bool,
-}
-
-/// What the journals leave for the later steps.
-#[derive(Default)]
-struct Carried {
-    window_key: Option<[u8; 32]>,
-    windows: RestoredParts,
-    erasures: Vec<Event>,
-    /// The same erasures for Valkey, which may get the old journals' events again.
-    erased_series: Vec<(UnitTag, TimestampMs)>,
-}
-
-impl Unpacking<'_> {
-    /// Returns what it found in each part.
-    fn run(&self, progress: &dyn Fn(&str)) -> Vec<BackupCheck> {
-        let (mut checks, mut carried) = (Vec::new(), Carried::default());
-        let mut check = |part: &str, step: &mut dyn FnMut() -> Step<String>| {
-            progress(&format!("reading the {part} of backup {}", self.manifest.id));
-            let found = step().map_err(|error| error.to_string());
-            let (is_good, fault) = (found.is_ok(), found.as_ref().err().cloned());
-            checks.push(BackupCheck { part: part.to_owned(), found: found.ok(), fault });
-            is_good
-        };
-        if check("keys", &mut || self.find_keys()) {
-            check("state", &mut || self.state());
-            check("models", &mut || self.models());
-            for part in self.manifest.journals() {
-                check(&format!("journal {}", part.id), &mut || self.journal(part, &mut carried));
-            }
-            check("rows", &mut || self.rows(&carried.erasures));
-            check("windows", &mut || self.windows(std::mem::take(&mut carried)));
-            check("outbox", &mut || self.outbox());
-        }
-        checks
-    }
-
-    fn find_keys(&self) -> Step<String> {
-        let Manifest { id, state, audit, members, .. } = self.manifest;
-        let outboxes = members.iter().filter_map(|member| member.outbox.as_ref());
-        let sealed = [state].into_iter().chain(audit).chain(outboxes);
-        let mut needed: Vec<(&Item, String)> = sealed
-            .filter_map(|it| Some((it.key.as_deref()?, format!("the {}", it.name))))
-            .collect();
-        for part in self.manifest.journals() {
-            let lost = format!("{} records of node {}", part.contents.records, part.id.node());
-            needed.extend(part.keys.iter().map(|key| (key, lost.clone())));
-        }
-        let (stored, url) =
-            (self.places.keys.list(&format!("keys/{id}/"))?, &self.places.keys.settings().url);
-        let missing =
-            needed.iter().filter(|(key, _)| !stored.iter().any(|it| it.name == key.object));
-        let describe = |(key, lost): &(&Item, String)| {
-            let fingerprint = key.sha256.as_ref().and_then(|hash| hash.get(..16));
-            let fingerprint = fingerprint.map(|it| format!(" ({it})")).unwrap_or_default();
-            format!("\n    {}{fingerprint}, for {lost}", key.object)
-        };
-        match missing.map(describe).collect::<String>() {
-            missing if missing.is_empty() => Ok(format!("{} files in {url}", needed.len())),
-            missing => Err(format!("{url} lacks these keys; set backup.keys.url:{missing}").into()),
-        }
-    }
-
-    fn state(&self) -> Step<String> {
-        let Manifest { state, audit, .. } = self.manifest;
-        let info = check_backup(&self.places.get_into(state, self.folder)?)?;
-        for file in audit {
-            let name = file.name.trim_start_matches("audit/");
-            verdict_cluster::audit::restore_file(
-                self.folder,
-                name,
-                &mut &self.places.get(file)?[..],
-            )?;
-        }
-        Ok(format!("revision {}, {} files of the audit", info.revision, audit.len()))
-    }
-
-    fn models(&self) -> Step<String> {
-        let (blobs, path) =
-            (BlobStore::open(self.folder.join("blobs"))?, self.folder.join("model"));
-        for hash in &self.manifest.models {
-            self.places.data.get_to_file(&model_object(hash), &path)?;
-            let (file, mut writer) = (BufReader::new(std::fs::File::open(&path)?), blobs.writer()?);
-            verdict_cluster::archive::each_file(file, |name, content| -> Step<()> {
-                Ok(writer.add(name, content)?)
-            })?;
-            std::fs::remove_file(&path)?;
-            if writer.finish()?.hash != *hash {
-                return Err(format!("model folder {hash} is not whole").into());
-            }
-        }
-        Ok(format!("{} folders", self.manifest.models.len()))
-    }
-
-    fn open(
-        &self,
-        folder: &Path,
-        node: u16,
-        role: JournalRole,
-    ) -> Step<(Journal, JournalRecovery)> {
-        open_journal(self.places, self.settings, folder, node, role)
-    }
-
-    /// Fetches a file. With an accepted loss, a stored flow may come from another journal.
-    fn get_any(&self, item: &Item, folder: &Path) -> Step<()> {
-        let mut fetched = self.places.get_into(item, folder);
-        let files = self.manifest.journals().flat_map(|part| &part.files);
-        for same in files.filter(|it| self.accept_loss && it.name.starts_with("flows/")) {
-            if fetched.is_err() && same.name == item.name {
-                fetched = self.places.get_into(same, folder).or(fetched);
-            }
-        }
-        fetched.map(drop)
-    }
-
-    fn journal(&self, part: &JournalPart, carried: &mut Carried) -> Step<String> {
-        let (data, id) = (&self.places.data, part.id);
-        let is_outside = |region| part.limited.iter().any(|(_, it)| !allows_region(it, region));
-        if self.region.is_some_and(is_outside) {
-            return Ok(format!(
-                "node {}: not read, because it must stay in its regions",
-                id.node()
-            ));
-        }
-        let folder = &self.folder.join(INHERITED_FOLDER).join(id.to_string());
-        let _removal = self.is_trial.then(|| Scratch(folder.clone()));
-        // A trial reads the blocks from the store, because the leader's disk has no room for them.
-        let is_remote = |item: &Item| {
-            self.is_trial && item.name.ends_with(".vp") && !part.damaged.contains(&item.name)
-        };
-        // Returns the name of a file whose loss is accepted.
-        let excuse = |item: &Item, fetched: Step<()>| match fetched {
-            Err(error) if self.accept_loss && !is_store_failure(&*error) => {
-                drop(std::fs::remove_file(folder.join(&item.name)));
-                Ok(Some(item.name.clone()))
-            }
-            fetched => fetched.map(|()| None),
-        };
-        for item in &part.keys {
-            self.places.get_into(item, folder)?;
-        }
-        let of_files = in_lanes(&part.files, |item| match is_remote(item) {
-            true => excuse(item, self.places.get(item).map(drop)),
-            false => excuse(item, self.get_any(item, folder)),
-        })?;
-        let of_evicted = in_lanes(&part.evicted, |item| {
-            let found = match data.get(&item.object, Some(item.bytes.saturating_sub(1)..item.bytes))
-            {
-                Ok(last) if last.is_empty() => Err(StoreError::Absent(item.object.clone())),
-                found => found,
-            };
-            excuse(item, found.map(drop).map_err(Into::into))
-        })?;
-        let mut lacking: Vec<String> = of_files.into_iter().chain(of_evicted).flatten().collect();
-        let remote: BTreeSet<&String> =
-            part.files.iter().filter(|item| is_remote(item)).map(|item| &item.name).collect();
-        let mut notes = Vec::new();
-        for object in data.list(&format!("{FOLDER}/{id}/"))? {
-            let StoredNote { unit, ordered, note } = self.places.get_json(&object.name)?;
-            let erasure = |unit| Event { unit, at_ms: ordered.0, kind: EventKind::Erasure };
-            carried.erasures.extend(unit.map(erasure));
-            carried.erased_series.extend(note.series.map(|tag| (tag, ordered)));
-            notes.push(note);
-        }
-        erase_in_folder(folder, &notes)?;
-        // Only its writer's role counts the frames after the checkpoint.
-        let role = if part.has_windows { JournalRole::Own } else { JournalRole::Inherited };
-        let (journal, report) = self.open(folder, id.node(), role)?;
-        lacking.iter().for_each(|name| journal.note_lacking(name));
-        lacking.extend(part.damaged.iter().cloned());
-        let is_whole = lacking.is_empty();
-        let damage = report.damage.iter().find(|damage| !remote.contains(&damage.file));
-        if let Some(damage) = damage.filter(|_| self.is_trial && is_whole) {
-            return Err(format!("{}: {}", damage.file, damage.detail).into());
-        }
-        let (found, listed) = (journal.inspect(part.end, self.is_trial && is_whole), part.contents);
-        let found = if is_whole { found? } else { found.unwrap_or_default() };
-        let has_less = found.records < listed.records || found.others < listed.others;
-        if journal.id() != id || (has_less && is_whole) {
-            return Err(format!("it has {found:?}, and the manifest lists {listed:?}").into());
-        }
-        if let Some(key) = journal.window_key().filter(|_| part.has_windows)
-            && *carried.window_key.get_or_insert(key) == key
-        {
-            carried.windows.add(id.node().into(), journal.windows());
-        }
-        drop(journal);
-        for name in files::names(folder)?.iter().filter(|name| name.starts_with("windows.")) {
-            std::fs::remove_file(folder.join(name))?;
-        }
-        let read = match self.is_trial {
-            _ if !is_whole => format!(", with an accepted loss in {}", lacking.join(", ")),
-            true => format!(" ({} erased), {} outcomes", found.erased, found.outcomes),
-            false => String::new(),
-        };
-        Ok(format!("node {}: {} records{read}", id.node(), found.records))
-    }
-
-    fn windows(&self, carried: Carried) -> Step<String> {
-        let Some(key) = carried.window_key else { return Ok("none".to_owned()) };
-        let folder = self.folder.join("journal");
-        let (journal, _) = self.open(&folder, self.settings.node.id, JournalRole::Own)?;
-        journal.install_window_key(key)?;
-        for (unit, ordered) in carried.erased_series {
-            journal.erase_in_valkey(unit, ordered)?;
-        }
-        carried.windows.merge_into(journal.windows(), now());
-        journal.checkpoint_windows()?;
-        Ok(format!("{} series", journal.windows().series_count()))
-    }
-
-    fn rows(&self, erasures: &[Event]) -> Step<String> {
-        let mut homes: BTreeMap<&str, Vec<&Item>> = BTreeMap::new();
-        for item in self.manifest.members.iter().flat_map(|member| &member.rows) {
-            homes.entry(&item.name).or_default().push(item);
-        }
-        let (scratch, mut rows) = (Scratch::new(self.folder.join("pieces"))?, 0);
-        for (name, items) in homes {
-            let store = RowStore::open(&path_in(self.folder, name)?, &self.settings.experiments)?;
-            // First, so that no erased row reaches a file.
-            store.apply(erasures)?;
-            for item in items {
-                let file = std::fs::File::open(self.places.get_into(item, &scratch.0)?)?;
-                import_rows(&mut BufReader::new(file), &store)?;
-            }
-            rows += store.usage().rows;
-        }
-        Ok(format!("{rows} units"))
-    }
-
-    fn outbox(&self) -> Step<String> {
-        let limits = OutboxLimits { entries_max: usize::MAX, bytes_max: u64::MAX };
-        let (outbox, _) = Outbox::open(&self.folder.join("outbox"), limits)?;
-        for item in self.manifest.members.iter().filter_map(|member| member.outbox.as_ref()) {
-            let waiting: BTreeMap<u64, Vec<OutboxEntry>> =
-                serde_json::from_slice(&self.places.get(item)?)?;
-            for (node_id, entries) in waiting {
-                // The new node is not the one that they waited for, and no member has the id 0.
-                let is_reused = node_id == u64::from(self.settings.node.id);
-                outbox.put(if is_reused { 0 } else { node_id }, &entries, now())?;
-            }
-        }
-        Ok(format!("{} waiting outcomes", outbox.status().entries))
-    }
 }

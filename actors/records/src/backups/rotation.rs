@@ -3,23 +3,28 @@
 use std::collections::BTreeSet;
 
 use verdict_config::TimestampMs;
+use verdict_config::time::DAY_MS;
 use verdict_journal::JournalId;
 
+use super::owners::Owners;
+use super::ownership::Ownership;
 use super::places::{MODELS, Manifest, Places, Step, manifest_object, model_object, time_of};
 
 impl Places {
-    /// Deletes the backups of a lineage beyond the last `keep`, apart from the last verified one, and the
+    /// Deletes the backups that a cluster owns beyond the last `keep`, apart from the last verified one, and the
     /// unfinished ones before `newest`. Those of other clusters stay, so an empty cluster cannot push
     /// them out. For each of `journals`, the newest backup that has it and began before its time stays too.
     pub fn rotate(
         &self,
         newest: &str,
-        lineage: &str,
+        ownership: &Ownership,
         keep: usize,
         journals: &[(JournalId, TimestampMs)],
     ) -> Step<()> {
-        let (mut kept, manifests) = (self.complete_ids()?, self.manifests()?);
-        let own = || manifests.iter().filter(|manifest| manifest.lineage == lineage);
+        // Adopted backups go first, so that they push out none of the cluster's own.
+        let mut manifests = self.manifests()?;
+        manifests.sort_by_key(|manifest| manifest.cluster_id != ownership.cluster_id);
+        let own = || manifests.iter().filter(|manifest| ownership.owns(&manifest.cluster_id));
         let ids = || own().map(|manifest| manifest.id.as_str());
         let results = self.results()?;
         let passed = || ids().filter(|id| results.has_passed(id));
@@ -30,28 +35,60 @@ impl Places {
             let last = earlier.find(|manifest| manifest.journals().any(|part| part.id == *journal));
             protected.push(last.map(|manifest| manifest.id.as_str()));
         }
+
+        let owners = self.owners()?;
         let mut deleted = BTreeSet::new();
         for id in ids().skip(keep.max(1)).filter(|id| !protected.contains(&Some(*id))) {
             self.data.delete(&manifest_object(id))?;
-            kept.retain(|other| other != id);
             deleted.insert(id);
         }
-        let is_over = |id: &str| {
-            let is_kept = kept.iter().any(|other| other == id);
-            deleted.contains(id) || (time_of(id).is_some() && id < newest && !is_kept)
-        };
-        for (prefix, position) in [("keys/", 1), ("backups/", 1), ("pins/", 2)] {
-            for object in self.store_of(prefix).list(prefix)? {
-                if object.name.split('/').nth(position).is_some_and(is_over) {
+        for (id, backup) in &owners.backups {
+            let is_abandoned = !backup.is_complete && id.as_str() < newest;
+            if is_abandoned && ownership.may_change(backup.owner.as_deref()) {
+                deleted.insert(id.as_str());
+            }
+        }
+
+        // The owner's name goes last, so that the next rotation finishes an interrupted one.
+        for (prefix, position) in [("keys/", 1), ("pins/", 2), ("backups/", 1)] {
+            let mut objects = self.store_of(prefix).list(prefix)?;
+            objects.sort_by_key(|object| object.name.contains("/owner."));
+            for object in objects {
+                if object.name.split('/').nth(position).is_some_and(|id| deleted.contains(id)) {
                     self.store_of(prefix).delete(&object.name)?;
                 }
             }
         }
-        let known: Vec<&Manifest> = manifests.iter().filter(|it| kept.contains(&it.id)).collect();
-        let hashes = known.iter().flat_map(|manifest| &manifest.models);
-        let needed: BTreeSet<String> = hashes.map(|hash| model_object(hash)).collect();
-        // A manifest that cannot be read may need any model.
-        for model in self.data.list(MODELS)?.iter().filter(|_| known.len() == kept.len()) {
+
+        match ownership.may_change(None) {
+            true => self.delete_models(newest, &manifests, &owners, &deleted),
+            false => Ok(()),
+        }
+    }
+
+    /// Deletes the models that no backup of any cluster needs.
+    fn delete_models(
+        &self,
+        newest: &str,
+        manifests: &[Manifest],
+        owners: &Owners,
+        deleted: &BTreeSet<&str>,
+    ) -> Step<()> {
+        let day_before = time_of(newest).map(|date| TimestampMs(date.0 - DAY_MS));
+        let mut needed = BTreeSet::new();
+        for (id, backup) in owners.backups.iter().filter(|(id, _)| !deleted.contains(id.as_str())) {
+            let may_run = id != newest && time_of(id) > day_before;
+            match manifests.iter().find(|manifest| manifest.id == *id) {
+                Some(manifest) => {
+                    needed.extend(manifest.models.iter().map(|hash| model_object(hash)))
+                }
+                // An unreadable manifest may need any model, and so may another cluster's running backup.
+                None if backup.is_complete || may_run => return Ok(()),
+                None => {}
+            }
+        }
+
+        for model in self.data.list(MODELS)? {
             if !needed.contains(&model.name) {
                 self.data.delete(&model.name)?;
             }
@@ -75,22 +112,45 @@ mod tests {
         Places::open(&settings, None).unwrap().unwrap()
     }
 
-    /// Writes a backup, which is unfinished without a lineage.
-    fn put_backup(places: &Places, time: u64, lineage: &str, order: Option<i64>) -> String {
+    /// Writes a backup, which is unfinished without a cluster.
+    fn put_backup(places: &Places, time: u64, cluster: &str, order: Option<i64>) -> String {
         let id = ulid::Ulid::from_parts(time, 0).to_string();
         let state = places.put_sealed(&id, "state", b"4111-1111".to_vec()).unwrap();
         assert_eq!(places.get(&state).unwrap(), b"4111-1111");
         assert!(!places.data.get(&state.object, None).unwrap().starts_with(b"4111"));
         places.data.put(&format!("pins/journal/{id}"), b"name").unwrap();
-        if !lineage.is_empty() {
+        if !cluster.is_empty() {
             places.data.put(&model_object(&id), b"model").unwrap();
             let manifest = serde_json::json!({
-                "format": 1, "id": id, "cluster_id": "c", "lineage": lineage, "revision": 1,
+                "format": 1, "id": id, "cluster_id": cluster, "lineage": "one", "revision": 1,
                 "state": state, "audit": [], "models": [id], "members": [], "order": order,
             });
             places.data.put(&manifest_object(&id), manifest.to_string().as_bytes()).unwrap();
         }
         id
+    }
+
+    fn own() -> Ownership {
+        Ownership { cluster_id: "own".to_owned(), ..Ownership::default() }
+    }
+
+    #[test]
+    fn a_restored_cluster_deletes_nothing_of_its_ancestor_before_the_adoption() {
+        let folder = tempfile::tempdir().unwrap();
+        let places = open_places(&folder);
+        let ids = [(1, "own"), (2, "old"), (3, ""), (4, ""), (5, "")]
+            .map(|(time, cluster)| put_backup(&places, time, cluster, None));
+        places.mark_owner(&ids[2], "old").unwrap();
+        let mut restored = own();
+        restored.origin.ancestors.push("old".to_owned());
+
+        places.rotate(&ids[4], &restored, 1, &[]).unwrap();
+        assert_eq!(count(&places.keys, "keys/"), 5);
+
+        restored.adopted.insert("old".to_owned());
+        places.rotate(&ids[4], &restored, 1, &[]).unwrap();
+        assert_eq!(places.complete_ids().unwrap(), [ids[0].clone()]);
+        assert_eq!(count(&places.keys, "keys/"), 2);
     }
 
     fn count(store: &Store, prefix: &str) -> usize {
@@ -104,7 +164,7 @@ mod tests {
         // The third backup is unfinished, and the fifth is running.
         let ids = [(1, "other"), (2, "own"), (3, ""), (4, "own"), (5, "")]
             .map(|(time, lineage)| put_backup(&places, time, lineage, None));
-        places.rotate(&ids[4], "own", 1, &[]).unwrap();
+        places.rotate(&ids[4], &own(), 1, &[]).unwrap();
         assert_eq!(places.complete_ids().unwrap(), [ids[3].clone(), ids[0].clone()]);
         let left = ["pins/", MODELS, "keys/"].map(|prefix| count(&places.data, prefix));
         assert_eq!((left, count(&places.keys, "keys/")), ([3, 2, 0], 3));
@@ -120,7 +180,7 @@ mod tests {
             places.put_verification(&Verification { backup, at: TimestampMs(9), fault }).unwrap();
         };
         let rotate = || {
-            places.rotate(&ids[4], "own", 1, &[]).unwrap();
+            places.rotate(&ids[4], &own(), 1, &[]).unwrap();
             let left = places.complete_ids().unwrap();
             (0..5).filter(|position| left.contains(&ids[*position])).collect::<Vec<usize>>()
         };
@@ -140,7 +200,7 @@ mod tests {
         let places = open_places(&folder);
         put_backup(&places, 9_000, "own", None);
         let later = put_backup(&places, 5, "own", Some(9_001));
-        places.rotate(&later, "own", 1, &[]).unwrap();
+        places.rotate(&later, &own(), 1, &[]).unwrap();
         assert_eq!(places.complete_ids().unwrap(), [later]);
         assert_eq!((count(&places.data, "pins/"), count(&places.keys, "keys/")), (1, 1));
     }

@@ -1,16 +1,17 @@
 //! Duty of every member: to keep the archive of the journals that it owns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_config::Code;
 use verdict_journal::JournalId;
-use verdict_store::{ArchiveProgress, Archiver, StoreError};
+use verdict_store::{ArchiveProgress, Archiver, Store, StoreError};
 use verdict_supervision::spawn;
 use verdict_time::CalendarInstant;
 
+use crate::backups::ownership::Ownership;
 use crate::backups::shared::blocking;
 use crate::followers::ARCHIVE;
 use crate::handle::Agent;
@@ -21,8 +22,8 @@ const START_POLL: Duration = Duration::from_millis(100);
 const GRACE: Duration = Duration::from_secs(600);
 /// Intervals after which an unchanged journal gets a pass, which also notices a store that is down.
 const IDLE_INTERVALS: u32 = 60;
-/// Failed passes in a row from which the alert fires.
-const FAILURES_ALERTED: u32 = 3;
+/// Failed passes in a row from which the alert fires. With their pauses they take 30 intervals.
+const FAILURES_ALERTED: u32 = 5;
 
 /// The archive of one journal, with its last pass.
 struct Archived {
@@ -37,6 +38,22 @@ pub(crate) struct KeepArchive {
     journals: BTreeMap<JournalId, Archived>,
     failures: u32,
     has_begun: bool,
+    /// The adopted clusters at the last pass.
+    adopted: BTreeSet<String>,
+    /// Whether the store may have tables that an adoption has replaced.
+    has_old_tables: bool,
+}
+
+/// Deletes the tables that clusters kept apart until their adoption. No erasure would reach them.
+fn delete_old_tables(store: &Store, own: &Ownership) -> Result<(), StoreError> {
+    let own_id = (!own.awaits_adoption()).then_some(&own.cluster_id);
+    for cluster_id in own.adopted.iter().chain(own_id) {
+        let tables = store.of_cluster(cluster_id)?;
+        for object in tables.list("")? {
+            tables.delete(&object.name)?;
+        }
+    }
+    Ok(())
 }
 
 impl Archived {
@@ -82,7 +99,9 @@ impl Duty for KeepArchive {
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
-        let Some(store) = agent.runtime.journals().store().cloned() else {
+        // A drill reads its archive, and writes nothing.
+        let may_write = agent.cluster.backups.places.is_some();
+        let Some(store) = agent.runtime.journals().store().filter(|_| may_write).cloned() else {
             self.report(agent, None);
             return Ok(Next::Change);
         };
@@ -102,7 +121,24 @@ impl Duty for KeepArchive {
         }
         agent.cluster.note_behind(ARCHIVE);
         let interval = Duration::from_millis(store.settings().interval_ms);
-        let (state, owned) = (agent.runtime.serving(), agent.runtime.journals().owned());
+
+        let own = agent.cluster.ownership();
+        if own.adopted != self.adopted {
+            self.adopted.clone_from(&own.adopted);
+            self.journals.clear();
+            self.has_old_tables = true;
+        }
+        let has_old_tables = self.has_old_tables;
+        let table_store = match own.awaits_adoption() {
+            true => store.of_cluster(&own.cluster_id).map_err(|error| {
+                ClusterError::new(Code::StorageFailed, error.to_string(), false)
+            })?,
+            false => store.clone(),
+        };
+        let mut owned = agent.runtime.journals().owned();
+        owned.retain(|journal| own.may_archive(journal.id()));
+
+        let state = agent.runtime.serving();
         let region = agent.runtime.regions().region_in(&state).unwrap_or_default().to_owned();
         let (mut before, started) = (std::mem::take(&mut self.journals), Instant::now());
         let passes = spawn::blocking("archive", move || {
@@ -110,12 +146,16 @@ impl Duty for KeepArchive {
             for journal in owned {
                 let (id, version) = (journal.id(), journal.files_version());
                 let mut archived = before.remove(&id).unwrap_or_else(|| Archived {
-                    archiver: Archiver::new(store.clone(), journal, GRACE),
+                    archiver: Archiver::new(store.clone(), journal, GRACE)
+                        .with_tables_in(table_store.clone()),
                     passed: None,
                     progress: ArchiveProgress::default(),
                 });
                 error = error.or(archived.run(version, &region, interval * IDLE_INTERVALS).err());
                 journals.insert(id, archived);
+            }
+            if has_old_tables {
+                error = error.or(delete_old_tables(&store, &own).err());
             }
             (journals, error)
         });
@@ -123,6 +163,7 @@ impl Duty for KeepArchive {
         let (journals, error) =
             passed.map_err(|error| ClusterError::new(Code::Internal, error.to_string(), true))?;
         self.journals = journals;
+        self.has_old_tables &= error.is_some();
         match &error {
             Some(error) if self.failures == 0 => {
                 tracing::warn!(%error, "the archive fails: the node keeps its segments and retries");

@@ -11,7 +11,9 @@ use verdict_config::model::sha256_hex;
 use verdict_config::settings::Settings;
 use verdict_journal::{CopyFolder, ErasureNote, JournalId, erase_in_folder, files};
 
-use crate::backups::notes::{COPIES_FOLDER, FOLDER, StoredNote};
+use crate::backups::notes::COPIES_FOLDER;
+use crate::backups::owners::Owners;
+use crate::backups::ownership::Ownership;
 use crate::backups::places::{JournalPart, Manifest, Places, Scratch, Step, path_in};
 
 /// A journal that a backup has, and that the node lacked in whole or in part.
@@ -38,7 +40,9 @@ pub(super) struct JournalStore<'a> {
     settings: &'a Settings,
     data_dir: &'a Path,
     places: Places,
-    /// Newest first.
+    cluster_id: &'a str,
+    owners: Owners,
+    /// Those of the node's cluster come first, and then the newest.
     manifests: Vec<Manifest>,
 }
 
@@ -51,12 +55,30 @@ pub(super) fn journals_on_disk(data_dir: &Path) -> BTreeSet<JournalId> {
 
 impl<'a> JournalStore<'a> {
     /// Lists the backups; `None` if the settings name no store.
-    pub fn open(settings: &'a Settings) -> Step<Option<Self>> {
+    pub fn open(settings: &'a Settings, cluster_id: &'a str) -> Step<Option<Self>> {
         let places =
             Places::open(settings, None).map_err(|it| format!("{}: {}", it.path, it.message))?;
         let Some(places) = places else { return Ok(None) };
-        let (data_dir, manifests) = (Path::new(&settings.node.data_dir), places.manifests()?);
-        Ok(Some(Self { settings, data_dir, places, manifests }))
+        let data_dir = Path::new(&settings.node.data_dir);
+        let owners = places.owners()?;
+
+        let mut manifests = places.manifests()?;
+        manifests.sort_by_key(|manifest| manifest.cluster_id != cluster_id);
+        Ok(Some(Self { settings, data_dir, places, cluster_id, owners, manifests }))
+    }
+
+    /// Adds what the node's cluster may not have published.
+    pub fn with(self, own: &Ownership) -> Self {
+        Self { owners: self.owners.with(own), ..self }
+    }
+
+    /// Returns whether a backup is of this cluster's past. A copy has the same journals, with its own
+    /// erasures and outcomes in them.
+    fn is_usable(&self, manifest: &Manifest) -> bool {
+        let owner = manifest.cluster_id.as_str();
+        let is_copy =
+            self.owners.is_copy(owner) || self.owners.descends_from(owner, self.cluster_id);
+        owner == self.cluster_id || self.owners.descends_from(self.cluster_id, owner) || !is_copy
     }
 
     /// Returns the journals in the newest backup of a cluster.
@@ -76,7 +98,7 @@ impl<'a> JournalStore<'a> {
         let own_master = files::read_if_present(&self.data_dir.join("journal"), "keys/master")?;
         let own_master = Some(sha256_hex(&own_master.unwrap_or_default()));
         let mut failure: Option<String> = None;
-        for manifest in &self.manifests {
+        for manifest in self.manifests.iter().filter(|manifest| self.is_usable(manifest)) {
             let Some(part) = manifest.journals().find(|part| part.id == id) else { continue };
             if part.keys.iter().any(|key| key.name == "keys/master" && key.sha256 == own_master) {
                 break;
@@ -101,7 +123,7 @@ impl<'a> JournalStore<'a> {
             if taken.left_out.is_some() {
                 return Ok(Some(taken));
             }
-            match self.unpack(part, copy.as_deref()) {
+            match self.unpack(part, &manifest.cluster_id, copy.as_deref()) {
                 Ok(()) => return Ok(Some(taken)),
                 Err(error) => {
                     failure = failure.or(Some(format!("backup {}: {error}", manifest.id)))
@@ -113,27 +135,32 @@ impl<'a> JournalStore<'a> {
 
     /// Applies the store's erasures to the journals on the disk. Their node may have been away.
     pub fn erase_on_disk(&self, node_id: u64) -> Step<()> {
-        let objects = self.places.data.list(&format!("{FOLDER}/"))?;
-        let noted = objects.iter().filter_map(|it| JournalId::parse(it.name.split('/').nth(1)?));
+        let noted = self.places.note_names()?.into_iter().map(|name| name.journal);
         for id in noted.collect::<BTreeSet<JournalId>>() {
             let others = [COPIES_FOLDER, INHERITED_FOLDER].map(|name| format!("{name}/{id}"));
             // The note of an earlier journal of this node matches no key.
             let own = (u64::from(id.node()) == node_id).then(|| "journal".to_owned());
             let mut folders = others.into_iter().chain(own).map(|name| self.data_dir.join(name));
             if let Some(folder) = folders.find(|folder| folder.exists()) {
-                erase_in_folder(&folder, &self.notes_of(id)?)?;
+                erase_in_folder(&folder, &self.notes_of(id, self.cluster_id)?)?;
             }
         }
         Ok(())
     }
 
-    fn notes_of(&self, id: JournalId) -> Step<Vec<ErasureNote>> {
-        let objects = self.places.data.list(&format!("{FOLDER}/{id}/"))?;
-        objects.iter().map(|it| Ok(self.places.get_json::<StoredNote>(&it.name)?.note)).collect()
+    /// Reads the erasures that hold for this cluster, or for the one from which it takes a journal.
+    fn notes_of(&self, id: JournalId, owner: &str) -> Step<Vec<ErasureNote>> {
+        let applies = |author: &str| {
+            self.owners.erases_in(author, self.cluster_id)
+                || (owner != self.cluster_id && self.owners.erases_in_backups(author, owner))
+        };
+        let found = self.places.notes_for(id, &applies)?;
+        found.require_complete()?;
+        Ok(found.erasures())
     }
 
     /// Makes a journal of a backup an inherited one, or adds it to the node's copy.
-    fn unpack(&self, part: &JournalPart, copy: Option<&Path>) -> Step<()> {
+    fn unpack(&self, part: &JournalPart, owner: &str, copy: Option<&Path>) -> Step<()> {
         let scratch = Scratch::new(self.data_dir.join("restoring"))?;
         let (folder, id) = (&scratch.0, part.id);
         files::make_folder(&folder.join("flows"))?;
@@ -142,7 +169,7 @@ impl<'a> JournalStore<'a> {
         for item in items.clone().filter(|item| !item.name.starts_with("windows.")) {
             self.places.get_into(item, folder)?;
         }
-        erase_in_folder(folder, &self.notes_of(id)?)?;
+        erase_in_folder(folder, &self.notes_of(id, owner)?)?;
         let Some(copy) = copy else {
             let inherited = self.data_dir.join(INHERITED_FOLDER);
             files::make_folder(&inherited)?;

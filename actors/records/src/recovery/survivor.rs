@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use verdict_blobs::BlobStore;
+use verdict_cluster::drill::is_drill;
 use verdict_config::settings::Settings;
 use verdict_consensus::peers::StoredIdentity;
 use verdict_consensus::{Catalogue, Checkpoints, RaftLogOptions, SurvivorReport, recover_survivor};
@@ -16,6 +17,7 @@ use super::{
     RowsReport, clean_up_interrupted_recovery, error_message, new_cluster_identity,
     no_state_message, record_restore_time,
 };
+use crate::backups::ownership::Ownership;
 use crate::backups::places::{NO_STORE, Step};
 use crate::losses::ledger::{Ledger, OldMember};
 
@@ -43,26 +45,32 @@ pub fn recover(settings: &Settings, uses_store: bool) -> Result<Recovered, Strin
     let stored_identity = StoredIdentity::load(&identity_dir).map_err(error_message)?;
     let stored_identity = stored_identity.ok_or_else(|| no_state_message(&data_dir))?;
     let old_id = &stored_identity.cluster_id;
-    let next = new_cluster_identity(settings, stored_identity.node_id, old_id)?;
+    let next = new_cluster_identity(settings, stored_identity.node_id, old_id, is_drill(old_id))?;
     let recovered = data_dir.join("raft.recovered");
     clean_up_interrupted_recovery(&raft, &recovered).map_err(error_message)?;
     let mut options = RaftLogOptions::new(now);
     let bodies = BlobStore::open(data_dir.join("blobs")).map_err(error_message)?;
     options.blobs = Some(std::sync::Arc::new(bodies));
     let (mut rows, mut journals) = (RowsReport::default(), Ok(Vec::new()));
+    let mut ownership_written = Ok(());
     // This runs under the lock of the log, so the node does not.
     let amend = |catalogue: &Catalogue, checkpoints: &mut Checkpoints, lost: &[u64]| {
         let held = verdict_experiment_runs::home::held_shards(&data_dir);
         rows = RowsReport::of_survivor(catalogue, checkpoints, &held);
+        let own = Ownership::read(checkpoints, old_id);
         if uses_store {
-            journals = take_missing(settings, &stored_identity, Ledger::read(checkpoints).journals);
+            let wanted = Ledger::read(checkpoints).journals;
+            journals = take_missing(settings, &stored_identity, &own, wanted);
         }
+        ownership_written = own.recovered(now()).write(checkpoints);
+
         let members = describe_members(lost, &data_dir, journals.as_deref().unwrap_or_default());
         let cause = "`recover` began a new cluster without that node";
         Ledger::note_new_cluster(checkpoints, old_id, &members, cause, now());
     };
     let report = recover_survivor(&raft, &recovered, &next.cluster_id, &options, amend);
     let report = report.map_err(error_message)?;
+    ownership_written?;
     let journals = journals.map_err(|error| {
         format!(
             "the journals of the lost nodes cannot be read from the store: {error}. No new cluster has \
@@ -82,9 +90,11 @@ pub fn recover(settings: &Settings, uses_store: bool) -> Result<Recovered, Strin
 fn take_missing(
     settings: &Settings,
     identity: &StoredIdentity,
+    own: &Ownership,
     mut wanted: BTreeSet<JournalId>,
 ) -> Step<Vec<TakenJournal>> {
-    let Some(store) = JournalStore::open(settings)? else { return Ok(Vec::new()) };
+    let Some(store) = JournalStore::open(settings, &own.cluster_id)? else { return Ok(Vec::new()) };
+    let store = store.with(own);
     store.erase_on_disk(identity.node_id)?;
     // The state of an older program lists no journals.
     wanted.extend(store.journals_of(&identity.cluster_id));
@@ -118,7 +128,11 @@ pub fn recover_journal(settings: &Settings, id: &str) -> Result<TakenJournal, St
         return Err(no_state_message(data_dir));
     }
     let _stopped = files::lock_folder(&data_dir.join("journal")).map_err(error_message)?;
-    let store = JournalStore::open(settings).map_err(error_message)?.ok_or(NO_STORE)?;
+    let identity = StoredIdentity::load(&data_dir.join("identity")).map_err(error_message)?;
+    let identity = identity.ok_or_else(|| no_state_message(data_dir))?;
+
+    let store = JournalStore::open(settings, &identity.cluster_id);
+    let store = store.map_err(error_message)?.ok_or(NO_STORE)?;
     let taken = store.take(journal).map_err(error_message)?;
     let taken =
         taken.ok_or_else(|| format!("no backup has more of {id} than this node: {advice}"))?;

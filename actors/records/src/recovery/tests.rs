@@ -25,11 +25,11 @@ fn an_invalid_backup_is_reported_and_creates_no_state() {
     let data_dir = folder.path().join("data");
     settings.node.data_dir = data_dir.display().to_string();
     let file = folder.path().join("loans.csv");
-    let refused = restore(&file, &settings).unwrap_err();
+    let refused = restore(&file, &settings, false).unwrap_err();
     assert!(refused.contains("loans.csv cannot be read: there is no such file"), "{refused}");
     assert!(!data_dir.exists());
     std::fs::write(&file, "purpose,region,amount\n".repeat(100)).unwrap();
-    for refused in [restore(&file, &settings), check_restore(&file, &settings)] {
+    for refused in [restore(&file, &settings, false), check_restore(&file, &settings, false)] {
         let refused = refused.unwrap_err();
         assert!(refused.contains("loans.csv cannot be read: it is no backup"), "{refused}");
     }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use serde_json::json;
 use verdict_api::{
-    BACKUPS, BackupCheck, BackupJob, BackupList, BackupRequest, START_BACKUP, StoredBackup,
+    ADOPT_BACKUPS, AdoptedClusters, BACKUPS, BackupAdoption, BackupCheck, BackupJob, BackupList,
+    BackupRequest, OtherCluster, START_BACKUP, StoredBackup,
 };
 use verdict_config::Code;
 use verdict_records::backups::restore::{self, RestoreOptions, Restored, is_backup_id};
@@ -13,6 +14,7 @@ use verdict_records::recovery;
 
 use super::{BackupArgs, RestoreArgs};
 use crate::client::{Client, call_route};
+use crate::doctor::describe_other_cluster;
 use crate::output::{BAD, GOOD, Output, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
 
@@ -43,7 +45,7 @@ fn run_job(
     };
     loop {
         std::thread::sleep(POLL_INTERVAL);
-        let BackupList { job, backups } = call_route(client, BACKUPS.call(&()))?.read()?;
+        let BackupList { job, backups, .. } = call_route(client, BACKUPS.call(&()))?.read()?;
         let lost = "the leader has another job, or is another node: see `verdict backup --list`";
         let job = job.filter(|job| job.id == last.id).ok_or_else(|| Failure::new(lost))?;
         if job.done {
@@ -61,6 +63,11 @@ pub(super) fn backup(
     client: &mut dyn Client,
     output: &Output,
 ) -> CommandResult {
+    if let Some(cluster) = &arguments.adopt {
+        let adoption = BackupAdoption { cluster: cluster.clone(), force: arguments.force };
+        let reply = call_route(client, ADOPT_BACKUPS.call(&()).body(&adoption))?;
+        return reply.show(output, |result| show_adopted(&result, output));
+    }
     if arguments.list {
         let listed = call_route(client, BACKUPS.call(&()))?;
         return listed.show(output, |list| show_backups(&list, output));
@@ -86,6 +93,21 @@ pub(super) fn backup(
     Ok(EXIT_OK)
 }
 
+fn show_adopted(result: &AdoptedClusters, output: &Output) {
+    if result.adopted.is_empty() {
+        output.print(
+            "Nothing to adopt. `verdict backup --list` names the other clusters in the store.",
+        );
+    }
+    for OtherCluster { cluster_id, backups, erasures, .. } in &result.adopted {
+        let done = output.styled(GOOD, "Adopted");
+        output.print(format!(
+            "{done} cluster {cluster_id}. Backups that now rotate: {backups}. Erasures that now reach \
+             them: {erasures}."
+        ));
+    }
+}
+
 fn show_backups(list: &BackupList, output: &Output) {
     let row = |it: &StoredBackup| {
         let numbers = [it.revision, it.journals, it.records].map(|number| number.to_string());
@@ -100,6 +122,10 @@ fn show_backups(list: &BackupList, output: &Output) {
             output.table(&head, backups.iter().map(row).collect());
         }
         None => output.print("The leader makes or verifies a backup: ask again after its end."),
+    }
+    for other in &list.others {
+        let (found, remedy) = describe_other_cluster(other);
+        output.note(format!("{found}. {remedy}"));
     }
     if let Some(error) = list.job.as_ref().and_then(|job| job.error.as_ref()) {
         output.warn(format!("the last job failed: {error}"));
@@ -158,25 +184,44 @@ fn show_verified(backup: Option<&str>, checks: &[BackupCheck], output: &Output) 
 /// Creates a new cluster from a backup in the store.
 pub(super) fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
     let settings = crate::settings::load_file(&arguments.config, &[])?;
-    let RestoreArgs { dry_run, outside_regions, accept_loss, .. } = *arguments;
+    let RestoreArgs { dry_run, outside_regions, accept_loss, drill, .. } = *arguments;
+    let mut other_stores = Vec::new();
+    for path in &arguments.with_store {
+        other_stores.push(crate::settings::load_file(path, &[])?);
+    }
+
     let (backup, progress) =
         (backup_id(arguments.file.as_deref()), &|step: &str| output.note(step));
-    let options = RestoreOptions { backup, dry_run, outside_regions, accept_loss, progress };
+    let options = RestoreOptions {
+        backup,
+        dry_run,
+        outside_regions,
+        accept_loss,
+        drill,
+        other_stores: &other_stores,
+        progress,
+    };
     let restored = restore::restore(&settings, &options);
-    let Restored { backup, info, rows, checks } =
+    let Restored { backup, info, rows, checks, left_out } =
         restored.map_err(|error| Failure::new(error.to_string()))?;
     if output.is_json() {
-        let mut plan = json!(super::RestorePlan { info: &info, rows: &rows, dry_run });
+        let mut plan = json!(super::RestorePlan { info: &info, rows: &rows, dry_run, drill });
         (plan["backup"], plan["checks"]) = (json!(backup), json!(checks));
+        plan["left_out"] = json!(left_out);
         output.json(&plan);
     }
     show_checks(&checks, output);
     let next = if dry_run { "" } else { " Start the node, then let others join." };
     output.print(format!(
-        "{} backup {} as a new cluster. What happened after {} is lost, apart from erasures.{next}",
+        "{} backup {} of cluster {} as a new cluster. What happened after {} is lost, apart from erasures.{next}",
         output.styled(GOOD, if dry_run { "Would restore" } else { "Restored" }),
         backup.id,
+        backup.cluster_id,
         as_text(&backup.at),
     ));
+    output.print(arguments.consequences());
+    for warning in left_out {
+        output.warn(warning);
+    }
     Ok(EXIT_OK)
 }

@@ -127,6 +127,7 @@ pub fn table() -> RouteTable {
         .add(&api::BACKUP, admin::backup)
         .add(&api::BACKUPS, admin::backups)
         .add(&api::START_BACKUP, admin::post_backup)
+        .add(&api::ADOPT_BACKUPS, admin::post_backup_adoption)
         .add(&api::LOSSES, admin::losses)
         .add(&api::ACCEPT_LOSSES, admin::post_loss_acceptance)
         .add(&api::SAFE_TO_STOP, admin::safe_to_stop)

@@ -1,4 +1,4 @@
-//! A cluster that is destroyed and restored from its store.
+//! Clusters that are restored from their stores: after a loss, beside production, and in regions.
 
 use std::path::Path;
 
@@ -44,6 +44,88 @@ fn live_keys(store: &Path) -> usize {
     files.map(|(_, slots)| slots.chunks(128).filter(|slot| slot[0] == 1).count()).sum()
 }
 
+fn erase(cluster: &Regions, card: &str) {
+    let path = format!("/v1/units/{card}");
+    let erasure = ApiRequest { method: "DELETE".parse().unwrap(), ..ApiRequest::get(&path) };
+    assert_eq!(cluster.send(1, erasure).status, 200);
+}
+
+/// Runs a command that must fail, and returns its error.
+fn refusal(cluster: &Regions, arguments: &[&str]) -> String {
+    let output = cluster.command(1, arguments).unwrap();
+    assert!(!output.status.success(), "{arguments:?}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[test]
+fn a_restored_cluster_changes_the_old_backups_only_after_their_adoption() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = folder.path().join("store");
+    let production = Regions::start(layout(&store, 1));
+    production.apply(&[("flows/pay.yaml", FLOW), ("rules/pay.yaml", RULES)]);
+    production.decide(1, "pay", &json!({ "input": { "card": ERASED } }));
+    production.run(1, &["backup"]);
+
+    let staging = Regions::restore_from_store(layout(&store, 1));
+    staging.run(1, &["backup"]);
+    erase(&staging, ERASED);
+    eventually(|| live_keys(&store), |left| *left == 1);
+    let other = || staging.get(1, "/v1/admin/backups").body["others"][0].clone();
+    eventually(other, |other| other["may_run"] == true && other["erasures"] == 1);
+    assert!(production.run(1, &["backup", "--verify"]).contains("(0 erased)"));
+    assert!(refusal(&staging, &["backup", "--adopt"]).contains("--force"));
+
+    production.stop(1);
+    staging.run(1, &["backup", "--adopt", "--force"]);
+    eventually(|| live_keys(&store), |left| *left == 0);
+    assert_eq!(other(), Json::Null);
+
+    // A drill writes nothing, not even its erasures.
+    staging.stop(1);
+    let before = files_in(&store);
+    std::fs::remove_dir_all(staging.dir(1).join("data")).unwrap();
+    staging.run(1, &["restore", "--config", "node-1/node.toml", "--drill"]);
+    staging.start_again(1);
+    staging.decide(1, "pay", &json!({ "input": { "card": BUSY } }));
+    erase(&staging, BUSY);
+    assert!(refusal(&staging, &["backup"]).contains("drill"));
+    assert!(files_in(&store) == before, "the store has changed");
+}
+
+#[test]
+fn records_of_a_limited_flow_go_only_to_the_store_of_their_region() {
+    let folder = tempfile::tempdir().unwrap();
+    let store_eu = folder.path().join("store-eu");
+    let store_us = folder.path().join("store-us");
+    std::fs::create_dir(&store_eu).unwrap();
+    std::fs::write(store_eu.join("region"), "eu").unwrap();
+    let places = vec![Place::voter("eu", "a"), Place::learner("us", "a")];
+    let cluster = Regions::start(Layout { places, ..layout(&store_eu, 2) });
+    let flow = format!("{FLOW}regions: [us]\n");
+    cluster.apply(&[("flows/pay.yaml", &flow), ("rules/pay.yaml", RULES)]);
+    cluster.decide(2, "pay", &json!({ "input": { "card": ERASED } }));
+    eventually(|| refusal(&cluster, &["backup"]), |text| text.contains("flow pay must not go"));
+
+    cluster.stop(2);
+    let settings = cluster.dir(2).join("node.toml");
+    let text = std::fs::read_to_string(&settings).unwrap();
+    std::fs::write(&settings, text.replace("store-eu", "store-us")).unwrap();
+    cluster.start_again(2);
+    eventually(|| cluster.command(1, &["backup"]).unwrap().status, |status| status.success());
+    assert_eq!((live_keys(&store_eu), live_keys(&store_us)), (0, 1));
+
+    erase(&cluster, ERASED);
+    eventually(|| live_keys(&store_us), |left| *left == 0);
+    assert!(cluster.run(1, &["backup", "--verify"]).contains("(1 erased)"));
+
+    cluster.stop(1);
+    std::fs::remove_dir_all(cluster.dir(1).join("data")).unwrap();
+    let restore = ["--json", "restore", "--dry-run", "--config", "node-1/node.toml"];
+    assert!(cluster.run(1, &restore).contains("1 records stay in the store of us"));
+    let whole = [&restore[..], &["--with-store", "node-2/node.toml", "--outside-regions"]].concat();
+    assert!(cluster.run(1, &whole).contains("(1 erased)"));
+}
+
 #[test]
 fn a_destroyed_cluster_comes_back_from_its_store_without_an_erased_unit() {
     let folder = tempfile::tempdir().unwrap();
@@ -59,9 +141,8 @@ fn a_destroyed_cluster_comes_back_from_its_store_without_an_erased_unit() {
     let made: Json = serde_json::from_str(&old.run(2, &["--json", "backup"])).unwrap();
     assert_eq!((&made["journals"], &made["records"]), (&json!(3), &json!(8)), "{made}");
 
-    let (keys, path) = (live_keys(&store), format!("/v1/units/{ERASED}"));
-    let erasure = ApiRequest { method: "DELETE".parse().unwrap(), ..ApiRequest::get(&path) };
-    assert_eq!(old.send(1, erasure).status, 200);
+    let keys = live_keys(&store);
+    erase(&old, ERASED);
     eventually(|| live_keys(&store), |left| *left == keys - 1);
     let verified = old.run(3, &["backup", "--verify"]);
     assert!(verified.contains("(1 erased)"), "{verified}");

@@ -18,6 +18,23 @@ pub(in crate::http) async fn backups(
     json(&features(&services)?.records.list_backups().await.map_err(problem)?)
 }
 
+/// Adopts the backups of other clusters.
+pub(in crate::http) async fn post_backup_adoption(
+    State(services): SharedServices,
+    request: Incoming<(), api::BackupAdoption>,
+) -> Handled<api::AdoptedClusters> {
+    let caller = caller(&request)?;
+    request.check_query()?;
+    let wanted: api::BackupAdoption = body::json(request, BODY_BYTES_MAX, &services.http).await?;
+
+    let result = features(&services)?.records.adopt_backups(wanted).await.map_err(problem)?;
+    for other in &result.adopted {
+        let subject = format!("the adoption of the backups of cluster {}", other.cluster_id);
+        audit_access(&services, &caller, Access::Backup { subject }).await?;
+    }
+    json(&result)
+}
+
 /// Lets the leader make or verify a backup.
 pub(in crate::http) async fn post_backup(
     State(services): SharedServices,
