@@ -27,6 +27,7 @@ mod shadow;
 mod supply;
 mod timing;
 mod valkey;
+mod windows;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -51,10 +52,10 @@ use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::observation::{Durations, Observation, ObservedArm};
 use crate::recording::{
-    DecisionResponse, ReadSeries, ReadWindows, RecordOptions, RecordOrigin, RequestTurn,
-    UnitEvents, exposure_events,
+    DecisionResponse, RecordOptions, RecordOrigin, RequestTurn, UnitEvents, exposure_events,
 };
 use crate::serving::{ServedFlow, ServingState};
+use crate::windows::causes::Causes;
 use crate::windows::readings::Reading;
 pub(crate) use models::ModelCaller;
 pub(crate) use shadow::shadow_child;
@@ -129,18 +130,14 @@ struct Decision<'a> {
     risk: Option<f64>,
     /// The classes that a positive label confirms in a rollout.
     positive_labels: &'a [String],
-    /// Whether an exact window lacks a confirmed value of its home.
-    is_inexact: bool,
+    /// The causes for which the window values may be wrong.
+    window_causes: Causes,
     /// The hash under which batches announce the request id.
     shared_request: Option<u128>,
     /// The keyed checksum of the body that goes with it.
     shared_body: u32,
     /// The window values that a retry at another node must read again.
     readings: Vec<Reading>,
-    /// Whether the windows are those of an earlier attempt, so that no home is asked.
-    has_first_windows: bool,
-    /// Whether an embedded window lacks events of the past, which Valkey may have.
-    lacks_past: bool,
 }
 
 impl<'a> Decision<'a> {
@@ -162,12 +159,10 @@ impl<'a> Decision<'a> {
             score: None,
             risk: None,
             positive_labels: &[],
-            is_inexact: false,
+            window_causes: Causes::default(),
             shared_request: None,
             shared_body: 0,
             readings: Vec::new(),
-            has_first_windows: false,
-            lacks_past: false,
         }
     }
 
@@ -232,19 +227,11 @@ impl<'a> Decision<'a> {
         }
         let id = self.core.recording.journal.next_id();
         let mut session = self.begin(id, request)?;
-        let series = self.read_windows(&mut session);
-        let mut origin = RecordOrigin { request: guard, series, ..RecordOrigin::default() };
-        self.read_exact(&mut session, &mut origin).await;
-        self.read_valkey(id, &mut session, Some(&mut origin)).await;
+        let mut origin = RecordOrigin { request: guard, ..RecordOrigin::default() };
+        self.read_windows(id, &mut session, Some(&mut origin)).await;
         let features = session.features();
         let decided = self.evaluate(session).await?;
         self.respond(id, decided, features, origin).await
-    }
-
-    /// Returns whether the request's time is so far ahead that windows do not count its events.
-    fn is_ahead(&self, session: &Session) -> bool {
-        !self.core.recording.journal.counts_event(session.as_of(), self.timing.received_at)
-            && !session.window_events(None, &mut Scratch::new()).is_empty()
     }
 
     fn is_shadow(&self) -> bool {
@@ -321,7 +308,7 @@ impl<'a> Decision<'a> {
         }
         let is_announced = origin.request.is_some() || !decided.window_events.is_empty();
         self.mark_inputs(&features, &mut decided);
-        if self.is_inexact {
+        if self.window_causes.marks().is_inexact {
             decided.decision.degraded.push(WINDOWS_INEXACT.into());
         }
         if let Some(guard) = &origin.request {
@@ -362,41 +349,6 @@ impl<'a> Decision<'a> {
             features.mark_absent_inputs(decision);
             features.mark_young_windows(decision, &|flow| first_events.get(flow));
         }
-    }
-
-    fn read_windows(&mut self, session: &mut Session) -> ReadSeries {
-        if session.window_queries().is_empty() || self.served.flow.definition().uses_valkey() {
-            return ReadSeries::new();
-        }
-        let started = Instant::now();
-        let peers = &self.core.window_peers;
-        let horizon = peers.horizon(self.state, &self.served.flow, session.as_of());
-        let before = self.core.filling.before_read(self.state, self.served, session);
-        let lacks_past =
-            self.core.filling.lacks_past(self.state, self.served, session.as_of(), |read| {
-                session.window_queries().iter().any(|query| *query.read == *read)
-            });
-        let mut found = self.core.recording.read_windows(session);
-        self.leave_out_first_attempt(session, &mut found);
-        let ReadWindows { values, series, complete, may_be_evicted } = found;
-        self.lacks_past = lacks_past;
-        let (lag_ms, lacks_member) = horizon.map_or((0, false), |horizon| peers.judge(horizon));
-        session.set_windows(values, lag_ms);
-        if self.core.filling.is_partial(before)
-            || lacks_member
-            || self.is_ahead(session)
-            || !complete
-        {
-            session.mark_windows_partial();
-        } else if lacks_past {
-            session.mark_record_partial();
-        }
-        if may_be_evicted {
-            session.mark_windows_failed();
-        }
-        self.durations.windows = Some(started.elapsed());
-        self.durations.starts_us.windows = self.timing.microseconds_until(started) as u32;
-        series
     }
 
     async fn first_stage(&mut self, mut session: Session) -> Result<FirstStage, RuntimeError> {
@@ -480,6 +432,9 @@ impl<'a> Decision<'a> {
             cluster_version,
         };
         let plan = self.core.filling.plan();
+        if self.core.filling.has_stopped() {
+            return Err(RuntimeError::Draining);
+        }
         if !origin.request.as_ref().is_some_and(RequestGuard::is_repeat) {
             plan.complete_events(&decided.record, &mut decided.window_events);
         }
@@ -538,7 +493,7 @@ impl<'a> Decision<'a> {
             rollout: self.arm.clone(),
         };
         if !observation.is_shadow() {
-            self.core.monitoring.observe(&observation);
+            self.core.monitoring.observe(&observation, self.window_causes);
         }
         // Only an observation that somebody keeps is moved to the heap.
         if let Some(intake) = self.core.monitor.intake()

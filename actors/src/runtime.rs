@@ -230,7 +230,6 @@ impl Runtime {
         let sources =
             sources.map_err(|it| StartError::Journal { code: it.code, detail: it.to_string() })?;
         let journal = journals.own.clone();
-        *filling.inherited.lock() = journals.owned().split_off(1);
         let valkey = crate::windows::valkey::Valkey::new(journal.clone(), Arc::clone(&filling));
         let valkey =
             valkey.map_err(|it| StartError::Journal { code: it.code, detail: it.to_string() })?;
@@ -389,8 +388,14 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
         Publisher::first_state(&catalogue, &inference, options.rule_limits, &options.compiled)
             .map_err(StartError::Catalogue)?;
     let window_peers = Arc::new(WindowPeers::open(journal.folder(), options.windows.clone()));
-    let filling =
-        Arc::new(Filling::open(journal.clone(), &recovery, window_peers, &serving.state()));
+    let inherited = journals.owned().split_off(1);
+    let filling = Arc::new(Filling::open(
+        journal.clone(),
+        inherited,
+        &recovery,
+        window_peers,
+        &serving.state(),
+    ));
     Recording { journal: journal.clone() }.store_first_flows(&serving.state());
     let sources = Sources {
         node_id: options.node_id,

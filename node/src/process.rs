@@ -35,7 +35,7 @@ use verdict_cluster::membership::forming::{check_for_split, keep_checking_for_sp
 use verdict_cluster::service::ClusterService;
 use verdict_cluster::start::{self, OpenedNode, StartError, Waiting};
 use verdict_cluster::windows::exact;
-use verdict_cluster::windows::exchange::wait_for_windows;
+use verdict_cluster::windows::exchange::{announce_stop, wait_for_windows};
 use verdict_cluster::{Agent, Cluster};
 use verdict_config::settings::Settings;
 use verdict_consensus::Log;
@@ -250,6 +250,7 @@ async fn shut_down(
 ) -> Result<(), NodeError> {
     let Member { cluster, features, runtime, leave } = member;
     exact::leave_homes(runtime).await;
+    announce_stop(cluster, runtime).await;
     features.experiments.deliver_last_events(runtime).await;
     cluster.step_down().await;
     features.records.wait_for_copies(runtime).await;

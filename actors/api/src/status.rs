@@ -294,6 +294,9 @@ pub struct FlowCounts {
     pub abstained: u64,
     /// Decisions in which something deviated from the flow's definition.
     pub degraded: u64,
+    /// The same by cause, such as `windows_lag`. A decision may have several.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub degraded_by_cause: BTreeMap<String, u64>,
     /// Requests that got an error instead of a decision.
     pub errors: u64,
     /// Mean duration of a decision in microseconds.

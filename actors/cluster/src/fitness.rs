@@ -13,6 +13,8 @@ mod alerts;
 mod judgement;
 mod watch;
 
+use std::convert::Infallible;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -37,6 +39,8 @@ pub use watch::check_at_start;
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest wait for a member to leave the service and to complete its copy.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(4);
+/// The time between two requests that keep a member out of service while its removal runs.
+const LEAVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A request about the service of a member.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -78,16 +82,17 @@ impl Topic for FitnessRequest {
     }
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Report, ClusterError> {
-        Ok(self.perform(incoming.runtime).await)
+        Ok(self.perform(incoming.cluster, incoming.runtime).await)
     }
 }
 
 impl FitnessRequest {
-    async fn perform(self, runtime: &Handle) -> Report {
+    async fn perform(self, cluster: &Cluster, runtime: &Handle) -> Report {
         let health = runtime.health();
         match self {
             Self::Report => {}
             Self::Leave => {
+                cluster.inner.windows.leave_requests.fetch_add(1, Ordering::AcqRel);
                 health.leave_service(Cause::Retiring, "an operator is retiring it".to_owned());
                 let journals = runtime.journals();
                 journals.copying().wait(&journals.current()).await;
@@ -109,7 +114,7 @@ impl Cluster {
         request: FitnessRequest,
     ) -> Option<Report> {
         if node_id == self.node_id() {
-            return Some(request.perform(runtime).await);
+            return Some(request.perform(self, runtime).await);
         }
         let is_report = matches!(request, FitnessRequest::Report);
         let limit = if is_report { REPORT_TIMEOUT } else { LEAVE_TIMEOUT };
@@ -152,7 +157,10 @@ impl Cluster {
             // Then each member has its last counts, or finds it silent and marks its windows.
             tokio::time::sleep(runtime.windows().window_peers().last_counts_wait()).await;
         }
-        let removed = removal.await;
+        let removed = tokio::select! {
+            removed = removal => removed,
+            never = self.keep_out_of_service(runtime, node_id), if is_asked => match never {},
+        };
         if is_asked
             && let Err(error) = &removed
             && self.is_staying(node_id, error).await
@@ -160,6 +168,14 @@ impl Cluster {
             self.request_fitness(runtime, node_id, FitnessRequest::Stay).await;
         }
         removed
+    }
+
+    /// Repeats the request to leave, because a member returns to the service when these requests end.
+    async fn keep_out_of_service(&self, runtime: &Handle, node_id: u64) -> Infallible {
+        loop {
+            tokio::time::sleep(LEAVE_INTERVAL).await;
+            self.request_fitness(runtime, node_id, FitnessRequest::Leave).await;
+        }
     }
 
     /// A removal with an error may still take effect, and so may an earlier attempt of its client.

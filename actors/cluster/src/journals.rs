@@ -148,7 +148,7 @@ pub(crate) fn has_windows(runtime: &Handle) -> bool {
 }
 
 /// Returns whether a request failed because nothing listens at the member's address.
-fn is_refused(error: &ClusterError) -> bool {
+pub(crate) fn is_refused(error: &ClusterError) -> bool {
     error.detail.ends_with(&plain_io_error(&std::io::ErrorKind::ConnectionRefused.into()))
 }
 

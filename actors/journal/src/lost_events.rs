@@ -61,6 +61,13 @@ pub fn note_if_copied(folder: &Path) -> Result<(), JournalError> {
 }
 
 impl Journal {
+    /// Lets the next start accept a copy of this folder. Call it at an orderly stop, if a member that
+    /// keeps running has this run's last batch: that member detects a copy that is out of date.
+    pub fn allow_move(&self) {
+        // If the file stays, a moved node only marks its decisions.
+        let _ = std::fs::remove_file(WINDOWS_ORIGINAL.path(self.folder()));
+    }
+
     /// Returns true for the first cursor of a member that proves this folder to be an old copy.
     #[must_use]
     pub fn detect_old_copy(&self, cursor: &Cursor) -> bool {

@@ -45,6 +45,7 @@ pub const TABLES: Tables<Records> = Tables {
         always::<duties::archive::KeepArchive>().lasting_hours(1),
         always::<duties::compaction::WatchCompaction>(),
         always::<followers::WatchFollowers>(),
+        always::<losses::windows::FollowLosses>().lasting_hours(1),
         leading::<duties::replacements::CompleteReplacements>().lasting_hours(1),
         leading::<duties::records::WatchRecords>(),
         leading::<ignored_fields::WatchIgnoredFields>(),

@@ -4,6 +4,7 @@
 
 mod ends;
 pub(crate) mod ledger;
+pub(crate) mod windows;
 
 use std::collections::BTreeSet;
 

@@ -13,8 +13,10 @@ use verdict_rules::window::WindowMeasure;
 use verdict_windows::{EventValue, Query};
 
 use super::Decision;
+use super::windows::Read;
 use crate::core::RuntimeCore;
 use crate::recording::RecordOrigin;
+use crate::windows::causes::Cause;
 use crate::windows::exact::{Addition, ExactRead, ExactValues, Reservation, Tickets};
 
 /// The reads for each home, each with the index of its query. `None` has those without a home.
@@ -23,19 +25,12 @@ type ReadsByHome = BTreeMap<Option<u64>, (Vec<usize>, Vec<ExactRead>)>;
 impl Decision<'_> {
     /// Replaces the exchanged values of a session's exact windows by those of their homes, and
     /// reserves the decision's events there. `origin` has the series that the session has read.
-    pub(super) async fn read_exact(&mut self, session: &mut Session, origin: &mut RecordOrigin) {
-        if !session.window_queries().iter().any(|it| it.read.exact && !it.read.storage.in_valkey) {
-            return;
-        }
-        if self.has_first_windows {
-            self.is_inexact = true;
-        } else {
-            // The box keeps the future of other flows small.
-            Box::pin(self.ask_homes(session, origin)).await;
-        }
-    }
-
-    async fn ask_homes(&mut self, session: &mut Session, origin: &mut RecordOrigin) {
+    pub(super) async fn read_homes(
+        &mut self,
+        session: &Session,
+        origin: &mut RecordOrigin,
+        read: &mut Read,
+    ) {
         let (core, started, as_of) = (self.core, Instant::now(), session.as_of());
         // Rules and journal keep half of the time that is left.
         let half = self.timing.deadline.saturating_duration_since(started) / 2;
@@ -66,22 +61,18 @@ impl Decision<'_> {
             let ExactValues { values, is_exact, is_partial, lag_ms } = found;
             // The values of a home that lacks a confirmation still beat the exchanged ones.
             for (query, value) in queries.into_iter().zip(values) {
-                session.replace_window(query, value.as_ref().map(Value::from), lag_ms);
+                read.values[query] = value.as_ref().map(Value::from);
                 if let Some(reading) = self.readings.get_mut(query) {
                     reading.value = value;
                 }
             }
-            if is_partial {
-                session.mark_windows_partial();
-            }
+            self.add_report(session, read, lag_ms, is_partial);
             if !is_exact && result == "exact" {
                 result = "unconfirmed";
             }
         }
         metrics::counter!("verdict_windows_exact_total", "result" => result).increment(1);
-        self.is_inexact = result != "exact";
-        self.durations.windows =
-            Some(self.durations.windows.unwrap_or_default() + started.elapsed());
+        read.causes.add_if(Cause::Inexact, result != "exact");
     }
 
     /// Opens the tickets of a session, and groups its exact windows by home.

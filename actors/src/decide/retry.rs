@@ -18,9 +18,11 @@ use verdict_rules::{Scratch, WindowFunction};
 use verdict_windows::{Origin, Query, WindowStore};
 
 use super::Decision;
+use super::windows::Read;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::recording::{ReadWindows, Recording, RequestTurn};
+use crate::windows::causes::Cause;
 use crate::windows::peers::{FirstResponse, Retry};
 use crate::windows::readings::Reading;
 
@@ -69,11 +71,18 @@ impl RuntimeCore {
 
 impl Decision<'_> {
     /// Gives a retry the window values of its first attempt, and notes the values for later retries.
-    pub(super) fn leave_out_first_attempt(&mut self, session: &Session, found: &mut ReadWindows) {
+    pub(super) fn leave_out_first_attempt(
+        &mut self,
+        session: &Session,
+        found: &mut ReadWindows,
+        read: &mut Read,
+    ) {
         let Some(request) = self.shared_request else { return };
         let chosen = Some(session.as_of()).filter(|as_of| *as_of != self.timing.received_at);
         if let Some(first) = self.core.first_attempt(request, chosen) {
-            self.replace_values(&first, session, found);
+            let is_left_out = self.replace_values(&first, session, found);
+            read.causes.add_if(Cause::Retry, !is_left_out);
+            read.has_first_values = true;
         }
         let windows = found.series.iter().zip(&found.values);
         self.readings = windows
@@ -83,13 +92,14 @@ impl Decision<'_> {
             .collect();
     }
 
+    /// Returns whether the values certainly lack the first attempt.
     fn replace_values(
-        &mut self,
+        &self,
         first: &FirstAttempt<'_>,
         session: &Session,
         found: &mut ReadWindows,
-    ) {
-        self.has_first_windows = true;
+    ) -> bool {
+        let mut is_left_out = true;
         let journal = &self.core.recording.journal;
         // A retry has the same body, and so the same events.
         let events = session.window_events(None, &mut Scratch::new());
@@ -100,7 +110,7 @@ impl Decision<'_> {
                 continue;
             }
             // The outcome of the first attempt is unknown, and so is the event that it has added.
-            found.complete &= can_subtract(read.function) && !session.flow().counts_outcomes(read);
+            is_left_out &= can_subtract(read.function) && !session.flow().counts_outcomes(read);
             let is_in_series = |it: &&WindowEvent| Arc::ptr_eq(&it.read, read) && it.key == *key;
             if let Some(event) = events.iter().find(is_in_series)
                 && let Some(query) = Query::of(series.name(), read, session.as_of())
@@ -109,6 +119,7 @@ impl Decision<'_> {
                 *value = first.subtract(query, added.as_ref());
             }
         }
+        is_left_out
     }
 
     /// Prepares what batches will announce of a decision.

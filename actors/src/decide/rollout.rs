@@ -173,8 +173,9 @@ impl<'a> RolloutRequest<'a> {
         let (core, counts) = (self.own.core, !request.test);
         let mut pending = self.begin_sample(RolloutArm::Canary);
         challenger.timing.deadline = self.half_time();
-        let begun = begin(&mut challenger, self.id, request.clone(), self.exposure.clone());
-        let session = reserve(&mut challenger, self.id, &mut self.origin, begun).await;
+        let origin = Some(&mut self.origin);
+        let session =
+            begin(&mut challenger, self.id, request.clone(), self.exposure.clone(), origin).await;
         let first = challenger.attempt(session).await;
         pending.result = Some(first.result.clone());
         if !first.result.error {
@@ -229,12 +230,9 @@ impl<'a> RolloutRequest<'a> {
             return self.decide_unsampled(request, None).await;
         }
         // The record of this request changes the windows, so the other flow reads them before it.
-        let mut session = begin(&mut other, self.id, request.clone(), None).ok().map(|it| it.0);
-        if let Some(session) = &mut session {
-            other.read_valkey(self.id, session, None).await;
-        }
-        let begun = begin(&mut self.own, self.id, request, self.exposure.clone());
-        let own = reserve(&mut self.own, self.id, &mut self.origin, begun).await;
+        let mut session = begin(&mut other, self.id, request.clone(), None, None).await.ok();
+        let origin = Some(&mut self.origin);
+        let own = begin(&mut self.own, self.id, request, self.exposure.clone(), origin).await;
         if let (Some(session), Ok(own)) = (&mut session, &own) {
             session.share_windows(own);
         }
@@ -285,8 +283,8 @@ impl<'a> RolloutRequest<'a> {
     }
 
     async fn attempt_own(&mut self, request: DecideRequest) -> Attempt {
-        let begun = begin(&mut self.own, self.id, request, self.exposure.clone());
-        let session = reserve(&mut self.own, self.id, &mut self.origin, begun).await;
+        let origin = Some(&mut self.origin);
+        let session = begin(&mut self.own, self.id, request, self.exposure.clone(), origin).await;
         self.own.attempt(session).await
     }
 
@@ -308,33 +306,19 @@ impl<'a> RolloutRequest<'a> {
     }
 }
 
-/// A session whose windows are read, with their series.
-type Begun = Result<(Session, crate::recording::ReadSeries), RuntimeError>;
-
-fn begin(
+/// Begins the session of one arm, and reads its windows.
+async fn begin(
     decision: &mut Decision<'_>,
     id: DecisionId,
     request: DecideRequest,
     exposure: Option<Exposure>,
-) -> Begun {
+    origin: Option<&mut RecordOrigin>,
+) -> Result<Session, RuntimeError> {
     let mut session = decision.begin(id, request)?;
     if let Some(exposure) = exposure {
         session.expose(exposure);
     }
-    let series = decision.read_windows(&mut session);
-    Ok((session, series))
-}
 
-/// Keeps the series of a session whose decision may be recorded, and reserves its exact windows.
-async fn reserve(
-    decision: &mut Decision<'_>,
-    id: DecisionId,
-    origin: &mut RecordOrigin,
-    begun: Begun,
-) -> Result<Session, RuntimeError> {
-    let (mut session, series) = begun?;
-    origin.series = series;
-    decision.read_exact(&mut session, origin).await;
-    decision.read_valkey(id, &mut session, Some(origin)).await;
+    decision.read_windows(id, &mut session, origin).await;
     Ok(session)
 }

@@ -12,7 +12,9 @@ use verdict_windows::valkey::{Entry, Key, Source};
 
 use super::Decision;
 use super::retry::FirstAttempt;
+use super::windows::Read;
 use crate::recording::{ReadSeries, RecordOrigin};
+use crate::windows::causes::Cause;
 use crate::windows::readings::Reading;
 use crate::windows::reserved::Reserved;
 use crate::windows::valkey::Lookup;
@@ -35,46 +37,25 @@ impl Decision<'_> {
     pub(super) async fn read_valkey(
         &mut self,
         id: DecisionId,
-        session: &mut Session,
+        session: &Session,
         origin: Option<&mut RecordOrigin>,
-    ) {
-        let may_add = self.lacks_past && self.core.valkey.is_some() && !self.has_first_windows;
-        if (may_add || self.served.flow.definition().uses_valkey())
-            && !session.window_queries().is_empty()
-        {
-            let started = Instant::now();
-            // The box keeps the future of other flows small.
-            Box::pin(self.ask_valkey(id, session, origin)).await;
-            self.durations.windows = Some(started.elapsed());
-            self.durations.starts_us.windows = self.timing.microseconds_until(started) as u32;
-        }
-    }
-
-    async fn ask_valkey(
-        &mut self,
-        id: DecisionId,
-        session: &mut Session,
-        origin: Option<&mut RecordOrigin>,
+        read: &mut Read,
     ) {
         let (core, flow, as_of) = (self.core, &self.served.flow, session.as_of());
         let in_valkey = flow.definition().uses_valkey();
-        let before = core.filling.before_read(self.state, self.served, session);
-        let lacks_past = core.filling.lacks_past(self.state, self.served, as_of, |_| true);
         let series = core.recording.series_of_session(session);
         let reader = Source::new(id.0, self.shared_request, clock::now().0);
-        let origin = origin.filter(|_| in_valkey);
         let reserved = origin.map(|origin| self.reserve_events(session, &series, reader, origin));
         let queries = session.window_queries().iter().zip(&series);
-        let horizon = core.window_peers.horizon(self.state, flow, as_of);
         let is_retry = self.shared_request.is_some_and(|it| core.first_attempt(it, None).is_some());
         let now = Instant::now();
         let lookup = Lookup {
             state: self.state,
             flow,
             as_of,
-            lacks_past,
+            lacks_past: read.causes.has(Cause::RecordLacksPast),
             reader,
-            horizon: horizon.filter(|_| !is_retry),
+            horizon: read.horizon.filter(|_| !is_retry),
             windows: queries.map(|(it, (_, series))| (&*it.read, &it.key, series.name())).collect(),
             is_present: as_of == self.timing.received_at,
             reserved: reserved.unwrap_or_default(),
@@ -85,37 +66,28 @@ impl Decision<'_> {
             Some(valkey) => valkey.look_up(&lookup).await,
             None => None,
         };
+        let is_unfilled = core.filling.is_partial(read.before);
+
         if !in_valkey {
-            let is_lost =
-                found.as_ref().is_none_or(|it| it.has_lost) && core.filling.is_partial(before);
-            if is_lost && core.filling.was_in_valkey(flow) {
-                session.mark_windows_partial();
-                session.mark_windows_failed();
-            }
+            let is_lost = is_unfilled && found.as_ref().is_none_or(|found| found.has_lost);
+            read.causes.add_if(Cause::Evicted, is_lost && core.filling.was_in_valkey(flow));
             for (index, reading) in found.into_iter().flat_map(|it| it.readings).enumerate() {
                 let Some(reading) = reading else { continue };
-                self.is_inexact |= series[index].0.exact;
-                session.replace_window(index, reading.value.ok(), 0);
+                read.causes.add_if(Cause::Inexact, series[index].0.exact);
+                read.values[index] = reading.value.ok();
             }
             return;
         }
         let Some(found) = found else {
             metrics::counter!("verdict_windows_unavailable_total").increment(1);
-            return session.mark_windows_failed();
+            return read.causes.add(Cause::Unavailable);
         };
-        let mut values: Vec<_> = found.readings.into_iter().map(|it| it?.value.ok()).collect();
-        let may_count_itself = self.use_first_readings(&series, &mut values, is_retry);
-        let has_gap = horizon.is_some_and(|it| it.has_gap);
-        session.set_windows(values, found.lag_ms);
-        let is_partial = found.is_partial || may_count_itself || self.is_ahead(session);
-        if is_partial || has_gap || core.filling.is_partial(before) {
-            session.mark_windows_partial();
-        } else if lacks_past {
-            session.mark_record_partial();
-        }
-        if found.has_lost || (found.was_evicted && core.filling.is_partial(before)) {
-            session.mark_windows_failed();
-        }
+
+        read.values = found.readings.into_iter().map(|it| it?.value.ok()).collect();
+        let may_count_itself = self.use_first_readings(&series, &mut read.values, is_retry);
+        read.causes.add_if(Cause::Retry, may_count_itself);
+        read.causes.add_if(Cause::Evicted, found.has_lost || (found.was_evicted && is_unfilled));
+        self.add_report(session, read, found.lag_ms, found.is_partial);
     }
 
     /// Returns the entries of the events that do not depend on the outcome, and notes them in `origin`.

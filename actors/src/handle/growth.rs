@@ -17,6 +17,7 @@ const EVICTION_ALERT_TIME: Duration = Duration::from_hours(1);
 const RETRY_MS: i64 = 600_000;
 const MEASURING_INTERVAL: Duration = Duration::from_secs(5);
 
+const DEGRADED_ALERT: &str = "decisions_degraded";
 const LIMIT_ALERT: &str = "limit_near";
 const EVICTION_ALERT: &str = "windows_evicted";
 const VALKEY_ALERT: &str = "valkey_failing";
@@ -96,7 +97,7 @@ fn valkey_trouble(core: &RuntimeCore) -> Option<String> {
     valkey.trouble().or_else(|| absent.map(|peer| describe(peer.node_id)))
 }
 
-/// Returns each warning with the name of its alert. A limit follows that name after a slash.
+/// Returns each warning with the name of its alert. A limit or a flow follows that name after a slash.
 pub(super) fn troubles(core: &RuntimeCore) -> Vec<(String, String)> {
     let describe = |LimitUse { limit: Limit { name, remedy }, used, max, .. }| {
         (
@@ -106,6 +107,9 @@ pub(super) fn troubles(core: &RuntimeCore) -> Vec<(String, String)> {
     };
     let near = core.limits.list().into_iter().filter(LimitUse::is_near).map(describe);
     let others = [(EVICTION_ALERT, evictions(core)), (VALKEY_ALERT, valkey_trouble(core))];
-    near.chain(others.into_iter().filter_map(|(alert, text)| Some((alert.to_owned(), text?))))
+    let degraded = core.monitoring.degraded_flows(clock::now()).into_iter();
+    let degraded = degraded.map(|(flow, text)| (format!("{DEGRADED_ALERT}/{flow}"), text));
+    near.chain(degraded)
+        .chain(others.into_iter().filter_map(|(alert, text)| Some((alert.to_owned(), text?))))
         .collect()
 }

@@ -4,3 +4,4 @@ pub(crate) mod exact;
 pub(crate) mod exchange;
 pub(crate) mod filling;
 pub(crate) mod imports;
+mod members;

@@ -4,6 +4,7 @@
 //! the request path. Nothing is sampled, and memory is bounded.
 
 mod decision_metrics;
+mod degraded;
 mod ignored_fields;
 
 use std::collections::BTreeMap;
@@ -16,7 +17,9 @@ use verdict_config::definition::Outcome;
 use verdict_config::{Code, TimestampMs};
 
 use crate::observation::Observation;
+use crate::windows::causes::Causes;
 use decision_metrics::DecisionMetrics;
+use degraded::{ALERT_MINUTES, Degraded};
 use ignored_fields::IgnoredFields;
 
 /// Minutes in the ring.
@@ -40,6 +43,7 @@ struct Minute {
 #[derive(Debug)]
 struct Ring {
     minutes: [Minute; MINUTES],
+    degraded: Degraded,
 }
 
 impl Ring {
@@ -55,13 +59,13 @@ impl Ring {
 
 /// Properties of a decision that are counted.
 #[derive(Debug, Clone, Copy)]
-struct CountedDecision {
+struct CountedDecision<'a> {
     /// The outcome.
     pub outcome: Outcome,
     /// Whether the flow abstained.
     pub abstained: bool,
-    /// Whether anything deviated from the flow's definition.
-    pub degraded: bool,
+    /// The causes for which it deviated from the flow's definition.
+    pub causes: &'a [&'a str],
     /// Duration in microseconds.
     pub took_us: u64,
 }
@@ -77,6 +81,8 @@ pub struct FlowCounts {
     pub abstained: u64,
     /// Decisions in which something deviated from the flow's definition.
     pub degraded: u64,
+    /// The same by cause. A decision may have several.
+    pub degraded_by_cause: BTreeMap<String, u64>,
     /// Requests that got an error instead of a decision.
     pub errors: u64,
     /// Mean duration of a decision in microseconds.
@@ -100,19 +106,20 @@ impl Monitoring {
             return use_ring(ring);
         }
         let name = if flows.len() < FLOWS_MAX { Arc::clone(flow) } else { "other".into() };
-        let empty = || Ring { minutes: [Minute::default(); MINUTES] };
+        let empty =
+            || Ring { minutes: [Minute::default(); MINUTES], degraded: Degraded::default() };
         use_ring(flows.entry(name).or_insert_with(empty))
     }
 
     /// Counts a decision. The rolling counts leave tests out.
-    pub fn observe(&self, observation: &Observation) {
+    pub(crate) fn observe(&self, observation: &Observation, windows: Causes) {
         self.metrics.observe(observation);
         let decision = &observation.decision;
         if !decision.test {
             let counted = CountedDecision {
                 outcome: decision.outcome,
                 abstained: !decision.abstained.is_empty(),
-                degraded: decision.is_degraded(),
+                causes: &degraded::causes_of(&decision.degraded, windows),
                 took_us: decision.took_us,
             };
             self.decided(&decision.flow, observation.received_at, counted);
@@ -124,12 +131,36 @@ impl Monitoring {
         self.ignored.recent(now)
     }
 
-    fn decided(&self, flow: &Arc<str>, at: TimestampMs, counted: CountedDecision) {
+    /// Returns each flow with a lasting share of degraded decisions, and a sentence about it.
+    pub(crate) fn degraded_flows(&self, now: TimestampMs) -> Vec<(Arc<str>, String)> {
+        let newest = now.0.div_euclid(60_000);
+        let minutes = newest - ALERT_MINUTES + 1..=newest;
+
+        let mut found = Vec::new();
+        for (flow, ring) in self.flows.lock().iter() {
+            let recent = ring.minutes.iter().filter(|minute| minutes.contains(&minute.number));
+            let decisions = recent.flat_map(|minute| minute.outcomes).sum();
+            let causes = ring.degraded.lasting(&minutes, decisions).join(", ");
+            if !causes.is_empty() {
+                let text = format!(
+                    "decisions of flow {flow} were degraded in the last {ALERT_MINUTES} minutes, \
+                     {causes}: look up the cause in the runbook under decisions_degraded"
+                );
+                found.push((Arc::clone(flow), text));
+            }
+        }
+        found
+    }
+
+    fn decided(&self, flow: &Arc<str>, at: TimestampMs, counted: CountedDecision<'_>) {
         self.with(flow, |ring| {
-            let minute = ring.at(at.0.div_euclid(60_000));
+            let number = at.0.div_euclid(60_000);
+            ring.degraded.count(flow, number, counted.causes);
+
+            let minute = ring.at(number);
             minute.outcomes[counted.outcome as usize] += 1;
             minute.abstained += u64::from(counted.abstained);
-            minute.degraded += u64::from(counted.degraded);
+            minute.degraded += u64::from(!counted.causes.is_empty());
             minute.took_us_sum = minute.took_us_sum.saturating_add(counted.took_us);
             minute.took_us_max = minute.took_us_max.max(counted.took_us);
         });
@@ -167,6 +198,7 @@ impl Monitoring {
                 took_us = took_us.saturating_add(minute.took_us_sum);
                 counts.took_us_max = counts.took_us_max.max(minute.took_us_max);
             }
+            counts.degraded_by_cause = ring.degraded.by_cause(&(oldest..=newest));
             counts.took_us_mean = took_us.checked_div(counts.decisions).unwrap_or(0);
             counts
         };
@@ -183,7 +215,7 @@ mod tests {
         let monitoring = Monitoring::default();
         let flow: Arc<str> = "payment".into();
         let counted =
-            |outcome| CountedDecision { outcome, abstained: true, degraded: false, took_us: 30 };
+            |outcome| CountedDecision { outcome, abstained: true, causes: &[], took_us: 30 };
         let time_in = |minute: i64| TimestampMs(minute * 60_000 + 1);
         monitoring.decided(&flow, time_in(100), counted(Outcome::Approve));
         monitoring.decided(&flow, time_in(101), counted(Outcome::Block));

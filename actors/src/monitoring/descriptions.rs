@@ -68,6 +68,7 @@ const COUNTERS: &[(&str, &str)] = &[
     ),
     ("verdict_limit_used", "The use of a limit that growth reaches."),
     ("verdict_limit_max", "The end of such a limit."),
+    ("verdict_decisions_degraded_total", "Degraded decisions, by flow and cause."),
     ("verdict_windows_partial_total", "Decisions that said windows_partial."),
     ("verdict_windows_exact_total", "Decisions with exact windows, by the result of their homes."),
 ];

@@ -1,4 +1,4 @@
-//! Filling: a window that starts to count gets the past from this node's journal.
+//! Filling: a window that starts to count gets the past from all journals that this node owns.
 //!
 //! ```text
 //! change ──> plan: every record counts the window from here on ──> ledger: the gap before it
@@ -11,12 +11,15 @@
 //! the node's own name. Without a window key nothing is filled, because the node may still return to
 //! an older program. [`WindowAges`] then applies.
 
+mod accepted;
 mod book;
 pub(crate) mod claims;
 mod coverage;
 mod first_events;
 pub(crate) mod imported;
+mod inherited;
 mod ledger;
+mod members;
 mod plan;
 mod report;
 mod scan;
@@ -39,7 +42,9 @@ use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 
 use crate::windows::ages::WindowAges;
+use crate::windows::causes::Cause;
 use crate::windows::peers::{WindowPeer, WindowPeers};
+pub use accepted::LostEvents;
 use book::Book;
 use claims::ImportClaims;
 use coverage::{COMPLETE, Coverages, FILLING};
@@ -80,6 +85,13 @@ pub(crate) struct Filling {
     has_old_names: AtomicBool,
     /// Whether a gap may be open.
     is_busy: AtomicBool,
+    /// Whether the cluster's version lets backfills read inherited journals.
+    pub may_follow_records: AtomicBool,
+    /// Whether cursors have changed outside a step.
+    pub needs_checkpoint: AtomicBool,
+    /// Whether members may take this node for quiet at its start: it is new, or had stopped in order.
+    pub starts_quiet: AtomicBool,
+    has_stopped: AtomicBool,
     /// Signal for the worker after a gap has opened.
     pub wake: Notify,
 }
@@ -105,6 +117,7 @@ impl Filling {
     /// Reads the ledger, and plans the windows of the first state. Blocking.
     pub(crate) fn open(
         journal: Journal,
+        inherited: Vec<Journal>,
         recovery: &JournalRecovery,
         peers: Arc<WindowPeers>,
         state: &ServingState,
@@ -122,8 +135,12 @@ impl Filling {
             keys: AtomicU64::new(journal.window_key().is_some().into()),
             lost_ms: AtomicI64::new(journal.lost_until().map_or(COMPLETE, |until| until.0)),
             corrupted: journal.corrupted_segments(&recovery.damage),
+            may_follow_records: AtomicBool::new(false),
+            needs_checkpoint: AtomicBool::new(false),
+            starts_quiet: AtomicBool::new(journal.window_key().is_none()),
+            has_stopped: AtomicBool::new(false),
             journal,
-            inherited: Mutex::default(),
+            inherited: Mutex::new(inherited),
             first_events: FirstEvents::default(),
             peers,
             plans: AtomicU64::new(0),
@@ -165,17 +182,26 @@ impl Filling {
         let Some(key) = self.journal.window_key() else { return };
         let plan = self.plan.read();
         let book = known.book.insert(Book::open(&self.journal, &key, &plan, &self.ages));
+        self.starts_quiet.fetch_or(std::mem::take(&mut book.ledger.has_stopped), Ordering::AcqRel);
         self.has_old_names.store(book.find_old_names(&self.journal), Ordering::Release);
         book.add_corrupted(&self.corrupted, self.journal.places().start);
         book.add_older_flows(known.flows.keys(), &self.journal);
         book.add_flows(known.flows.keys(), self.journal.places().end);
         book.stop_others(&plan, self.journal.places().end);
         book.start(&plan, self.journal.places().end, None, &[]);
+        drop(plan);
         self.announce(book);
     }
 
     /// Stores the ledger, gives decisions and members the coverage, and wakes the worker.
     fn announce(&self, book: &mut Book) {
+        let inherited = self.inherited.lock().clone();
+        book.forget_cursors(&inherited);
+        book.ledger.follows_records |= self.may_follow_records.load(Ordering::Acquire);
+        if book.ledger.follows_records {
+            self.follow_records(book, inherited);
+        }
+
         book.add_lost(self.lost_until_ms());
         self.first_events.merge(&mut book.ledger.first_events_ms);
         book.store(&self.journal);
@@ -183,7 +209,7 @@ impl Filling {
             self.is_busy.store(true, Ordering::SeqCst);
             self.wake.notify_one();
         }
-        if !self.journal.windows().set_coverage(coverage::encode(&book.coverage())) {
+        if !self.journal.windows().set_coverage(book.encode_coverage(&self.journal)) {
             self.journal.windows().set_coverage(Vec::new());
             tracing::error!("the flows have too many windows, so all are partial: remove some");
         }
@@ -439,6 +465,15 @@ impl Filling {
     /// Returns whether a window that was just read lacks events of the past.
     pub(crate) fn is_partial(&self, before: BeforeRead) -> bool {
         before.is_partial || before.keys != self.keys.load(Ordering::SeqCst)
+    }
+
+    /// Returns the cause for which [`Self::is_partial`] has just held for a flow.
+    pub(crate) fn cause_of_partial(&self, served: &ServedFlow) -> Cause {
+        match served.coverage.load().as_deref() {
+            Some((_, windows)) if windows.last_ms != FILLING => Cause::MissingEvents,
+            None if self.includes_lost(served) => Cause::MissingEvents,
+            _ => Cause::Backfill,
+        }
     }
 
     /// Returns whether one of the selected windows of a flow lacks events of the past. Call it before

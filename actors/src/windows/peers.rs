@@ -4,6 +4,7 @@
 //! the roster is empty, and a decision pays for one atomic load.
 
 mod departures;
+mod quiet;
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -28,6 +29,7 @@ use crate::placement::PlacedMember;
 use crate::recording::DecisionResponse;
 use crate::windows::readings::Readings;
 use departures::DepartureFile;
+pub use quiet::{Quiet, START_HOLD};
 
 /// The longest wait of a removal for the member's last counts.
 const LAST_COUNTS_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -43,9 +45,17 @@ pub struct WindowPeer {
     pub region: String,
     /// Microseconds from the start to its last complete batch; 0 without one.
     complete_us: Arc<AtomicU64>,
+    /// The time for which it decides nothing.
+    pub quiet: Arc<Quiet>,
 }
 
 impl WindowPeer {
+    /// Returns the time before which the member has no event that this node lacks. It may be ahead.
+    #[must_use]
+    pub fn counted_until(&self) -> Option<Duration> {
+        self.complete_at().max(self.quiet.until())
+    }
+
     fn complete_at(&self) -> Option<Duration> {
         let micros = self.complete_us.load(Ordering::Acquire);
         (micros > 0).then(|| Duration::from_micros(micros))
@@ -154,12 +164,22 @@ impl WindowPeers {
         self.roster_version.load(Ordering::Acquire)
     }
 
-    /// Replaces the other members. Those that stay keep their lag.
-    pub fn set_roster<'a>(&self, others: impl Iterator<Item = &'a PlacedMember>) {
+    /// Replaces the other members. Those that stay keep their lag. `joined_after` is a time at which
+    /// the new ones were no members yet, if that is known.
+    pub fn set_roster<'a>(
+        &self,
+        others: impl Iterator<Item = &'a PlacedMember>,
+        joined_after: Option<Duration>,
+    ) {
         let known = self.roster.load();
         let peer = |member: &PlacedMember| {
             let known = known.iter().find(|peer| peer.node_id == member.node_id);
+            let quiet = match known {
+                Some(peer) => Arc::clone(&peer.quiet),
+                None => Arc::new(joined_after.map(Quiet::joined_after).unwrap_or_default()),
+            };
             WindowPeer {
+                quiet,
                 node_id: member.node_id,
                 region: member.region.clone(),
                 complete_us: known.map(|peer| Arc::clone(&peer.complete_us)).unwrap_or_default(),
@@ -170,6 +190,12 @@ impl WindowPeers {
         self.roster.store(Arc::new(roster));
         self.roster_version.fetch_add(1, Ordering::Release);
         self.is_alone.store(is_alone, Ordering::Release);
+    }
+
+    /// Makes the coverage of a new member count.
+    pub(crate) fn end_joining(&self, peer: &WindowPeer) {
+        peer.quiet.is_new.store(false, Ordering::Release);
+        self.roster_version.fetch_add(1, Ordering::Release);
     }
 
     /// Records that this node has everything that a member recorded before `at`, a time of
@@ -183,7 +209,10 @@ impl WindowPeers {
 
     /// Makes every lag unknown, because earlier batches no longer cover what this node needs.
     pub fn reset_lags(&self) {
-        self.roster.load().iter().for_each(|peer| peer.complete_us.store(0, Ordering::Release));
+        for peer in self.roster.load().iter() {
+            peer.complete_us.store(0, Ordering::Release);
+            peer.quiet.end(Duration::ZERO);
+        }
     }
 
     /// Returns an instant before which a member recorded nothing that this node lacks; `None` for
@@ -221,6 +250,17 @@ impl WindowPeers {
     pub fn merge_departure(&self, departure: Departure) -> Result<(), JournalError> {
         self.is_alone.store(false, Ordering::Release);
         self.departures.merge(departure)
+    }
+
+    /// Returns whether all records of a removed member have an heir, or are an accepted loss.
+    #[must_use]
+    pub fn is_settled(&self, node_id: u64) -> bool {
+        self.departures.settled.load().contains(&node_id)
+    }
+
+    /// Stores that a removed member is settled. Blocking.
+    pub(crate) fn settle(&self, node_id: u64) -> Result<(), JournalError> {
+        self.departures.settle(node_id)
     }
 
     /// Returns a future that ends with the next record of this node, polled or not.
@@ -290,7 +330,7 @@ impl WindowPeers {
             for peer in roster.iter().filter(|peer| allows_region(regions, &peer.region)) {
                 horizon.has_members = true;
                 // `None` is less than every time.
-                horizon.oldest = horizon.oldest.min(peer.complete_at());
+                horizon.oldest = horizon.oldest.min(peer.counted_until());
             }
         }
         Some(horizon)

@@ -235,7 +235,7 @@ async fn a_crash_at_any_step_of_a_fill_loses_and_doubles_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_window_that_lacks_a_field_or_an_erased_value_stays_partial_and_is_reported() {
+async fn a_window_that_lacks_a_field_stays_partial_and_an_erasure_is_no_loss() {
     let node = Node::start(defaults, &[COUNT]).await;
     node.pay("a", 3).await;
     node.pay("b", 3).await;
@@ -243,8 +243,8 @@ async fn a_window_that_lacks_a_field_or_an_erased_value_stays_partial_and_is_rep
     node.read(&[SUM]).await;
     assert!(!node.is_partial("a").await, "the sum needs no sensitive field");
     node.read(&[HOLDERS]).await;
-    assert!(node.is_partial("a").await);
-    assert!(node.warnings().contains("erased"), "{}", node.warnings());
+    assert!(!node.is_partial("a").await, "{}", node.warnings());
+    assert_eq!([node.value(HOLDERS, "a"), node.value(HOLDERS, "b")], [3.0, 0.0]);
 
     let mut flow = payment_flow();
     flow["fields"]["fee"] = json!({"type": "int"});
@@ -383,7 +383,7 @@ async fn a_change_waits_for_a_member_and_a_rollback_does_not() {
     node.read(&[SUM]).await;
     // This member is heard from, and never announces a window.
     let (peers, region) = (node.handle.windows().window_peers(), String::new());
-    peers.set_roster([PlacedMember { node_id: 2, voter: false, region }].iter());
+    peers.set_roster([PlacedMember { node_id: 2, voter: false, region }].iter(), None);
     peers.record_complete(2, peers.now());
     assert!(node.is_partial("a").await);
 

@@ -55,6 +55,16 @@ fn show_runtime(status: &RuntimeStatus, output: &Output) {
         };
         output.print(format!("  {:<10} {text}", "copy"));
     }
+    for (flow, counts) in &status.flows {
+        for (cause, count) in &counts.degraded_by_cause {
+            let decisions = counts.decisions;
+            let percent = 100.0 * *count as f64 / decisions.max(1) as f64;
+            output.print(format!(
+                "  {:<10} {flow}: {percent:.1} % by {cause} ({count} of {decisions} in the last hour)",
+                "degraded"
+            ));
+        }
+    }
     for fault in &status.publisher.faults {
         line(BAD, "fault", &fault.fault.message);
     }

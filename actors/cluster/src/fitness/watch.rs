@@ -1,5 +1,6 @@
 //! Duty of every member: to find the causes for which it leaves the service or marks its decisions.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use verdict_actors::{Cause, Handle};
@@ -14,8 +15,10 @@ use crate::duty::{Agent, Duty, DutyResult, Next};
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(5);
 /// The time after which a node accepts a jump that it shares with most voters.
 const JUMP_ACCEPTED_AFTER: Duration = Duration::from_secs(60);
-/// The time after which a node returns if its retirement has not come.
+/// The time after the last request to leave from which a node returns, if it is still a member.
 const RETIRING_MAX: Duration = Duration::from_secs(30);
+/// The time without a leader after which this node's list of members may be out of date.
+const CONTACT_MAX: Duration = Duration::from_secs(5);
 
 /// Checks this node's membership, log, disk and clock.
 #[derive(Default)]
@@ -27,7 +30,8 @@ pub(crate) struct WatchFitness {
     log_sync: Lasting<u64>,
     /// A jump of the clock, by its direction.
     jump: Lasting<bool>,
-    retiring: Lasting<()>,
+    /// A retirement, by the number of requests to leave.
+    retiring: Lasting<u64>,
 }
 
 impl Duty for WatchFitness {
@@ -119,7 +123,15 @@ impl WatchFitness {
             let detail = format!("its log has stopped ({failure}): {remedy}");
             health.leave_service(Cause::LogStopped, detail);
         }
-        if self.retiring.observe(is_retiring.then_some(()), interval) >= RETIRING_MAX {
+
+        let log = cluster.log();
+        let requests = cluster.inner.windows.leave_requests.load(Ordering::Acquire);
+        let waited = self.retiring.observe(is_retiring.then_some(requests), interval);
+        // A node without a leader cannot tell whether its removal has taken effect.
+        if waited >= RETIRING_MAX
+            && log.time_since_contact() < CONTACT_MAX
+            && !log.members().changing
+        {
             health.end_cause(Cause::Retiring);
         }
     }

@@ -16,6 +16,7 @@ mod origin;
 mod receiver;
 mod relay;
 mod retries;
+mod stops;
 
 use std::time::Duration;
 
@@ -32,7 +33,9 @@ use crate::{Cluster, ClusterError};
 pub(crate) use key::KeepWindowKey;
 pub(crate) use receiver::ExchangeWindows;
 pub(crate) use relay::FetchRemovedWindows;
+pub use relay::settle_departure;
 pub(crate) use retries::RetryRequest;
+pub use stops::announce_stop;
 
 /// The longest time that a starting node waits for the key and for the first batches.
 const START_WAIT: Duration = Duration::from_secs(3);
@@ -128,6 +131,7 @@ pub async fn wait_for_windows(cluster: &Cluster, runtime: &Handle, stop: &Cancel
             "the windows of some members have not arrived yet: decisions say windows_partial"
         );
     }
+    stop.run_until_cancelled(stops::hold_start(cluster, runtime)).await;
     stop.run_until_cancelled(runtime.windows().wait_for_filling()).await;
 }
 
@@ -144,6 +148,9 @@ fn has_started(cluster: &Cluster, runtime: &Handle) -> bool {
     if key::in_use(cluster, runtime).is_none() {
         // Without a leader, no key is agreed soon.
         return log.leader().is_none() && !roster.is_empty();
+    }
+    if peers.departures().iter().any(|gone| !relay::absent_flows(runtime, gone).is_empty()) {
+        return false;
     }
     let has_windows = runtime.serving().flows.values().any(|it| !it.flow.windows().is_empty());
     roster.iter().all(|peer| {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use verdict_actors::serving::ServingState;
@@ -58,6 +58,8 @@ pub(crate) struct Exchange {
     pub(crate) member_returned: tokio::sync::Notify,
     /// Wakes the duty that fetches the counts of removed members.
     pub(crate) departure_reported: tokio::sync::Notify,
+    /// The number of requests that this node stop deciding for its removal.
+    pub(crate) leave_requests: AtomicU64,
 }
 
 /// Both directions between this node and one member.
@@ -72,6 +74,10 @@ pub(crate) struct Link {
     pub(crate) is_served: bool,
     /// Whether this node's last request did not reach the member.
     pub(crate) is_unreachable: bool,
+    /// Whether that request showed that the member does not listen at its address.
+    pub(crate) is_absent: bool,
+    /// The sequence number through which the member has confirmed this node's changes.
+    pub(crate) confirmed: u64,
 }
 
 impl Exchange {
@@ -84,6 +90,7 @@ impl Exchange {
             links: Mutex::default(),
             member_returned: tokio::sync::Notify::new(),
             departure_reported: tokio::sync::Notify::new(),
+            leave_requests: AtomicU64::new(0),
         }
     }
 

@@ -1,8 +1,10 @@
 //! The supervised worker that fills windows, and the installation of the window key.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use verdict_consensus::FATES_SINCE;
 use verdict_decisions::OpenRecord;
 use verdict_disk::state_files::OLD_SNAPSHOT;
 use verdict_journal::{Journal, JournalError};
@@ -14,6 +16,7 @@ use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
 use crate::handle::records::recorded_flow::flow_of;
+use crate::recording::Recording;
 use crate::windows::filling::{Filling, Sources};
 
 /// Interval between two looks for statements of other members.
@@ -44,7 +47,7 @@ impl Windows<'_> {
         }
         tracing::error!(
             "the state folder is an old copy, and the records after it are lost: decisions say \
-             windows_partial until their events have left the windows"
+             windows_partial until that loss is accepted, or has left the windows"
         );
         let record = |core: &RuntimeCore| {
             core.filling.record_lost_events();
@@ -71,12 +74,20 @@ pub(crate) fn filling_child(core: &Arc<RuntimeCore>) -> ChildSpec {
 }
 
 async fn run(filling: Arc<Filling>, journal: Journal, core: Weak<RuntimeCore>) {
-    let (mut seen, mut kept, mut has_added) = (0, Instant::now(), false);
+    let (mut seen, mut kept, mut has_added) = ([0; 4], Instant::now(), false);
     loop {
         if let Some(core) = core.upgrade() {
             *filling.inherited.lock() = core.journals.owned().split_off(1);
+            let may_follow = core.log.command_version() >= FATES_SINCE;
+            filling.may_follow_records.store(may_follow, Ordering::Release);
         }
-        let version = journal.windows().coverage_version();
+        let inherited = filling.inherited.lock().len();
+        let version = [
+            journal.windows().coverage_version(),
+            filling.peers.roster_version(),
+            inherited as u64,
+            filling.may_follow_records.load(Ordering::Acquire).into(),
+        ];
         let is_due = kept.elapsed() >= UPKEEP_INTERVAL;
         if std::mem::replace(&mut seen, version) != version || is_due {
             kept = if is_due { Instant::now() } else { kept };
@@ -86,6 +97,7 @@ async fn run(filling: Arc<Filling>, journal: Journal, core: Weak<RuntimeCore>) {
             };
             blocking(&core, keep_up).await;
         }
+        has_added |= filling.needs_checkpoint.swap(false, Ordering::AcqRel);
         if filling.is_busy() {
             match blocking(&core, step).await {
                 Some(added) => has_added |= added,
@@ -120,7 +132,10 @@ async fn blocking<T: Send + 'static>(
 }
 
 fn step(core: &RuntimeCore) -> Result<bool, RuntimeError> {
-    let compile = |record: &OpenRecord, stored| flow_of(core, record, stored).ok();
+    let compile = |journal: &Journal, record: &OpenRecord, stored| {
+        let recording = Recording { journal: journal.clone() };
+        flow_of(&RuntimeCore { recording, shared: Arc::clone(&core.shared) }, record, stored).ok()
+    };
     let state = core.serving.state();
     core.filling.step(Sources { recording: &core.recording, state: &state, flow_of: &compile })
 }

@@ -10,10 +10,12 @@ use verdict_disk::state_files::WINDOWS_GAPS;
 use verdict_journal::{Journal, JournalError, Place, content_hash};
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
+use verdict_windows::{COVERAGE_BYTES_MAX, Origin};
 
-use super::coverage::{self, COMPLETE, Coverage, FILLING, Part};
+use super::coverage::{self, COMPLETE, Coverage, FILLING, Note, Part};
 use super::first_events::{LONG_AGO_MS, coverage_id};
 use super::imported::import_flow;
+use super::inherited::{Pass, WHOLE};
 use super::ledger::{Cause, Entry, FlowStart, Ledger, Loss, Progress, Statement, WindowId};
 use super::plan::Plan;
 use crate::windows::ages::WindowAges;
@@ -41,6 +43,24 @@ pub(super) struct Book {
     pub records: BTreeMap<WindowId, u64>,
     /// The number of inherited journals when they were last searched for flows.
     pub inherited_seen: usize,
+    pub passes: Vec<Pass>,
+    /// Whether the store began empty, and so without the counts of inherited journals.
+    pub has_lost_counts: bool,
+}
+
+/// A part of a journal that a window lacks.
+pub(super) struct Unread<'a> {
+    /// `None` for this node's own journal.
+    pub pass: Option<&'a Pass>,
+    pub range: Range<Place>,
+}
+
+impl Unread<'_> {
+    /// Returns what the windows of one scan must have in common. An inherited journal may be growing.
+    pub fn key(&self) -> (Option<WindowId>, Place, Option<Place>) {
+        let end = self.pass.is_none().then_some(self.range.end);
+        (self.pass.map(|pass| pass.cursor_id(0)), self.range.start, end)
+    }
 }
 
 impl Book {
@@ -63,6 +83,7 @@ impl Book {
                 flows: other.flows,
                 corrupted: other.corrupted,
                 first_events_ms: other.first_events_ms,
+                accepted_ms: other.accepted_ms,
                 ..Ledger::default()
             },
             None => first_ledger(key, plan, ages),
@@ -70,10 +91,24 @@ impl Book {
         let end = journal.places().end;
         ledger.cut_to(end);
         let mut progress: Progress = coverage::decode(&journal.windows().note());
-        progress.values_mut().for_each(|cursor| cursor.filled = cursor.filled.min(end));
+        for (_, cursor) in progress.iter_mut().filter(|(id, _)| ledger.windows.contains_key(id)) {
+            cursor.filled = cursor.filled.min(end);
+        }
         journal.windows().set_note(coverage::encode(&progress));
         let (old_names, measures, records) = Default::default();
-        Self { ledger, progress, stored, old_names, measures, records, inherited_seen: 0 }
+        let has_lost_counts = journal.windows().origins().is_empty()
+            && journal.windows().coverage_of(Origin::Own).is_none_or(|bytes| bytes.is_empty());
+        Self {
+            ledger,
+            progress,
+            stored,
+            old_names,
+            measures,
+            records,
+            inherited_seen: 0,
+            passes: Vec::new(),
+            has_lost_counts,
+        }
     }
 
     /// Looks for series that still have an old name. Returns whether a window may need one.
@@ -152,12 +187,11 @@ impl Book {
     /// Stops the windows that a plan lacks.
     pub fn stop_others(&mut self, plan: &Plan, end: Place) {
         self.ledger.stop_others(|id| plan.counters.contains_key(&id), end, clock::now().0);
-        self.progress.retain(|id, _| self.ledger.windows.contains_key(id));
         self.records.retain(|id, _| plan.counters.contains_key(id));
     }
 
-    /// Starts the windows of a plan. `removal` is the time of the last removal of a member. No fill
-    /// reads the `inherited` journals, so a new window lacks their events.
+    /// Starts the windows of a plan. `removal` is the time of the last removal of a member. Below
+    /// cluster version 13 no fill reads the `inherited` journals, so a new window lacks their events.
     pub fn start(
         &mut self,
         plan: &Plan,
@@ -165,6 +199,8 @@ impl Book {
         removal: Option<TimestampMs>,
         inherited: &[Journal],
     ) {
+        let inherited = if self.ledger.follows_records { &[] } else { inherited };
+        let removal = removal.filter(|_| !self.ledger.follows_records);
         self.measures.clear();
         for (id, counter) in &plan.counters {
             let flow = self.ledger.flows.get(counter.flow()).copied().unwrap_or_default();
@@ -211,16 +247,32 @@ impl Book {
         self.ledger.windows.get(&id)?.next_gap(filled.unwrap_or_default())
     }
 
+    /// Returns the same for all journals, beginning with this node's own.
+    pub fn next_unread(&self, id: WindowId) -> Option<Unread<'_>> {
+        if let Some(range) = self.next_gap(id) {
+            return Some(Unread { pass: None, range });
+        }
+
+        let (pass, cursor) =
+            self.inherited_cursors(id).find(|(_, cursor)| cursor.filled != WHOLE)?;
+        let end = pass.journal.places().end;
+        Some(Unread { pass: Some(pass), range: cursor.filled.min(end)..end })
+    }
+
     pub fn has_gap(&self) -> bool {
-        self.measures.keys().any(|id| self.next_gap(*id).is_some())
+        self.measures.keys().any(|id| self.next_unread(*id).is_some())
     }
 
     /// Returns the events that a filled window lacks for good.
     pub fn loss(&self, id: WindowId) -> Option<Loss> {
         let entry = self.ledger.windows.get(&id)?;
         let left_ms = self.old_names.get(&(entry.window_ms, *self.measures.get(&id)?));
-        let loss =
-            entry.loss(self.progress.get(&id).and_then(|it| it.loss.as_ref()), left_ms.copied());
+        let lost_ms = entry.lost_ms.filter(|_| entry.lost_ms > self.ledger.accepted_ms);
+        let of_folder = lost_ms.map(|until_ms| Loss { until_ms, cause: Cause::Restored });
+        let inherited = self.inherited_cursors(id).filter_map(|(_, cursor)| cursor.loss.clone());
+        let of_fill = self.progress.get(&id).and_then(|cursor| cursor.loss.as_ref());
+        let loss = entry.loss(of_fill, left_ms.copied(), inherited.chain(of_folder).collect());
+
         let is_refilled =
             entry.flow.as_ref().is_some_and(|flow| self.ledger.refilled.contains(flow));
         let doubled_ms = entry
@@ -230,9 +282,28 @@ impl Book {
         loss.into_iter().chain(doubt).max_by_key(|it| it.until_ms)
     }
 
-    pub fn coverage(&self) -> Coverage {
+    /// Returns the coverage with its notes, as batches carry it.
+    pub fn encode_coverage(&self, own: &Journal) -> Vec<u8> {
+        let mut parts = self.coverage();
+        if self.ledger.has_stopped {
+            parts.insert(Note::Stopped.id(0, 0), Part::note(0));
+        }
+        if !self.ledger.follows_records {
+            return coverage::encode(&parts);
+        }
+
+        let mut all = self.offsets(own);
+        all.insert(Note::Writes.id(0, 0), Part::note(own.id().0.cast_signed()));
+        all.extend(&parts);
+
+        // Without the offsets, an heir treats the journals like those of an earlier release.
+        let bytes = coverage::encode(&all);
+        if bytes.len() <= COVERAGE_BYTES_MAX { bytes } else { coverage::encode(&parts) }
+    }
+
+    fn coverage(&self) -> Coverage {
         let part = |id: WindowId| Part {
-            missing_until_ms: match self.next_gap(id) {
+            missing_until_ms: match self.next_unread(id) {
                 Some(_) => FILLING,
                 None => self.loss(id).map_or(COMPLETE, |loss| loss.until_ms),
             },

@@ -11,7 +11,7 @@ use verdict_compiler::{FlowWindows, ServingState};
 use verdict_config::TimestampMs;
 use verdict_config::definition::allows_region;
 use verdict_decisions::CompiledFlow;
-use verdict_journal::Journal;
+use verdict_journal::{Journal, content_hash};
 use verdict_rules::window::WindowSpan;
 use verdict_windows::Origin;
 
@@ -31,6 +31,40 @@ pub(super) struct Part {
     pub missing_until_ms: i64,
     /// The newest statement that the node knows. Each member adopts it.
     pub statement: Option<Statement>,
+}
+
+impl Part {
+    /// Creates the entry of a [`Note`].
+    pub const fn note(value: i64) -> Self {
+        Self { missing_until_ms: value, statement: None }
+    }
+}
+
+/// An entry of a coverage, or a cursor, that is no window. Nodes store and send these numbers.
+#[derive(Clone, Copy)]
+pub(super) enum Note {
+    /// The node has made its last decision.
+    Stopped = 1,
+    /// The id of the node's own journal.
+    Writes = 2,
+    /// For a journal: the time after which it got no record. The node lists all its offsets.
+    Keeps = 3,
+    /// For a journal and a window: the offset before which all frames are counted.
+    Offset = 4,
+    /// For a journal and a window: the time until which events are missing, or [`FILLING`].
+    Loss = 5,
+    /// For a journal and a window: the cursor of the search for events that no batch has brought.
+    Unsent = 6,
+    /// For a member: when it lost a journal that this node counts again.
+    Recounts = 7,
+}
+
+impl Note {
+    /// Returns the entry's id. A subject or a window that the note does not have is 0.
+    pub fn id(self, subject: u64, window: WindowId) -> WindowId {
+        let words = [self as u64, subject, window].map(u64::to_le_bytes);
+        content_hash(words.as_flattened()) as WindowId
+    }
 }
 
 /// One node's parts of all windows that it counts.
@@ -67,6 +101,7 @@ pub(super) struct Coverages<'a> {
 
 impl<'a> Coverages<'a> {
     pub fn read(journal: &Journal, members: impl Iterator<Item = &'a WindowPeer>) -> Self {
+        let members = members.filter(|peer| !peer.quiet.is_new());
         let members = members.map(|peer| (peer, coverage_of(journal, Some(peer.node_id))));
         Self { own: coverage_of(journal, None), members: members.collect() }
     }

@@ -30,6 +30,7 @@ pub(super) enum Cause {
     Age,
     Retention,
     Unreadable,
+    /// Only earlier releases count an erasure as a loss.
     Erased,
     /// The flow had no such field, or one of another type.
     Field(String),
@@ -42,7 +43,7 @@ pub(super) enum Cause {
     Corrected,
     /// Valkey has lost events, and the journals cannot send them again.
     Valkey,
-    /// The records are in an inherited journal. No fill reads them, and an import skips them.
+    /// The window may lack records of an inherited journal, and a backfill could count others twice.
     Inherited,
     /// Valkey has the counts of lost records, and the same events may have been added again.
     Doubled,
@@ -51,7 +52,7 @@ pub(super) enum Cause {
 impl Cause {
     /// Returns whether an import can complete the window.
     pub const fn ends_by_import(&self) -> bool {
-        !matches!(self, Self::Corrected | Self::Inherited | Self::Doubled)
+        !matches!(self, Self::Corrected | Self::Doubled)
     }
 }
 
@@ -140,8 +141,14 @@ impl Entry {
     }
 
     /// Returns the loss that lasts longest. `of_fill` is the one that the fill met, and `left_ms` the
-    /// newest event of the series that may be this window's and still have an old name.
-    pub fn loss(&self, of_fill: Option<&Loss>, left_ms: Option<i64>) -> Option<Loss> {
+    /// newest event of the series that may be this window's and still have an old name. `further` has
+    /// the losses of inherited journals and of the state folder.
+    pub fn loss(
+        &self,
+        of_fill: Option<&Loss>,
+        left_ms: Option<i64>,
+        further: Vec<Loss>,
+    ) -> Option<Loss> {
         // A series of this window is left only if the fill lacked its records. Others are of
         // another window of the same length.
         let left_ms = left_ms.zip(of_fill).map(|(left_ms, loss)| left_ms.min(loss.until_ms));
@@ -151,7 +158,6 @@ impl Entry {
             of_fill.cloned().map(|loss| Loss { until_ms: loss.until_ms.min(renamed_ms), ..loss });
         let others = [
             (self.removal_ms, Cause::RemovedMember),
-            (self.lost_ms, Cause::Restored),
             (self.valkey_lost_ms, Cause::Valkey),
             (self.corrected_ms, Cause::Corrected),
             (self.inherited_ms, Cause::Inherited),
@@ -161,10 +167,17 @@ impl Entry {
             others.into_iter().filter_map(|(at, cause)| Some(Loss { until_ms: at?, cause }));
         let stated = |loss: Loss| match self.statement.filter(|it| loss.until_ms <= it.at_ms) {
             _ if !loss.cause.ends_by_import() => loss,
+            // An import skips these records, and the backfill adds them at a later cluster version.
+            _ if Some(loss.until_ms) == self.inherited_ms => loss,
             Some(it) => Loss { until_ms: loss.until_ms.min(it.from_ms.saturating_sub(1)), ..loss },
             None => loss,
         };
-        of_fill.into_iter().chain(others).map(stated).max_by_key(|loss| loss.until_ms)
+        of_fill
+            .into_iter()
+            .chain(further)
+            .chain(others)
+            .map(stated)
+            .max_by_key(|loss| loss.until_ms)
     }
 }
 
@@ -189,6 +202,24 @@ pub(super) struct Ledger {
     /// The time from which the windows have the events of each flow.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub first_events_ms: BTreeMap<String, i64>,
+    /// Whether the cluster has reached the version from which backfills read inherited journals.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows_records: bool,
+    /// Whether the node has announced its stop.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_stopped: bool,
+    /// The time until which an operator has accepted what the state folder has lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted_ms: Option<i64>,
+    /// The journal that each other node wrote last.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub writers: BTreeMap<u64, u64>,
+    /// The journals that a member has lost together with their counts, each with the time.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub abandoned: BTreeMap<u64, i64>,
+    /// The inherited journals whose last events may be in no batch.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unsent: BTreeSet<u64>,
 }
 
 impl Ledger {
@@ -280,7 +311,10 @@ mod tests {
     #[test]
     fn a_statement_covers_earlier_losses_back_to_its_time() {
         let until = |entry: &Entry, until_ms| {
-            entry.loss(Some(&Loss { until_ms, cause: Cause::Retention }), None).unwrap().until_ms
+            entry
+                .loss(Some(&Loss { until_ms, cause: Cause::Retention }), None, vec![])
+                .unwrap()
+                .until_ms
         };
         let statement = Some(Statement { at_ms: 100, from_ms: 40 });
         let entry = Entry { statement, ..new_entry() };
@@ -292,9 +326,9 @@ mod tests {
         let mut entry = Entry { is_carried: true, renamed_since_ms: Some(5), ..new_entry() };
         entry.start(Place(10));
         let expired = Loss { until_ms: 70, cause: Cause::Retention };
-        assert_eq!(entry.loss(Some(&expired), None).unwrap().until_ms, 5);
+        assert_eq!(entry.loss(Some(&expired), None, vec![]).unwrap().until_ms, 5);
         let left = Loss { until_ms: 60, cause: Cause::NotCarried };
-        assert_eq!(entry.loss(Some(&expired), Some(60)), Some(left));
-        assert_eq!(entry.loss(None, Some(60)), None, "the series is of another window");
+        assert_eq!(entry.loss(Some(&expired), Some(60), vec![]), Some(left));
+        assert_eq!(entry.loss(None, Some(60), vec![]), None, "the series is of another window");
     }
 }

@@ -9,7 +9,7 @@ use super::Filling;
 use super::book::Book;
 use super::coverage::{FILLING, coverage_of, partial_until_ms};
 use super::ledger::Cause;
-use super::plan::{Counter, window_id};
+use super::plan::{Counter, Plan, window_id};
 
 /// Maximum warnings about windows in a status.
 const WARNINGS_MAX: usize = 50;
@@ -19,12 +19,12 @@ fn describe_cause(cause: &Cause) -> String {
         Cause::Age => "they were older than the window when it was filled".to_owned(),
         Cause::Retention => "the journal does not reach back so far".to_owned(),
         Cause::Valkey => "Valkey has lost them, and the journal cannot send them again".to_owned(),
-        Cause::Inherited => "it began after a restore or a removal, and no fill reads the earlier records".into(),
+        Cause::Inherited => "it has only a part of the records from before a restore or a removal".into(),
         Cause::Doubled => "Valkey has the counts of lost records, and may have got the same events again".into(),
         Cause::Unreadable => "records cannot be read".to_owned(),
         Cause::Erased => "it needs sensitive fields of erased units".to_owned(),
         Cause::Field(name) => format!("the field {name} did not exist, or had another type"),
-        Cause::RemovedMember => "a removed member had a part of the records".to_owned(),
+        Cause::RemovedMember => "the records of a removed member wait for their heir, or for `verdict admin losses accept`".to_owned(),
         Cause::Corrected => "an imported event was corrected while the window was removed, so it may have both versions".into(),
         Cause::Restored => "the state folder is from a backup or an old copy, or a start has met frames that cannot be read".to_owned(),
         Cause::NotCarried => {
@@ -50,8 +50,13 @@ fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
             let cause = describe_cause(&loss.cause);
             return format!("is in doubt, because {cause}. Answers say windows_partial until {until}");
         }
+        let accept = if loss.cause == Cause::Restored {
+            "accept the loss if `verdict admin losses` lists it, "
+        } else {
+            ""
+        };
         format!(
-            "lacks events until {}, because {}. Answers say windows_partial until {until}: wait, or \
+            "lacks events until {}, because {}. Answers say windows_partial until {until}: wait, {accept}or \
              add the events with `verdict import events --complete-from`",
             TimestampMs(loss.until_ms),
             describe_cause(&loss.cause)
@@ -61,7 +66,7 @@ fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
 
 /// Logs the end of a window's fill.
 pub(super) fn log_end(book: &mut Book, counter: &Counter) {
-    if book.next_gap(counter.id).is_some() {
+    if book.next_unread(counter.id).is_some() {
         return;
     }
     let (flow, window) = (&**counter.reader.name(), &counter.read.text);
@@ -95,12 +100,12 @@ impl Filling {
                 .then(|| format!("{verb} on node {}: see the status of that node", peer.node_id))
         };
         let describe = |counter: &Counter| {
-            let text = match book.next_gap(counter.id) {
+            let text = match book.next_unread(counter.id) {
                 Some(gap) => format!(
                     "is being filled from the journal (records read: {}, segments left: {}): \
                      answers say windows_partial until that ends",
                     book.records.get(&counter.id).unwrap_or(&0),
-                    self.journal.segments_in(&gap)
+                    gap.pass.map_or(&self.journal, |pass| &pass.journal).segments_in(&gap.range)
                 ),
                 None => describe_loss(book, counter).or_else(|| of_members(counter))?,
             };
@@ -109,9 +114,29 @@ impl Filling {
         plan.counters
             .values()
             .filter_map(describe)
+            .chain(self.describe_removals(&plan))
             .chain(self.first_events.warnings(state))
             .take(WARNINGS_MAX)
             .collect()
+    }
+
+    /// Returns a sentence for each removed member whose last events a window may lack.
+    fn describe_removals(&self, plan: &Plan) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for gone in self.peers.departures().iter() {
+            let mut counters = plan.counters.values();
+            if counters.any(|counter| {
+                gone.leaves_gap(counter.flow(), counter.read.window_ms, clock::now())
+            }) {
+                warnings.push(format!(
+                    "windows may lack the last events of the removed node {}. Responses say \
+                     windows_partial until all members respond, and `verdict admin losses` lists no \
+                     open loss of that node",
+                    gone.node_id
+                ));
+            }
+        }
+        warnings
     }
 
     /// Returns a sentence for each window of a flow that is not served yet, if this node can already

@@ -11,15 +11,14 @@ use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{Code, Schema, TimestampMs};
 use verdict_decisions::decision::DECIDED_AGAIN;
 use verdict_decisions::{CompiledFlow, DecisionRecord, OpenRecord, WindowEvent};
-use verdict_journal::{
-    Counted, DecisionId, Journal, LabelTarget, PastEvents, Place, Sensitive, StoredRecord,
-};
+use verdict_journal::{Counted, DecisionId, Journal, LabelTarget, PastEvents, Place, StoredRecord};
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 use verdict_supervision::pace::Pace;
 
 use super::imported::{ImportedRow, counted_flow, import_flow, imported_label_events};
-use super::ledger::{Cause, Loss, oldest_needed_ms};
+use super::inherited::{Pass, Selection, WHOLE};
+use super::ledger::{Cause, Loss, WindowId, oldest_needed_ms};
 use super::plan::Counter;
 use crate::error::RuntimeError;
 use crate::recording::{Recording, record_error};
@@ -30,8 +29,8 @@ const STEP_RECORDS_MAX: u64 = 256;
 /// Time after which a step ends.
 const STEP_TIME: Duration = Duration::from_millis(100);
 
-/// Returns the flow that decided, by its record and the hash that a compact record names.
-type FlowOf<'a> = &'a dyn Fn(&OpenRecord, Option<[u8; 32]>) -> Option<Arc<CompiledFlow>>;
+/// Returns the flow that decided, by its journal, its record and the hash that a compact record names.
+type FlowOf<'a> = &'a dyn Fn(&Journal, &OpenRecord, Option<[u8; 32]>) -> Option<Arc<CompiledFlow>>;
 
 /// The parts of the node that a scan reads.
 #[derive(Clone, Copy)]
@@ -57,6 +56,20 @@ pub(super) struct Job {
     pub corrupted: Vec<Range<Place>>,
     /// Whether series under the node's own names are renamed.
     pub carries: bool,
+    /// `None` for this node's own journal.
+    pub pass: Option<Pass>,
+    /// The time before which an inherited journal has no record of the flow.
+    pub first_event_ms: Option<i64>,
+}
+
+impl Job {
+    pub fn cursor_id(&self, counter: &Counter) -> WindowId {
+        self.pass.as_ref().map_or(counter.id, |pass| pass.cursor_id(counter.id))
+    }
+
+    fn selection(&self) -> Selection {
+        self.pass.as_ref().map_or(Selection::Uncounted, |pass| pass.selection)
+    }
 }
 
 /// The result of a step.
@@ -74,7 +87,12 @@ pub(super) struct Scanned {
 /// A step in progress.
 pub(super) struct Scan<'a> {
     sources: Sources<'a>,
+    /// The journal that is read.
     journal: &'a Journal,
+    /// The journal that has the windows.
+    own: &'a Journal,
+    /// The time of the newest event that the journal's writer has sent.
+    sent_until_ms: i64,
     job: &'a Job,
     /// Records that were received before this time have no event in the windows.
     oldest_ms: i64,
@@ -87,14 +105,20 @@ pub(super) struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     pub fn new(sources: Sources<'a>, job: &'a Job) -> Self {
-        let (journal, losses) = (&sources.recording.journal, vec![None; job.counters.len()]);
+        let own = &sources.recording.journal;
+        let losses = vec![None; job.counters.len()];
         Self {
             sources,
-            journal,
+            journal: job.pass.as_ref().map_or(own, |pass| &pass.journal),
+            own,
+            sent_until_ms: job
+                .pass
+                .as_ref()
+                .map_or(i64::MAX, |pass| pass.sent_until_ms(own, &job.flow)),
             job,
             oldest_ms: oldest_needed_ms(job.window_ms, clock::now().0),
             deadline: Instant::now() + STEP_TIME,
-            pace: Pace::new(Instant::now(), journal.records_written()),
+            pace: Pace::new(Instant::now(), own.records_written()),
             flows: BTreeMap::new(),
             found: Scanned {
                 past: PastEvents::default(),
@@ -127,7 +151,18 @@ impl<'a> Scan<'a> {
         }
         // Retention may have overtaken the scan.
         if let Some(since) = journal.dropped_after(&job.flow, first_of_flow) {
-            self.lose_all(since.0, &Cause::Retention);
+            let until_ms = job.pass.as_ref().map_or(since.0, |pass| pass.closed_ms.min(since.0));
+            if Some(until_ms) >= job.first_event_ms {
+                self.lose_all(until_ms, &Cause::Retention);
+            }
+        }
+
+        if job.selection() == Selection::Unsent {
+            // Batches have brought the older events, or the other pass reports them.
+            self.found.losses.fill(None);
+        }
+        if job.pass.is_some() && self.found.next >= job.range.end {
+            self.found.next = WHOLE;
         }
         Ok(self.found)
     }
@@ -145,7 +180,7 @@ impl<'a> Scan<'a> {
             self.found.next = place;
             return false;
         }
-        if let Some(pause) = self.pace.pause_due(Instant::now(), self.journal.records_written()) {
+        if let Some(pause) = self.pace.pause_due(Instant::now(), self.own.records_written()) {
             std::thread::sleep(pause);
             self.pace.resume(Instant::now());
         }
@@ -235,7 +270,7 @@ impl<'a> Scan<'a> {
         &self,
         stored: &StoredRecord,
     ) -> Result<Option<DecisionRecord>, RuntimeError> {
-        let record = self.sources.recording.decode(stored)?;
+        let record = Recording { journal: self.journal.clone() }.decode(stored)?;
         let is_repeat = is_decided_again(&record.open) || self.journal.is_taken_out(stored.id)?;
         Ok((!is_repeat).then_some(record))
     }
@@ -248,20 +283,9 @@ impl<'a> Scan<'a> {
             self.lose_all(stored.at.0, &Cause::Unreadable);
             return Ok(());
         };
-        let at = row.label.filter(|_| self.job.counts_labels).map_or(row.at, |(_, at)| at);
-        self.check_erasure(stored, &row, at);
         let job = self.job;
         self.add_events(counted, |reader| row.events(reader, &job.flow));
         Ok(())
-    }
-
-    /// Records a loss at `at` for each window that needs an erased field of an imported row.
-    fn check_erasure(&mut self, stored: &StoredRecord, row: &ImportedRow, at: TimestampMs) {
-        if stored.sensitive == Sensitive::Erased {
-            self.find_losses(at, |name| {
-                row.hidden.iter().any(|it| it == name).then_some(Cause::Erased)
-            });
-        }
     }
 
     /// Adds the label that the outcome at `place` gave its decision.
@@ -301,7 +325,6 @@ impl<'a> Scan<'a> {
                     self.lose_all(received_ms, &Cause::Unreadable);
                     return Ok(());
                 };
-                self.check_erasure(&stored, &row, TimestampMs(received_ms));
                 imported_label_events(&self.job.readers, id, &self.job.flow, &row, &timed)
             } else {
                 let Some(record) = self.counted_record(&stored)? else { return Ok(()) };
@@ -318,9 +341,19 @@ impl<'a> Scan<'a> {
     /// Writes the frame of a label if it has none, as the arrival of an outcome does. Otherwise a
     /// later outcome of the decision would count the label again.
     fn add_label(&mut self, label: &LabelEvents) -> Result<(), RuntimeError> {
-        label.append(self.journal, &self.job.flow)?;
+        let mut events = label.events.clone();
+        if self.job.pass.is_none() {
+            label.append(self.own, &self.job.flow)?;
+        } else {
+            // The frames of labels that arrived after the inheritance are in this node's journal.
+            let counted_here = self.own.window_events_once(label.once)?.unwrap_or_default();
+            events.retain(|event| {
+                !counted_here.contains(&self.own.series(&self.job.flow, &event.read, &event.key))
+            });
+        }
+
         let counted = self.journal.window_events_once(label.once)?.unwrap_or_default();
-        self.add_events(&counted.into(), |_| label.events.clone());
+        self.add_events(&counted.into(), |_| events.clone());
         Ok(())
     }
 
@@ -331,13 +364,24 @@ impl<'a> Scan<'a> {
         counted: &Counted,
         events_of: impl Fn(&CompiledFlow) -> Vec<WindowEvent>,
     ) {
-        let (journal, mut last) = (self.journal, None::<(&Arc<CompiledFlow>, Vec<WindowEvent>)>);
-        for Counter { id, reader, read } in &self.job.counters {
+        let (journal, mut last) = (self.own, None::<(&Arc<CompiledFlow>, Vec<WindowEvent>)>);
+        for (index, Counter { id, reader, read }) in self.job.counters.iter().enumerate() {
             last.take_if(|(known, _)| !Arc::ptr_eq(known, reader));
             let (_, events) = last.get_or_insert_with(|| (reader, events_of(reader)));
             let Some(event) = events.iter().find(|event| event.read == *read) else { continue };
             let series = journal.series(reader.name(), read, &event.key);
-            if counted.contains(reader.name(), read, series) {
+            let is_counted = counted.contains(reader.name(), read, series);
+            if is_counted && self.job.selection() == Selection::Unannounced {
+                // The writer had this window, so its backfill may have counted the earlier records.
+                Loss { until_ms: event.at.0, cause: Cause::Inherited }
+                    .raise(&mut self.found.losses[index]);
+            }
+            let is_wanted = match self.job.selection() {
+                Selection::Uncounted | Selection::Unannounced => !is_counted,
+                Selection::All => true,
+                Selection::Unsent => is_counted && event.at.0 > self.sent_until_ms,
+            };
+            if !is_wanted {
                 continue;
             }
             let has_old_names = self.job.carries && !counted.series.is_empty();
@@ -362,18 +406,14 @@ impl<'a> Scan<'a> {
     fn find_losses(&mut self, at: TimestampMs, mut judge: impl FnMut(&str) -> Option<Cause>) {
         for (counter, known) in self.job.counters.iter().zip(&mut self.found.losses) {
             let fields = counter.reader.window_fields(&counter.read);
-            // A series that goes with its unit's erasure lacks nothing afterwards.
-            let is_erasable = counter.read.is_erasable()
-                && counter.read.named.as_ref().is_none_or(|it| !it.has_source_key);
-            let mut causes = fields.into_iter().filter_map(&mut judge);
-            if let Some(cause) = causes.find(|cause| !is_erasable || *cause != Cause::Erased) {
+            if let Some(cause) = fields.into_iter().find_map(&mut judge) {
                 Loss { until_ms: at.0, cause }.raise(known);
             }
         }
     }
 
     /// Finds the windows that need a field which a record cannot give. A field that the client could
-    /// have sent and left out is no loss.
+    /// have sent and left out is no loss, and neither is one that an operator has erased.
     fn check_fields(
         &mut self,
         stored: &StoredRecord,
@@ -382,14 +422,14 @@ impl<'a> Scan<'a> {
     ) -> Result<(), RuntimeError> {
         let (Sources { state, flow_of, .. }, input) =
             (self.sources, record.input().map_err(record_error)?);
-        let compile = || flow_of(&record.open, OpenRecord::stored_flow(&stored.open));
+        let compile = || flow_of(self.journal, &record.open, OpenRecord::stored_flow(&stored.open));
         let then = self.flows.entry(record.open.flow_hash).or_insert_with(compile).clone();
         let job = self.job;
         let mut readers = job.counters.iter().map(|counter| &counter.reader);
         let now = readers.find(|reader| **reader.name() == *job.flow);
         let now = now.or_else(|| state.flows.get(&job.flow).map(|served| &served.flow));
         let schemas = (then.as_deref().map(CompiledFlow::schema), now.map(|flow| flow.schema()));
-        self.find_losses(at, |name| judge_field(name, &input, record.is_erased(), schemas));
+        self.find_losses(at, |name| judge_field(name, &input, schemas));
         Ok(())
     }
 }
@@ -398,13 +438,11 @@ impl<'a> Scan<'a> {
 fn judge_field(
     name: &str,
     input: &Map<String, Json>,
-    is_erased: bool,
     (then, now): (Option<&Schema>, Option<&Schema>),
 ) -> Option<Cause> {
     let [then, now] = [then, now].map(|schema| Some(schema?.field(schema?.slot(name)?)?.1));
     let fits = match (input.get(name).filter(|json| !json.is_null()), then) {
         (Some(json), _) => now.is_none_or(|it| read_value_as(it, json, Decimals::Rounded).is_ok()),
-        (None, Some(then)) if then.sensitive && is_erased => return Some(Cause::Erased),
         (None, then) => then.is_some(),
     };
     (!fits).then(|| Cause::Field(name.to_owned()))

@@ -1,6 +1,7 @@
 //! The steps of the worker. Windows take turns, so that a long one does not hold up a short one.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use super::book::Book;
 use super::coverage::{self, coverage_of};
@@ -9,13 +10,17 @@ use super::scan::{Job, Scan, Scanned, Sources};
 use super::{Filling, report};
 use crate::error::RuntimeError;
 
+/// The pause of a backfill whose inherited journal waits for a repair.
+const REPAIR_PAUSE: Duration = Duration::from_millis(100);
+
 impl Filling {
-    /// Adopts the statements of members. If `is_due`, also looks for old names. Blocking.
+    /// Follows members and inherited journals. If `is_due`, also looks for old names. Blocking.
     pub(crate) fn keep_up(&self, is_due: bool) {
         let known = &mut *self.known.lock();
         let Some(book) = &mut known.book else { return };
         for peer in self.peers.roster().iter() {
             let coverage = coverage_of(&self.journal, Some(peer.node_id));
+            self.follow_member(book, peer, &coverage);
             book.adopt_first_events(&coverage);
             for (id, part) in coverage {
                 part.statement.into_iter().for_each(|statement| book.adopt(id, statement));
@@ -30,9 +35,7 @@ impl Filling {
         if is_due {
             self.find_old_names(book);
         }
-        if is_due || !book.is_stored() {
-            self.announce(book);
-        }
+        self.announce(book);
     }
 
     fn find_old_names(&self, book: &mut Book) {
@@ -45,6 +48,10 @@ impl Filling {
     pub(crate) fn step(&self, sources: Sources<'_>) -> Result<bool, RuntimeError> {
         let mut turn = self.turn.lock();
         let Some(job) = self.next_job(&mut turn) else { return Ok(false) };
+        if job.pass.as_ref().is_some_and(|pass| !pass.journal.is_complete()) {
+            std::thread::sleep(REPAIR_PAUSE);
+            return Ok(false);
+        }
         if job.counters.iter().any(|it| it.read.storage.in_valkey) {
             return self.step_in_valkey(sources, &job);
         }
@@ -52,7 +59,7 @@ impl Filling {
         let known = &mut *self.known.lock();
         let Some(book) = &mut known.book else { return Ok(false) };
         for (counter, loss) in job.counters.iter().zip(losses) {
-            let cursor = book.progress.entry(counter.id).or_default();
+            let cursor = book.progress.entry(job.cursor_id(counter)).or_default();
             cursor.filled = next;
             loss.into_iter().for_each(|loss| loss.raise(&mut cursor.loss));
             *book.records.entry(counter.id).or_default() += records;
@@ -72,26 +79,39 @@ impl Filling {
         let (known, plan) = (self.known.lock(), self.plan.read());
         let job = known.book.as_ref().and_then(|book| {
             let in_turn = plan.counters.range(last.saturating_add(1)..).chain(&plan.counters);
-            let mut open = in_turn.filter_map(|(id, it)| Some((it, book.next_gap(*id)?)));
-            let (first, range) = open.next()?;
+            let mut open = in_turn.filter_map(|(id, it)| Some((it, book.next_unread(*id)?)));
+            let (first, unread) = open.next()?;
             *last = first.id;
             let is_alike = |other: &&Counter| {
                 other.flow() == first.flow()
                     && other.read.storage.in_valkey == first.read.storage.in_valkey
                     && other.read.window_ms == first.read.window_ms
                     && other.read.counts_labels() == first.read.counts_labels()
-                    && book.next_gap(other.id).as_ref() == Some(&range)
+                    && book.next_unread(other.id).is_some_and(|next| next.key() == unread.key())
             };
+            let is_own = unread.pass.is_none();
             Some(Job {
                 flow: first.flow().to_owned(),
                 counters: plan.counters.values().filter(is_alike).cloned().collect(),
                 readers: plan.readers_of(first.flow()),
                 window_ms: first.read.window_ms,
                 counts_labels: first.read.counts_labels(),
-                flow_start: book.ledger.flows.get(first.flow()).map(|it| it.place),
-                corrupted: book.ledger.corrupted.clone(),
-                carries: book.ledger.carries,
-                range,
+                flow_start: book
+                    .ledger
+                    .flows
+                    .get(first.flow())
+                    .filter(|_| is_own)
+                    .map(|it| it.place),
+                first_event_ms: book
+                    .ledger
+                    .first_events_ms
+                    .get(first.flow())
+                    .copied()
+                    .filter(|_| !is_own),
+                corrupted: if is_own { book.ledger.corrupted.clone() } else { Vec::new() },
+                carries: is_own && book.ledger.carries,
+                pass: unread.pass.cloned(),
+                range: unread.range.clone(),
             })
         });
         self.is_busy.store(job.is_some(), Ordering::SeqCst);

@@ -38,13 +38,14 @@ impl Filling {
             self.note_refill(&job.flow, i64::MIN);
         }
         for (counter, loss) in job.counters.iter().zip(scanned.losses) {
-            let mut cursor = self.cursor_of(counter.id);
+            let cursor_id = job.cursor_id(counter);
+            let mut cursor = self.cursor_of(cursor_id);
             let from = std::mem::replace(&mut cursor.filled, scanned.next);
             loss.into_iter().for_each(|loss| loss.raise(&mut cursor.loss));
             let events = scanned.for_valkey.remove(&counter.id).unwrap_or_default();
             self.journal.append_fill(
                 &job.flow,
-                counter.id,
+                cursor_id,
                 from,
                 &events,
                 &coverage::encode(&cursor),
@@ -61,8 +62,9 @@ impl Filling {
     fn follow_frames(&self, job: &Job) -> Result<bool, RuntimeError> {
         let mut has_frame = false;
         for counter in &job.counters {
+            let cursor_id = job.cursor_id(counter);
             let Some((place, cursor)) =
-                self.journal.find_fill(counter.id, self.cursor_of(counter.id).filled)?
+                self.journal.find_fill(cursor_id, self.cursor_of(cursor_id).filled)?
             else {
                 continue;
             };
@@ -75,7 +77,7 @@ impl Filling {
                 break;
             }
             let Some(book) = &mut self.known.lock().book else { break };
-            book.progress.insert(counter.id, cursor);
+            book.progress.insert(cursor_id, cursor);
             self.journal.add_past(
                 &job.flow,
                 PastEvents::default(),

@@ -1,5 +1,6 @@
 //! The file of removed members. Without it, a restart would make their gaps look complete.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -11,16 +12,20 @@ use verdict_disk::state_files::WINDOWS_DEPARTURES;
 use verdict_journal::JournalError;
 use verdict_windows::lag::Departure;
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct FileV1 {
     version: u32,
     departures: Vec<Departure>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    settled: BTreeSet<u64>,
 }
 
 /// The removed members, in memory and on the disk. Node ids bound their number.
 pub(super) struct DepartureFile {
     folder: PathBuf,
     pub(super) list: ArcSwap<Vec<Departure>>,
+    /// The members whose records all have an heir, or are an accepted loss.
+    pub(super) settled: ArcSwap<BTreeSet<u64>>,
     writing: Mutex<()>,
 }
 
@@ -29,11 +34,12 @@ impl DepartureFile {
     /// removed members, and these then count as incomplete.
     pub(super) fn open(folder: &Path) -> Self {
         let stored = WINDOWS_DEPARTURES.read(folder, parse_json::<FileV1>).intact();
-        let list = stored.map(|file| file.departures).unwrap_or_default();
+        let file = stored.unwrap_or_default();
 
         Self {
             folder: folder.to_owned(),
-            list: ArcSwap::from_pointee(list),
+            list: ArcSwap::from_pointee(file.departures),
+            settled: ArcSwap::from_pointee(file.settled),
             writing: Mutex::new(()),
         }
     }
@@ -48,9 +54,25 @@ impl DepartureFile {
         if departures == **self.list.load() {
             return Ok(());
         }
-        self.list.store(Arc::new(departures.clone()));
+        self.list.store(Arc::new(departures));
+        self.write()
+    }
 
-        let file = FileV1 { version: WINDOWS_DEPARTURES.version, departures };
+    pub(super) fn settle(&self, node_id: u64) -> Result<(), JournalError> {
+        let _writing = self.writing.lock();
+        let mut settled = BTreeSet::clone(&self.settled.load());
+        settled.insert(node_id);
+
+        self.settled.store(Arc::new(settled));
+        self.write()
+    }
+
+    fn write(&self) -> Result<(), JournalError> {
+        let file = FileV1 {
+            version: WINDOWS_DEPARTURES.version,
+            departures: Vec::clone(&self.list.load()),
+            settled: BTreeSet::clone(&self.settled.load()),
+        };
         Ok(WINDOWS_DEPARTURES.write_json(&self.folder, &file)?)
     }
 }

@@ -13,7 +13,7 @@ use verdict_rules::WindowRead;
 use verdict_rules::window::WindowReading;
 use verdict_supervision::clock;
 use verdict_windows::Query;
-use verdict_windows::lag::LAG_UNKNOWN_MS;
+use verdict_windows::lag::{self, LAG_UNKNOWN_MS};
 use verdict_windows::valkey::{Content, Entry, Folded, Key, Parts, Source, grace_ms};
 
 use super::client::{Client, READ};
@@ -164,12 +164,16 @@ impl Valkey {
             let lag_ms = view
                 .age_of(peer.node_id)
                 .map_or(LAG_UNKNOWN_MS, |age| (age + since).as_millis() as u64 + 1);
-            found.lag_ms = found.lag_ms.max(lag_ms);
+            // A member announces its stop only once Valkey has all its events.
+            let is_known = lag_ms != LAG_UNKNOWN_MS || !peer.quiet.has_stopped();
+            let quiet_ms = lag::lag_ms(peer.quiet.until().filter(|_| is_known), peers.now());
+            found.lag_ms = found.lag_ms.max(lag_ms.min(quiet_ms));
             found.has_lost |= view.has_lost(peer.node_id);
         }
         for gone in peers.departures().iter().filter(|it| as_of < span.leaves_at(it.removed_at)) {
             let last_ms = gone.removed_at.0 - peers.last_counts_wait().as_millis() as i64;
-            found.is_partial |= !view.has_until(gone.node_id, last_ms);
+            found.is_partial |=
+                !view.has_until(gone.node_id, last_ms) && !peers.is_settled(gone.node_id);
         }
     }
 

@@ -10,8 +10,8 @@ use verdict_config::TimestampMs;
 
 use super::WindowStore;
 use super::exchange::Page;
-use crate::batch::{ITEMS_MAX, WITHHELD_MAX};
-
+use crate::batch::{Delta, ITEMS_MAX, WITHHELD_MAX};
+use crate::series::{Kind, Stamp};
 use crate::shard::SHARDS;
 use crate::{Batch, BatchError, Cursor, NodeId, Scope};
 
@@ -91,8 +91,9 @@ impl WindowStore {
         Some(Relay { next, batch: page.batch })
     }
 
-    /// Applies a page of a removed origin's parts. Its buckets replace those that the store has, so
-    /// a page may repeat. The store relays the origin itself only after the last page.
+    /// Applies a page of a removed origin's parts. Of two copies of a bucket the larger one stays, so a
+    /// page may repeat, or come from a member that is behind. A store that lacked the origin relays it
+    /// only after the last page.
     ///
     /// # Errors
     /// [`BatchError::Invalid`].
@@ -104,26 +105,44 @@ impl WindowStore {
     ) -> Result<(), BatchError> {
         batch.validate()?;
         let state = &mut *self.state.lock();
+        let was_whole = state.progress.peers.get(&origin).is_some_and(|peer| !peer.is_rebuilding);
         let mut peer = state.progress.take_peer(origin)?;
         peer.transfers = peer.transfers.max(1);
-        peer.is_rebuilding = next.is_some();
+        peer.is_rebuilding = next.is_some() && !was_whole;
         self.mark_lost(batch);
         for delta in &batch.deltas {
             if let Some(kind) = batch.kinds.get(usize::from(delta.kind)) {
-                self.apply_delta(state, &mut peer, delta, *kind, now);
+                let larger =
+                    self.larger_buckets(Stamp::new(peer.part, peer.transfers), delta, *kind);
+                self.apply_delta(state, &mut peer, &larger, *kind, now);
             }
         }
-        if batch.coverage.is_some() {
+        if peer.coverage.is_none() {
             self.replace_coverage(&mut peer, batch.coverage.clone());
         }
         // A relay from this node must not claim the scopes that it never got.
         let withheld = &mut peer.cursor.withheld;
-        withheld.extend(&batch.to.withheld);
+        withheld.extend(batch.to.withheld.iter().filter(|_| !was_whole));
         withheld.sort_unstable();
         withheld.dedup();
         withheld.truncate(WITHHELD_MAX);
         state.progress.peers.insert(origin, peer);
         self.received.fetch_add(1, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// Returns the buckets of a delta that have more events than this store's copies.
+    fn larger_buckets(&self, stamp: Stamp, delta: &Delta, kind: Kind) -> Delta {
+        let mut larger = delta.clone();
+        let shard = self.shard(delta.name);
+
+        if let Some(series) = shard.get(delta.name).filter(|series| !series.has_stale(stamp)) {
+            let newest = kind.span.bucket_of(TimestampMs(delta.last_ms));
+            larger.cells.retain(|(age, cell)| {
+                let known = series.cell(stamp.part(), newest.saturating_sub_unsigned(*age));
+                known.is_none_or(|known| known.count() < cell.count())
+            });
+        }
+        larger
     }
 }

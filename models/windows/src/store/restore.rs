@@ -1,6 +1,7 @@
 //! The counts of a lost cluster, as the own parts of a new cluster's first node.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use verdict_config::TimestampMs;
 use verdict_rules::window::WindowSeries;
@@ -15,19 +16,32 @@ use crate::{NodeId, Scope};
 /// The largest part of an origin is its most complete one: its own store has every event, and the
 /// other stores stand in for an origin that has none.
 #[derive(Debug, Default)]
-pub struct RestoredParts(BTreeMap<(u128, NodeId), (u64, Scope, WindowSeries)>);
+pub struct RestoredParts {
+    parts: BTreeMap<(u128, NodeId), (u64, Scope, WindowSeries)>,
+    /// What each origin had counted. A backfill must not count that again.
+    coverages: BTreeMap<NodeId, Arc<[u8]>>,
+}
 
 impl RestoredParts {
     /// Adds the parts in the store of a node. Series that only that node can name stay out.
     pub fn add(&mut self, node: NodeId, store: &WindowStore) {
         let state = store.state.lock();
+        for (origin, peer) in &state.progress.peers {
+            if let Some(coverage) = &peer.coverage {
+                self.coverages.entry(*origin).or_insert_with(|| Arc::clone(coverage));
+            }
+        }
+        let own = state.progress.coverage.clone().unwrap_or_default();
+        self.coverages.insert(node, own.1);
+
         let others = state.progress.peers.iter().map(|(origin, peer)| (*origin, peer.part));
         let origins: Vec<_> = others.chain([(node, OWN)]).collect();
         let mut add_series = |name: u128, series: &Series| {
             for (origin, part) in &origins {
                 let events: u64 = series.part(*part).iter().map(|slot| slot.cell.count()).sum();
-                if events > self.0.get(&(name, *origin)).map_or(0, |known| known.0) {
-                    self.0.insert((name, *origin), (events, series.scope, part_of(series, *part)));
+                if events > self.parts.get(&(name, *origin)).map_or(0, |known| known.0) {
+                    self.parts
+                        .insert((name, *origin), (events, series.scope, part_of(series, *part)));
                 }
             }
         };
@@ -38,10 +52,19 @@ impl RestoredParts {
         }
     }
 
-    /// Adds all parts to the own parts of a store.
+    /// Adds all parts to the own parts of a store. The coverages go to origins without parts, under ids
+    /// that no node has, because the new cluster uses the old ids again.
     pub fn merge_into(self, store: &WindowStore, now: TimestampMs) {
-        for ((name, _), (_, scope, events)) in self.0 {
+        for ((name, _), (_, scope, events)) in self.parts {
             store.merge_own(name, scope, &events, now);
+        }
+
+        let progress = &mut store.state.lock().progress;
+        for (origin, coverage) in (0..NodeId::MAX).rev().zip(self.coverages.into_values()) {
+            if let Ok(mut peer) = progress.take_peer(origin) {
+                peer.coverage = Some(coverage);
+                progress.peers.insert(origin, peer);
+            }
         }
     }
 }

@@ -139,6 +139,26 @@ fn coverage_arrives_after_the_events_before_it() {
 }
 
 #[test]
+fn relays_between_two_members_leave_both_with_the_newer_copy() {
+    let [removed, behind, ahead] = [1, 2, 3].map(store);
+    for member in [&behind, &ahead] {
+        count_one(&removed, 0, NOW);
+        catch_up(member, 1, &removed, PAGE_BYTES);
+    }
+
+    for (from, to) in [(&behind, &ahead), (&ahead, &behind)] {
+        let mut next = Some(RelayCursor::default());
+        while let Some(cursor) = next {
+            let page = from.relay(1, cursor, &|_| true, PAGE_BYTES).unwrap();
+            to.apply_relay(1, &page, NOW).unwrap();
+            assert!(to.relay(1, cursor, &|_| true, PAGE_BYTES).is_some(), "both may ask at once");
+            next = page.next;
+        }
+        assert_eq!(count(to, 0, NOW), (2, true));
+    }
+}
+
+#[test]
 fn the_parts_of_a_removed_origin_pass_from_node_to_node() {
     let (removed, old, new, newest) = (store(1), store(2), store(3), store(4));
     let keys = || (0..200).map(|key| key * 331);

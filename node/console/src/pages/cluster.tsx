@@ -93,7 +93,7 @@ export function ClusterPage(): VNode {
         }
       />
       <Data of={status}>
-        {({ revision, cluster, runtime: { journal, readiness, warnings, publisher, tree, log } }) => (
+        {({ revision, cluster, runtime: { journal, readiness, warnings, publisher, tree, log, flows } }) => (
           <>
             <Notes
               tone="bad"
@@ -103,6 +103,15 @@ export function ClusterPage(): VNode {
               ]}
             />
             <Notes tone="warn" notes={warnings} />
+            <Notes
+              tone="warn"
+              notes={Object.entries(flows).flatMap(([flow, { decisions, degraded_by_cause }]) =>
+                Object.entries(degraded_by_cause ?? {}).map(
+                  ([cause, degraded]) =>
+                    `${flow}: ${count(degraded)} of ${count(decisions)} decisions in the last hour were degraded by ${cause}.`,
+                ),
+              )}
+            />
             <Stats
               items={[
                 ["Leader", cluster?.leader == null ? "none" : `node ${cluster.leader}`, `term ${count(cluster?.term)}`],

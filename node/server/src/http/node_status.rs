@@ -374,14 +374,23 @@ fn inference_status(status: InferenceStatus) -> api::InferenceStatus {
 }
 
 fn flow_counts(counts: FlowCounts) -> api::FlowCounts {
-    let FlowCounts { decisions, outcomes, abstained, degraded, errors, took_us_mean, took_us_max } =
-        counts;
+    let FlowCounts {
+        decisions,
+        outcomes,
+        abstained,
+        degraded,
+        degraded_by_cause,
+        errors,
+        took_us_mean,
+        took_us_max,
+    } = counts;
     let outcomes = outcomes.into_iter().map(|(outcome, count)| (outcome.to_owned(), count));
     api::FlowCounts {
         decisions,
         outcomes: outcomes.collect(),
         abstained,
         degraded,
+        degraded_by_cause,
         errors,
         took_us_mean,
         took_us_max,

@@ -14,7 +14,12 @@ const PLACES: [Place; 3] =
 
 /// Applies flows that count a card: `hour`, the durable `ledger`, and `moment` with a short window.
 fn apply_flows(cluster: &Regions) {
-    let flows = [("hour", "1h", "async"), ("ledger", "1h", "durable"), ("moment", "3s", "async")];
+    apply_flows_over(cluster, "1h");
+}
+
+/// Does the same with another window for `hour`.
+fn apply_flows_over(cluster: &Regions, over: &str) {
+    let flows = [("hour", over, "async"), ("ledger", "1h", "durable"), ("moment", "3s", "async")];
     let files = flows.map(|(name, length, record)| {
         let flow = format!(
             "flow: {name}\nfields:\n  card: {{ type: symbol, need: required }}\n  \
@@ -53,6 +58,17 @@ fn wait_partial(cluster: &Regions, id: u64, flow: &str, is_partial: bool) -> Jso
     let degraded = if is_partial { json!(["windows_partial"]) } else { json!([]) };
     assert_eq!(decision["degraded"], degraded, "{decision}");
     decision
+}
+
+/// Waits for a loss, and accepts all.
+fn accept_losses(cluster: &Regions) {
+    let list =
+        eventually(|| cluster.get(1, "/v1/admin/losses").body, |list| list["losses"] != json!([]));
+    let ids: Vec<&Json> =
+        list["losses"].as_array().unwrap().iter().map(|loss| &loss["id"]).collect();
+
+    let response = cluster.post(1, "/v1/admin/losses/accept", &json!({ "ids": ids }));
+    assert_eq!(response.status, 200, "{}", response.body);
 }
 
 fn assert_replays(cluster: &Regions, id: u64, decision: &Json) {
@@ -119,7 +135,7 @@ fn counts_and_retries_hold_through_a_partition_a_restart_a_join_and_a_removal() 
     let first = cluster.decide(1, "hour", &request("first"));
     assert_eq!(cluster.decide(joined, "hour", &request("first")), first);
 
-    a_silent_member_leaves_a_gap_for_one_window(&cluster, joined);
+    a_lost_member_leaves_a_gap_until_the_loss_is_accepted(&cluster, joined);
 }
 
 fn retries_get_the_first_decision(cluster: &Regions) {
@@ -160,6 +176,9 @@ fn a_partition_is_marked_and_heals(cluster: &Regions) {
     assert!(lag(&partial) + Duration::from_millis(250) >= silence, "{partial} after {silence:?}");
     assert_replays(cluster, 1, &partial);
     assert!(cluster.metric(1, "verdict_windows_partial_total") > 0.0);
+    cluster.decide(1, "hour", &request("marked"));
+    let counts = cluster.get(1, "/v1/status").body["runtime"]["flows"]["hour"].clone();
+    assert!(counts["degraded_by_cause"]["windows_lag"].as_u64() > Some(0), "{counts}");
 
     cluster.links.heal();
     eventually(|| cluster.metric(1, "verdict_window_doubles_total"), |doubles| *doubles > 0.0);
@@ -171,11 +190,13 @@ fn a_partition_is_marked_and_heals(cluster: &Regions) {
     assert_eq!([1, 3].map(|id| cluster.metric(id, "verdict_window_doubles_total") as u64), [1, 0]);
 }
 
-fn a_silent_member_leaves_a_gap_for_one_window(cluster: &Regions, silent: u64) {
+fn a_lost_member_leaves_a_gap_until_the_loss_is_accepted(cluster: &Regions, silent: u64) {
     for flow in ["hour", "moment"] {
         cluster.decide(silent, flow, &request("last"));
     }
     assert_eq!(count(cluster, 1, "hour", "last"), 1);
+    // A node that is killed while it decides leaves a possible loss.
+    cluster.decide(silent, "hour", &request("unsent"));
     cluster.kill(silent);
     wait_partial(cluster, 1, "ledger", true);
     cluster.runtime.block_on(cluster.change_member(silent, "remove")).unwrap();
@@ -193,6 +214,12 @@ fn a_silent_member_leaves_a_gap_for_one_window(cluster: &Regions, silent: u64) {
     wait_partial(cluster, joined, "ledger", false);
     eventually(|| count(cluster, joined, "hour", "last"), |count| *count == 1);
     assert_eq!(probe(cluster, joined, "hour", "any")["windows"]["partial"], true);
+
+    accept_losses(cluster);
+    for id in [1, joined] {
+        wait_partial(cluster, id, "hour", false);
+        assert_eq!(count(cluster, id, "hour", "last"), 1, "node {id}");
+    }
 }
 
 #[test]
@@ -225,19 +252,28 @@ fn a_restored_cluster_gets_a_new_key_and_keeps_the_counts_of_a_replaced_member()
     old.run(1, &["backup", "backup.tar"]);
     let cluster = Regions::restore(&old.folder.path().join("backup.tar"));
     drop(old);
-    // The backup has no events, so the windows are partial until an import vouches for the past.
+    // The backup has no events, so the windows are partial until that loss is accepted.
     wait_partial(&cluster, 1, "hour", true);
-    std::fs::write(cluster.folder.path().join("past.csv"), "as_of,card\n2020-01-02,c\n").unwrap();
-    cluster.run(1, &["import", "events", "past.csv", "--flow=hour", "--complete-from=2020-01-01"]);
+    accept_losses(&cluster);
+    wait_partial(&cluster, 1, "hour", false);
+
     let replaced = cluster.add(Place::learner("local", "a"));
     cluster.decide(replaced, "hour", &request("kept"));
     assert_eq!(count(&cluster, 1, "hour", "kept"), 1);
+    apply_flows_over(&cluster, "2h");
+    wait_partial(&cluster, 1, "hour", false);
+    apply_flows(&cluster);
 
     cluster.runtime.block_on(cluster.change_member(replaced, "remove")).unwrap();
     cluster.kill(replaced);
     let successor = cluster.add(Place::learner("local", "a"));
-    for id in [1, successor] {
-        wait_partial(&cluster, id, "hour", false);
-        assert_eq!(count(&cluster, id, "hour", "kept"), 1, "node {id}");
+
+    // The removed member has counted the first window, backfilled the second, and never had the third.
+    for over in ["1h", "2h", "3h"] {
+        apply_flows_over(&cluster, over);
+        for id in [1, successor] {
+            wait_partial(&cluster, id, "hour", false);
+            assert_eq!(count(&cluster, id, "hour", "kept"), 1, "{over} at node {id}");
+        }
     }
 }

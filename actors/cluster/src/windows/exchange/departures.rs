@@ -36,10 +36,11 @@ pub(super) fn record_removal(runtime: &Handle, node_id: u64, is_current: bool) {
             node_id,
             flows = ?flows.keys(),
             "a member was removed while it was silent: these flows say windows_partial until its \
-             events have left their windows"
+             records have an heir, and any loss is accepted"
         );
     }
     update(runtime, Departure { node_id, removed_at: clock::now(), flows });
+    runtime.windows().follow_removals();
 }
 
 /// Adds the removed members and their flows that only another member knows. Blocking.

@@ -73,6 +73,9 @@ pub(super) async fn respond(
     let (arrived, journal) = (peers.now(), runtime.windows().window_journal());
     if !request.is_current && exchange.link(from, |link| link.is_unreachable) {
         exchange.member_returned.notify_waiters();
+        if let Some(peer) = peers.roster().iter().find(|peer| peer.node_id == from) {
+            peer.quiet.note_request();
+        }
     }
     runtime.windows().check_for_old_copy(&request.cursor).await?;
     let not_yet = |detail: &str| ClusterError::new(Code::NotReady, detail, true);
@@ -83,6 +86,9 @@ pub(super) async fn respond(
 
     let link = exchange.link(from, |link| {
         link.is_served |= request.is_current;
+        if request.is_current {
+            link.confirmed = request.cursor.sequence();
+        }
         link.clone()
     });
     // Such a member's decisions may be partial until its next batch.

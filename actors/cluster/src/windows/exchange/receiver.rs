@@ -10,13 +10,14 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
+use verdict_actors::windows::peers::{Quiet, WindowPeer};
 use verdict_backoff::BackOff;
 use verdict_config::Code;
-use verdict_consensus::{APPLICATIONS_SINCE, Log};
+use verdict_consensus::{APPLICATIONS_SINCE, FATES_SINCE, Log};
 use verdict_windows::{Batch, lag};
 
 use super::origin::{BatchRequest, BatchResponse};
-use super::{WindowRequest, WindowResponse, departures, key};
+use super::{WindowRequest, WindowResponse, departures, key, stops};
 use crate::ClusterError;
 use crate::duty::{Agent, Duty, DutyResult, Next};
 use crate::windows::links::RegionFlows;
@@ -107,13 +108,15 @@ impl ExchangeWindows {
                 .collect();
             let limit = peers.last_counts_wait();
             for node_id in removed {
-                let is_current = peers.lag_of(node_id).is_some_and(|lag| lag < limit);
+                let peer = roster.iter().find(|peer| peer.node_id == node_id);
+                let counted_until = peer.and_then(WindowPeer::counted_until);
+                let is_current = counted_until.is_some_and(|at| peers.now() < at + limit);
                 let runtime = runtime.clone();
                 let record = move || departures::record_removal(&runtime, node_id, is_current);
                 cluster.inner.windows.run_blocking(record).await?;
             }
             let others = placement.members().iter().filter(|it| it.node_id != cluster.node_id());
-            peers.set_roster(others);
+            peers.set_roster(others, self.joined_after(agent));
             self.placed = placed;
         }
         let roster = peers.roster();
@@ -126,11 +129,30 @@ impl ExchangeWindows {
             }
             stays
         });
-        for node_id in roster.iter().map(|peer| peer.node_id) {
-            let start = || self.tasks.spawn(pull(agent.clone(), node_id));
+        for peer in roster.iter() {
+            let node_id = peer.node_id;
+            let start = || self.tasks.spawn(pull(agent.clone(), node_id, Arc::clone(&peer.quiet)));
             self.pulling.entry(node_id).or_insert_with(start);
         }
         Ok(())
+    }
+
+    /// Returns a time at which the cluster had no member beyond the present roster.
+    fn joined_after(&self, Agent { cluster, runtime, .. }: &Agent) -> Option<Duration> {
+        let log = cluster.log();
+        if self.placed.is_none() || log.command_version() < FATES_SINCE {
+            return None;
+        }
+
+        let peers = runtime.windows().window_peers();
+        let roster = peers.roster();
+        if roster.is_empty() {
+            return (log.leader() == Some(cluster.node_id())).then(|| peers.now());
+        }
+
+        // A batch counts as complete only while its origin has no member that this node lacks.
+        let oldest = roster.iter().map(WindowPeer::counted_until).min().flatten();
+        oldest.map(|at| at.min(peers.now()))
     }
 
     /// Makes the lags unknown when this region gets a flow that earlier batches left out.
@@ -168,22 +190,43 @@ struct Receiver {
     node_id: u64,
     is_current: bool,
     departures_seen: u64,
+    quiet: Arc<Quiet>,
+    /// Whether the member's coverage announces its stop, as of this version of all coverages.
+    announces_stop: bool,
+    coverage_seen: Option<u64>,
     flows: Arc<RegionFlows>,
 }
 
 /// Asks a member for batches until the task is aborted.
-async fn pull(agent: Agent, node_id: u64) {
+async fn pull(agent: Agent, node_id: u64, quiet: Arc<Quiet>) {
     let cluster = agent.cluster.clone();
     let exchange = &cluster.inner.windows;
-    let mut receiver =
-        Receiver { agent, node_id, is_current: false, departures_seen: 0, flows: Arc::default() };
+    let mut receiver = Receiver {
+        agent,
+        node_id,
+        is_current: false,
+        departures_seen: 0,
+        quiet,
+        announces_stop: false,
+        coverage_seen: None,
+        flows: Arc::default(),
+    };
     let mut pauses = BackOff::new(PAUSE_MIN, PAUSE_MAX);
     let mut reported = None;
     loop {
         let returned = exchange.member_returned.notified();
+        let sent = receiver.agent.runtime.windows().window_peers().now();
         let failure = receiver.pull_once().await.err();
         let code = failure.as_ref().map(|error| error.code);
-        exchange.link(node_id, |link| link.is_unreachable = code == Some(Code::PeerUnreachable));
+        let is_absent =
+            failure.as_ref().is_some_and(|error| stops::is_absent(&cluster, node_id, error));
+        if is_absent {
+            receiver.quiet.note_absence(sent);
+        }
+        exchange.link(node_id, |link| {
+            link.is_unreachable = code == Some(Code::PeerUnreachable);
+            link.is_absent = is_absent;
+        });
         let Some(error) = failure else {
             pauses.reset();
             reported = None;
@@ -251,10 +294,28 @@ impl Receiver {
             || peers.roster().iter().any(|peer| peer.node_id >= newest_member)
             || cluster.log().is_removed(newest_member);
         if is_end && !lacks_flow && knows_members {
+            self.follow_stop(complete_at);
             peers.record_complete(self.node_id, complete_at);
             self.is_current = true;
         }
         Ok(())
+    }
+
+    /// Begins or ends the member's quiet time after a complete batch.
+    fn follow_stop(&mut self, complete_at: Duration) {
+        let windows = self.agent.runtime.windows();
+        let version = windows.window_journal().windows().coverage_version();
+        if self.coverage_seen.replace(version) != Some(version) {
+            self.announces_stop = windows.has_announced_stop(self.node_id);
+        }
+
+        if self.announces_stop {
+            self.quiet.note_stop(complete_at);
+            // The member waits for this node's next batch.
+            windows.window_peers().note_activity();
+        } else {
+            self.quiet.end(windows.window_peers().now());
+        }
     }
 
     /// Applies a batch, and returns whether it ends the origin's changes.

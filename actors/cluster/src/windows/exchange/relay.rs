@@ -88,12 +88,8 @@ impl Duty for FetchRemovedWindows {
         sources.sort_by_key(|peer| {
             (peers.lag_of(peer.node_id).is_none_or(|lag| lag > Self::PERIOD), peer.region != region)
         });
-        let is_served =
-            |flow: &str| state.regions_of_flow(flow).is_some_and(|it| allows_region(it, region));
         for departure in peers.departures().iter() {
-            let absent = departure.flows.iter().filter(|(_, held)| **held == Holding::Absent);
-            let mut wanted: BTreeSet<String> =
-                absent.map(|(flow, _)| flow.clone()).filter(|flow| is_served(flow)).collect();
+            let mut wanted = absent_flows(&agent.runtime, departure);
             for source in &sources {
                 if wanted.is_empty() {
                     break;
@@ -114,15 +110,87 @@ impl Duty for FetchRemovedWindows {
     }
 }
 
-/// Copies a removed member's parts from one source. Returns the flows that have arrived whole.
+/// Returns the flows that this node's region serves.
+fn served_flows(runtime: &Handle) -> BTreeSet<String> {
+    let state = runtime.serving();
+    let region = runtime.regions().region_in(&state).unwrap_or_default();
+
+    let flows = state.flows.iter();
+    let served =
+        flows.filter(|(_, served)| allows_region(&served.flow.definition().regions, region));
+    served.map(|(name, _)| name.clone()).collect()
+}
+
+/// Returns the served flows of which this node has none of a removed member's counts.
+pub(super) fn absent_flows(runtime: &Handle, departure: &Departure) -> BTreeSet<String> {
+    let mut flows = served_flows(runtime);
+    flows.retain(|flow| departure.flows.get(flow) == Some(&Holding::Absent));
+    flows
+}
+
+/// Ends the marks of a removed member whose records all have an heir, or are an accepted loss.
+///
+/// If the member was silent, any other member may have a later batch of it, so this node asks all.
+///
+/// # Errors
+/// A member does not respond, or the disk fails.
+pub async fn settle_departure(
+    cluster: &Cluster,
+    runtime: &Handle,
+    mut gone: Departure,
+) -> Result<(), ClusterError> {
+    // An entry without flows does not show whether the member was silent.
+    let may_lack_batches =
+        gone.flows.is_empty() || gone.flows.values().any(|holding| *holding == Holding::Partial);
+
+    if may_lack_batches {
+        let wanted = served_flows(runtime);
+        for peer in runtime.windows().window_peers().roster().iter() {
+            let flows = copy_parts(cluster, runtime, peer.node_id, gone.node_id, &wanted).await?;
+            gone.merge(Departure { flows, ..gone });
+        }
+    }
+
+    let node_id = gone.node_id;
+    let runtime = runtime.clone();
+    let settle = move || runtime.windows().settle(gone, may_lack_batches);
+    cluster.inner.windows.run_blocking(settle).await??;
+
+    tracing::info!(node_id, "the windows follow the records of a removed member");
+    Ok(())
+}
+
+/// Copies and stores a removed member's parts. Returns the flows that have arrived whole.
 async fn fetch(
     Agent { cluster, runtime, .. }: &Agent,
     source: u64,
     departure: &Departure,
     wanted: &BTreeSet<String>,
 ) -> Result<BTreeMap<String, Holding>, ClusterError> {
+    let held = copy_parts(cluster, runtime, source, departure.node_id, wanted).await?;
+    if held.is_empty() {
+        return Ok(held);
+    }
+
+    let fetched = Departure { flows: held.clone(), ..departure.clone() };
+    let runtime = runtime.clone();
+    let store = move || {
+        let stored = runtime.windows().window_journal().checkpoint_windows();
+        stored.map(|()| departures::update(&runtime, fetched))
+    };
+    cluster.inner.windows.run_blocking(store).await?.map_err(RuntimeError::from)?;
+    Ok(held)
+}
+
+/// Copies a removed member's parts from one source. Returns the flows that have arrived whole.
+async fn copy_parts(
+    cluster: &Cluster,
+    runtime: &Handle,
+    source: u64,
+    removed: u64,
+    wanted: &BTreeSet<String>,
+) -> Result<BTreeMap<String, Holding>, ClusterError> {
     let Some(key) = key::in_use(cluster, runtime) else { return Ok(BTreeMap::new()) };
-    let removed = departure.node_id;
     let (mut flows, mut from) = (wanted.clone(), RelayCursor::default());
     for _ in 0..PAGES_MAX {
         let request = RelayRequest { key, removed, flows: flows.clone(), from };
@@ -137,16 +205,7 @@ async fn fetch(
         applied.map_err(|error| {
             ClusterError::new(Code::PeerMessageInvalid, error.to_string(), true)
         })?;
-        let Some(next) = page.next else {
-            let fetched = Departure { flows: held.clone(), ..departure.clone() };
-            let runtime = runtime.clone();
-            let store = move || {
-                let stored = runtime.windows().window_journal().checkpoint_windows();
-                stored.map(|()| departures::update(&runtime, fetched))
-            };
-            cluster.inner.windows.run_blocking(store).await?.map_err(RuntimeError::from)?;
-            return Ok(held);
-        };
+        let Some(next) = page.next else { return Ok(held) };
         from = next;
     }
     Err(ClusterError::unexpected_response())

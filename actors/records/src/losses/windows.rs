@@ -1,0 +1,189 @@
+//! The duty that ends the marks of windows by the list of losses: no loss, no mark, and an accepted
+//! loss ends its mark.
+
+use std::time::{Duration, Instant};
+
+use verdict_actors::LostEvents;
+use verdict_api::LossReport;
+use verdict_cluster::duty::{Duty, DutyResult, Next};
+use verdict_cluster::journals::sources;
+use verdict_cluster::windows::exchange::settle_departure;
+use verdict_config::TimestampMs;
+use verdict_consensus::{FATES_SINCE, Log};
+use verdict_journal::{JournalId, JournalRole};
+use verdict_windows::lag::{Departure, Holding};
+
+use crate::handle::Agent;
+
+/// The time between two runs while no mark waits for its end.
+const IDLE_PERIOD: Duration = Duration::from_secs(5);
+/// The time in which an heir announces its backfill.
+const ANNOUNCING_TIME: Duration = Duration::from_secs(1);
+/// The largest difference between the times at which two nodes note the same event.
+const SAME_EVENT_MS: i64 = 60_000;
+
+#[derive(Default)]
+pub(crate) struct FollowLosses {
+    /// The removed members without an open loss, at the last run.
+    waiting: Vec<Departure>,
+    /// The time since which every journal has an owner, with these members removed.
+    owned_since: Option<Instant>,
+}
+
+impl Duty for FollowLosses {
+    type Feature = crate::Records;
+    const NAME: &'static str = "window_losses";
+    const PERIOD: Duration = Duration::from_secs(1);
+
+    fn new(_: &Agent) -> Self {
+        Self::default()
+    }
+
+    async fn run(&mut self, agent: &Agent) -> DutyResult {
+        let Agent { cluster, runtime, .. } = agent;
+        let owned_since = self.owned_since.take();
+        if cluster.log().command_version() < FATES_SINCE {
+            return Ok(Next::Change);
+        }
+
+        let losses = cluster.list_losses().losses;
+        let Some(lost) = runtime.windows().review_losses(accepted_damage(&losses)).await? else {
+            return Ok(Next::Period);
+        };
+        let accepted_ms = accepted_until_ms(&losses, cluster.node_id(), lost);
+
+        let peers = runtime.windows().window_peers();
+        let mut waiting = Vec::clone(&peers.departures());
+        waiting.retain(|gone| {
+            let is_partial = gone.flows.values().any(|holding| *holding == Holding::Partial);
+            (is_partial || !peers.is_settled(gone.node_id)) && !has_open_loss(&losses, gone)
+        });
+        if waiting.is_empty() && accepted_ms.is_none() {
+            return Ok(Next::After(IDLE_PERIOD));
+        }
+        if !has_all_owners(agent).await {
+            return Ok(Next::Period);
+        }
+
+        // An heir names a loss before it inherits, and announces its backfill afterwards. So only a
+        // later run acts, with a newer log and newer batches.
+        let since = owned_since.filter(|_| waiting == self.waiting).unwrap_or_else(Instant::now);
+        self.owned_since = Some(since);
+        self.waiting = waiting;
+        let announced = since + ANNOUNCING_TIME;
+        let is_current = announced.elapsed() > cluster.log().time_since_contact()
+            && peers.roster().iter().all(|peer| peers.complete_at(peer.node_id) > Some(announced))
+            && cluster.list_losses().losses.len() == losses.len();
+        if !is_current {
+            return Ok(Next::Period);
+        }
+
+        if let Some(until_ms) = accepted_ms {
+            runtime.windows().accept_lost_events(until_ms).await?;
+        }
+        for gone in std::mem::take(&mut self.waiting) {
+            settle_departure(cluster, runtime, gone).await?;
+        }
+        Ok(Next::Period)
+    }
+}
+
+/// Returns whether all members respond, and each journal has an owner or is named as lost.
+async fn has_all_owners(Agent { cluster, runtime, .. }: &Agent) -> bool {
+    let sources = sources(Some(cluster), runtime).await;
+    let is_found = |id: &JournalId| sources.found.iter().any(|source| source.journal == *id);
+
+    sources.silent.is_empty()
+        && sources.found.iter().all(|source| source.role != JournalRole::Copy && source.is_complete)
+        && cluster.ledger().journals.iter().all(is_found)
+}
+
+fn is_open(loss: &LossReport) -> bool {
+    loss.accepted_by.is_none()
+}
+
+fn is_found_at(loss: &LossReport, at_ms: i64) -> bool {
+    loss.found_at.0.abs_diff(at_ms) <= SAME_EVENT_MS.unsigned_abs()
+}
+
+/// Returns whether records of a removed member are an open loss, or a journal that it may have inherited.
+fn has_open_loss(losses: &[LossReport], gone: &Departure) -> bool {
+    losses.iter().filter(|loss| is_open(loss)).any(|loss| {
+        loss.node_id == gone.node_id || (loss.certain && is_found_at(loss, gone.removed_at.0))
+    })
+}
+
+/// Returns the journals whose losses are all accepted, with the times of the certain ones.
+fn accepted_damage(losses: &[LossReport]) -> Vec<(JournalId, TimestampMs)> {
+    let accepted = losses.iter().filter(|loss| {
+        loss.certain && !losses.iter().any(|other| is_open(other) && other.journal == loss.journal)
+    });
+    accepted
+        .filter_map(|loss| Some((JournalId::parse(loss.journal.as_deref()?)?, loss.found_at)))
+        .collect()
+}
+
+/// Returns a later time until which a node's lost events are accepted, if there is one.
+fn accepted_until_ms(losses: &[LossReport], node_id: u64, lost: LostEvents) -> Option<i64> {
+    // `restore` and `recover` name their losses without a journal, at any time before the first start.
+    let is_of_new_cluster =
+        |loss: &LossReport| loss.journal.is_none() && Some(loss.found_at.0) > lost.accepted_ms;
+    let Some(until_ms) = lost.until_ms else {
+        // Such a loss must not end the mark of a later event.
+        return losses
+            .iter()
+            .filter(|loss| is_of_new_cluster(loss))
+            .map(|loss| loss.found_at.0)
+            .max();
+    };
+
+    let is_related = |loss: &&LossReport| {
+        let is_later = loss.found_at.0 >= until_ms;
+        let is_own = loss.node_id == node_id && (is_later || is_found_at(loss, until_ms));
+        is_own
+            || is_of_new_cluster(loss)
+            || (is_later && loss.certain && is_found_at(loss, until_ms))
+    };
+    let related: Vec<&LossReport> = losses.iter().filter(is_related).collect();
+    let is_recounted = lost.recounted_ms >= Some(until_ms.saturating_sub(SAME_EVENT_MS));
+
+    let is_explained = is_recounted || !related.is_empty();
+    (is_explained && !related.into_iter().any(is_open)).then_some(until_ms)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_MS: i64 = 3_600_000;
+
+    fn accepted(node_id: u64, journal: Option<&str>, hour: i64) -> LossReport {
+        LossReport {
+            id: String::new(),
+            node_id,
+            journal: journal.map(str::to_owned),
+            part: String::new(),
+            certain: false,
+            since: None,
+            until: None,
+            cause: String::new(),
+            found_at: TimestampMs(hour * HOUR_MS),
+            accepted_by: Some("alice".to_owned()),
+        }
+    }
+
+    #[test]
+    fn only_the_acceptance_of_its_own_loss_ends_a_mark() {
+        let lost = LostEvents { until_ms: Some(5 * HOUR_MS), ..LostEvents::default() };
+        let ends = |losses: &[LossReport], lost| accepted_until_ms(losses, 1, lost).is_some();
+
+        assert!(!ends(&[], lost));
+        assert!(ends(&[accepted(1, Some("own"), 5)], lost));
+        assert!(!ends(&[accepted(1, Some("own"), 2), accepted(2, Some("other"), 6)], lost));
+
+        let open = LossReport { accepted_by: None, ..accepted(3, None, 1) };
+        assert!(ends(&[accepted(2, None, 1)], lost));
+        assert!(!ends(&[accepted(2, None, 1), open], lost));
+        assert!(!ends(&[accepted(2, None, 1)], LostEvents { accepted_ms: Some(HOUR_MS), ..lost }));
+    }
+}

@@ -1,0 +1,91 @@
+//! The runtime's side of orderly stops, removed members and accepted losses, as windows see them.
+
+use std::sync::atomic::Ordering;
+
+use verdict_config::TimestampMs;
+use verdict_journal::JournalId;
+use verdict_windows::lag::Departure;
+
+use crate::error::RuntimeError;
+use crate::handle::parts::Windows;
+use crate::windows::filling::LostEvents;
+
+impl Windows<'_> {
+    /// Makes all further decisions fail, also those that have begun. Blocking.
+    pub fn stop_deciding(self) {
+        self.core.filling.stop_deciding();
+    }
+
+    /// Returns whether no event of this node waits for Valkey.
+    #[must_use]
+    pub fn has_sent_to_valkey(self) -> bool {
+        let state = self.core.serving.state();
+        let journal = self.window_journal();
+
+        self.core.valkey.is_none()
+            || !state.flows.values().any(|served| served.flow.definition().uses_valkey())
+            || journal.valkey().waiting.is_sent(journal.places().end.0)
+    }
+
+    /// Announces to the members that this node decides no more. Returns whether it did. Blocking.
+    #[must_use]
+    pub fn announce_stop(self) -> bool {
+        self.core.filling.announce_stop()
+    }
+
+    /// Returns whether a member's last batch has announced its stop.
+    #[must_use]
+    pub fn has_announced_stop(self, node_id: u64) -> bool {
+        self.core.filling.has_announced_stop(node_id)
+    }
+
+    /// Returns whether members may rely on this node to wait at its start.
+    #[must_use]
+    pub fn starts_quiet(self) -> bool {
+        self.core.filling.starts_quiet.load(Ordering::Acquire)
+    }
+
+    /// Marks the windows that a member had not filled when it was removed. Blocking.
+    pub fn follow_removals(self) {
+        self.core.filling.keep_up(false);
+    }
+
+    /// Ends the marks of a removed member whose records all have an heir, or are an accepted loss.
+    /// Blocking.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn settle(self, gone: Departure, may_lack_batches: bool) -> Result<(), RuntimeError> {
+        Ok(self.core.filling.settle(gone, may_lack_batches)?)
+    }
+
+    /// Ends the marks of each journal's unreadable records until its time. Then returns what the
+    /// windows lack because of this node's state folder; `None` without a window key.
+    ///
+    /// # Errors
+    /// The node is shutting down.
+    pub async fn review_losses(
+        self,
+        accepted: Vec<(JournalId, TimestampMs)>,
+    ) -> Result<Option<LostEvents>, RuntimeError> {
+        let reviewing = self.handle.blocking("filling", move |core| {
+            for (journal, until) in accepted {
+                core.filling.accept_unreadable(journal, until);
+            }
+            Ok(core.filling.lost_events())
+        });
+        reviewing.await
+    }
+
+    /// Ends the mark of the events that this node's state folder has lost until a time.
+    ///
+    /// # Errors
+    /// The node is shutting down.
+    pub async fn accept_lost_events(self, until_ms: i64) -> Result<(), RuntimeError> {
+        let accepting = self.handle.blocking("filling", move |core| {
+            core.filling.accept_lost_events(until_ms);
+            Ok(())
+        });
+        accepting.await
+    }
+}

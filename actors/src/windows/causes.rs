@@ -1,0 +1,119 @@
+//! The causes for which window values may be wrong, and the marks that follow from them. It is pure.
+
+/// One reason to doubt the windows of a decision.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Cause {
+    /// A member that may be deciding is silent or behind.
+    Lag,
+    /// A member has not finished the backfill of a window.
+    Backfill,
+    /// Records are lost, have expired, or lack a field.
+    MissingEvents,
+    /// The request's time is too far ahead or behind.
+    Time,
+    /// A window may include the first attempt of this retry.
+    Retry,
+    /// A full store or Valkey has dropped counts.
+    Evicted,
+    /// Valkey did not respond.
+    Unavailable,
+    /// The home of an exact window did not confirm its value.
+    Inexact,
+    /// A window in the record lacks events, whether or not the decision uses it.
+    RecordLacksPast,
+}
+
+/// The causes of `windows_partial`, with their names in the metric and the status.
+const PARTIAL: [(Cause, &str); 6] = [
+    (Cause::Lag, "windows_lag"),
+    (Cause::Backfill, "windows_backfill"),
+    (Cause::MissingEvents, "windows_missing_events"),
+    (Cause::Time, "windows_time"),
+    (Cause::Retry, "windows_retry"),
+    (Cause::Evicted, "windows_evicted"),
+];
+
+/// A set of causes.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Causes(u16);
+
+/// What a decision and its record report about their windows.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Marks {
+    pub is_partial: bool,
+    pub is_record_partial: bool,
+    /// Whether the flow's `on_failure.windows` applies.
+    pub has_failed: bool,
+    pub is_inexact: bool,
+}
+
+impl Causes {
+    pub const fn add(&mut self, cause: Cause) {
+        self.add_if(cause, true);
+    }
+
+    pub const fn add_if(&mut self, cause: Cause, holds: bool) {
+        self.0 |= (holds as u16) << cause as u16;
+    }
+
+    pub const fn has(self, cause: Cause) -> bool {
+        self.0 & (1 << cause as u16) != 0
+    }
+
+    /// Returns the names of the causes that make a decision partial.
+    pub fn partial_names(self) -> impl Iterator<Item = &'static str> {
+        PARTIAL.iter().filter(move |(cause, _)| self.has(*cause)).map(|(_, name)| *name)
+    }
+
+    pub fn marks(self) -> Marks {
+        if self.0 == 0 {
+            return Marks::default();
+        }
+        if self.has(Cause::Unavailable) {
+            // There is no value that could be partial.
+            return Marks { has_failed: true, ..Marks::default() };
+        }
+
+        let is_partial = self.partial_names().next().is_some();
+        Marks {
+            is_partial,
+            is_record_partial: !is_partial && self.has(Cause::RecordLacksPast),
+            has_failed: self.has(Cause::Evicted),
+            is_inexact: self.has(Cause::Inexact),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn marks_of(list: &[Cause]) -> Marks {
+        let mut causes = Causes::default();
+        list.iter().for_each(|cause| causes.add(*cause));
+        causes.marks()
+    }
+
+    #[test]
+    fn only_a_doubt_about_a_used_value_makes_a_decision_partial() {
+        let none = Marks::default;
+
+        assert_eq!(
+            marks_of(&[Cause::RecordLacksPast]),
+            Marks { is_record_partial: true, ..none() }
+        );
+        assert_eq!(
+            marks_of(&[Cause::RecordLacksPast, Cause::Lag]),
+            Marks { is_partial: true, ..none() }
+        );
+        assert_eq!(
+            marks_of(&[Cause::Evicted]),
+            Marks { is_partial: true, has_failed: true, ..none() }
+        );
+        assert_eq!(
+            marks_of(&[Cause::Unavailable, Cause::Backfill]),
+            Marks { has_failed: true, ..none() }
+        );
+        assert_eq!(marks_of(&[Cause::Inexact]), Marks { is_inexact: true, ..none() });
+    }
+}

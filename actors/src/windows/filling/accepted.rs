@@ -1,0 +1,77 @@
+//! The end of the marks that lost records cause, once an operator has accepted the loss.
+
+use verdict_config::TimestampMs;
+use verdict_journal::{JournalId, Place};
+
+use super::Filling;
+use super::coverage::{self, Note, coverage_of};
+use super::ledger::{Cause, Loss};
+
+/// What this node's windows lack because its state folder was restored, old or lost.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct LostEvents {
+    /// The time until which events are lost, while that marks decisions.
+    pub until_ms: Option<i64>,
+    /// The time until which losses are accepted.
+    pub accepted_ms: Option<i64>,
+    /// When this node last lost a journal that another member counts again.
+    pub recounted_ms: Option<i64>,
+}
+
+impl Filling {
+    /// Returns `None` without a window key. Blocking.
+    pub(crate) fn lost_events(&self) -> Option<LostEvents> {
+        let accepted_ms = self.known.lock().book.as_ref()?.ledger.accepted_ms;
+        let until_ms = self.lost_until_ms().filter(|until_ms| Some(*until_ms) > accepted_ms);
+
+        let note = Note::Recounts.id(self.journal.id().node().into(), 0);
+        let roster = self.peers.roster();
+        let recounts = roster.iter().filter(|_| until_ms.is_some()).filter_map(|peer| {
+            Some(coverage_of(&self.journal, Some(peer.node_id)).get(&note)?.missing_until_ms)
+        });
+        let recounted_ms = recounts.max();
+
+        Some(LostEvents { until_ms, accepted_ms, recounted_ms })
+    }
+
+    /// Ends the mark of the events that were lost until a time. Blocking.
+    pub(crate) fn accept_lost_events(&self, until_ms: i64) {
+        if let Some(book) = &mut self.known.lock().book {
+            book.ledger.accepted_ms = book.ledger.accepted_ms.max(Some(until_ms));
+            self.announce(book);
+        }
+    }
+
+    /// Ends the marks of a journal's unreadable records until a time. Blocking.
+    pub(crate) fn accept_unreadable(&self, id: JournalId, until: TimestampMs) {
+        let Some(book) = &mut self.known.lock().book else { return };
+        let pass = book.passes.iter().find(|pass| pass.journal.id() == id);
+        let journal = pass.map_or(&self.journal, |pass| &pass.journal);
+        if journal.id() != id {
+            return;
+        }
+
+        let mut has_changed = false;
+        for (&window, entry) in &book.ledger.windows {
+            let cursor_id = pass.map_or(window, |pass| pass.cursor_id(window));
+            if let Some(cursor) = book.progress.get_mut(&cursor_id)
+                && let Some(Loss { until_ms, cause: Cause::Unreadable }) = cursor.loss
+                && until_ms <= until.0
+            {
+                // A cursor has only its newest loss, which may have hidden expired records.
+                let dropped = entry
+                    .flow
+                    .as_deref()
+                    .and_then(|flow| journal.dropped_after(flow, Place::default()));
+                cursor.loss = dropped
+                    .map(|at| Loss { until_ms: at.0.min(until_ms), cause: Cause::Retention });
+                has_changed = true;
+            }
+        }
+
+        if has_changed {
+            self.journal.windows().set_note(coverage::encode(&book.progress));
+            self.announce(book);
+        }
+    }
+}
