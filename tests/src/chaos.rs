@@ -21,12 +21,14 @@ pub mod history;
 pub mod journals;
 pub mod load;
 pub mod oracle;
+pub mod quiet;
 pub mod records;
 pub mod regions;
 pub mod retries;
 pub mod schedule;
 pub mod screening;
 pub mod services;
+pub mod team;
 pub mod valkey;
 pub mod windows;
 

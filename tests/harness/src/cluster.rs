@@ -263,7 +263,7 @@ impl Cluster {
     pub fn spawn_limited(&self, id: u64, file_bytes_max: u64) -> Result<()> {
         // The shell ignores the limit's signal, so that the write itself fails.
         let blocks = file_bytes_max.div_ceil(512);
-        let script = format!("trap '' XFSZ; ulimit -f {blocks}; exec \"$@\"");
+        let script = format!("trap '' XFSZ; ulimit -S -f {blocks}; exec \"$@\"");
         let mut command = launcher::command("sh");
         command.args(["-c", &script, "sh"]).arg(self.program());
         self.limited.lock().insert(id);
@@ -277,10 +277,26 @@ impl Cluster {
         self.node(id)?.spawn(command)
     }
 
-    /// Returns whether a node runs with a limit on the size of its files.
-    #[must_use]
-    pub fn is_limited(&self, id: u64) -> bool {
-        self.limited.lock().contains(&id)
+    /// Changes the maximum file size of a running node from [`spawn_limited`](Self::spawn_limited).
+    ///
+    /// # Errors
+    /// The node does not run, or `prlimit` fails.
+    pub fn change_limit(&self, id: u64, file_bytes_max: u64) -> Result<()> {
+        let pid = self.node(id)?.pid().context("the node does not run")?;
+        let arguments = [format!("--pid={pid}"), format!("--fsize={file_bytes_max}:")];
+        let output = Command::new("prlimit").args(arguments).output().context("prlimit")?;
+
+        ensure!(output.status.success(), "node {id}: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(())
+    }
+
+    /// Frees the disk of a node that runs with a maximum file size.
+    ///
+    /// # Errors
+    /// `prlimit` fails.
+    pub fn lift_limit(&self, id: u64) -> Result<()> {
+        let was_limited = self.limited.lock().remove(&id);
+        if was_limited && self.is_running(id) { self.change_limit(id, u64::MAX) } else { Ok(()) }
     }
 
     /// Sets a node's clock ahead of the system's, or back if negative.
@@ -367,9 +383,24 @@ impl Cluster {
     /// # Errors
     /// There is no response.
     pub async fn history(&self, at: u64) -> Result<Vec<Json>> {
+        self.filtered_history(at, "").await
+    }
+
+    /// Returns the history with the stored texts of YAML files, which come last in a change set.
+    ///
+    /// # Errors
+    /// There is no response.
+    pub async fn history_with_sources(&self, at: u64) -> Result<Vec<Json>> {
+        let mut entries = self.history(at).await?;
+        entries.extend(self.filtered_history(at, "&kind=source").await?);
+        entries.sort_by_key(|entry| entry["revision"].as_u64());
+        Ok(entries)
+    }
+
+    async fn filtered_history(&self, at: u64, filter: &str) -> Result<Vec<Json>> {
         let (mut entries, mut cursor) = (Vec::new(), String::new());
         loop {
-            let path = format!("/v1/history?limit=1000{cursor}");
+            let path = format!("/v1/history?limit=1000{filter}{cursor}");
             let answer = self.ask(at, ApiRequest::get(&path).within(Duration::from_secs(30))).await;
             let page = answer.map_err(|error| anyhow::anyhow!("{error:?}"))?.body;
             let found = page["entries"].as_array().context("entries")?;

@@ -22,6 +22,7 @@ use super::history::{Kind, Record, Recorder};
 use super::http::ApiRequest;
 use super::load::{ClientContext, Load};
 use super::oracle::{self, CheckResult, Losses};
+use super::quiet;
 use super::records;
 use super::regions::{self, Payers};
 use super::schedule::{Fault, schedule, setup};
@@ -46,16 +47,20 @@ const SETTINGS: &str = "[journal]\nsegment_seconds = 2\n\
     [audit]\nrollback_entries = 200000\nrollback_bytes = 268435456\n";
 
 /// Checks that every episode must have made.
-const CHECKED_ALWAYS: [&str; 9] = [
+const CHECKED_ALWAYS: [&str; 13] = [
     "acknowledged changes",
     "convergences",
     "decisions",
     "decisions replayed",
+    "edits that a merge had to keep",
     "flag answers",
     "linearizable reads",
+    "merges after imports and blocks",
     "revisions of nodes in time",
+    "rollbacks across imports and blocks",
     "state hashes",
     "watched events",
+    "windows of a quiet cluster",
 ];
 
 /// Further checks that every episode at one site must have made.
@@ -170,7 +175,11 @@ impl Episode {
         }
         load.add_clients(&shared, self.seed, 1);
         load.add_observers(&shared, self.seed, NODES);
-        let faulting = self.run_faults(&faults, &shared, &mut runner, &mut report_progress);
+        let team_folder = self.folder.join("team");
+        let faulting = async {
+            load.add_team(&shared, self.seed, &team_folder);
+            self.run_faults(&faults, &shared, &mut runner, &mut report_progress).await
+        };
         let (mut stopped, automated) = self.automate_during(&shared, faulting).await?;
         // The load still runs, and its last erasures follow this backup.
         let mut backup = None;
@@ -185,8 +194,10 @@ impl Episode {
             report_progress(format!("the faults end early: {error:#}"));
         }
         report_progress("the last look".to_owned());
+        let mut teamwork = Ok(());
         // If the cluster did not converge, that is recorded. The oracle still checks the records.
         if stopped.is_ok() && runner.converge("the last look").await.is_ok() {
+            teamwork = shared.client("last-team", self.seed).finish_teamwork(&team_folder).await;
             self.record_ending(&shared, &mut load, &mut runner, backup).await?;
             for step in schedule(self.seed, &losses).take(losses.len()) {
                 report_progress(step.fault.name().to_owned());
@@ -208,17 +219,26 @@ impl Episode {
         if let Err(error) = stopped {
             checks.add(12, format!("{error:#}"));
         }
+        if let Err(error) = teamwork {
+            checks.add(oracle::MERGES, format!("{error:#}"));
+        }
         if checks.violations.is_empty() {
-            // Without this, a check of nothing would pass.
-            let further: &[&str] =
-                if self.in_regions { &CHECKED_IN_REGIONS } else { &CHECKED_AT_ONE_SITE };
-            for &what in CHECKED_ALWAYS.iter().chain(further) {
-                let count = checks.checked.get(what).copied().unwrap_or(0);
-                ensure!(count > 0, "nothing was checked: {what}");
-            }
+            self.require_checked(&checks)?;
         }
         let corrupted = shared.cluster.links.corrupted();
         Ok(EpisodeResult { faults: faults_of(&records), checks, corrupted, history })
+    }
+
+    /// Fails if a kind of check had nothing to check, because it would pass then.
+    fn require_checked(&self, checks: &CheckResult) -> Result<()> {
+        let further: &[&str] =
+            if self.in_regions { &CHECKED_IN_REGIONS } else { &CHECKED_AT_ONE_SITE };
+
+        for &what in CHECKED_ALWAYS.iter().chain(further) {
+            let count = checks.checked.get(what).copied().unwrap_or(0);
+            ensure!(count > 0, "nothing was checked: {what}");
+        }
+        Ok(())
     }
 
     /// Records what the cluster has after the last repair, and what its backups restore.
@@ -231,11 +251,14 @@ impl Episode {
     ) -> Result<()> {
         if !self.in_regions {
             records::record_kept(shared, oracle::is_kept).await.context("the records")?;
+            quiet::record(shared, "the last fault", &quiet::probes_at_one_site()).await;
         }
         let explained = if self.in_regions { EXPLAINED_IN_REGIONS_MAX } else { EXPLAINED_MAX };
         record_final_state(shared, load, explained).await.context("the last look")?;
         let Some(backup) = backup else {
-            return regions::record_ending(shared, oracle::is_merged).await;
+            regions::record_ending(shared, oracle::is_merged).await?;
+            quiet::record(shared, "the last fault", &quiet::probes_in_regions()).await;
+            return Ok(());
         };
         runner.backup_destroy_restore(&self.program, &self.folder).await?;
         backups::record_restores(shared, &self.folder, backup, oracle::is_restored).await
@@ -374,7 +397,7 @@ async fn record_final_state(
         shared.recorder.add(Record::State { node, revision, hash });
     }
     for node in &ids {
-        let entries = shared.cluster.history(*node).await?;
+        let entries = shared.cluster.history_with_sources(*node).await?;
         shared.recorder.add(Record::Catalogue { node: *node, entries });
         let (bodies, damaged) = disk::count_objects(&shared.cluster.dir(*node))?;
         shared.recorder.add(Record::Stored { node: *node, bodies, damaged });

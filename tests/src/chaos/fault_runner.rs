@@ -102,9 +102,7 @@ impl FaultRunner {
         for id in self.cluster().ids() {
             self.cluster().set_clock(id, 0)?;
             self.cluster().set_stalled(id, false)?;
-            if self.cluster().is_limited(id) {
-                self.cluster().kill(id);
-            }
+            self.cluster().lift_limit(id)?;
             if self.cluster().is_running(id) {
                 self.cluster().signal(id, "-CONT")?;
             } else {
@@ -162,7 +160,7 @@ impl FaultRunner {
             Fault::ClockFollower => return self.clock(step, roles.follower, roles.leader).await,
             Fault::DamagedBlob => return self.damaged_blob(step, roles).await,
             Fault::FlippedBit => return self.flipped_bit(step, roles).await,
-            Fault::DiskFull => self.disk_full(step, roles)?,
+            Fault::DiskFull => self.disk_full(step, roles).await?,
             Fault::Swallow => self.corrupt_connections(step, roles, Corruption::Swallow),
             Fault::LongerRecord => self.corrupt_connections(step, roles, Corruption::LongerRecord),
             Fault::Rolling => return self.rolling_restart(step).await,

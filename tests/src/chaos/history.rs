@@ -217,6 +217,18 @@ pub enum Record {
         /// What the node did in place of that; `None` if it left.
         failure: Option<String>,
     },
+    /// `verdict apply --merge` reported success.
+    Merged {
+        /// The name of the folder's rule and entry.
+        release: String,
+    },
+    /// The end of the wait for a cluster without marks, alerts and refusals.
+    Quiet {
+        /// The last fault.
+        after: String,
+        /// The decisions that read a window without a mark, or what was left at the timeout.
+        clean_reads: Result<usize, String>,
+    },
     /// An event that a watcher received.
     Watched {
         /// Name of the watcher.

@@ -10,10 +10,12 @@ mod following;
 mod reading;
 mod retrying;
 mod screening;
+mod teamwork;
 mod watching;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -273,6 +275,12 @@ impl Load {
         for (number, name) in (0_u64..).zip(STREAMS) {
             self.followers.spawn(shared.client(name, seed ^ (16 << 32) ^ number).read_stream(name));
         }
+    }
+
+    /// Adds the writers of a team. They roll everything back, so all other flows must exist by now.
+    pub fn add_team(&mut self, shared: &ClientContext, seed: u64, folder: &Path) {
+        let client = shared.client("team", seed ^ (19 << 32));
+        self.clients.spawn(client.work_as_team(folder.to_owned(), Stop(self.stop.subscribe())));
     }
 
     /// Adds only the client that pays, at ten times its pace.

@@ -28,6 +28,9 @@
 //! - 28: a request that was decided twice counts once
 //! - 29: a new hit gets its case
 //! - 30: exactly the dismissed hits are cleared
+//! - 34: no change of configuration alters a publisher's or a reviewer's entries
+//! - 35: no merge loses an acknowledged edit
+//! - 36: soon after the last fault, with no open loss, no mark, alert or refusal is left
 
 mod alarms;
 mod backups;
@@ -41,6 +44,7 @@ mod regions;
 mod retries;
 mod screening;
 mod states;
+mod teamwork;
 mod watches;
 pub(super) mod windows;
 mod writes;
@@ -55,6 +59,7 @@ use super::records::{Kept, Visit};
 use super::regions::Ending;
 use rebuild::Rebuilt;
 pub use records::Losses;
+pub use teamwork::MERGES;
 
 /// Maximum reported violations per invariant.
 const REPORTED_MAX: usize = 20;
@@ -128,6 +133,7 @@ pub fn check(records: &[Record]) -> CheckResult {
     let rebuilt = rebuilt.unwrap_or_else(Rebuilt::empty);
     if entries.is_some() {
         writes::check(&calls, &rebuilt, &mut checks);
+        teamwork::check(&calls, records, &rebuilt, &mut checks);
     }
     decisions::check(&calls, records, &rebuilt, &mut checks);
     watches::check(records, &rebuilt, &mut checks);

@@ -23,6 +23,7 @@ use super::fault_runner::CONVERGE_TIMEOUT;
 use super::history::Kind;
 use super::http::ApiRequest;
 use super::load::ClientContext;
+use super::quiet::open_losses;
 use super::schedule::setup;
 pub use ending::record_ending;
 pub use payers::Payers;
@@ -175,21 +176,19 @@ async fn ask(cluster: &Cluster, node: u64, request: ApiRequest<'_>) -> Result<Js
 /// Waits until every node reports that it has all windows up to now.
 ///
 /// # Errors
-/// A node's lag does not end, or its windows stay partial although no member was removed.
+/// A node's lag does not end, or its windows stay partial although no loss is open.
 pub async fn wait_exchanged(cluster: &Cluster) -> Result<()> {
     let (since, path, body) = (Instant::now(), tally::path(false), tally::probe("none"));
-    let ids = cluster.ids();
-    let next = TOPOLOGY.places.len() as u64 + 1;
-    let has_had_others = cluster.place(next).is_some();
-    for node in ids {
+    for node in cluster.ids() {
         loop {
             let waited = since.elapsed();
             let decision = ask(cluster, node, ApiRequest::post(&path, &body)).await;
             let reading = decision.as_ref().ok().and_then(Reading::of);
-            if reading.is_some_and(|reading| {
-                Duration::from_millis(reading.lag_ms) < waited
-                    && (has_had_others || !reading.is_partial)
-            }) {
+            if let Some(reading) = reading
+                && Duration::from_millis(reading.lag_ms) < waited
+                && (!reading.is_partial
+                    || open_losses(cluster).await.is_ok_and(|ids| !ids.is_empty()))
+            {
                 break;
             }
             ensure!(

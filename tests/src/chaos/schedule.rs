@@ -325,7 +325,7 @@ pub fn schedule(seed: u64, only: &[Fault]) -> impl Iterator<Item = Step> {
             }
             Fault::CutRegion | Fault::CutLeaderRegion => rng.random_range(7_000..9_000),
             Fault::ColdStartAlone => rng.random_range(11_000..13_000),
-            // Long enough for a few thousand records, which do not fit into any file.
+            // Long enough for the node to look for room in vain.
             Fault::DiskFull => rng.random_range(4_000..7_000),
             Fault::PauseLeader | Fault::PauseFollower => rng.random_range(1_500..4_000),
             _ => rng.random_range(2_000..5_000),

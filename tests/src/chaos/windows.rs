@@ -1,7 +1,7 @@
 //! Payments at one site, whose responses show which records a window has counted.
 //!
 //! As in [`regions`](super::regions), the n-th payment of a card has the amount 4^n. The window is
-//! short, because the loss of a node marks every decision until the window has passed. Every
+//! short, because an open loss marks every decision until the window has passed. Every
 //! third card pays in a second flow, whose window never forgets.
 
 use serde::{Deserialize, Serialize};

@@ -14,14 +14,17 @@ use crate::chaos::history::{Kind, Reply};
 use crate::chaos::http::ApiRequest;
 use crate::chaos::journals;
 use crate::chaos::links::Mode;
+use crate::chaos::records::fetch;
 use crate::chaos::schedule::Step;
 
 /// Values in a list that is too large for the log.
 const LIST_VALUES: u64 = 2_000;
 /// Timeout until a node with a corrupted log store is ready or reports why it ends.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
-/// Bytes by which the largest file of a node may still grow on a full disk.
-const ROOM_BYTES: u64 = 48 << 10;
+/// The size up to which files may grow on a full disk, so that some writes are torn.
+const ROOM_BYTES: u64 = 2 << 10;
+/// A size that no file of an episode reaches.
+const AMPLE_BYTES: u64 = 1 << 40;
 
 /// Returns the number of large objects in a node's blob store, and the names of the corrupted ones.
 ///
@@ -181,14 +184,24 @@ impl FaultRunner {
         }
     }
 
-    /// Restarts the leader or a follower with almost no room for its files to grow. The repair
-    /// restarts it without a limit.
-    pub(super) fn disk_full(&self, step: Step, roles: &Roles) -> Result<()> {
-        let one = if step.choice.is_multiple_of(2) { roles.leader } else { roles.follower };
+    /// Fills the disk of the leader or of a follower, until the node reports it. The repair only frees
+    /// the disk, and the node must go on by itself.
+    pub(super) async fn disk_full(&self, step: Step, roles: &Roles) -> Result<()> {
+        let cluster = self.cluster();
+        let node = if step.choice.is_multiple_of(2) { roles.leader } else { roles.follower };
         self.record_fault(step, &[]);
-        self.cluster().kill(one);
-        let (bytes, _) = largest_file(&self.cluster().dir(one).join("data"))?;
-        self.cluster().spawn_limited(one, bytes + ROOM_BYTES)
+
+        cluster.kill(node);
+        cluster.spawn_limited(node, AMPLE_BYTES)?;
+        cluster.wait_ready(node).await?;
+        cluster.change_limit(node, ROOM_BYTES)?;
+
+        let until = Instant::now() + CONVERGE_TIMEOUT;
+        while fetch(cluster, node, ApiRequest::get("/readyz")).await.is_ok() {
+            ensure!(Instant::now() < until, "node {node} stays ready with a full disk");
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     /// Flips a bit in a follower's log store. The follower must report the corruption and end, or

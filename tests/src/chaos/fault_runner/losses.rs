@@ -13,6 +13,7 @@ use super::{CONVERGE_TIMEOUT, FaultRunner};
 use crate::chaos::history::{Naming, Record};
 use crate::chaos::http::ApiRequest;
 use crate::chaos::journals;
+use crate::chaos::quiet;
 use crate::chaos::records::{self, fetch};
 use crate::chaos::schedule::{Fault, Step};
 
@@ -31,7 +32,7 @@ impl FaultRunner {
         journals::wait_copied(self.cluster()).await?;
         let roles = self.roles(step.choice).await?;
         // An earlier loss must not stand in for this one.
-        self.accept_losses(roles.leader).await?;
+        quiet::accept_losses(self.cluster()).await?;
         self.record_fault(step, &[]);
         let known = match step.fault {
             Fault::OldVolume => self.put_back_old_volume(roles.follower).await?,
@@ -45,26 +46,15 @@ impl FaultRunner {
         let (count, before) = self.look_until(node, &known, is_named).await?;
         let mut accepted = Naming::default();
         if count > 0 && before == Naming::EVERYWHERE {
-            self.accept_losses(node).await?;
+            quiet::accept_losses(self.cluster()).await?;
             let is_over = |_: usize, naming: Naming| naming == Naming::default();
             accepted = self.look_until(node, &known, is_over).await?.1;
         }
         self.shared.recorder.add(Record::Lost { fault: name.to_owned(), count, before, accepted });
         self.record_convergence(name, begun, None);
-        Ok(())
-    }
 
-    /// Accepts all losses, if an alert names one.
-    async fn accept_losses(&self, node: u64) -> Result<()> {
-        if !self.has_alert(node).await? {
-            return Ok(());
-        }
-        let list = fetch(self.cluster(), node, ApiRequest::get("/v1/admin/losses")).await?;
-        let losses = list["losses"].as_array().into_iter().flatten();
-        let ids: Vec<_> = losses.map(|loss| &loss["id"]).collect();
-        let body = json!({ "ids": ids, "why": "a fault of the schedule" });
-        let request = ApiRequest::post("/v1/admin/losses/accept", &body);
-        fetch(self.cluster(), node, request).await.map(drop)
+        quiet::record(&self.shared, name, &quiet::probes_at_one_site()).await;
+        Ok(())
     }
 
     async fn has_alert(&self, node: u64) -> Result<bool> {

@@ -43,7 +43,7 @@ impl FaultRunner {
         let new = Cluster::restored(program, &into, &backup).await?;
         let body = json!({ "request_id": "after-the-restore", "why": "probe", "changes": [
             { "kind": "setting", "name": "probe", "op": "put", "body": { "n": 0 } } ] });
-        let entries = new.history(1).await?;
+        let entries = new.history_with_sources(1).await?;
         let changed = new.ask(1, ApiRequest::post("/v1/changes", &body)).await;
         let changed = changed.map_err(|error| anyhow::anyhow!("{error:?}"))?;
         anyhow::ensure!(changed.status == 200, "a change is refused: {}", changed.body);

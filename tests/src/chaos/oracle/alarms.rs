@@ -1,11 +1,12 @@
-//! Invariants 25 and 26: whatever is lost is named until an operator accepts it, and a node that
-//! cannot be trusted leaves the service.
+//! Invariants 25, 26 and 36: whatever is lost is named until an operator accepts it, a node that
+//! cannot be trusted leaves the service, and a repaired cluster is quiet.
 
 use super::CheckResult;
 use crate::chaos::history::{Naming, Record};
 
 const LOSSES: u8 = 25;
 const SERVICE: u8 = 26;
+const QUIET: u8 = 36;
 
 pub fn check(records: &[Record], checks: &mut CheckResult) {
     for record in records {
@@ -28,6 +29,12 @@ pub fn check(records: &[Record], checks: &mut CheckResult) {
                         format!("node {node} stays in service during {fault}: {failure}"),
                     );
                 }
+            }
+            Record::Quiet { clean_reads: Ok(count), .. } => {
+                checks.count("windows of a quiet cluster", *count);
+            }
+            Record::Quiet { after, clean_reads: Err(left) } => {
+                checks.add(QUIET, format!("after {after}, {left}"));
             }
             _ => {}
         }

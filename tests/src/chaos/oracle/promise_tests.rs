@@ -1,4 +1,4 @@
-//! Tests of invariants 20 to 26: a history that holds them, and a forgery against each check.
+//! Tests of invariants 20 to 26 and 36: a history that holds them, and a forgery against each check.
 
 use serde_json::{Value as Json, json};
 
@@ -223,4 +223,12 @@ fn a_node_that_stays_in_service_is_caught() {
         history.events.push(Record::Distrusted { fault, node: 1, failure });
     };
     assert_eq!(violated(stays), [26]);
+}
+
+#[test]
+fn whatever_outlasts_the_last_fault_is_a_violation() {
+    let quiet = |clean_reads| check(&[Record::Quiet { after: "replace".to_owned(), clean_reads }]);
+
+    assert_eq!(quiet(Ok(30)).violations, []);
+    assert_eq!(quiet(Err("alerts still fire".to_owned())).counts, [(36, 1)].into());
 }

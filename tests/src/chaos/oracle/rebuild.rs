@@ -13,6 +13,7 @@ use verdict_consensus::{
 
 use super::CheckResult;
 use crate::chaos::history::{Call, Kind};
+use crate::chaos::team::RELEASE;
 
 /// Number of the oracle's invariant under which this module reports violations.
 const INVARIANT: u8 = 1;
@@ -78,7 +79,7 @@ pub fn rebuild(entries: &[Json], calls: &[&Call], checks: &mut CheckResult) -> R
 }
 
 /// Computes the catalogue of one revision, and checks it against the entries that the node reported.
-/// `sent` is the call that caused the revision, or `None` if a node made the change.
+/// `sent` is the call that caused the revision, or `None` if a node or a command made the change.
 fn apply_revision(
     catalogue: &Catalogue,
     revision: u64,
@@ -93,6 +94,7 @@ fn apply_revision(
             let set = reported_set(entries, true)?;
             ChangeSet { restores: Some(restores(&call.request)?), ..set }
         }
+        None if head["why"] == RELEASE => reported_set(entries, true)?,
         // A change by a node itself: tokens, joins, membership audit entries, and steps of a
         // rotation, an experiment, a job or a rollout, and entries of lists from resolutions. All but
         // the first two set an expected revision.
@@ -157,7 +159,7 @@ fn sent_set(request: &Json) -> Result<ChangeSet> {
 }
 
 /// Returns a change set from history entries; with `expects_revisions`, each change expects the
-/// revision that its object had before.
+/// revision that its object had before. A stored text expects none.
 fn reported_set(entries: &[Json], expects_revisions: bool) -> Result<ChangeSet> {
     let changes = entries.iter().map(|entry| {
         let object = object_id(entry)?;
@@ -180,7 +182,8 @@ fn reported_set(entries: &[Json], expects_revisions: bool) -> Result<ChangeSet> 
             kind: object.kind,
             name: object.name.as_str().to_owned(),
             op,
-            expected_revision: expects_revisions.then_some(before),
+            expected_revision: (expects_revisions && object.kind != ObjectKind::Source)
+                .then_some(before),
             body: body.transpose()?,
             blob: None,
         })

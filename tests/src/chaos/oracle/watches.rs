@@ -48,7 +48,8 @@ pub fn check(records: &[Record], rebuilt: &Rebuilt, checks: &mut CheckResult) {
 fn same(data: &Json, revision: u64, entries: &[Json]) -> bool {
     let key = |named: &Json| (named["kind"].clone(), named["name"].clone(), named["op"].clone());
     let reported = data["changes"].as_array().map(|changes| changes.iter().map(key).collect());
-    let committed: Vec<_> = entries.iter().map(key).collect();
+    let objects = entries.iter().filter(|entry| entry["kind"] != "source");
+    let committed: Vec<_> = objects.map(key).collect();
     data["revision"] == revision
         && reported == Some(committed)
         && ["at", "author", "why"].iter().all(|part| data[part] == entries[0][part])
