@@ -16,6 +16,7 @@ from .common import WAIT_SECONDS_MAX, Json, Mismatch, eventually, expect, from_t
 
 # A node closes an idle connection, as while a job trains.
 IDLE_SECONDS_MAX = 5
+COMMAND_SECONDS_MAX = 5 * WAIT_SECONDS_MAX
 
 SETTINGS = """\
 node.data_dir = "data"
@@ -58,6 +59,12 @@ def reserve_ports() -> socket.socket:
     raise Mismatch("no block of ports between 10000 and 31999 is free")
 
 
+def require_status(result: subprocess.CompletedProcess[str], status: int) -> None:
+    if result.returncode != status:
+        command = " ".join(map(str, result.args[1:]))
+        raise Mismatch(f"`verdict {command}` exits with {result.returncode}: {result.stdout}{result.stderr}")
+
+
 class Node:
     def __init__(self, cluster: "Cluster", name: str, port: int) -> None:
         self.cluster = cluster
@@ -72,7 +79,7 @@ class Node:
         # The real time up to which this node has the window counts of the others.
         self.current_at = 0.0
 
-    def configure(self, peers: list["Node"], store: Path) -> None:
+    def configure(self, peers: list["Node"], store: Path, more_settings: str = "") -> None:
         settings = SETTINGS.format(
             port=self.port,
             peers=json.dumps([peer.peer_address for peer in peers]),
@@ -84,15 +91,15 @@ class Node:
         )
 
         self.folder.mkdir()
-        (self.folder / "node.toml").write_text(settings)
+        (self.folder / "node.toml").write_text(settings + more_settings)
 
-    def start(self) -> None:
+    def start(self, **variables: str) -> None:
         self.current_at = 0.0
         with (self.folder / "node.log").open("ab") as log:
             self.process = subprocess.Popen(
                 [self.cluster.program, "node", "--config", "node.toml"],
                 cwd=self.folder,
-                env=self.cluster.environment,
+                env=self.cluster.environment | variables,
                 stdin=subprocess.PIPE,
                 stdout=log,
                 stderr=log,
@@ -110,11 +117,21 @@ class Node:
         self.process.terminate()
         expect(f"the exit status of {self.name}", self.process.wait(WAIT_SECONDS_MAX), 0)
 
+    def kill(self) -> None:
+        if self.process:
+            self.connection.close()
+            self.process.kill()
+            self.process.wait()
+            self.process = None
+
     def wake(self) -> None:
         assert self.process and self.process.stdin
         self.process.stdin.write(b"\n")
 
     def request(self, method: str, path: str, body: Json = None) -> Json:
+        return json.loads(self.request_text(method, path, body) or "null")
+
+    def request_text(self, method: str, path: str, body: Json = None) -> str:
         if self.process and self.process.poll() is not None:
             raise ChildProcessError(f"{self.name} has ended with the status {self.process.returncode}")
 
@@ -133,7 +150,7 @@ class Node:
 
         if response.status >= 300:
             raise Mismatch(f"{method} {path} at {self.name}: {response.status} {text}")
-        return json.loads(text or "null")
+        return text
 
     def get(self, path: str, **query: object) -> Json:
         return self.request("GET", f"{path}?{urlencode(query)}" if query else path)
@@ -150,10 +167,10 @@ class Node:
                 return
             query["cursor"] = page["next"]
 
-    def run(self, *words: str | Path, seconds_max: int = 5 * WAIT_SECONDS_MAX) -> str:
+    def attempt(self, *words: str | Path, seconds_max: int = COMMAND_SECONDS_MAX) -> subprocess.CompletedProcess[str]:
         """Runs a command in this node's folder, and against this node."""
         target = {"VERDICT_URL": f"http://127.0.0.1:{self.port}", "VERDICT_API_KEY": self.cluster.key}
-        result = subprocess.run(
+        return subprocess.run(
             [self.cluster.program, *words],
             cwd=self.folder,
             env=self.cluster.environment | target,
@@ -163,10 +180,17 @@ class Node:
             timeout=seconds_max,
         )
 
-        if result.returncode != 0:
-            command = " ".join(map(str, words))
-            raise Mismatch(f"`verdict {command}` exits with {result.returncode}: {result.stdout}{result.stderr}")
+    def run(self, *words: str | Path, seconds_max: int = COMMAND_SECONDS_MAX) -> str:
+        """Returns the standard output of a command that must succeed."""
+        result = self.attempt(*words, seconds_max=seconds_max)
+        require_status(result, 0)
         return result.stdout
+
+    def transcript(self, status: int, *words: str | Path) -> str:
+        """Returns both outputs of a command that must have this exit status."""
+        result = self.attempt(*words)
+        require_status(result, status)
+        return result.stdout + result.stderr
 
     def admin(self, *words: str) -> str:
         return self.run("admin", f"--node=127.0.0.1:{self.port + 2}", "--key=data/operator.key", *words)
@@ -201,7 +225,7 @@ class Node:
 
 
 class Cluster:
-    """Three members, and a spare machine for the restore drill."""
+    """Three members, and spare machines for other clusters."""
 
     def __init__(self, program: Path, folder: Path) -> None:
         self.program = program
@@ -220,7 +244,12 @@ class Cluster:
         self.ports = reserve_ports()
         first_port = self.ports.getsockname()[1]
         self.nodes = [Node(self, f"node-{number}", first_port + 10 * number) for number in (1, 2, 3)]
-        self.spare = Node(self, "spare", first_port + 40)
+        self.spares: list[Node] = []
+
+    def add_spare(self, name: str) -> Node:
+        last = [*self.nodes, *self.spares][-1]
+        self.spares.append(Node(self, name, last.port + 10))
+        return self.spares[-1]
 
     def start(self) -> None:
         for node in self.nodes:
@@ -235,10 +264,8 @@ class Cluster:
         return [f"{name} has the exit status {status}" for name, status in statuses.items() if status]
 
     def close(self) -> None:
-        for node in [*self.nodes, self.spare]:
-            if node.process:
-                node.process.kill()
-                node.process.wait()
+        for node in [*self.nodes, *self.spares]:
+            node.kill()
 
         self.ports.close()
 

@@ -40,6 +40,22 @@ def expect(what: str, found: object, expected: object) -> None:
     raise Mismatch(f"{what}: the product has {found}, and the ledger expects {expected}")
 
 
+def expect_text(what: str, text: str, *parts: str) -> None:
+    for part in parts:
+        if part not in text:
+            raise Mismatch(f"{what}: {part!r} is missing in {text!r}")
+
+
+def expect_refusal(what: str, action: Callable[[], object], reason: str) -> None:
+    try:
+        action()
+    except Mismatch as error:
+        # The message begins with the request, which must not count as the reason.
+        expect_text(f"the refusal of {what}", str(error).partition(": ")[2], reason)
+    else:
+        raise Mismatch(f"the product accepts {what}")
+
+
 def eventually(check: Callable[[], T], seconds_max: int = WAIT_SECONDS_MAX) -> T:
     """Repeats a check until it passes, for results that the product promises only after background work."""
     started = time.monotonic()

@@ -1,37 +1,23 @@
-"""The work of the firm's cron jobs, its git pipeline, its analysts and its operators."""
+"""The planned work of the firm's operators."""
 
-import contextlib
 import re
+import secrets
 import shutil
+import time
 import uuid
 from collections import Counter
-from pathlib import Path
 
 from . import checks
 from .cluster import Node
-from .common import DAY, Json, eventually, expect, to_text
-from .firm import Firm
+from .common import DAY, Json, Mismatch, eventually, expect, expect_refusal, to_text
+from .firm import PROBE, Firm
+from .ledger import Window
+from .quiet import check_quiet, check_unmarked
 
-CATALOGUE = Path(__file__).with_name("catalogue")
-SANCTIONED_NAMES = 200
-BLOCK_DAYS = 30
-
-
-def set_up(firm: Firm) -> None:
-    """Installs the catalogue. Git, cron and the analysts each own different objects."""
-    firm.ledger.sanctioned = [invent_name(firm) for _ in range(SANCTIONED_NAMES)]
-    import_sanctions(firm)
-    change(firm, "list", "blocked_devices", "put", {"entries": []})
-
-    # The flow needs the analysts' rule set, so only its first version comes from the folder.
-    folder = firm.cluster.folder / "catalogue"
-    shutil.copytree(CATALOGUE, folder)
-    desk = folder / "rules/desk.yaml"
-    desk.write_text("rule_set: desk\nflow: payment\nrules: []\n")
-    apply_folder(firm)
-    desk.unlink()
-
-    edit_rules(firm)
+# Longer than the silence after which a crashed member marks decisions.
+AWAY_SECONDS = 3
+NEW_WINDOW_DAYS = 28
+PROBED_CARDS = 20
 
 
 def change(firm: Firm, kind: str, name: str, operation: str, body: Json) -> None:
@@ -40,92 +26,53 @@ def change(firm: Firm, kind: str, name: str, operation: str, body: Json) -> None
     firm.cluster.wait_for_change()
 
 
-def invent_name(firm: Firm) -> str:
-    syllables = [firm.random.choice("bdfgklmnprstvz") + firm.random.choice("aeiou") for _ in range(8)]
-    return f"{''.join(syllables[:4])} {''.join(syllables[4:])}".title()
-
-
-def import_sanctions(firm: Firm) -> None:
-    """Lists one person and delists another, in the UN's format. The next two payments go to them."""
-    names = firm.ledger.sanctioned
-    names.append(invent_name(firm))
-    firm.beneficiaries = [names[-1], names.pop(0)]
-
-    entries = "".join(
-        f"<INDIVIDUAL><REFERENCE_NUMBER>{first}-{last}</REFERENCE_NUMBER>"
-        f"<FIRST_NAME>{first}</FIRST_NAME><SECOND_NAME>{last}</SECOND_NAME></INDIVIDUAL>\n"
-        for first, last in map(str.split, names)
-    )
-    file = firm.cluster.folder / "consolidated.xml"
-    file.write_text(
-        f'<CONSOLIDATED_LIST dateGenerated="{to_text(firm.clock.now())}">'
-        f"<INDIVIDUALS>{entries}</INDIVIDUALS></CONSOLIDATED_LIST>\n"
-    )
-
-    firm.any_node().run("import", "sanctions", file, "--list", "sanctions", "--max-age", "14d")
-    firm.cluster.wait_for_change()
-
-
-def apply_folder(firm: Firm) -> None:
-    firm.ledger.spend_limit = firm.random.randrange(700, 1_200)
-
-    folder = firm.cluster.folder / "catalogue"
-    rules = folder / "rules/baseline.yaml"
-    rules.write_text(re.sub(r"(?<=\+ amount > )\d+", str(firm.ledger.spend_limit), rules.read_text()))
-
-    firm.any_node().run("apply", folder, "--why", "the weekly release")
-    firm.cluster.wait_for_change()
-
-
-def put_desk_rules(firm: Firm, new_device_limit: int) -> None:
-    firm.ledger.new_device_limit = new_device_limit
-    rules = [
-        ("sanctioned", 'has(beneficiary_name) && name_match("sanctions", beneficiary_name) >= 0.95', "block"),
-        ("blocked_device", 'listed("blocked_devices", device_id)', "block"),
-        ("new_device", f"device_age_days < 7 && amount > {new_device_limit}", "review"),
-    ]
-
-    body = [{"id": name, "when": condition, "then": {"outcome": outcome}} for name, condition, outcome in rules]
-    change(firm, "rule_set", "desk", "put", {"rule_set": "desk", "flow": "payment", "rules": body})
-
-
-def edit_rules(firm: Firm) -> None:
-    firm.intended_limit = firm.random.randrange(150, 350)
-    put_desk_rules(firm, firm.intended_limit)
-
-
-def publish_mistake(firm: Firm) -> None:
-    put_desk_rules(firm, 1)
-
-
-def roll_back(firm: Firm) -> None:
-    firm.any_node().admin("rollback", "--last", "--why", "too many reviews")
-    firm.ledger.new_device_limit = firm.intended_limit
-    firm.cluster.wait_for_change()
-
-
-def block_devices(firm: Firm) -> None:
-    """Blocks the devices of the frauds that have become known."""
-    until = (firm.clock.now() // DAY + BLOCK_DAYS) * DAY
-    devices = sorted(firm.suspect_devices)
-    firm.suspect_devices.clear()
-
-    if devices:
-        entries = [{"value": device, "expires": to_text(until)} for device in devices]
-        change(firm, "list", "blocked_devices", "patch", {"add": entries})
-        firm.ledger.blocked_until.update(dict.fromkeys(devices, until))
-
-
 def stop_safely(node: Node) -> None:
     eventually(lambda: node.admin("safe-to-stop", node.peer_address))
     node.stop()
 
 
 def restart_nodes(firm: Firm) -> None:
-    for node in firm.cluster.nodes:
+    nodes = firm.cluster.nodes
+    slow_node = firm.balancer.choice(nodes)
+
+    for node in nodes:
         stop_safely(node)
+        if node is slow_node:
+            time.sleep(AWAY_SECONDS)
+            check_unmarked([other for other in nodes if other is not node])
+
         node.start()
         node.wait_ready()
+
+    check_quiet(nodes)
+
+
+def rotate_secret(firm: Firm) -> None:
+    """Restarts the nodes with a new operator's secret, and ends the old key as `doctor` says."""
+    cluster = firm.cluster
+    node = firm.any_node()
+    shutil.copy(node.folder / "data/operator.key", node.folder / "old.key")
+
+    secret = secrets.token_hex(32)
+    for member in cluster.nodes:
+        settings = member.folder / "node.toml"
+        settings.write_text(settings.read_text().replace(cluster.operator_secret, secret))
+    cluster.operator_secret = secret
+    restart_nodes(firm)
+
+    def read_remedy() -> list[str]:
+        printed = node.attempt("doctor").stdout
+        command = re.search(r"verdict (admin keys revoke [\w-]+)", printed)
+        if not command:
+            raise Mismatch(f"doctor does not name the old secret's key: {printed}")
+        return command[1].split()
+
+    node.run(*eventually(read_remedy))
+    cluster.wait_for_change()
+
+    with_old_key = ["admin", f"--node=127.0.0.1:{node.port + 2}", "--key=old.key", "status"]
+    expect_refusal("the old secret's key", lambda: node.run(*with_old_key), "key")
+    eventually(lambda: [member.admin("status") for member in cluster.nodes])
 
 
 def replace_volume(firm: Firm) -> None:
@@ -136,14 +83,42 @@ def replace_volume(firm: Firm) -> None:
     node.start()
     node.wait_ready()
     checks.check_counts(node, firm.ledger)
+    check_quiet(firm.cluster.nodes)
+
+
+def try_window(firm: Firm) -> None:
+    """A new window has the payments of the replaced volume too, and no mark despite the erasure."""
+    flow = firm.any_node().get("/v1/objects/flow/payment")["body"]
+    trial = {"of": "count", "over": f"{NEW_WINDOW_DAYS}d", "key": "card_id"}
+    change(firm, "flow", "payment", "put", {**flow, "windows": {**flow["windows"], "trial": trial}})
+
+    now = firm.clock.now()
+    window = Window(NEW_WINDOW_DAYS * DAY)
+    for payment in firm.ledger.payments_since(now - (NEW_WINDOW_DAYS + 1) * DAY):
+        if not payment.is_erased:
+            window.add(payment.input["card_id"], payment.at)
+    busiest = sorted(window.events, key=lambda card: len(window.events[card]))[-PROBED_CARDS:]
+
+    check_quiet(firm.cluster.nodes)
+    for card in busiest:
+        node = firm.any_node()
+        node.post("/v1/decisions/payment", {"input": {**PROBE, "card_id": card}, "as_of": to_text(now), "test": True})
+        [record] = node.get("/v1/records", scope="node", flow="payment", test="true", limit=1)["records"]
+        expect(f"the new window of {card} at {node.name}", record["windows"]["trial"], window.read(card, now))
+
+    change(firm, "flow", "payment", "put", flow)
+
+
+def choose_account(firm: Firm) -> tuple[str, int]:
+    """Returns the most active account of the last week that awaits no chargeback, with its number of payments."""
+    waiting = {payment.account for payment in firm.ledger.awaiting_chargeback}
+    recent = [payment for payment in firm.ledger.payments_since(firm.clock.now() - 7 * DAY) if not payment.is_erased]
+    activity = Counter(payment.account for payment in recent if payment.account and payment.account not in waiting)
+    return activity.most_common(1)[0]
 
 
 def erase_account(firm: Firm) -> None:
-    """Erases the most active account of the last week that awaits no chargeback."""
-    waiting = {payment.account for payment in firm.ledger.awaiting_chargeback}
-    recent = firm.ledger.payments_since(firm.clock.now() - 7 * DAY)
-    activity = Counter(payment.account for payment in recent if payment.account and payment.account not in waiting)
-    [(account, count)] = activity.most_common(1)
+    account, count = choose_account(firm)
 
     found = firm.any_node().get("/v1/decisions", scope="cluster", unit=account, limit=count)
     expect(f"the recent decisions of {account} before its erasure", len(found["decisions"]), count)
@@ -154,32 +129,3 @@ def erase_account(firm: Firm) -> None:
 
     for node in firm.cluster.nodes:
         checks.check_erased(node, firm.ledger)
-
-
-def drill_restore(firm: Firm) -> None:
-    cluster = firm.cluster
-    eventually(lambda: firm.any_node().run("backup"))
-
-    # A restored cluster takes over its store, so the drill gets a copy.
-    store = cluster.folder / "drill-store"
-    shutil.copytree(cluster.store, store, copy_function=copy_if_present)
-
-    spare = cluster.spare
-    spare.configure([spare], store)
-    spare.run("restore", "--config", "node.toml")
-    spare.start()
-    spare.wait_ready()
-
-    # A restored cluster cannot know that nothing was decided after the backup, so it names a loss.
-    eventually(lambda: expect("whether a loss is named", bool(spare.get("/v1/admin/losses")["losses"]), True))
-    spare.admin("losses", "accept", "--why", "a drill")
-
-    checks.check_counts(spare, firm.ledger)
-    checks.check_erased(spare, firm.ledger)
-    spare.stop()
-
-
-def copy_if_present(source: str, target: str) -> None:
-    """Copies a file, unless the running cluster has just deleted it."""
-    with contextlib.suppress(FileNotFoundError):
-        shutil.copy2(source, target)

@@ -15,6 +15,8 @@ THIEF_FAILURES = 0.6
 HONEST_FAILURES = 0.1
 # No payment is sent in the last seconds of a day, so that its day is certain.
 MIDNIGHT_MARGIN = 30_000
+# Longer than any calendar, so that each entry must stay.
+LISTED_FOR = "4000d"
 PROBE = {"amount": 1, "currency": "EUR", "card_id": "probe", "device_id": "probe", "device_age_days": 100}
 
 
@@ -22,6 +24,7 @@ class Firm:
     def __init__(self, cluster: Cluster, report: Report, seed: int) -> None:
         self.cluster = cluster
         self.clock = cluster.clock
+        self.repository = cluster.folder / "repository"
         self.report = report
         self.ledger = Ledger()
         self.seed = seed
@@ -110,12 +113,19 @@ class Firm:
         resolved = []
 
         for payments in cases:
-            path = f"/v1/cases/{case_ids[payments[0].decision_id]}"
+            case_id = case_ids[payments[0].decision_id]
+            path = f"/v1/cases/{case_id}"
             reason = "fraud" if payments[-1].reviewer_rejects else "legitimate"
+            review: Json = {"reason": reason}
+
+            account = payments[0].account
+            if reason == "fraud" and account and account not in self.ledger.listing_cases:
+                review["list"] = {"name": "fraud_accounts", "for": LISTED_FOR}
+                self.ledger.listing_cases[account] = case_id
 
             node = self.any_node()
             node.post(f"{path}:take", {})
-            case = node.post(f"{path}:resolve", {"reason": reason})
+            case = node.post(f"{path}:resolve", review)
             self.report.month.cases += 1
 
             for payment in payments:

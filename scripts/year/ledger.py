@@ -123,6 +123,10 @@ class Ledger:
         self.new_device_limit = 250
         self.sanctioned: list[str] = []
         self.blocked_until: dict[str, int] = {}
+        self.watched_merchants: set[str] = set()
+        self.purpose = "Release 0."
+        # For each account in the list fraud_accounts, the case that has added it.
+        self.listing_cases: dict[str, int] = {}
 
     def decide(self, payment: Payment) -> None:
         """Gives a payment its windows and its outcome, and counts it."""

@@ -55,6 +55,7 @@ class Report:
         # The first occasion of each kind of alert and mark.
         self.first_seen: dict[str, str] = {}
         self.seen_alerts: set[tuple[str, str, str]] = set()
+        self.paged: set[str] = set()
         # The result of each check of the learning loop.
         self.learning: dict[str, str] = {}
 
@@ -77,6 +78,7 @@ class Report:
         alerts = response["alerts"] + response["resolved"]
         expect("the failing duties", [alert["summary"] for alert in alerts if alert["name"] == "duty_failing"], [])
 
+        self.paged.update(alert["name"] for alert in alerts if alert.get("page"))
         for alert in alerts:
             identity = (alert["name"], alert["subject"], alert["since"])
             if identity not in self.seen_alerts:

@@ -5,10 +5,24 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable
 
-from . import checks, drafts, events, imports, learning, shadow_mode
-from .common import DAY, HOUR
+from . import (
+    checks,
+    drafts,
+    events,
+    imports,
+    incidents,
+    learning,
+    mistakes,
+    quiet,
+    restores,
+    shadow_mode,
+    subsidiary,
+    team,
+)
+from .common import DAY, HOUR, expect
 from .firm import Firm
 from .ledger import RETENTION, Payment
+from .policy import check_policy
 from .scored import ScoredFlow
 
 DAYS_MIN = 14
@@ -19,36 +33,45 @@ QUIET_STEP_DAYS = 12
 PROGRESS_SECONDS = 30
 
 Event = Callable[[Firm], None]
+# These follow the report's last row, because they are no planned work or end the cluster.
+LAST_EVENTS = (incidents.crash_node, incidents.lose_journal, restores.restore_after_disaster, subsidiary.run_subsidiary)
 
 
-def events_at(day: int, hour: int, days: int) -> list[Event]:
-    """Returns the events at an hour of a day. The first day is 1."""
+def calendar_of(day: int, days: int) -> list[tuple[int, bool, Event]]:
+    """Returns each kind of event with its hour, and whether it is due on a day. The first day is 1."""
 
     def is_after(share: float) -> bool:
         return day == round(days * share)
 
     month = min(30, days // 2)
-    calendar: list[tuple[int, bool, Event]] = [
+    return [
         (6, True, Firm.review_cases),
         (6, True, Firm.report_chargebacks),
-        (6, True, events.import_sanctions),
-        (6, day % month == month // 2, events.restart_nodes),
-        (12, day % 7 == 2, events.apply_folder),
-        (12, day % 10 == 4, events.edit_rules),
+        (6, True, team.import_sanctions),
+        (6, day == month // 2, events.rotate_secret),
+        (6, day > month and day % month == month // 2, events.restart_nodes),
+        (12, day % 7 == 2, team.release),
+        (12, day % 10 == 4, team.edit_rules),
         (12, is_after(0.2), shadow_mode.launch_payouts),
-        (12, is_after(0.35), events.publish_mistake),
-        (18, is_after(0.35), events.roll_back),
+        (12, is_after(0.35), mistakes.publish_mistake),
+        (18, is_after(0.35), mistakes.roll_back),
+        # On a later day, this would also undo a promotion of the learning loop.
+        (18, day == 1, mistakes.roll_back_everything),
+        (18, is_after(0.15), mistakes.commit_conflict),
+        (18, is_after(0.3), mistakes.import_bad_editions),
+        (18, is_after(0.5), mistakes.roll_back_release),
+        (18, is_after(0.8), mistakes.outdate_test),
         (12, day == round(days * 0.6) - 2, imports.interrupt_import),
         (18, abs(day - round(days * 0.6)) == 2, imports.repeat_import),
         (18, True, Firm.review_cases),
-        (18, day % 3 == 0, events.block_devices),
+        (18, day % 3 == 0, team.block_devices),
         (24, is_after(0.45), Firm.review_cases),
         (24, is_after(0.45), events.erase_account),
         (24, is_after(0.55), drafts.propose_rule),
         (24, is_after(0.6), events.replace_volume),
-        (24, is_after(0.85), events.drill_restore),
+        (24, is_after(0.6), events.try_window),
+        (24, is_after(0.85), restores.restore_beside_production),
     ]
-    return [event for event_hour, is_due, event in calendar if is_due and event_hour == hour]
 
 
 class Year:
@@ -67,7 +90,7 @@ class Year:
 
     def run(self, payments: Iterable[Payment]) -> None:
         waiting = deque(payments)
-        events.set_up(self.firm)
+        team.set_up(self.firm)
         if self.learning:
             self.learning.flow.set_up()
 
@@ -81,6 +104,19 @@ class Year:
             self.learning.check()
             self.learning.pause()
         self.run_out()
+
+        # An event that never came would check nothing.
+        names = {event.__name__ for _, _, event in calendar_of(1, self.days)}
+        expect("the events that never came", names - self.firm.report.events.keys(), set())
+        quiet.check_degraded_share(self.firm.report)
+
+        for event in LAST_EVENTS:
+            self.run_event(event)
+
+    def run_event(self, event: Event) -> None:
+        event(self.firm)
+        self.firm.report.events[event.__name__] += 1
+        self.firm.report.last_event = f"{event.__name__} on day {self.day}"
 
     def run_day(self, waiting: deque[Payment]) -> None:
         firm = self.firm
@@ -102,19 +138,22 @@ class Year:
             if until == midnight + DAY:
                 checks.check_records(firm.any_node(), firm.ledger, midnight)
 
-            for event in events_at(self.day, hour, self.days):
-                event(firm)
-                firm.report.events[event.__name__] += 1
-                firm.report.last_event = f"{event.__name__} on day {self.day}"
+            for event_hour, is_due, event in calendar_of(self.day, self.days):
+                if is_due and event_hour == hour:
+                    self.run_event(event)
 
             if self.learning:
                 self.learning.run_events(self.day, hour)
             firm.report.observe(self.cluster)
 
+        check_policy(firm.any_node(), firm.ledger)
+        quiet.check_no_pages(firm.report)
+
         if self.day % 7 == 0 or self.day == self.days:
             checks.check_counts(firm.any_node(), firm.ledger)
             checks.check_erased(firm.any_node(), firm.ledger)
             checks.check_backups(firm.any_node())
+            quiet.check_quiet(self.cluster.nodes)
 
     def run_out(self) -> None:
         """Goes on without payments, until the last chargeback has come and the last record has expired."""
@@ -131,11 +170,16 @@ class Year:
                 self.learning.flow.report_chargebacks()
 
             firm.report_chargebacks()
-            events.import_sanctions(firm)
+            team.import_sanctions(firm)
             checks.check_counts(firm.any_node(), firm.ledger)
             firm.report.observe(self.cluster)
 
         imports.import_expired(firm)
+        # The history has dropped the last release by now, but the folder's base must remain.
+        self.run_event(team.release)
+
+        quiet.check_quiet(self.cluster.nodes)
+        quiet.check_no_pages(firm.report)
         firm.report.close_month(self.cluster, self.day)
 
     def advance(self, days: int) -> None:

@@ -1,1 +1,2 @@
 queue: payments
+lists: [fraud_accounts]

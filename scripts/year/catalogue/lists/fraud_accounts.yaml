@@ -1,0 +1,2 @@
+managed_by: reviewers
+purpose: Release 0.

@@ -1,0 +1,2 @@
+managed_by: publisher
+purpose: Release 0.
