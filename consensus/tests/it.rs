@@ -25,8 +25,9 @@ mod history;
 mod kinds;
 #[path = "it/learning.rs"]
 mod learning;
-#[path = "it/list_patches.rs"]
+#[path = "it/list_facts.rs"]
 mod list_facts;
+#[path = "it/list_patches.rs"]
 mod list_patches;
 #[path = "it/model_versions.rs"]
 mod model_versions;
