@@ -1,4 +1,4 @@
-//! What each catalogue folder last applied: the base of `verdict apply --merge`.
+//! The bases of `verdict apply --merge`: what each catalogue folder last applied.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
