@@ -1,6 +1,7 @@
 //! The adoption of another cluster's backups and archive, and the topic `backup_adoption`.
 
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use verdict_api::{AdoptedClusters, BackupAdoption, OtherCluster};
@@ -15,6 +16,11 @@ use super::places::Step;
 use super::shared::blocking;
 use crate::Records;
 use crate::handle::Incoming;
+
+/// Time in which a running cluster notes a restored one in a folder, and in a bucket. Both exceed two
+/// of its leader's looks.
+const FOLDER_SILENCE: Duration = Duration::from_secs(3);
+const BUCKET_SILENCE: Duration = Duration::from_secs(45);
 
 /// The ids of the clusters that the leader adds to the adopted ones.
 #[derive(Serialize, Deserialize)]
@@ -67,7 +73,30 @@ impl Records {
         let publishing = blocking(move || cluster.backups.places()?.publish(&cluster.ownership()));
         if let Err(error) = publishing.await {
             tracing::debug!(%error, "the store lacks the ownership of this cluster");
+            return;
         }
+        self.backups.published_at.get_or_init(Instant::now);
+    }
+
+    /// Gives an ancestor that still runs the time to show it.
+    async fn wait_for_sign_of_life(&self) -> Result<(), ClusterError> {
+        self.publish_ownership().await;
+        let Some(published_at) = self.backups.published_at.get() else {
+            let detail = "This node cannot write to its store: see `verdict admin alerts`.";
+            return Err(ClusterError::new(Code::StorageFailed, detail, true));
+        };
+
+        let is_bucket = self.backups.settings.archive.bucket().is_some();
+        let silence = if is_bucket { BUCKET_SILENCE } else { FOLDER_SILENCE };
+        let left = silence.saturating_sub(published_at.elapsed());
+        if left > FOLDER_SILENCE {
+            let seconds = left.as_secs();
+            let detail =
+                format!("The old cluster may still show that it runs: ask again in {seconds} s.");
+            return Err(ClusterError::new(Code::Overloaded, detail, true));
+        }
+        tokio::time::sleep(left).await;
+        Ok(())
     }
 
     /// Returns the clusters in the store that this one has not adopted. Blocking.
@@ -94,6 +123,10 @@ impl Records {
         }
         if wanted.cluster.as_deref().is_some_and(|id| self.ownership().owns(id)) {
             return Ok(AdoptedClusters { adopted: Vec::new() });
+        }
+
+        if !wanted.force && self.ownership().awaits_adoption() {
+            self.wait_for_sign_of_life().await?;
         }
 
         let cluster = self.clone();

@@ -68,7 +68,7 @@ pub(crate) fn describe_others(
             backups: backups.iter().filter(|(_, backup)| backup.is_complete).count() as u64,
             erasures: units.len() as u64,
             ancestor: owners.descends_from(own, other) || owners.succeeds(own, other),
-            may_run: !(owners.succeeds(own, other) && is_unclaimed),
+            may_run: !(owners.has_replaced(own, other) && is_unclaimed),
             adopter: owners.owns(other, own),
         });
     }

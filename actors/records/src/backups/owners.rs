@@ -225,16 +225,22 @@ impl Owners {
         ancestors.any(|ancestor| !self.owns(cluster, ancestor) && !self.succeeds(cluster, ancestor))
     }
 
+    /// Returns whether a cluster succeeds one that would have shown a sign of life. An earlier release
+    /// does not publish that it runs beside a restored cluster.
+    pub fn has_replaced(&self, cluster: &str, other: &str) -> bool {
+        let would_publish = self.backups_of(other).iter().any(|(_, backup)| backup.is_marked);
+        let was_replaced = !self.descends_from(cluster, other) || !self.adopters(other).is_empty();
+        self.succeeds(cluster, other)
+            && (would_publish || self.origin(other).is_some() || was_replaced)
+    }
+
     /// Returns whether a restore may take a newer backup of `cluster` without asking about `other`.
     pub fn supersedes(&self, cluster: &str, other: &str) -> bool {
-        // An earlier release does not publish that it runs beside a restored cluster.
-        let is_silence_proof = self.backups_of(other).iter().any(|(_, backup)| backup.is_marked)
-            || !self.descends_from(cluster, other);
         let first = self.ancestors(cluster).first().map_or(cluster, String::as_str);
         let is_own_copy = self.is_copy(other) && self.descends_from(other, first);
 
         self.owns(cluster, other)
-            || (self.succeeds(cluster, other) && is_silence_proof)
+            || self.has_replaced(cluster, other)
             || (is_own_copy && !self.is_copy(cluster))
     }
 

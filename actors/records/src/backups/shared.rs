@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use verdict_api::BackupJob;
@@ -52,6 +54,8 @@ pub(crate) struct Backups {
     pub part: Mutex<Option<PartTask>>,
     /// The last task of a backup or a verification, and the last one of erasures.
     pub store_tasks: [Mutex<Option<LastStoreTask>>; 2],
+    /// When this process first published the cluster's ownership.
+    pub published_at: OnceLock<Instant>,
     pub found: Mutex<Found>,
     /// Held during a look at the store.
     pub listed: Mutex<Listed>,
@@ -77,6 +81,7 @@ impl Backups {
             job: Mutex::default(),
             part: Mutex::default(),
             store_tasks: Default::default(),
+            published_at: OnceLock::new(),
             found: Mutex::default(),
             listed: Mutex::default(),
             keys_turn: Mutex::default(),
