@@ -125,6 +125,8 @@ impl Filling {
         if recovery.needs_filling {
             Book::forget(&journal);
         }
+        peers.check_departures(&journal.windows().origins());
+
         let this = Self {
             import_turn: Mutex::default(),
             import_claims: ImportClaims::default(),

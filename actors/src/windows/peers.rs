@@ -258,6 +258,11 @@ impl WindowPeers {
         self.departures.settled.load().contains(&node_id)
     }
 
+    /// Makes this node fetch again the counts of removed members that a lost checkpoint had.
+    pub(crate) fn check_departures(&self, stored_origins: &[u64]) {
+        self.departures.limit_to(stored_origins);
+    }
+
     /// Stores that a removed member is settled. Blocking.
     pub(crate) fn settle(&self, node_id: u64) -> Result<(), JournalError> {
         self.departures.settle(node_id)

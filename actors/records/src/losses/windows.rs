@@ -21,6 +21,8 @@ const IDLE_PERIOD: Duration = Duration::from_secs(5);
 const ANNOUNCING_TIME: Duration = Duration::from_secs(1);
 /// The largest difference between the times at which two nodes note the same event.
 const SAME_EVENT_MS: i64 = 60_000;
+/// The longest time between a start that lacks events and the report of their loss.
+const NAMING_MS_MAX: i64 = 3_600_000;
 
 #[derive(Default)]
 pub(crate) struct FollowLosses {
@@ -147,7 +149,10 @@ fn accepted_until_ms(losses: &[LossReport], node_id: u64, lost: LostEvents) -> O
     let related: Vec<&LossReport> = losses.iter().filter(is_related).collect();
     let is_recounted = lost.recounted_ms >= Some(until_ms.saturating_sub(SAME_EVENT_MS));
 
-    let is_explained = is_recounted || !related.is_empty();
+    // A much later loss is another event, whose acceptance says nothing about this one.
+    let latest_ms = until_ms.saturating_add(NAMING_MS_MAX);
+    let is_explained = is_recounted
+        || related.iter().any(|loss| loss.until.unwrap_or(loss.found_at).0 <= latest_ms);
     (is_explained && !related.into_iter().any(is_open)).then_some(until_ms)
 }
 
@@ -178,6 +183,7 @@ mod tests {
         let ends = |losses: &[LossReport], lost| accepted_until_ms(losses, 1, lost).is_some();
 
         assert!(!ends(&[], lost));
+        assert!(!ends(&[accepted(1, Some("own"), 50)], lost));
         assert!(ends(&[accepted(1, Some("own"), 5)], lost));
         assert!(!ends(&[accepted(1, Some("own"), 2), accepted(2, Some("other"), 6)], lost));
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use verdict_disk::parse_json;
 use verdict_disk::state_files::WINDOWS_DEPARTURES;
 use verdict_journal::JournalError;
-use verdict_windows::lag::Departure;
+use verdict_windows::lag::{Departure, Holding};
 
 #[derive(Default, Serialize, Deserialize)]
 struct FileV1 {
@@ -56,6 +56,16 @@ impl DepartureFile {
         }
         self.list.store(Arc::new(departures));
         self.write()
+    }
+
+    /// Lets the members that are not among `origins` count as absent.
+    pub(super) fn limit_to(&self, origins: &[u64]) {
+        let _writing = self.writing.lock();
+        let mut departures = Vec::clone(&self.list.load());
+        for gone in departures.iter_mut().filter(|gone| !origins.contains(&gone.node_id)) {
+            gone.flows.values_mut().for_each(|holding| *holding = Holding::Absent);
+        }
+        self.list.store(Arc::new(departures));
     }
 
     pub(super) fn settle(&self, node_id: u64) -> Result<(), JournalError> {
