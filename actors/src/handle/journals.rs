@@ -156,6 +156,13 @@ impl Journals<'_> {
         self.handle.blocking("journal", open).await
     }
 
+    /// Returns a handle of this node's own journal, whichever journal this handle reads.
+    #[must_use]
+    pub fn open_own(self) -> Handle {
+        let recording = Recording { journal: self.core.journals.own.clone() };
+        Handle::new(Arc::new(RuntimeCore { recording, shared: Arc::clone(&self.core.shared) }))
+    }
+
     /// Sets or ends a condition that endangers records. The leader makes it an alert of this name, so
     /// the text must hold no input of a decision.
     pub fn set_trouble(self, alert: &'static str, text: Option<String>) {

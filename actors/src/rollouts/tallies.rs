@@ -9,6 +9,7 @@
 //! the same cursor gives the same integers, whatever was written or changed later.
 
 mod counter;
+mod inherited;
 mod plan;
 mod recount;
 mod samples;
@@ -24,7 +25,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use verdict_config::ObjectKind;
 use verdict_consensus::Catalogue;
-use verdict_journal::{Journal, JournalError, Place};
+use verdict_journal::{Journal, JournalError, JournalId, Place};
 use verdict_rollouts::evidence::Tally;
 use verdict_rollouts::proof::Proof;
 
@@ -51,7 +52,7 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(10);
 pub struct NodeTally {
     /// The counts and sums.
     pub tally: Tally,
-    /// The position for a recount: at most 118 characters.
+    /// The position for a recount: at most 136 characters for each journal.
     pub position: String,
     /// Why the tally lacks decisions or labels that will come.
     pub incomplete: Option<String>,
@@ -134,8 +135,8 @@ impl Round {
 /// The counts of all live rollouts. All methods block.
 #[derive(Default)]
 pub(crate) struct Tallies {
-    /// The counts, and the revision that they belong to.
-    counts: Mutex<(u64, Counts)>,
+    /// The counts of each journal, and the revision that they belong to.
+    counts: Mutex<BTreeMap<JournalId, (u64, Counts)>>,
     /// The last time at which this node had the outcomes of units from each member.
     pub copied: Mutex<BTreeMap<u64, Option<Instant>>>,
     recount_turn: Mutex<()>,
@@ -144,7 +145,8 @@ pub(crate) struct Tallies {
 impl Tallies {
     /// Returns the counts of a catalogue. A run whose label has changed is counted again.
     fn counts(&self, journal: &Journal, catalogue: &Catalogue) -> Counts {
-        let (revision, counts) = &mut *self.counts.lock();
+        let mut by_journal = self.counts.lock();
+        let (revision, counts) = by_journal.entry(journal.id()).or_default();
         if *revision < catalogue.revision() {
             *revision = catalogue.revision();
             let mut ended = std::mem::take(counts);
@@ -160,6 +162,17 @@ impl Tallies {
             }
         }
         counts.clone()
+    }
+
+    /// Drops the counts of journals that this node no longer writes.
+    pub(crate) fn keep_only(&self, owned: &[Journal]) {
+        self.counts.lock().retain(|id, _| owned.iter().any(|journal| journal.id() == *id));
+    }
+
+    /// Returns whether a journal has samples of a live run.
+    pub(crate) fn has_samples(&self, journal: &Journal, catalogue: &Catalogue) -> bool {
+        let counts = self.counts(journal, catalogue);
+        counts.values().any(|(_, count)| count.lock().counter.progress.cursor.samples > 0)
     }
 
     /// Lets each count work for one slice.
@@ -180,6 +193,21 @@ impl Tallies {
 
     /// Counts what is new, and returns the tally of a range of epochs.
     pub(crate) fn report(
+        &self,
+        owned: &[Journal],
+        catalogue: &Catalogue,
+        run: u64,
+        epochs: &RangeInclusive<u32>,
+    ) -> NodeTally {
+        let report = |journal: &Journal| self.report_journal(journal, catalogue, run, epochs);
+        let mut total = owned.first().map(report).unwrap_or_default();
+        for journal in owned.iter().skip(1) {
+            total.add_inherited(journal.id(), report(journal));
+        }
+        total
+    }
+
+    fn report_journal(
         &self,
         journal: &Journal,
         catalogue: &Catalogue,
@@ -223,7 +251,7 @@ impl Tallies {
     /// Returns a page of a node's sums in a proof; `None` if the journal lacks the position.
     pub(crate) fn recount(
         &self,
-        journal: &Journal,
+        owned: &[Journal],
         proof: &Proof,
         node_id: u64,
         from: Place,
@@ -235,8 +263,9 @@ impl Tallies {
             return Ok(None);
         };
         let (start, position) = (Instant::now(), (proof.window.run, node.position.as_str()));
-        let page =
-            recount::recount(journal, position, from, &mut || start.elapsed() >= RECOUNT_SLICE)?;
+        let page = inherited::recount_owned(owned, position, from, &mut || {
+            start.elapsed() >= RECOUNT_SLICE
+        })?;
         Ok(page.map(|Recount { sums, samples, samples_expected, next }| Recount {
             sums: proof.recount(&sums),
             samples,

@@ -51,7 +51,7 @@ pub struct NodeEvidence {
     pub region: String,
     /// Its decisions in this run. [`Tally::compacted`] is enough.
     pub tally: Tally,
-    /// The position up to which the node has counted, for a recount: at most 160 bytes.
+    /// The position up to which the node has counted, for a recount.
     pub position: String,
     /// Why the tally is incomplete, such as a long backlog. It blocks an advance.
     pub incomplete: Option<String>,

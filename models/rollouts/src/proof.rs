@@ -16,7 +16,8 @@ use crate::rollout::Rollout;
 
 /// The largest proof as JSON.
 pub const PROOF_BYTES_MAX: usize = 16 * 1024;
-const POSITION_BYTES_MAX: usize = 160;
+/// The longest position of a node. It has room for seven journals at least.
+pub const POSITION_BYTES_MAX: usize = 1_024;
 
 /// The evidence of one verdict.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -20,7 +20,7 @@ use verdict_consensus::{LEARNING_SINCE, ROLLOUTS_SINCE};
 use verdict_experiments::event::TextHash;
 use verdict_journal::{Cursor, JournalRole, Place, Sender, UnitOutcome, UnitOutcomePage};
 use verdict_rollouts::evidence::{NodeEvidence, OpenBreaker, Tally};
-use verdict_rollouts::proof::Proof;
+use verdict_rollouts::proof::{POSITION_BYTES_MAX, Proof};
 
 use crate::Automation;
 use crate::handle::Incoming;
@@ -140,7 +140,9 @@ impl Topic for EvidenceRequest {
         if matches!(self, Self::Tally { .. } | Self::Recount { .. })
             && runtime.journals().current().role() != JournalRole::Own
         {
-            return Err(ClusterError::refused("only a member's own journal has evidence"));
+            return Err(ClusterError::refused(
+                "a member gives the evidence of all its journals at once",
+            ));
         }
         Ok(match self {
             Self::Tally { key, run, first_epoch, last_epoch } => {
@@ -203,12 +205,13 @@ impl Reply {
                 nan: breaker.cause == Some(TripCause::NonFinite),
             })
         });
+        let is_short = self.position.len() <= POSITION_BYTES_MAX;
         let evidence = NodeEvidence {
             node_id: member.node_id,
             learner: !member.voter,
             region: member.region.clone(),
             tally,
-            position: plain(&self.position),
+            position: if is_short { self.position } else { String::new() },
             incomplete: self.incomplete.as_deref().map(plain),
             breaker,
         };

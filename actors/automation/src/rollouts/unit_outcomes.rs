@@ -60,8 +60,8 @@ impl Topic for UnitOutcomesRequest {
 }
 
 impl Automation {
-    /// Copies a member's outcomes of units into this node's journal. Returns the next cursor in the
-    /// member's journal, and whether that is its end.
+    /// Copies a member's outcomes of units into the journal of `runtime`. Returns the next cursor in
+    /// the member's journal, and whether that is its end.
     pub(crate) async fn copy_unit_outcomes(
         &self,
         runtime: &Handle,
@@ -111,6 +111,9 @@ impl Automation {
         from: Cursor,
         names: &BTreeSet<TextHash>,
     ) -> Result<UnitOutcomePage, ClusterError> {
+        // `runtime` may read an inherited journal, and this member's part is its own one.
+        let runtime = &runtime.journals().open_own();
+
         let version = self.log().command_version();
         if version >= UnitOutcomesRequest::SINCE {
             let request = UnitOutcomesRequest::Page { from, names: names.clone() };

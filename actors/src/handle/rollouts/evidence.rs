@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Instant;
 
 use verdict_experiments::event::TextHash;
-use verdict_journal::{Cursor, Place, Sender, UnitOutcomePage};
+use verdict_journal::{Cursor, Journal, JournalId, Place, Sender, UnitOutcomePage};
 use verdict_rollouts::proof::Proof;
 
 use crate::error::RuntimeError;
@@ -15,26 +15,50 @@ use crate::rollouts::copy_progress::CopyProgress;
 use crate::rollouts::tallies::{NodeTally, Recount};
 
 impl Rollouts<'_> {
-    /// Lets the tally of each live rollout follow the journal for a moment, and writes the
+    /// Lets the tally of each live rollout follow the journals for a moment, and writes the
     /// checkpoints that are due. Returns whether a tally is still behind.
     ///
     /// # Errors
     /// The journal has failed.
     pub async fn advance_tallies(self) -> Result<bool, RuntimeError> {
-        let counting = self.handle.blocking("tallies", |core| {
-            Ok(core.tallies.advance(&core.recording.journal, &core.log.catalogue()))
+        let mut is_behind = false;
+        for journal in self.core.journals.owned() {
+            is_behind |= self.advance_journal(journal).await?;
+        }
+        Ok(is_behind)
+    }
+
+    async fn advance_journal(self, journal: Journal) -> Result<bool, RuntimeError> {
+        let counted = journal.clone();
+        let counting = self.handle.blocking("tallies", move |core| {
+            core.tallies.keep_only(&core.journals.owned());
+            Ok(core.tallies.advance(&counted, &core.log.catalogue()))
         });
         let round = counting.await?;
         if !round.has_checkpoints() {
             return Ok(round.is_behind);
         }
-        self.core.recording.journal.sync_all_written().await?;
+        journal.sync_all_written().await?;
         self.handle
-            .blocking("tallies", move |core| {
-                round.save(&core.recording.journal)?;
+            .blocking("tallies", move |_| {
+                round.save(&journal)?;
                 Ok(round.is_behind)
             })
             .await
+    }
+
+    /// Returns the inherited journals that have samples of a live rollout.
+    ///
+    /// # Errors
+    /// A fault of the program.
+    pub async fn inherited_with_samples(self) -> Result<Vec<JournalId>, RuntimeError> {
+        let finding = self.handle.blocking("tallies", |core| {
+            let catalogue = core.log.catalogue();
+            let inherited = core.journals.owned().into_iter().skip(1);
+            let counted = inherited.filter(|journal| core.tallies.has_samples(journal, &catalogue));
+            Ok(counted.map(|journal| journal.id()).collect())
+        });
+        finding.await
     }
 
     /// Returns this node's tally of a run, compacted to a range of epochs.
@@ -48,12 +72,7 @@ impl Rollouts<'_> {
     ) -> Result<NodeTally, RuntimeError> {
         self.handle
             .blocking("tallies", move |core| {
-                Ok(core.tallies.report(
-                    &core.recording.journal,
-                    &core.log.catalogue(),
-                    run,
-                    &epochs,
-                ))
+                Ok(core.tallies.report(&core.journals.owned(), &core.log.catalogue(), run, &epochs))
             })
             .await
     }
@@ -67,7 +86,7 @@ impl Rollouts<'_> {
         self.handle
             .blocking("recount", move |core| {
                 core.tallies.recount(
-                    &core.recording.journal,
+                    &core.journals.owned(),
                     &proof,
                     core.options.node_id.into(),
                     from,

@@ -9,6 +9,7 @@ use verdict_rollouts::proof::Proof;
 
 use super::support::{install, pay};
 use crate::admin::Operator;
+use crate::attacks::remove_member;
 use crate::cluster::harness::Cluster;
 use crate::experiments::support::{change, put, report, revision_of, send};
 use crate::process::eventually;
@@ -49,7 +50,7 @@ fn missed(decisions: &[(u64, Json)], arm: &str) -> Json {
 }
 
 /// Lets the cluster withdraw thresholds that approve everything. Returns the rollback's revision.
-fn roll_back(cluster: &mut Cluster) -> u64 {
+fn roll_back(cluster: &mut Cluster, removes_member: bool) -> u64 {
     install(cluster, &[]);
     change(cluster, &[chargeback_label("0s")]);
     let rollout = json!({ "rollout": "lenient", "flow": "checkout", "steps": [{ "share": 50 }],
@@ -62,7 +63,11 @@ fn roll_back(cluster: &mut Cluster) -> u64 {
         cards.clone().zip(pay(cluster, node as usize, cards, revision)).collect::<Vec<_>>()
     });
     // The third node is away when the outcomes arrive, and the others both receive them.
-    cluster.signal(2, "-KILL");
+    if removes_member {
+        remove_member(cluster, 0, 3);
+    } else {
+        cluster.signal(2, "-KILL");
+    }
     for node in [0, 1] {
         charge_back(
             cluster,
@@ -70,7 +75,9 @@ fn roll_back(cluster: &mut Cluster) -> u64 {
             (0..3 * PAYMENTS_EACH).filter(|card| Payment::numbered(*card).is_fraud),
         );
     }
-    cluster.restart(2);
+    if !removes_member {
+        cluster.restart(2);
+    }
     let totals = ["canary", "control"].map(|arm| (arm, missed(&by_node.concat(), arm)));
     get_when(cluster, "/v1/rollouts/lenient", |report| {
         let mut findings = report["guardrails"].as_array().into_iter().flatten();
@@ -148,7 +155,7 @@ fn drop_records(cluster: &mut Cluster, node: usize) {
 #[test]
 fn a_rollback_by_outcomes_of_units_verifies_until_its_records_are_gone() {
     let mut operator = Operator::new(3);
-    let revision = roll_back(&mut operator.cluster);
+    let revision = roll_back(&mut operator.cluster, false);
     charge_back(&operator.cluster, 0, 0..3 * PAYMENTS_EACH);
     let delete = json!({ "kind": "rollout", "name": "lenient", "op": "delete" });
     change(&operator.cluster, &[delete, chargeback_label("9d")]);
@@ -187,6 +194,15 @@ fn a_rollback_by_outcomes_of_units_verifies_until_its_records_are_gone() {
     auditor.verify(&["--audit", "edited"], 1);
     auditor.revision = 1;
     auditor.verify(&["--audit", "audit"], 2);
+}
+
+#[test]
+fn a_removed_members_decisions_get_their_labels_and_stay_evidence() {
+    let mut operator = Operator::new(3);
+    let revision = roll_back(&mut operator.cluster, true);
+
+    let verified = Auditor { operator, revision }.verify(&["--records"], 0);
+    assert_eq!(verified["rollouts"][0]["records"].as_array().unwrap().len(), 2);
 }
 
 #[test]
