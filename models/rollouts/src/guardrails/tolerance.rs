@@ -7,10 +7,24 @@ use crate::rollout::Rollout;
 
 /// The share of its saved reviews that may be missed fraud, for a model without a backtest.
 const SAVED_REVIEWS_FRAUD_MAX: f64 = 0.1;
+/// The least such share for a model whose backtest has weighed reviews against fraud.
+const BACKTESTED_FRAUD_MIN: f64 = 0.25;
 /// Reviews may always exceed their prediction by this share of all decisions.
 const REVIEWS_SLACK: f64 = 0.02;
 /// The decisions of a watch for which the predicted declines hold. Later ones may be a new attack.
 const PREDICTED_DECISIONS_MAX: i64 = 1_000;
+
+/// Returns the share of the saved reviews that may be fraud. The challenger approves them because it
+/// puts their risk below its level `high`, so twice that level disproves its scores.
+fn tolerated_fraud_share(rollout: &Rollout) -> f64 {
+    if rollout.predicted().is_none() {
+        return SAVED_REVIEWS_FRAUD_MAX;
+    }
+
+    let Some(levels) = &rollout.definition.levels else { return BACKTESTED_FRAUD_MIN };
+    let [_, high, _] = levels.probabilities().unwrap_or_default();
+    (2.0 * high).clamp(BACKTESTED_FRAUD_MIN, 1.0)
+}
 
 /// Returns the loss above which a guardrail withdraws the challenger.
 pub(super) fn accepted_loss(
@@ -19,10 +33,9 @@ pub(super) fn accepted_loss(
     counts: &Counts,
 ) -> f64 {
     if guardrail.measure == Measure::MissedRate && rollout.judges_model() {
-        // A champion that floods the reviews misses less by that alone. A backtest has weighed this.
+        // A champion that floods the reviews misses less by that alone.
         let [canary, control] = counts.rates(counts.reviews);
-        let share = if rollout.predicted().is_some() { 1.0 } else { SAVED_REVIEWS_FRAUD_MAX };
-        return share * (control - canary).max(0.0);
+        return tolerated_fraud_share(rollout) * (control - canary).max(0.0);
     }
 
     let Some(PredictedRates { champion, challenger }) = rollout.predicted() else {

@@ -197,6 +197,19 @@ fn early_chargebacks_take_a_promotion_back() {
 }
 
 #[test]
+fn saved_reviews_excuse_only_the_fraud_that_the_scores_admit() {
+    let lost = fraud(0.01, [Approve, Review]);
+    let mut shop = Shop::promoted(backtest());
+    shop.hourly = 100;
+    shop.run(12 * 24, &[lost]);
+    shop.assert_withdrawn("missed_rate");
+
+    let mut shop = Shop::promoted(backtest());
+    shop.hourly = 100;
+    assert_eq!(shop.run(12 * 24, &[lost, good(0.1, [Approve, Review])]), RolloutPhase::Champion);
+}
+
+#[test]
 fn a_model_whose_gains_have_no_labels_outlasts_the_whole_watch() {
     let kinds = [
         fraud(0.015, [Decline, Approve]),
