@@ -23,6 +23,7 @@ use verdict_supervision::clock;
 
 use super::jobs::describe as describe_budget;
 use crate::Automation;
+use crate::rollouts::alerts::late_harm;
 use crate::rollouts::compute;
 
 impl Automation {
@@ -42,6 +43,12 @@ impl Automation {
         let status = compute(move || describe(&reading, &name)).await?;
         let mut status =
             status.ok_or_else(|| ClusterError::new(Code::ObjectNotFound, detail, false))?;
+
+        for key in status.versions.iter().filter_map(|version| version.made_by.as_deref()) {
+            status.notes.extend(late_harm(self, key).map(|harm| {
+                format!("{key}: {harm}. If a rollback returns to it, its watch withdraws it too.")
+            }));
+        }
 
         // What a rollout waits for depends on the evidence of all nodes.
         let rolling = status.jobs.iter().find(|job| job.summary.phase == JobPhase::RollingOut);

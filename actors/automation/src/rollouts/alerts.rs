@@ -42,6 +42,15 @@ pub(super) fn subject(definition: &RolloutDefinition) -> String {
     format!("rollout/{}", definition.rollout)
 }
 
+/// Returns the proven harm of a rollout whose version a later one has replaced.
+pub(crate) fn late_harm(cluster: &Automation, key: &str) -> Option<String> {
+    let subject = format!("rollout/{key}");
+    let mut firing = cluster.firing_alerts(SCOPE).into_iter();
+    let alert =
+        firing.find(|alert| alert.name == Condition::LATE_HARM.0 && alert.subject == subject)?;
+    Some(alert.summary)
+}
+
 /// The observed conditions of all rollouts.
 pub(crate) struct Conditions(Mutex<Vec<Alert>>);
 

@@ -119,7 +119,10 @@ impl Round<'_> {
         }
         let level = if evidence.was_clear { SUSPICION_ENTER } else { SUSPICION_LEAVE };
         let suspected = self.assessment.strongest().filter(|finding| finding.progress() >= level);
-        waits.add(WaitKind::Suspicion, suspected.map(|finding| format!("suspected: {finding}")));
+        if let Some(finding) = suspected {
+            let degree = if finding.is_proven() { "proven harm" } else { "suspected" };
+            waits.add(WaitKind::Suspicion, format!("{degree}: {finding}"));
+        }
         waits.add(WaitKind::Suspicion, self.sample_ratio_mismatch().map(|found| found.to_string()));
     }
 

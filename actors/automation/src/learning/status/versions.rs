@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use verdict_api::{RegisteredVersion, VersionState};
 use verdict_config::definition::{
     AliasDefinition, DecisionComparison, FlowDefinition, JobPhase, LearningJob, LearningReport,
-    Lineage,
+    Lineage, RolloutPhase,
 };
 use verdict_config::model::ModelObject;
 use verdict_config::{FromText, ObjectKind};
@@ -122,7 +122,9 @@ fn from_job(
     let id = LearningJob::id_of(&lineage.definition.learning, lineage.number);
     let model = champion(catalogue, &id).filter(|(_, model)| model.content_hash == hash);
     let job = jobs.iter().find(|job| job.number == lineage.number);
+    let is_withdrawn = super::rollout_phase(catalogue, &id) == Some(RolloutPhase::RolledBack);
     let state = match job.map(|job| job.phase) {
+        _ if is_withdrawn => VersionState::RolledBack,
         None | Some(JobPhase::Promoted) => VersionState::Retired,
         Some(JobPhase::RolledBack) => VersionState::RolledBack,
         Some(phase) if phase.is_terminal() => VersionState::Unused,

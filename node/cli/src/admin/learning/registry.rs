@@ -79,7 +79,22 @@ pub fn roll_back(
         dry_run: write.dry_run,
         ..RolloutVerbRequest::default()
     };
-    rollouts::send(RolloutRequest { key, verb: RolloutAction::Abort, body }, client, output)
+    let sent =
+        rollouts::send(RolloutRequest { key, verb: RolloutAction::Abort, body }, client, output);
+
+    if sent.is_ok() && !write.dry_run && !output.is_json() {
+        show_serving(&parameters, client, output);
+    }
+    sent
+}
+
+/// The rollback has succeeded, also if the status cannot be read.
+fn show_serving(parameters: &ModelStatusParameters, client: &mut dyn Client, output: &Output) {
+    let Ok(response) = call_route(client, GET_MODEL_STATUS.call(parameters)) else { return };
+    let Ok(status) = response.read() else { return };
+
+    output.print(format!("{} serves now.", status.serving));
+    status.notes.iter().for_each(|note| output.print(note));
 }
 
 fn show_status(status: &ModelStatus, output: &Output) {

@@ -47,7 +47,7 @@ fn guardrail_row(finding: &Finding, output: &Output) -> Vec<String> {
     let name =
         if *scope == Scope::All { subject.to_string() } else { format!("{subject} in {scope}") };
     let sign = if claim.side == Side::Above { '+' } else { '-' };
-    let allowed = format!("{sign}{}", claim.bound.abs());
+    let allowed = format!("{sign}{}", (claim.bound.abs() * 1e6).round() / 1e6);
     let [challenger, champion, allowed] = match subject {
         _ if canary.count.min(control.count) == 0 => ["-", "-", "-"].map(str::to_owned),
         Subject::Latency { control_us, limit_us, .. } => [
