@@ -61,7 +61,11 @@ impl Duty for FollowLosses {
             (is_partial || !peers.is_settled(gone.node_id)) && !has_open_loss(&losses, gone)
         });
         if waiting.is_empty() && accepted_ms.is_none() {
-            return Ok(Next::After(IDLE_PERIOD));
+            return Ok(if losses.iter().any(is_open) {
+                Next::Period
+            } else {
+                Next::After(IDLE_PERIOD)
+            });
         }
         if !has_all_owners(agent).await {
             return Ok(Next::Period);

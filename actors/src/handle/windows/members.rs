@@ -45,6 +45,12 @@ impl Windows<'_> {
         self.core.filling.starts_quiet.load(Ordering::Acquire)
     }
 
+    /// Returns the other nodes that have ever sent this node a batch. Blocking.
+    #[must_use]
+    pub fn known_origins(self) -> Vec<u64> {
+        [self.window_journal().windows().origins(), self.core.filling.known_writers()].concat()
+    }
+
     /// Marks the windows that a member had not filled when it was removed. Blocking.
     pub fn follow_removals(self) {
         self.core.filling.keep_up(false);

@@ -9,7 +9,7 @@ use verdict_windows::Scope;
 use verdict_windows::lag::{Departure, Holding};
 
 use super::Filling;
-use super::book::Book;
+use super::book::{Book, last_record_ms};
 use super::coverage::{Coverage, FILLING, Note, coverage_of};
 use super::ledger::{Entry, WindowId};
 use crate::windows::peers::WindowPeer;
@@ -78,12 +78,7 @@ impl Filling {
 
     /// Plans the backfill from inherited journals, and marks the windows that wait for an heir.
     pub(super) fn follow_records(&self, book: &mut Book, mut inherited: Vec<Journal>) {
-        // The offsets of a journal are final only once this node has seen its writer leave it.
-        let roster = self.peers.roster();
-        inherited.retain(|journal| {
-            let id = journal.id().0;
-            roster.iter().all(|peer| book.ledger.writers.get(&peer.node_id) != Some(&id))
-        });
+        inherited.retain(|journal| self.has_final_offsets(book, journal));
         if book.plan_inherited(&self.journal, &self.plan.read(), &inherited) {
             self.needs_checkpoint.store(true, Ordering::Release);
         }
@@ -97,21 +92,52 @@ impl Filling {
         }
     }
 
+    /// Returns whether this node has all that it will learn about what a journal's writer has counted.
+    fn has_final_offsets(&self, book: &Book, journal: &Journal) -> bool {
+        let writer = u64::from(journal.id().node());
+        if book.ledger.writers.get(&writer) != Some(&journal.id().0) {
+            return true;
+        }
+
+        // After a crash of this node, only other members may have the writer's batches.
+        let has_batches = !coverage_of(&self.journal, Some(writer)).is_empty();
+        let has_left = self.peers.roster().iter().all(|peer| peer.node_id != writer);
+        has_left && (has_batches || self.peers.is_settled(writer))
+    }
+
+    /// Returns the journal that a member wrote last, if this node has inherited it.
+    fn inherited_from(&self, book: &Book, node_id: u64) -> Option<Journal> {
+        let written = *book.ledger.writers.get(&node_id)?;
+        self.inherited.lock().iter().find(|journal| journal.id().0 == written).cloned()
+    }
+
+    /// Returns the other nodes that have sent a batch, also if a crash has lost it. Blocking.
+    pub(crate) fn known_writers(&self) -> Vec<u64> {
+        let known = self.known.lock();
+        known.book.iter().flat_map(|book| book.ledger.writers.keys()).copied().collect()
+    }
+
     /// Marks the windows that a removed member had not filled. Its heir also marks those that may
     /// lack the member's last events, because only the heir can add them.
     fn mark_unsettled(&self, book: &mut Book, gone: &Departure) {
         let coverage = coverage_of(&self.journal, Some(gone.node_id));
-        if coverage.is_empty() && self.journal.windows().cursor(gone.node_id).epoch() == 0 {
+        let had_batches = book.ledger.writers.contains_key(&gone.node_id)
+            || self.journal.windows().cursor(gone.node_id).epoch() != 0;
+        if coverage.is_empty() && !had_batches {
             // The members that had its batches announce what it lacked.
             return;
         }
 
-        let is_heir = book.inherited_from(gone.node_id).is_some();
+        let inherited = self.inherited_from(book, gone.node_id);
+        let was_current = gone.flows.values().any(|holding| *holding == Holding::Complete);
         for (id, entry) in &mut book.ledger.windows {
             let Some(flow) = &entry.flow else { continue };
             let first_ms = book.ledger.first_events_ms.get(flow).copied();
             let lacks_past = !is_filled(&coverage, *id) && first_ms <= Some(gone.removed_at.0);
-            let lacks_end = is_heir && gone.flows.get(flow) == Some(&Holding::Partial);
+            let lacks_end = inherited.as_ref().is_some_and(|journal| match gone.flows.get(flow) {
+                Some(holding) => *holding == Holding::Partial,
+                None => !entry.in_valkey && !was_current && last_record_ms(journal, flow).is_some(),
+            });
 
             if lacks_past || lacks_end {
                 entry.removal_ms = entry.removal_ms.max(Some(gone.removed_at.0));
@@ -154,8 +180,12 @@ impl Filling {
         }
 
         let Some(book) = &mut self.known.lock().book else { return Ok(()) };
-        if let Some(journal) = book.inherited_from(gone.node_id).filter(|_| may_be_missing) {
-            book.ledger.unsent.insert(journal);
+        if let Some(journal) = self.inherited_from(book, gone.node_id).filter(|_| may_be_missing) {
+            if self.journal.windows().origins().contains(&gone.node_id) {
+                book.ledger.unsent.insert(journal.id().0);
+            } else {
+                book.ledger.abandoned.insert(journal.id().0, clock::now().0);
+            }
             book.try_store(&self.journal)?;
         }
 
@@ -166,13 +196,5 @@ impl Filling {
             *holding = Holding::Complete;
         }
         self.peers.merge_departure(gone)
-    }
-}
-
-impl Book {
-    /// Returns the journal that a member wrote last, if this node has inherited it.
-    fn inherited_from(&self, node_id: u64) -> Option<u64> {
-        let written = *self.ledger.writers.get(&node_id)?;
-        self.passes.iter().any(|pass| pass.journal.id().0 == written).then_some(written)
     }
 }

@@ -223,6 +223,31 @@ fn a_lost_member_leaves_a_gap_until_the_loss_is_accepted(cluster: &Regions, sile
 }
 
 #[test]
+fn an_heir_counts_the_events_that_its_own_crash_has_lost() {
+    let cluster = Regions::start(Layout::near(&PLACES[..1]));
+    apply_flows(&cluster);
+    let lost = cluster.add(Place::learner("eu", "b"));
+    let pay = || cluster.decide(lost, "hour", &json!({ "input": { "card": "c" } }));
+
+    // Only the first payment is in the heir's checkpoint.
+    pay();
+    assert_eq!(count(&cluster, 1, "hour", "c"), 1);
+    cluster.stop(1);
+    cluster.start_again(1);
+    pay();
+    let path = format!("/v1/admin/safe-to-stop?node={lost}");
+    eventually(|| cluster.get(1, &path).body, |check| check["safe"] == true);
+    cluster.kill(lost);
+    cluster.kill(1);
+    cluster.start_again(1);
+
+    cluster.runtime.block_on(cluster.change_member(lost, "remove")).unwrap();
+    accept_losses(&cluster);
+    wait_partial(&cluster, 1, "hour", false);
+    assert_eq!(count(&cluster, 1, "hour", "c"), 2);
+}
+
+#[test]
 #[ignore = "long: restarts every node"]
 fn older_members_are_partial_and_count_together_after_the_upgrade() {
     let layout = Layout::near(&PLACES[..1]).with("UNDER_TEST_VERSION", "9");

@@ -20,6 +20,7 @@ use super::origin::{BatchRequest, BatchResponse};
 use super::{WindowRequest, WindowResponse, departures, key, stops};
 use crate::ClusterError;
 use crate::duty::{Agent, Duty, DutyResult, Next};
+use crate::journals::is_refused;
 use crate::windows::links::RegionFlows;
 
 /// The first and the longest pause after a failed request.
@@ -98,7 +99,10 @@ impl ExchangeWindows {
             let placement = cluster.placement();
             // A removed member stays in the roster until its gap is recorded.
             let (roster, gone) = (peers.roster(), peers.departures());
-            let stored = runtime.windows().window_journal().windows().origins().into_iter();
+            let handle = runtime.clone();
+            let listing =
+                cluster.inner.windows.run_blocking(move || handle.windows().known_origins());
+            let stored = listing.await?.into_iter();
             // After a start, the log may not have reached the entry that added a stored origin.
             let stored = stored.filter(|id| log.is_removed(*id));
             let known = roster.iter().map(|peer| peer.node_id).chain(stored);
@@ -218,9 +222,12 @@ async fn pull(agent: Agent, node_id: u64, quiet: Arc<Quiet>) {
         let sent = receiver.agent.runtime.windows().window_peers().now();
         let failure = receiver.pull_once().await.err();
         let code = failure.as_ref().map(|error| error.code);
-        let is_absent =
-            failure.as_ref().is_some_and(|error| stops::is_absent(&cluster, node_id, error));
-        if is_absent {
+        let is_replaced = failure.is_some() && stops::has_successor(&cluster, node_id);
+        let is_absent = is_replaced || failure.as_ref().is_some_and(is_refused);
+        if is_replaced && receiver.quiet.has_stopped() {
+            // The successor listened at that address before it joined, which explains a gap in refusals.
+            receiver.quiet.note_stop(sent);
+        } else if is_absent {
             receiver.quiet.note_absence(sent);
         }
         exchange.link(node_id, |link| {

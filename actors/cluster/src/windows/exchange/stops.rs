@@ -6,8 +6,8 @@ use verdict_actors::Handle;
 use verdict_actors::windows::peers::{START_HOLD, WindowPeer};
 use verdict_consensus::{FATES_SINCE, Log};
 
-use crate::journals::{has_windows, is_refused};
-use crate::{Cluster, ClusterError};
+use crate::Cluster;
+use crate::journals::has_windows;
 
 /// The longest wait of a stopping node for Valkey, and for the members.
 const STOP_WAIT: Duration = Duration::from_secs(2);
@@ -92,13 +92,8 @@ async fn wait_while(condition: &(dyn Fn() -> bool + Sync)) {
     }
 }
 
-/// Returns whether a failed request shows that a member does not listen at its address: nothing does,
-/// or its successor.
-pub(super) fn is_absent(cluster: &Cluster, node_id: u64, error: &ClusterError) -> bool {
-    if is_refused(error) {
-        return true;
-    }
-
+/// Returns whether a newer member has taken a member's address.
+pub(super) fn has_successor(cluster: &Cluster, node_id: u64) -> bool {
     let members = cluster.log().members();
     let Some(old) = members.get(node_id) else { return false };
     members.members.iter().any(|new| {
