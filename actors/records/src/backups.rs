@@ -25,7 +25,7 @@ pub mod restore;
 pub(crate) mod rotation;
 pub(crate) mod shared;
 pub(crate) mod stored_notes;
-mod unpacking;
+pub(crate) mod unpacking;
 pub(crate) mod verified;
 mod verifying;
 mod writing;

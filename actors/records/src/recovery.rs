@@ -7,6 +7,7 @@
 //! with its own certificate authority, so that it rejects returning nodes of the old cluster.
 
 mod journals;
+mod regional_windows;
 mod rows;
 mod survivor;
 
@@ -171,6 +172,8 @@ fn model_hashes(catalogue: &verdict_consensus::Catalogue) -> Vec<String> {
 pub(crate) struct NewCluster {
     /// The journals of the backup. A backup in a file has none.
     pub journals: BTreeSet<JournalId>,
+    /// The regions of the restored members, if other regions are left out.
+    pub regions: BTreeSet<String>,
     pub has_rows: bool,
     pub is_drill: bool,
     /// Whether the backup's cluster may use the same store.
@@ -187,6 +190,7 @@ impl NewCluster {
         };
         Self {
             journals: BTreeSet::new(),
+            regions: BTreeSet::new(),
             has_rows: false,
             is_drill,
             shares_store,
@@ -199,7 +203,9 @@ impl NewCluster {
             return Ownership::default();
         }
         let journals = &Ledger::read(checkpoints).journals | &self.journals;
-        Ownership::read(checkpoints, parent).restored(self.restored_at, journals)
+        let mut own = Ownership::read(checkpoints, parent).restored(self.restored_at, journals);
+        own.origin.regions.clone_from(&self.regions);
+        own
     }
 }
 

@@ -21,6 +21,8 @@ pub(crate) struct Origin {
     pub ancestors: Vec<String>,
     /// The time of the restore. No backup that existed then has a later date.
     pub restored_at: Option<TimestampMs>,
+    /// The regions of the members that the restore brought, if it left out other regions.
+    pub regions: BTreeSet<String>,
 }
 
 /// The content of the checkpoint, with the id of its cluster.
@@ -84,6 +86,7 @@ impl Ownership {
 
         self.origin.ancestors.push(parent.clone());
         self.origin.restored_at = Some(at);
+        self.origin.regions.clear();
         self.adopted.insert(parent);
         self
     }

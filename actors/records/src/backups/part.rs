@@ -89,7 +89,9 @@ async fn write_part(cluster: &Records, runtime: &Handle, request: PartRequest) -
     let writing = blocking(move || {
         let (backups, id, node_id) = (&node.backups, &request.id, node.node_id());
         let places = backups.places()?;
-        let mut part = MemberPart { node_id, journals: Vec::new(), rows: Vec::new(), outbox: None };
+        let region = backups.settings.node.region.clone();
+        let mut part =
+            MemberPart { node_id, region, journals: Vec::new(), rows: Vec::new(), outbox: None };
         for journal in &journals {
             check_region(&node, journal)?;
         }

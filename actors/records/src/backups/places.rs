@@ -72,6 +72,9 @@ pub(crate) struct JournalPart {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct MemberPart {
     pub node_id: u64,
+    /// Empty in the part of an earlier release.
+    #[serde(default)]
+    pub region: String,
     pub journals: Vec<JournalPart>,
     /// The rows of each home. The name is its folder.
     pub rows: Vec<Item>,

@@ -154,7 +154,11 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
     let left_out: Vec<String> =
         manifest.elsewhere.iter().filter(is_left_out).map(describe_left_out).collect();
     let elsewhere = manifest.elsewhere.iter().flat_map(|store| &store.journals);
+    let members =
+        other_stores.iter().flat_map(|(_, other)| &other.members).chain(&manifest.members);
+    let regions = members.map(|member| member.region.clone());
     let new = NewCluster {
+        regions: if left_out.is_empty() { BTreeSet::new() } else { regions.collect() },
         journals: parts.iter().map(|part| part.id).chain(elsewhere.copied()).collect(),
         // The rows of an experiment are spread over all regions.
         has_rows: left_out.is_empty(),

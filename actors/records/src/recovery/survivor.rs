@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
+use verdict_actors::journals::INHERITED_FOLDER;
 use verdict_blobs::BlobStore;
 use verdict_cluster::drill::is_drill;
 use verdict_config::settings::Settings;
@@ -13,6 +14,7 @@ use verdict_journal::{JournalId, files, note_lost_events};
 use verdict_supervision::clock::now;
 
 use super::journals::{JournalStore, TakenJournal, journals_on_disk};
+use super::regional_windows::restore_windows;
 use super::{
     RowsReport, clean_up_interrupted_recovery, error_message, new_cluster_identity,
     no_state_message, record_restore_time,
@@ -127,7 +129,7 @@ pub fn recover_journal(settings: &Settings, id: &str) -> Result<TakenJournal, St
     if !data_dir.join("journal").exists() {
         return Err(no_state_message(data_dir));
     }
-    let _stopped = files::lock_folder(&data_dir.join("journal")).map_err(error_message)?;
+    let stopped = files::lock_folder(&data_dir.join("journal")).map_err(error_message)?;
     let identity = StoredIdentity::load(&data_dir.join("identity")).map_err(error_message)?;
     let identity = identity.ok_or_else(|| no_state_message(data_dir))?;
 
@@ -136,8 +138,14 @@ pub fn recover_journal(settings: &Settings, id: &str) -> Result<TakenJournal, St
     let taken = store.take(journal).map_err(error_message)?;
     let taken =
         taken.ok_or_else(|| format!("no backup has more of {id} than this node: {advice}"))?;
-    match &taken.left_out {
-        Some(reason) => Err(format!("{reason}: name the settings of a node in such a region")),
-        None => Ok(taken),
+    if let Some(reason) = &taken.left_out {
+        return Err(format!("{reason}: name the settings of a node in such a region"));
     }
+
+    // Opening the node's journal takes the lock again.
+    drop(stopped);
+    restore_windows(settings, &identity, &taken.backup, journal).map_err(|error| {
+        format!("the windows of {id} cannot be restored: {error}. Delete {INHERITED_FOLDER}/{id} in the state folder, and try again")
+    })?;
+    Ok(taken)
 }

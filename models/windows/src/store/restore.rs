@@ -52,6 +52,15 @@ impl RestoredParts {
         }
     }
 
+    /// Keeps the parts of some flows, apart from those of some origins. They complete an earlier restore,
+    /// which has brought the coverages.
+    pub fn limit_to(&mut self, scopes: &[Scope], other_origins: &[NodeId]) {
+        self.coverages.clear();
+        self.parts.retain(|(_, origin), (_, scope, _)| {
+            scopes.contains(scope) && !other_origins.contains(origin)
+        });
+    }
+
     /// Adds all parts to the own parts of a store. The coverages go to origins without parts, under ids
     /// that no node has, because the new cluster uses the old ids again.
     pub fn merge_into(self, store: &WindowStore, now: TimestampMs) {
