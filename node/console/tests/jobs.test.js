@@ -301,6 +301,18 @@ async function workWithoutScope() {
   await sees(page, "Who has used this card");
 }
 
+async function maintainList() {
+  const page = await as("editor", "/rules/list/blocked_devices");
+  await page.getByLabel("Values, one in a line").fill("<b>rack</b>");
+  await confirm(page, "Add", "Add", withReason);
+  const row = page.getByRole("row").filter({ hasText: "<b>rack</b>" });
+  assert.match(await row.innerText(), /editor@example.com\s+a test/);
+  await check(page);
+
+  await confirm(page, "Remove", "Remove", withReason);
+  await row.waitFor({ state: "detached" });
+}
+
 test("the jobs of a day", async (context) => {
   assert.deepEqual(
     stated.map((row) => row[1]),
@@ -352,5 +364,6 @@ test("the jobs of a day", async (context) => {
       "an editor is told what a trial lacks, blocks no country, and finds a short alias",
       workWithoutScope,
     );
+    await context.test("a list of reviewers names the author of an entry, and removes it", maintainList);
   }, settings);
 });
