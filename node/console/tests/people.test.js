@@ -531,7 +531,7 @@ async function logIn(account) {
 test("the commands of operators take a session, with its role and its name", async () => {
   await logIn("bo");
   assert.match((await elsewhere("status")).stdout, /^node \d/);
-  await elsewhere("admin", "losses");
+  await elsewhere("admin", "log");
   await elsewhere("admin", "alerts", "silence", "--alert", "drift", "--for", "1m", "--comment", "a drill");
   const history = async () => (await elsewhere("admin", "history", "silence")).stdout;
   await eventually(async () => (await history()).includes("bo@example.com"), "the author of the silence");
