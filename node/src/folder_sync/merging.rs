@@ -40,7 +40,7 @@ impl FolderSync {
                 let last = catalogue.history_entries().find(|entry| entry.object == id);
                 let author = last.map_or("somebody", |entry| entry.head.author.name.as_str());
                 let message = format!(
-                    "{id}, which {author} changed last, has a conflict in {}. Make both sides equal",
+                    "{id}, which {author} changed last, has a conflict in {}: give both sides the same value",
                     edit.describe_sides()
                 );
                 conflicts.push(folder.locate(&id, Fault::new(Code::ChangeConflict, "", message)));

@@ -51,6 +51,15 @@ impl<'a> Blocks<'a> {
         Some(Self { head, rules, tail: waiting, indent, value })
     }
 
+    /// Returns the comments and blank lines before the rule with the same id.
+    fn remarks_above(&self, rule: &Json) -> Option<Vec<String>> {
+        let rules = self.value["rules"].as_array()?;
+        let position =
+            rules.iter().position(|own| own["id"].is_string() && own["id"] == rule["id"])?;
+        let remarks = self.rules.get(position)?.iter().take_while(|line| is_remark(line));
+        Some(remarks.map(|line| (*line).to_owned()).collect())
+    }
+
     /// Returns the lines of an equal rule, with another indent.
     fn lines_of(&self, rule: &Json, indent: usize) -> Option<Vec<String>> {
         let position = self.value["rules"].as_array()?.iter().position(|own| own == rule)?;
@@ -70,7 +79,13 @@ fn splice_rules(id: &ObjectId, merged: &Json, ours: &str, theirs: &str) -> Optio
 
     let mut lines = vec![ours.head.join("\n")];
     for rule in merged["rules"].as_array()? {
-        lines.extend([&ours, &theirs].iter().find_map(|side| side.lines_of(rule, ours.indent))?);
+        let block = [&ours, &theirs].iter().find_map(|side| side.lines_of(rule, ours.indent))?;
+
+        // A rule that somebody has changed by the API has lost the comments above it.
+        if !is_remark(block.first()?) {
+            lines.extend(ours.remarks_above(rule).unwrap_or_default());
+        }
+        lines.extend(block);
     }
     lines.extend(ours.tail.iter().map(|line| (*line).to_owned()));
     Some(lines.join("\n") + "\n")

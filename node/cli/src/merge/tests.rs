@@ -100,6 +100,10 @@ fn each_rule_keeps_its_comments() {
 
     let text = merge_texts(&id(ObjectKind::RuleSet), &merged, &ours, &theirs);
     assert_eq!(text.unwrap(), format!("{ours}  # Ann's.\n  - id: b\n    when: amount > 1\n"));
+
+    let edited = merge_rules(["a2", "a2", "a1"]).value.unwrap();
+    let text = merge_texts(&id(ObjectKind::RuleSet), &edited, &ours, &theirs);
+    assert_eq!(text.unwrap(), ours.replace("> 2", "> 1"));
 }
 
 #[test]

@@ -82,13 +82,16 @@ pub(crate) fn entry_place(value: &str) -> String {
 /// Merges the part at a path, and adds the cluster's edits of it.
 pub(super) fn merge(path: &str, sides: Sides<'_>, edits: &mut Vec<Edit>) -> Option<Json> {
     let Sides { base, ours, theirs } = sides;
-    if ours == theirs || matches(base, theirs) {
+    if ours == theirs {
         return ours.cloned();
     }
 
     let in_parts = merge_fields(path, sides, edits).or_else(|| merge_items(path, sides, edits));
     if in_parts.is_some() {
         return in_parts;
+    }
+    if matches(base, theirs) {
+        return ours.cloned();
     }
 
     let is_conflict = !matches(base, ours);

@@ -139,12 +139,13 @@ pub(super) fn find(
     walk_history(client, side.id, &mut |entry| {
         let touched = undo(entry, side, &mut open);
         certain &= touched.is_some();
+        let is_sure = certain || (touched.is_some() && entry.patch.is_some());
 
         let places = touched.unwrap_or_else(|| open.keys().cloned().collect());
         let is_named =
             |change: &LaterChange| !change.certain && change.author.as_ref() == Some(&entry.author);
-        if !places.is_empty() && !found.iter().any(is_named) {
-            found.push(LaterChange::new(side.id, entry, places, certain));
+        if !places.is_empty() && (is_sure || !found.iter().any(is_named)) {
+            found.push(LaterChange::new(side.id, entry, places, is_sure));
         }
         !open.is_empty()
     });

@@ -225,6 +225,7 @@ impl Comparison<'_> {
         if side.base.is_none() {
             message.push_str(". The cluster has no record that this folder applied the object");
         }
+        message.push_str(": write the cluster's side into the file, or add --prefer-folder");
 
         let file = self.folder.objects.get(side.id).map_or(&Json::Null, |object| &object.body);
         let item_path = ["rules", "entries"].into_iter().find_map(|field| {

@@ -111,10 +111,7 @@ impl<'a> Folder<'a> {
         };
         let reconciled = comparison.reconcile(client, changes);
         if !reconciled.conflicts.is_empty() {
-            output.note(
-                "Nothing is applied, because of conflicts. To keep the cluster's side, write it into \
-                 the file. To take the folder's, add --prefer-folder.",
-            );
+            output.note("Nothing is applied, because of conflicts.");
             return Err(reconciled.conflicts.into());
         }
 
