@@ -32,6 +32,10 @@ export interface components {
             since: components["schemas"]["Timestamp"];
             /** @description The section of the manual that says what to do. */
             runbook: string;
+            /** @description The label `page`: a person must act now. Absent on other alerts. */
+            page?: boolean;
+            /** @description What the paged person does. Absent without `page`. */
+            action?: string | null;
         };
         /**
          * @description The urgency of an alert.

@@ -514,6 +514,8 @@ class AlertEvent(TypedDict):
     summary: str
     since: Timestamp
     runbook: str
+    page: NotRequired[bool]
+    action: NotRequired[str | None]
 
 
 class AppliedChange(TypedDict):
