@@ -1,9 +1,10 @@
 //! The value to which a rollback brings a list: its earlier declaration, with the present facts.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use verdict_config::ObjectId;
-use verdict_config::definition::{ListDefinition, Maintainer};
+use verdict_config::definition::{ListDefinition, ListEntry, ListPatch, Maintainer};
 
 use super::{ListNote, OLDER_EDITION};
 use crate::catalogue::{Catalogue, Object};
@@ -49,7 +50,9 @@ pub(crate) fn restore_list(
         notes.push(ListNote { object: id.clone(), kind: OLDER_EDITION, message });
     }
 
-    let (restored, what) = combine(&wanted, &present, has_editions && !is_named);
+    let cleared = if is_named { None } else { without_cleared(catalogue, id, revision, &wanted) };
+    let (restored, what) =
+        combine(cleared.as_ref().unwrap_or(&wanted), &present, has_editions && !is_named);
     if earlier.is_none() && restored.entries.is_empty() {
         return Ok(None);
     }
@@ -84,8 +87,25 @@ fn combine(
     } else if present.managed_by == Some(Maintainer::Reviewers) {
         (ListDefinition { entries: present.entries.clone(), ..wanted }, present.describe_facts())
     } else {
-        (wanted.with_cases_of(present), "the entries from resolved cases".to_owned())
+        (wanted.with_cases_of(present), "the present entries from resolved cases".to_owned())
     }
+}
+
+/// Returns an earlier list without the entries of cases that a patch has removed since, if there are any.
+fn without_cleared(
+    catalogue: &Catalogue,
+    id: &ObjectId,
+    revision: u64,
+    earlier: &ListDefinition,
+) -> Option<ListDefinition> {
+    let later = catalogue.history.of_object_after(id, revision);
+    let patches = later.filter_map(|entry| ListPatch::read(&entry.patch.as_ref()?.body).ok());
+    let removed: BTreeSet<String> = patches.flat_map(|patch| patch.remove).collect();
+
+    let is_cleared = |entry: &ListEntry| entry.case().is_some() && removed.contains(&entry.value);
+    earlier.entries_of_cases().find(is_cleared)?;
+    let entries = earlier.entries.iter().filter(|entry| !is_cleared(entry)).collect();
+    Some(ListDefinition { entries, ..earlier.clone() })
 }
 
 fn has_same_edition(one: &ListDefinition, other: &ListDefinition) -> bool {

@@ -99,6 +99,10 @@ fn a_list_without_a_maintainer_keeps_only_the_entries_of_cases() {
         roll_back(&second, 1, true),
         (json!({ "entries": [of_case] }), vec!["entries_kept"])
     );
+
+    let cleared = after(&second, "clear", vec![Change::patch("l", r#"{"remove":["a"]}"#)]);
+    assert_eq!(roll_back(&cleared, 2, false), (stored(&cleared), vec!["entries_kept"]));
+    assert_eq!(roll_back(&cleared, 2, true).0, stored(&second));
 }
 
 #[test]

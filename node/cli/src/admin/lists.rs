@@ -145,8 +145,21 @@ fn send_patch(
         if before.body == after.body || patch == ListPatch::default() {
             return changes::show_unchanged(ObjectKind::List, name, before.revision, output);
         }
+        warn_of_lost_ends(&patch, &replaced, output);
     }
     changes::propose(client, to_changes(&patch)?, edit.write, &edit.why, output)
+}
+
+/// Warns if entries that would have ended become permanent, as by a new comment alone.
+fn warn_of_lost_ends(patch: &ListPatch, replaced: &ListDefinition, output: &Output) {
+    let permanent = patch.add.iter().filter(|entry| entry.expires.is_none());
+    let permanent: BTreeSet<&str> = permanent.map(|entry| entry.value.as_str()).collect();
+    for (_, entry) in replaced.entries.with_values(&permanent) {
+        if let Some(end) = entry.expires.filter(|end| *end > verdict_supervision::clock::now()) {
+            let value = entry.value;
+            output.warn(format!("{value:?} loses its end: add --expires {end} to keep it"));
+        }
+    }
 }
 
 /// Leaves out each value that is still listed, unless it gets a new expiry or comment.

@@ -11,6 +11,9 @@ use verdict_config::{FromText, ObjectId, ObjectKind};
 
 use super::PresentObject;
 
+/// The most ignored rows of a file that a warning names.
+const NAMED_MAX: usize = 3;
+
 fn read_list(id: &ObjectId, value: &Json) -> Option<ListDefinition> {
     let text = (id.kind == ObjectKind::List).then(|| value.to_string())?;
     ListDefinition::from_text(text.as_bytes()).ok()
@@ -83,11 +86,9 @@ fn describe_file(id: &ObjectId, wanted: &Json, present: &Json) -> Option<String>
     if let Some(kept) = keep_facts(id, wanted, present) {
         let file = read_list(id, wanted)?;
         if file.entries != kept.entries || file.published != kept.published {
-            return Some(format!(
-                "keeps {}: {}",
-                kept.describe_facts(),
-                kept.describe_maintenance()
-            ));
+            let facts = kept.describe_facts();
+            let ignored = describe_ignored(&file, &kept);
+            return Some(format!("keeps {facts}{ignored}: {}", kept.describe_maintenance()));
         }
         let advice = "keeps its `managed_by`: add that field to the file, or set it to `folder`";
         return (file.managed_by != kept.managed_by).then(|| advice.to_owned());
@@ -95,10 +96,27 @@ fn describe_file(id: &ObjectId, wanted: &Json, present: &Json) -> Option<String>
 
     if wanted["managed_by"] == "folder" && is_kept_list(id, present) {
         let facts = read_list(id, present)?.describe_facts();
-        return Some(format!("returns to the folder, whose file replaces {facts}"));
+        return Some(format!("returns to the folder, so nothing protects {facts} any more"));
     }
     let effect = "keeps the hashes that reviewers and Block have added";
     hold_hashes(id, wanted, present).map(|_| effect.to_owned())
+}
+
+/// Names the rows of a file that a list of reviewers lacks. People append rows, so the last come first.
+fn describe_ignored(file: &ListDefinition, kept: &ListDefinition) -> String {
+    if kept.managed_by != Some(Maintainer::Reviewers) {
+        return String::new();
+    }
+    let listed: HashSet<String> = kept.entries.iter().map(|entry| entry.value).collect();
+    let values = file.entries.iter().map(|entry| entry.value);
+    let ignored: Vec<String> = values.filter(|value| !listed.contains(value)).collect();
+    if ignored.is_empty() {
+        return String::new();
+    }
+
+    let named: Vec<_> =
+        ignored.iter().rev().take(NAMED_MAX).map(|value| format!("{value:?}")).collect();
+    format!(", and does NOT get {} of the file's rows ({})", ignored.len(), named.join(", "))
 }
 
 /// Returns the wanted list with the hashed, expiring entries that only the present one has, if any.

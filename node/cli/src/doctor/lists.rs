@@ -1,4 +1,6 @@
-//! The check for lists that others write, and that do not say so in `managed_by`.
+//! The check for lists that others write, and that lack `managed_by` or a reader.
+
+use std::collections::BTreeSet;
 
 use verdict_admin::Request;
 use verdict_api::{HISTORY, HistoryFilter, Object};
@@ -16,13 +18,13 @@ const CHANGES_READ: u64 = 5;
 
 pub(super) fn check_lists(client: &mut dyn Client, report: &mut Report) {
     // A node in trouble should not have to send all its lists.
-    if report.failures == 0 && add_undeclared(client, report).is_err() {
+    if report.failures == 0 && add_findings(client, report).is_err() {
         let remedy = "Run `verdict admin list show` for the cause.";
         report.add("lists", Level::Skipped, "they cannot be read", remedy);
     }
 }
 
-fn add_undeclared(client: &mut dyn Client, report: &mut Report) -> Result<(), Failure> {
+fn add_findings(client: &mut dyn Client, report: &mut Report) -> Result<(), Failure> {
     let version = client.call(&Request::Status {})?.json["cluster"]["version"].as_u64();
     if version < Some(FATES_SINCE.into()) {
         return Ok(());
@@ -32,9 +34,18 @@ fn add_undeclared(client: &mut dyn Client, report: &mut Report) -> Result<(), Fa
     let offered = queues.iter().filter_map(|queue| queue.body["lists"].as_array()).flatten();
     let offered: Vec<&str> = offered.filter_map(|name| name.as_str()).collect();
 
+    let read = find_read_lists(client)?;
     let warnings = report.warnings;
     for list in changes::list(client, ObjectKind::List)? {
         let name = list.name.as_str();
+        let is_managed =
+            matches!(list.body["managed_by"].as_str(), Some("publisher" | "reviewers"));
+        if is_managed && !list.body["entries"][0].is_null() && !read.contains(name) {
+            let found = format!("no rule reads the list {name}, so its entries stop nobody");
+            let remedy = "Let a rule read it, or give it `managed_by: folder` and delete it.";
+            report.add("lists", Level::Warning, &found, remedy);
+        }
+
         let (writer, maintainer) = if !list.body["managed_by"].is_null() {
             continue;
         } else if !list.body["published"].is_null() {
@@ -54,9 +65,24 @@ fn add_undeclared(client: &mut dyn Client, report: &mut Report) -> Result<(), Fa
     }
 
     if report.warnings == warnings {
-        report.pass("lists", "none lacks its maintainer");
+        report.pass("lists", "none lacks its maintainer or its reader");
     }
     Ok(())
+}
+
+fn find_read_lists(client: &mut dyn Client) -> Result<BTreeSet<String>, Failure> {
+    let mut names = BTreeSet::new();
+    for kind in [ObjectKind::Flow, ObjectKind::RuleSet] {
+        for object in changes::list(client, kind)? {
+            let text = object.body.to_string();
+            let references =
+                kind.object_type().references_in_text(text.as_bytes(), &|_, _| BTreeSet::new());
+            let lists =
+                references.into_iter().filter(|found| found.kinds.contains(&ObjectKind::List));
+            names.extend(lists.map(|found| found.name));
+        }
+    }
+    Ok(names)
 }
 
 fn has_hashes(list: &Object) -> bool {

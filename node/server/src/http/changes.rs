@@ -264,11 +264,17 @@ pub(super) const fn operation(op: Op) -> Operation {
 pub(super) const FINDINGS_MAX: usize = 200;
 
 /// Kinds of findings that a change can cause in objects it does not touch.
-const INDIRECT_FINDINGS: [&str; 5] =
-    ["windows_partial", "model_misfit", "ineffective", "short_retention", "tests_failing"];
+const INDIRECT_FINDINGS: [&str; 6] = [
+    "windows_partial",
+    "model_misfit",
+    "ineffective",
+    "short_retention",
+    "tests_failing",
+    "list_unread",
+];
 
 /// Kinds of findings that also the response to an applied change has.
-const APPLIED_FINDINGS: [&str; 11] = [
+const APPLIED_FINDINGS: [&str; 13] = [
     "cannot_finish",
     "short_retention",
     "shadow_mode",
@@ -279,6 +285,8 @@ const APPLIED_FINDINGS: [&str; 11] = [
     "regions",
     "withdrawn_challenger",
     "ends_watch",
+    "list_unread",
+    "edition_patched",
     "tests_failing",
 ];
 

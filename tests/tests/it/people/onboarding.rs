@@ -255,6 +255,14 @@ fn an_edition_outlasts_a_failing_test_an_old_folder_and_a_rollback() {
     assert_eq!(done["findings"][0]["finding"], "entries_kept");
     wait_for_hits(&team, "a", &NAMES, &["e0"]);
     eventually(is_firing, |fires| !fires);
+
+    let mut unscreened = flow();
+    unscreened["rules"] = json!([]);
+    unscreened["review"] = json!({ "queue": "desk" });
+    let patch = json!({ "kind": "list", "name": "names", "op": "patch", "body": { "add": [{ "value": "Own Firm" }] } });
+    let change = json!({ "request_id": "off", "why": "w", "changes": [put("flow", "join", &unscreened), patch] });
+    let done = team.ok("operator", "POST /v1/changes", &change);
+    assert_eq!(each(&done["findings"], "finding"), json!(["list_unread", "edition_patched"]));
 }
 
 #[test]
