@@ -2,6 +2,7 @@
 
 mod csv_files;
 mod entries;
+mod generation;
 mod open_sanctions;
 #[cfg(test)]
 mod tests;
@@ -20,7 +21,7 @@ use verdict_config::csv::decode_table;
 use verdict_config::definition::{ListDefinition, ListEntry, Maintainer};
 use verdict_config::time::DurationMs;
 use verdict_config::{Code, Date, ObjectId, ObjectKind, TimestampMs};
-use verdict_consensus::lists::{EDITION_PREFIX, IMPORT_REASON, OLDER_EDITION_PREFIX};
+use verdict_consensus::lists::{IMPORT_REASON, OLDER_EDITION_PREFIX};
 use verdict_decisions::screening::changed_entries;
 use verdict_rules::names::NameList;
 use verdict_supervision::clock;
@@ -165,6 +166,7 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
         dates.extend(read_file(path, &mut reading)?);
     }
     progress.finish_and_clear();
+    let generated_at = reading.generated_at;
     let (entries, mut notes) = reading.finish().map_err(invalid)?;
     if arguments.published.is_none() && dates.iter().any(|(_, is_stated)| !is_stated) {
         notes.push("a file states no date that can be read, so its own time counts".to_owned());
@@ -221,7 +223,10 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
                 present.map(|it| it.revision),
                 changes::to_value(&list)?,
             );
-            notes.extend(send_edition(client, change, arguments)?);
+            if !arguments.allow_older && before.managed_by != Some(Maintainer::Folder) {
+                check_generation(client, name, generated_at)?;
+            }
+            notes.extend(send_edition(client, change, generated_at, arguments)?);
         }
     }
     if let Some(earlier) = before.published.filter(|_| list.published < before.published) {
@@ -234,16 +239,32 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
     Ok(EXIT_OK)
 }
 
+fn check_generation(
+    client: &mut dyn Client,
+    list: &str,
+    generated_at: Option<TimestampMs>,
+) -> Result<(), Failure> {
+    let Some(own) = generated_at else { return Ok(()) };
+    match generation::of_last_import(client, list) {
+        Some(last) if own < last => Err(invalid(format!(
+            "these files of {own} are older than the imported ones of {last}: check the download, or \
+             add --allow-older and --why"
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// Sends the list as an edition, and returns the node's warnings about it.
 fn send_edition(
     client: &mut dyn Client,
     change: ObjectChange,
+    generated_at: Option<TimestampMs>,
     arguments: &SanctionsArgs,
 ) -> Result<Vec<String>, Failure> {
     let prefix = if arguments.allow_older { OLDER_EDITION_PREFIX } else { "" };
     let reason = arguments.write.why.as_deref().unwrap_or(IMPORT_REASON);
     let response = client.call(&Request::Change(ChangeRequest {
-        request_id: format!("{EDITION_PREFIX}{}", changes::request_id()),
+        request_id: generation::request_id(generated_at),
         why: format!("{prefix}{reason}"),
         dry_run: arguments.write.dry_run,
         changes: vec![change],

@@ -37,6 +37,8 @@ const COLUMNS: [&str; 8] =
 pub struct Reading {
     /// The CSV files whose last line has no end.
     pub unfinished: Vec<String>,
+    /// The earliest time of generation that a file states.
+    pub generated_at: Option<verdict_config::TimestampMs>,
     entries: IndexMap<String, BTreeMap<Part, IndexSet<String>>>,
     /// What is left out, each with its count and its first example.
     ignored: BTreeMap<&'static str, (u64, String)>,

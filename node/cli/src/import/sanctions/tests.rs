@@ -18,6 +18,17 @@ const UN: &str = "<CONSOLIDATED_LIST><INDIVIDUAL><REFERENCE_NUMBER>7</REFERENCE_
     <INDIVIDUAL_DOCUMENT><NUMBER>number AB 123</NUMBER></INDIVIDUAL_DOCUMENT></INDIVIDUAL></CONSOLIDATED_LIST>";
 
 #[test]
+fn the_request_id_carries_the_time_that_a_file_states() {
+    let dated = UN.replacen('>', " dateGenerated='2026-03-01T18:00:00.5+01:00'>", 1);
+    let mut reading = Reading::default();
+    read_text(&dated, &mut reading).unwrap();
+
+    let carried = generation::read_time(&generation::request_id(reading.generated_at));
+    assert_eq!(carried.unwrap(), TimestampMs::parse("2026-03-01T17:00:00.5Z").unwrap());
+    assert_eq!(generation::read_time(&generation::request_id(None)), None);
+}
+
+#[test]
 fn all_publishers_give_the_same_entry() {
     let ofac = ["7,\"ox'.\"", "7,1,\"aka\",\"Ора\",-0- ", SDN, "7,2,-0- ,-0- ,\"Cuba\",-0- "];
     let ofac_xml = "<sdnList xmlns='x'><sdnEntry><uid>7</uid><lastName>Ora Vest</lastName><sdnType>Individual</sdnType>\

@@ -1,7 +1,7 @@
 //! The XML files of the UN, the EU and OFAC.
 
 use roxmltree::{Document, Node};
-use verdict_config::Date;
+use verdict_config::{Date, TimestampMs};
 
 use super::entries::{Part, Reading, UNKNOWN_FORMAT, date, eu_id, is_document};
 
@@ -31,8 +31,10 @@ pub fn read(text: &str, reading: &mut Reading) -> Result<Option<Date>, String> {
     let document =
         Document::parse(text).map_err(|error| format!("the XML is cut or invalid: {error}"))?;
     let root = document.root_element();
-    let mut published =
-        root.attribute("dateGenerated").or(root.attribute("generationDate")).and_then(date);
+    let generated = root.attribute("dateGenerated").or(root.attribute("generationDate"));
+    let time = generated.and_then(|text| TimestampMs::parse(text).ok());
+    reading.generated_at = time.into_iter().chain(reading.generated_at).min();
+    let mut published = generated.and_then(date);
     let mut entries = 0;
     for node in root.descendants() {
         match (root.tag_name().name(), node.tag_name().name()) {
