@@ -366,7 +366,8 @@ impl Duty for WatchBackups {
             // Without the store, the known backup goes on ageing.
             let _ = look(cluster).await;
         }
-        if has_store {
+        // A node that joins has no ownership until it has caught up.
+        if has_store && cluster.may_read() {
             self.publish_if_due(cluster).await;
         }
 

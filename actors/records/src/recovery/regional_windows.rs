@@ -41,8 +41,13 @@ pub(super) fn restore_windows(
 ) -> Step<()> {
     let places = Places::require(settings)?;
     let manifest = places.manifest(backup)??;
+    if manifest.elsewhere.is_empty() || manifest.cluster_id == identity.cluster_id {
+        return Ok(());
+    }
+
     let owners = places.owners()?;
-    let Some(origin) = owners.origin(&identity.cluster_id) else { return Ok(()) };
+    let unknown = "the store lacks this cluster's origin, which a node writes within a minute";
+    let origin = owners.origin(&identity.cluster_id).ok_or(unknown)?;
     if origin.regions.is_empty() || origin.ancestors.last() != Some(&manifest.cluster_id) {
         return Ok(());
     }

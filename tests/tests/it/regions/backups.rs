@@ -92,6 +92,14 @@ fn a_restored_cluster_changes_the_old_backups_only_after_their_adoption() {
     assert!(files_in(&store) == before, "the store has changed");
 }
 
+fn move_to_own_store(cluster: &Regions, node: u64) {
+    cluster.stop(node);
+    let settings = cluster.dir(node).join("node.toml");
+    let text = std::fs::read_to_string(&settings).unwrap();
+    std::fs::write(&settings, text.replace("store-eu", "store-us")).unwrap();
+    cluster.start_again(node);
+}
+
 #[test]
 fn records_of_a_limited_flow_go_only_to_the_store_of_their_region() {
     let folder = tempfile::tempdir().unwrap();
@@ -104,26 +112,42 @@ fn records_of_a_limited_flow_go_only_to_the_store_of_their_region() {
     let flow = format!("{FLOW}regions: [us]\n");
     cluster.apply(&[("flows/pay.yaml", &flow), ("rules/pay.yaml", RULES)]);
     cluster.decide(2, "pay", &json!({ "input": { "card": ERASED } }));
+    let payment = json!({ "input": { "card": BUSY } });
+    cluster.decide(2, "pay", &payment);
     eventually(|| refusal(&cluster, &["backup"]), |text| text.contains("flow pay must not go"));
 
-    cluster.stop(2);
-    let settings = cluster.dir(2).join("node.toml");
-    let text = std::fs::read_to_string(&settings).unwrap();
-    std::fs::write(&settings, text.replace("store-eu", "store-us")).unwrap();
-    cluster.start_again(2);
+    move_to_own_store(&cluster, 2);
     eventually(|| cluster.command(1, &["backup"]).unwrap().status, |status| status.success());
-    assert_eq!((live_keys(&store_eu), live_keys(&store_us)), (0, 1));
+    assert_eq!((live_keys(&store_eu), live_keys(&store_us)), (0, 2));
 
     erase(&cluster, ERASED);
-    eventually(|| live_keys(&store_us), |left| *left == 0);
+    eventually(|| live_keys(&store_us), |left| *left == 1);
     assert!(cluster.run(1, &["backup", "--verify"]).contains("(1 erased)"));
 
+    cluster.stop(2);
     cluster.stop(1);
     std::fs::remove_dir_all(cluster.dir(1).join("data")).unwrap();
     let restore = ["--json", "restore", "--dry-run", "--config", "node-1/node.toml"];
-    assert!(cluster.run(1, &restore).contains("1 records stay in the store of us"));
+    assert!(cluster.run(1, &restore).contains("2 records stay in the store of us"));
     let whole = [&restore[..], &["--with-store", "node-2/node.toml", "--outside-regions"]].concat();
     assert!(cluster.run(1, &whole).contains("(1 erased)"));
+
+    // A new node of the region takes the journal, with its window counts.
+    let journal = store_us.join("pins").read_dir().unwrap().next().unwrap().unwrap().file_name();
+    cluster.run(1, &["restore", "--config", "node-1/node.toml"]);
+    cluster.start_again(1);
+    assert_eq!(cluster.add(Place::learner("us", "a")), 3);
+    move_to_own_store(&cluster, 3);
+    eventually(|| store_us.join("owners").exists(), |is_published| *is_published);
+
+    cluster.stop(3);
+    cluster.run(
+        1,
+        &["recover", "--config", "node-3/node.toml", "--journal", journal.to_str().unwrap()],
+    );
+    cluster.start_again(3);
+    let next = cluster.decide(3, "pay", &payment);
+    assert_eq!(cluster.record(3, &next)["windows"][0]["value"], 1);
 }
 
 #[test]
