@@ -123,8 +123,8 @@ impl Filling {
         let coverage = coverage_of(&self.journal, Some(gone.node_id));
         let had_batches = book.ledger.writers.contains_key(&gone.node_id)
             || self.journal.windows().cursor(gone.node_id).epoch() != 0;
-        if coverage.is_empty() && !had_batches {
-            // The members that had its batches announce what it lacked.
+        if !had_batches {
+            // The members that had its batches announce what it lacked, and may have settled it long ago.
             return;
         }
 

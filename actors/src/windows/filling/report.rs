@@ -24,7 +24,7 @@ fn describe_cause(cause: &Cause) -> String {
         Cause::Unreadable => "records cannot be read".to_owned(),
         Cause::Erased => "it needs sensitive fields of erased units".to_owned(),
         Cause::Field(name) => format!("the field {name} did not exist, or had another type"),
-        Cause::RemovedMember => "the records of a removed member wait for their heir, or for `verdict admin losses accept`".to_owned(),
+        Cause::RemovedMember => "a removed member had a part of the records".to_owned(),
         Cause::Corrected => "an imported event was corrected while the window was removed, so it may have both versions".into(),
         Cause::Restored => "the state folder is from a backup or an old copy, or a start has met frames that cannot be read".to_owned(),
         Cause::NotCarried => {
@@ -39,6 +39,11 @@ fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
     let loss = book.loss(counter.id)?;
     let until = TimestampMs(partial_until_ms(counter.read.span(), loss.until_ms));
     (until > clock::now()).then(|| {
+        if loss.cause == Cause::RemovedMember && book.ledger.follows_records {
+            return "waits for the records of a removed member. Responses say windows_partial for some \
+                    seconds, or while a member is away or `verdict admin losses` lists an open loss"
+                .to_owned();
+        }
         if loss.cause == Cause::Corrected {
             return format!(
                 "is in doubt, because {}. Answers say windows_partial until {until}: wait, or give it \

@@ -301,4 +301,13 @@ fn a_restored_cluster_gets_a_new_key_and_keeps_the_counts_of_a_replaced_member()
             assert_eq!(count(&cluster, id, "hour", "kept"), 1, "{over} at node {id}");
         }
     }
+
+    // A later member must not take the removal for a new one.
+    let late = cluster.add(Place::learner("local", "a"));
+    let is_complete = || {
+        let status = cluster.get(late, "/v1/status").body.to_string();
+        assert!(!status.contains("waits for the records"), "{status}");
+        probe(&cluster, late, "hour", "any")["windows"]["partial"] == false
+    };
+    eventually(is_complete, |is_complete| *is_complete);
 }
