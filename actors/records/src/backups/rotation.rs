@@ -21,9 +21,12 @@ impl Places {
         keep: usize,
         journals: &[(JournalId, TimestampMs)],
     ) -> Step<()> {
-        // Adopted backups go first, so that they push out none of the cluster's own.
+        // The backups of an adopted copy go first, then those of ancestors, and the cluster's own last.
         let mut manifests = self.manifests()?;
-        manifests.sort_by_key(|manifest| manifest.cluster_id != ownership.cluster_id);
+        manifests.sort_by_key(|manifest| {
+            let is_ancestor = ownership.origin.ancestors.contains(&manifest.cluster_id);
+            (manifest.cluster_id != ownership.cluster_id, !is_ancestor)
+        });
         let own = || manifests.iter().filter(|manifest| ownership.owns(&manifest.cluster_id));
         let ids = || own().map(|manifest| manifest.id.as_str());
         let results = self.results()?;
@@ -151,6 +154,20 @@ mod tests {
         places.rotate(&ids[4], &restored, 1, &[]).unwrap();
         assert_eq!(places.complete_ids().unwrap(), [ids[0].clone()]);
         assert_eq!(count(&places.keys, "keys/"), 2);
+    }
+
+    #[test]
+    fn the_backup_of_an_adopted_copy_goes_before_an_older_one_of_production() {
+        let folder = tempfile::tempdir().unwrap();
+        let places = open_places(&folder);
+        let ids = [(1, "old"), (2, "copy"), (3, "own")]
+            .map(|(time, cluster)| put_backup(&places, time, cluster, None));
+        let mut restored = own();
+        restored.origin.ancestors.push("old".to_owned());
+        restored.adopted.extend(["old".to_owned(), "copy".to_owned()]);
+
+        places.rotate(&ids[2], &restored, 2, &[]).unwrap();
+        assert_eq!(places.complete_ids().unwrap(), [ids[2].clone(), ids[0].clone()]);
     }
 
     fn count(store: &Store, prefix: &str) -> usize {

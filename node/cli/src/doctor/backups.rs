@@ -43,6 +43,10 @@ pub(crate) fn describe_other_cluster(other: &OtherCluster) -> (String, String) {
         found.push_str(", and its archive gets no new Parquet files, expiry or erasure");
     }
     let remedy = match other.may_run {
+        true if other.ancestor => format!(
+            "It may still run. In a test cluster, do nothing: an adoption applies its erasures to those \
+             backups. If this cluster replaces it for good, run `{command} --force`."
+        ),
         true => format!("It may still run. Once it has stopped for good, run `{command} --force`."),
         false => format!("If it is lost for good, run `{command}`."),
     };
