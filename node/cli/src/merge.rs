@@ -17,7 +17,7 @@ use verdict_config::catalogue::read_yaml;
 use verdict_config::kinds::ObjectValue;
 use verdict_config::{ObjectId, ObjectKind};
 
-pub(crate) use hashes::{digest, matches};
+pub(crate) use hashes::{digest, matches, rebase};
 pub(crate) use rule_texts::merge_texts;
 pub use settings::FolderSettings;
 pub use values::Edit;

@@ -8,6 +8,7 @@ mod exporting;
 mod later_changes;
 mod plan;
 mod promotion;
+mod reversals;
 mod texts;
 
 use std::collections::BTreeMap;
@@ -27,6 +28,9 @@ use crate::catalogue_dir::{self, PresentObject};
 pub use applying::apply;
 pub use exporting::{ExportArgs, export};
 pub(crate) use plan::merge_learnt;
+
+/// The beginning of the request ids of `apply`, by which the history shows a folder's own changes.
+const APPLY_PREFIX: &str = "apply-";
 
 /// The text below the options of `apply`.
 pub const APPLY_HELP: &str = "Without --merge, the folder replaces what others have changed since it was last \
@@ -143,7 +147,7 @@ pub(super) fn propose(
         body: change.body.as_deref().and_then(|body| serde_json::from_slice(body).ok()),
     });
     client.call(&Request::Change(ChangeRequest {
-        request_id: changes::request_id(),
+        request_id: format!("{APPLY_PREFIX}{}", changes::request_id()),
         why: why.to_owned(),
         dry_run,
         changes: changes.collect(),

@@ -478,4 +478,14 @@ fn the_printed_pipeline_keeps_edits_reports_drift_and_refuses_a_conflict() {
     commit("s/6000/5000/");
     job("deploy", 0);
     assert_eq!(stored()["rules"][0]["when"], "amount > 5000");
+
+    // Neither another id nor an older checkout takes back somebody's change in silence.
+    set_small_rule("5");
+    run("cd repo; verdict export catalogue; git checkout catalogue/rules; git commit -am lock", 0);
+    assert!(job("check", 0).contains("(\"card testing\"): rule small"));
+    commit("s/id: small/id: tiny/");
+    assert!(job("check", 0).contains("rule tiny"));
+
+    assert!(run("verdict export repo/catalogue", 0).contains("rules/pay.yaml has edits"));
+    run("grep tiny repo/catalogue/.before-export/rules/pay.yaml", 0);
 }

@@ -128,3 +128,49 @@ pub(crate) fn matches(outline: Option<&Json>, value: Option<&Json>) -> bool {
         _ => false,
     }
 }
+
+/// Returns an exported outline with each part that was applied since. `earlier` was the applied
+/// outline at the time of the export.
+pub(crate) fn rebase(
+    earlier: Option<&Json>,
+    exported: Option<&Json>,
+    applied: Option<&Json>,
+) -> Option<Json> {
+    match (exported, applied) {
+        _ if applied == earlier => exported.cloned(),
+        (Some(Json::Object(exported)), Some(Json::Object(applied))) => {
+            let added = applied.keys().filter(|name| !exported.contains_key(*name));
+            let parts = exported.keys().chain(added).filter_map(|name| {
+                let before = earlier.and_then(|earlier| earlier.get(name));
+                Some((name.clone(), rebase(before, exported.get(name), applied.get(name))?))
+            });
+            Some(Json::Object(parts.collect()))
+        }
+        (Some(Json::Array(exported)), Some(Json::Array(applied))) => {
+            let earlier = earlier.and_then(Json::as_array).map(Vec::as_slice).unwrap_or_default();
+            Some(rebase_items([earlier, exported.as_slice(), applied.as_slice()].map(read_groups)))
+        }
+        _ => applied.cloned(),
+    }
+}
+
+fn rebase_items([earlier, exported, applied]: [IndexMap<&str, &str>; 3]) -> Json {
+    let is_in_order = applied.keys().filter_map(|key| earlier.get_index_of(key)).is_sorted();
+    let mut ordered = if is_in_order { exported.clone() } else { applied.clone() };
+    for side in [&exported, &applied] {
+        let mut position = 0;
+        for (key, hash) in side {
+            match ordered.get_index_of(key) {
+                Some(found) => position = found,
+                None => _ = ordered.shift_insert(position, *key, *hash),
+            }
+            position += 1;
+        }
+    }
+
+    let items = ordered.keys().filter_map(|key| {
+        let side = if applied.get(key) == earlier.get(key) { &exported } else { &applied };
+        Some(format!("{key}{}", side.get(key)?))
+    });
+    items.collect()
+}

@@ -72,6 +72,20 @@ fn only_the_side_that_had_an_object_deletes_it() {
 }
 
 #[test]
+fn an_export_from_a_branch_yields_to_what_was_applied_since() {
+    let outline = |words: &str| base_of(&id(ObjectKind::RuleSet), &rules(words));
+    for row in [
+        ["a1", "a1", "a2", "a2"],
+        ["a1 b1", "a1 b2 c1", "d1 a2 b1", "d1 a2 b2 c1"],
+        ["a1 b1 c1", "a2 b1", "a3 c1", "a3"],
+        ["a1 b1", "a1 c1 b1", "b1 a1", "b1 a1 c1"],
+    ] {
+        let [earlier, exported, applied, expected] = row.map(outline);
+        assert_eq!(rebase(Some(&earlier), Some(&exported), Some(&applied)), Some(expected));
+    }
+}
+
+#[test]
 fn a_written_default_is_no_edit() {
     let mut theirs = rules("a1");
     theirs["rules"][0]["unknown"] = json!("no_match");

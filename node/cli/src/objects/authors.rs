@@ -32,7 +32,7 @@ pub(super) struct LaterChange {
 }
 
 impl LaterChange {
-    fn new(id: &ObjectId, entry: &HistoryEntry, places: Vec<String>, certain: bool) -> Self {
+    pub fn new(id: &ObjectId, entry: &HistoryEntry, places: Vec<String>, certain: bool) -> Self {
         Self {
             object: id.to_string(),
             places,
@@ -85,9 +85,9 @@ pub(super) fn walk_history(
 }
 
 /// The places whose authors are not all known yet, with their values after the visited change.
-type OpenPlaces = BTreeMap<String, Option<Json>>;
+pub(super) type OpenPlaces = BTreeMap<String, Option<Json>>;
 
-fn places_of(edits: &[Edit]) -> OpenPlaces {
+pub(super) fn places_of(edits: &[Edit]) -> OpenPlaces {
     let mut places = OpenPlaces::new();
     for edit in edits {
         places.insert(edit.label().to_owned(), edit.theirs.clone());
@@ -97,7 +97,11 @@ fn places_of(edits: &[Edit]) -> OpenPlaces {
 
 /// Takes the open places back to before a change. Returns those that it touched, or `None` if the
 /// history does not have its values.
-fn undo(entry: &HistoryEntry, side: FolderSide<'_>, open: &mut OpenPlaces) -> Option<Vec<String>> {
+pub(super) fn undo(
+    entry: &HistoryEntry,
+    side: FolderSide<'_>,
+    open: &mut OpenPlaces,
+) -> Option<Vec<String>> {
     let before = entry.before.as_ref().map(|version| &version.body);
     let has_values = !before.is_some_and(Json::is_null);
 

@@ -13,7 +13,7 @@ use verdict_consensus::FATES_SINCE;
 
 use crate::Failure;
 use crate::client::{Client, HttpClient, call_with_retries};
-use crate::merge::{base_of, digest, whole_base_of};
+use crate::merge::{base_of, digest, rebase, whole_base_of};
 
 /// The most bytes of a base, which must fit into a checkpoint.
 const BASE_BYTES_MAX: usize = 3 << 20;
@@ -50,6 +50,8 @@ pub(super) struct ExportNote {
     pub cluster: String,
     pub revision: u64,
     pub objects: Outlines,
+    /// The folder's applied base at that time, where it differed. Null stands for an absent object.
+    pub earlier: Outlines,
 }
 
 impl ExportNote {
@@ -59,18 +61,31 @@ impl ExportNote {
             cluster: json["cluster"].as_str()?.to_owned(),
             revision: json["revision"].as_u64()?,
             objects: json["objects"].as_object()?.clone(),
+            earlier: json["earlier"].as_object().cloned().unwrap_or_default(),
         })
+    }
+
+    /// Adds what the folder has applied while this export waited on a branch, as git does to the files.
+    fn catch_up(&mut self, applied: &Outlines) {
+        let exported = std::mem::take(&mut self.objects);
+        for id in exported.keys().chain(applied.keys().filter(|id| !exported.contains_key(*id))) {
+            let earlier = self.earlier.get(id).or(exported.get(id)).filter(|base| !base.is_null());
+            if let Some(outline) = rebase(earlier, exported.get(id), applied.get(id)) {
+                self.objects.insert(id.clone(), outline);
+            }
+        }
     }
 
     /// Returns the JSON with one line for each object, so that a diff is short.
     pub fn text(&self) -> String {
-        let line = |(id, outline): (&String, &Json)| format!("    {}: {outline}", json!(id));
-        let lines: Vec<String> = self.objects.iter().map(line).collect();
+        let line = |(id, outline): (&String, &Json)| format!("\n    {}: {outline}", json!(id));
+        let [objects, earlier] = [&self.objects, &self.earlier]
+            .map(|outlines| outlines.iter().map(line).collect::<Vec<_>>().join(","));
         format!(
-            "{{\n  \"cluster\": {},\n  \"revision\": {},\n  \"objects\": {{\n{}\n  }}\n}}\n",
+            "{{\n  \"cluster\": {},\n  \"revision\": {},\n  \"objects\": {{{objects}\n  }},\n  \
+             \"earlier\": {{{earlier}\n  }}\n}}\n",
             json!(self.cluster),
             self.revision,
-            lines.join(",\n")
         )
     }
 }
@@ -183,11 +198,17 @@ impl Bases {
             format!("{UNNAMED}{}-{}", identity.path_hash, short_hash(&ids))
         });
         let applied_export = applied.map_or(0, |folder| folder.base.export_revision);
+        let mut export =
+            export.filter(|note| note.cluster == cluster.id && note.revision > applied_export);
+        if let Some((note, applied)) = export.as_mut().zip(applied)
+            && applied.revision > note.revision
+        {
+            note.catch_up(&applied.base.objects);
+        }
         Ok(Self {
             name: cluster.stores_bases.then_some(name),
             applied: applied.cloned(),
-            export: export
-                .filter(|note| note.cluster == cluster.id && note.revision > applied_export),
+            export,
             next,
         })
     }
@@ -198,10 +219,17 @@ impl Bases {
         exported.or(self.applied.as_ref().map(|folder| &folder.base.objects))
     }
 
-    /// Returns a second base, if the folder was applied while its export waited on a branch.
-    pub fn concurrent(&self) -> Option<&Outlines> {
-        let applied = self.applied.as_ref()?;
-        (applied.revision > self.export.as_ref()?.revision).then_some(&applied.base.objects)
+    /// Returns the note of an export that has left these objects in the folder.
+    pub fn note_export(&self, cluster: ClusterState, objects: Outlines) -> ExportNote {
+        let applied = self.applied.as_ref().map(|folder| &folder.base.objects);
+        let mut earlier = Outlines::new();
+        for id in objects.keys().chain(applied.into_iter().flat_map(Outlines::keys)) {
+            let before = applied.and_then(|applied| applied.get(id));
+            if before != objects.get(id) {
+                earlier.insert(id.clone(), before.cloned().unwrap_or_default());
+            }
+        }
+        ExportNote { cluster: cluster.id, revision: cluster.revision, objects, earlier }
     }
 
     /// Returns whether an object's YAML is that of the base.

@@ -7,16 +7,25 @@ use clap::Args;
 use serde::Serialize;
 use serde_json::Value as Json;
 use verdict_api::{GET_MODEL, ModelParameters};
-use verdict_config::catalogue::{EXPORT_FILE, FOLDER_FILE, plan_files, read_files};
+use verdict_config::catalogue::{
+    CatalogueText, EXPORT_FILE, FOLDER_FILE, FilePlan, plan_files, read_files,
+};
 use verdict_config::{ObjectId, ObjectKind};
 
-use super::bases::{ClusterState, EXPORTED, ExportNote, hash_path, outline_folder};
+use super::bases::{
+    Bases, ClusterState, EXPORTED, ExportNote, Identity, hash_path, outline_folder,
+};
 use super::{fetch_kinds, read_catalogue, shapes_files, texts, write_schemas};
 use crate::client::HttpClient;
 use crate::connect::Target;
-use crate::merge::FolderSettings;
+use crate::merge::{FolderSettings, FolderSide};
 use crate::output::Output;
 use crate::{CommandResult, EXIT_OK, Failure, catalogue_dir, data};
+
+/// The hidden folder with the copies of replaced files that had edits.
+const SAVED_FOLDER: &str = ".before-export";
+
+type Files = BTreeMap<String, Vec<u8>>;
 
 /// Arguments of `export`.
 #[derive(Debug, Args)]
@@ -84,6 +93,12 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
     let mut deleted = plan.deletes.len() + plan.model_deletes.len();
     let files: BTreeSet<&str> = text.objects.values().map(|object| object.file.as_str()).collect();
     reject_mass_deletes(deleted, files.len(), &arguments.dir)?;
+
+    let bases = fetch_bases(&client, &cluster, &arguments.dir, &stored_files, &text);
+    for file in find_unapplied(&text, &objects, &plan, &bases) {
+        set_aside(&arguments.dir, file, &stored_files, output)?;
+    }
+
     for (path, bytes) in &plan.writes {
         data::write_bytes(&arguments.dir.join(path), bytes)?;
     }
@@ -117,7 +132,7 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
         data::write_bytes(&arguments.dir.join(FOLDER_FILE), settings.as_bytes())?;
     }
     drop((present, objects, stored_files, text));
-    note_origin(&arguments.dir, cluster, written + deleted + plan.models.len() > 0)?;
+    note_origin(&arguments.dir, &bases, cluster, written + deleted + plan.models.len() > 0)?;
 
     if output.is_json() {
         let (dir, models) = (&arguments.dir, plan.models.len());
@@ -132,11 +147,77 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
     Ok(EXIT_OK)
 }
 
+/// Returns the folder's base, if it can be read. An export also works without a leader.
+fn fetch_bases(
+    client: &HttpClient,
+    cluster: &ClusterState,
+    dir: &Path,
+    files: &Files,
+    folder: &CatalogueText,
+) -> Bases {
+    if files.is_empty() {
+        return Bases::default();
+    }
+    let identity = Identity {
+        name: FolderSettings::read(files).unwrap_or_default().name,
+        path_hash: hash_path(dir),
+        export_note: files.get(EXPORT_FILE).map(Vec::as_slice),
+    };
+    Bases::fetch(client, cluster, folder, &identity).unwrap_or_default()
+}
+
+/// Returns the files and model folders that a plan replaces, although a merge would apply their edits.
+fn find_unapplied<'a>(
+    folder: &'a CatalogueText,
+    objects: &BTreeMap<ObjectId, Json>,
+    plan: &FilePlan,
+    bases: &Bases,
+) -> BTreeSet<&'a String> {
+    let mut unapplied = BTreeSet::new();
+    for (id, object) in &folder.objects {
+        let is_replaced = |file: &&String| {
+            plan.writes.contains_key(*file)
+                || plan.deletes.contains(*file)
+                || plan.model_deletes.contains(*file)
+                || (id.kind == ObjectKind::Model && plan.models.contains_key(&id.name))
+        };
+        let files = object.ownership_file.iter().chain([&object.file]);
+        let replaced: Vec<&String> = files.filter(is_replaced).collect();
+
+        let base = bases.current().and_then(|base| base.get(&id.to_string()));
+        let side = FolderSide { id, base, value: Some(&object.body) };
+        if !replaced.is_empty() && !side.merge(objects.get(id)).is_applied {
+            unapplied.extend(replaced);
+        }
+    }
+    unapplied
+}
+
+/// Copies a file or a model's folder to where neither git nor `apply` reads it.
+fn set_aside(dir: &Path, file: &str, files: &Files, output: &Output) -> Result<(), Failure> {
+    let saved = dir.join(SAVED_FOLDER);
+    data::write_bytes(&saved.join(".gitignore"), b"*\n")?;
+    for (path, bytes) in files.iter().filter(|(path, _)| Path::new(path).starts_with(file)) {
+        data::write_bytes(&saved.join(path), bytes)?;
+    }
+
+    output.warn(format!(
+        "{file} has edits that the cluster lacks, and the export removes them: a copy is in {}",
+        saved.join(file).display()
+    ));
+    Ok(())
+}
+
 /// Notes where the folder's files come from. An export that changes nothing leaves git clean.
-fn note_origin(dir: &Path, cluster: ClusterState, has_changed: bool) -> Result<(), Failure> {
+fn note_origin(
+    dir: &Path,
+    bases: &Bases,
+    cluster: ClusterState,
+    has_changed: bool,
+) -> Result<(), Failure> {
     let files = read_catalogue(dir)?;
     let objects = outline_folder(&read_files(&files)?);
-    let note = ExportNote { cluster: cluster.id, revision: cluster.revision, objects };
+    let note = bases.note_export(cluster, objects);
 
     let earlier = files.get(EXPORT_FILE).and_then(|bytes| ExportNote::parse(bytes));
     let is_known = earlier

@@ -79,7 +79,7 @@ impl Comparison<'_> {
         let watched = stored.and(file).and_then(|_| self.watched_base(client, id));
         let key = id.to_string();
         let base = self.bases.current().and_then(|base| base.get(&key)).or(watched.as_ref());
-        if self.bases.concurrent().is_none() && matches(base, stored) {
+        if matches(base, stored) {
             return None;
         }
 
@@ -94,10 +94,10 @@ impl Comparison<'_> {
         }
 
         let mut side = FolderSide { id, base, value: wanted.as_ref() };
-        let mut merged = self.merge(side, theirs.as_ref());
+        let mut merged = side.merge(theirs.as_ref());
         if merged.has_conflict() && self.strategy != Strategy::Replace && !has_facts {
             let as_written = FolderSide { value: file, ..side };
-            let second = self.merge(as_written, theirs.as_ref());
+            let second = as_written.merge(theirs.as_ref());
             if !second.has_conflict() {
                 side = as_written;
                 merged = second;
@@ -136,23 +136,6 @@ impl Comparison<'_> {
                 value.is_some_and(|value| is_applied(id, value, |id| self.stored(id)));
         }
         Some(merged)
-    }
-
-    /// Merges one object. Two bases that lead to different results are a conflict.
-    fn merge(&self, side: FolderSide<'_>, theirs: Option<&Json>) -> Merged {
-        let merged = side.merge(theirs);
-        let Some(concurrent) = self.bases.concurrent() else { return merged };
-        let second =
-            FolderSide { base: concurrent.get(&side.id.to_string()), ..side }.merge(theirs);
-        if merged.has_conflict() || second.has_conflict() || second.value == merged.value {
-            return merged;
-        }
-
-        let mut edits = merged.edits;
-        let known: BTreeSet<String> = edits.iter().map(|edit| edit.place.clone()).collect();
-        edits.extend(second.edits.into_iter().filter(|edit| !known.contains(&edit.place)));
-        edits.iter_mut().for_each(|edit| edit.is_conflict = true);
-        Merged { value: side.value.cloned(), edits, is_applied: false }
     }
 
     /// Returns the last save in a watched folder as the base of a folder that has no other.

@@ -109,7 +109,7 @@ impl<'a> Folder<'a> {
             force_models,
             may_be_watched: self.merges_by_default && is_merge,
         };
-        let reconciled = comparison.reconcile(client, changes);
+        let mut reconciled = comparison.reconcile(client, changes);
         if !reconciled.conflicts.is_empty() {
             output.note("Nothing is applied, because of conflicts.");
             return Err(reconciled.conflicts.into());
@@ -118,6 +118,13 @@ impl<'a> Folder<'a> {
         reconciled.later.iter().for_each(|change| output.warn(change.describe()));
         if !is_merge && !reconciled.later.is_empty() {
             output.note("`verdict apply --merge` keeps what others have changed.");
+        }
+
+        if self.bases.current().is_some() {
+            let reversed =
+                super::reversals::find(client, present, &reconciled.changes, &reconciled.later);
+            reversed.iter().for_each(|change| output.warn(change.describe()));
+            reconciled.later.extend(reversed);
         }
 
         let bases = is_merge.then_some(&self.bases);
