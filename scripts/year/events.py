@@ -92,6 +92,11 @@ def try_window(firm: Firm) -> None:
     trial = {"of": "count", "over": f"{NEW_WINDOW_DAYS}d", "key": "card_id"}
     change(firm, "flow", "payment", "put", {**flow, "windows": {**flow["windows"], "trial": trial}})
 
+    # A response has a mark only for a window that a rule reads.
+    baseline = firm.any_node().get("/v1/objects/rule_set/baseline")["body"]
+    reader = {"id": "trial", "when": "windows.trial > 1000", "then": {"outcome": "review"}}
+    change(firm, "rule_set", "baseline", "put", {**baseline, "rules": [*baseline["rules"], reader]})
+
     now = firm.clock.now()
     window = Window(NEW_WINDOW_DAYS * DAY)
     for payment in firm.ledger.payments_since(now - (NEW_WINDOW_DAYS + 1) * DAY):
@@ -106,6 +111,7 @@ def try_window(firm: Firm) -> None:
         [record] = node.get("/v1/records", scope="node", flow="payment", test="true", limit=1)["records"]
         expect(f"the new window of {card} at {node.name}", record["windows"]["trial"], window.read(card, now))
 
+    change(firm, "rule_set", "baseline", "put", baseline)
     change(firm, "flow", "payment", "put", flow)
 
 

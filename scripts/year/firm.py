@@ -15,8 +15,8 @@ THIEF_FAILURES = 0.6
 HONEST_FAILURES = 0.1
 # No payment is sent in the last seconds of a day, so that its day is certain.
 MIDNIGHT_MARGIN = 30_000
-# Longer than any calendar, so that each entry must stay.
-LISTED_FOR = "4000d"
+# The longest time that a resolution takes, so that each entry must stay.
+LISTED_FOR = "3650d"
 PROBE = {"amount": 1, "currency": "EUR", "card_id": "probe", "device_id": "probe", "device_age_days": 100}
 
 

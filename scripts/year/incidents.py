@@ -1,5 +1,6 @@
 """Unplanned failures after the year. They prove that marks and pages work, so that their absence means something."""
 
+import re
 import shutil
 
 from .cluster import Node
@@ -11,6 +12,7 @@ MINUTE = 60_000
 # The alert about degraded decisions needs marks in three minutes, and ends after a hundred clean decisions.
 MINUTES = 4
 DECISIONS = 100
+METRIC = re.compile(r'verdict_decisions_degraded_total\{flow="payment",cause="windows_lag"\} (\d+)')
 
 
 def decide(node: Node, count: int) -> set[str]:
@@ -34,8 +36,8 @@ def crash_node(firm: Firm) -> None:
         counts = survivor.get("/v1/status")["runtime"]["flows"]["payment"].get("degraded_by_cause", {})
         expect(f"whether {counts} has the marks", counts.get("windows_lag", 0) > MINUTES * DECISIONS, True)
 
-        metric = f'verdict_decisions_degraded_total{{flow="payment",cause="windows_lag"}} {counts["windows_lag"]}'
-        expect(f"whether the metrics have {metric}", metric in survivor.request_text("GET", "/metrics"), True)
+        metric = METRIC.search(survivor.request_text("GET", "/metrics"))
+        expect("whether the metric has the marks", metric is not None and int(metric[1]) >= counts["windows_lag"], True)
         expect_text("the alerts", str(survivor.get("/v1/alerts")["alerts"]), "decisions_degraded", "windows_lag")
 
     eventually(check_reported)

@@ -67,11 +67,14 @@ def restore(firm: Firm, name: str, settings: str, *options: str) -> Node:
 
     # A restored cluster cannot know that nothing was decided after the backup, so it names a loss.
     accept_losses(node)
-    checks.check_counts(node, firm.ledger)
-    checks.check_erased(node, firm.ledger)
     check_policy(node, firm.ledger)
     check_quiet([node])
     return node
+
+
+def check_records(firm: Firm, node: Node) -> None:
+    checks.check_counts(node, firm.ledger)
+    checks.check_erased(node, firm.ledger)
 
 
 def restore_beside_production(firm: Firm) -> None:
@@ -97,6 +100,7 @@ def run_staging(firm: Firm, settings: str, account: str) -> None:
     backups = list_backups(firm)
 
     staging = restore(firm, "staging", settings)
+    check_records(firm, staging)
     staging_id = read_cluster_id(staging)
     staging.run("admin", "alerts", "test")
     staging.request("DELETE", f"/v1/units/{account}")
@@ -155,6 +159,7 @@ def run_drill(firm: Firm, settings: str, account: str, count: int) -> None:
     backups = list_backups(firm)
 
     drill = restore(firm, "drill", settings, "--drill")
+    check_records(firm, drill)
     found = drill.get("/v1/decisions", scope="cluster", unit=account, limit=count)["decisions"]
     expect(f"the restored decisions of {account}, which only staging has erased", len(found), count)
 

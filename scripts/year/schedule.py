@@ -178,6 +178,8 @@ class Year:
         # The history has dropped the last release by now, but the folder's base must remain.
         self.run_event(team.release)
 
+        # After an election, the next backup waits for some minutes.
+        self.cluster.catch_up(firm.clock.now() + HOUR)
         quiet.check_quiet(self.cluster.nodes)
         quiet.check_no_pages(firm.report)
         firm.report.close_month(self.cluster, self.day)
