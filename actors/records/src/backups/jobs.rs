@@ -36,6 +36,8 @@ const RESULT_STAYS: Duration = Duration::from_secs(2);
 const LOOK_INTERVAL: Duration = Duration::from_secs(60);
 /// Time between the leader's looks for restored clusters in a bucket, where each request has a price.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(20);
+/// The error of a job whose term has ended. The next leader repeats a scheduled one.
+const LEADER_CHANGED: &str = "the leader changed: try again";
 /// Least time that an overdue job gets before its alert.
 const GRACE_MIN: Duration = Duration::from_secs(10);
 
@@ -257,7 +259,7 @@ impl LeaderDuty for RunBackups {
         }
         let Some(job) = job else { return Ok(Next::Period) };
         // The term may end during the job, whose members then have other work.
-        let lost = Some("the leader changed: try again".to_owned());
+        let lost = Some(LEADER_CHANGED.to_owned());
         let mut ending = Ending(cluster, BackupJob { done: true, error: lost, ..job.clone() });
         if is_scheduled {
             let subject = match job.verify {
@@ -381,7 +383,8 @@ impl Duty for WatchBackups {
         let is_old = !interval.is_zero() && age > 2 * interval;
         let cause = backups.job.lock().as_ref().and_then(|job| job.error.clone());
         let has_lasted = self.backup.lasts(is_old, grace(cluster), Instant::now());
-        self.is_failing = is_old && (self.is_failing || has_lasted || cause.is_some());
+        let has_failed = cause.as_deref().is_some_and(|cause| cause != LEADER_CHANGED);
+        self.is_failing = is_old && (self.is_failing || has_lasted || has_failed);
         let text = (self.is_failing && cluster.log().leading_term().is_some()).then(|| {
             let cause = cause.unwrap_or_else(|| "run `verdict backup`".to_owned());
             format!("no backup was completed for {} s; {cause}", age.as_secs())
