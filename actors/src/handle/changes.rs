@@ -182,6 +182,7 @@ impl Changes<'_> {
                 check
                     .findings
                     .extend(withdrawn_challengers(&log.catalogue(), &proposal.change_set));
+                check.findings.extend(watches::forced_watch(&proposal.change_set));
                 return Ok(CheckedProposal { fresh: true, check, ..CheckedProposal::default() });
             }
             if let Ok(found) = self.check_proposal(proposal.clone(), None).await {
@@ -313,6 +314,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         let put: Vec<ObjectId> = put.filter_map(|change| change.object().ok()).collect();
         report.refuse(&put);
         report.findings.extend(plans::unfinishable_plans(core, &catalogue, &change_set, &put));
+        report.findings.extend(watches::forced_watch(&change_set));
         report.findings.extend(watches::ended_watches(&catalogue, &change_set, &put));
         if put.iter().any(|id| matches!(id.kind, ObjectKind::Flow | ObjectKind::Label)) {
             let days = core.recording.journal.default_keep_days();

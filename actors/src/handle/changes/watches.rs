@@ -1,7 +1,7 @@
-//! The warning about an edit that ends the watch of a promoted model.
+//! The warnings about changes that end the watch of a promotion.
 
 use verdict_compiler::ObjectFinding;
-use verdict_config::definition::RolloutState;
+use verdict_config::definition::{RolloutAction, RolloutPhase, RolloutState};
 use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::rollouts::{changed_base, read, written_state};
 use verdict_consensus::{Catalogue, ChangeSet};
@@ -32,6 +32,22 @@ pub(super) fn ended_watches(
         describe_end(catalogue, set, put, object.id.name.as_str(), &state)
     });
     ended.collect()
+}
+
+/// Returns a warning if a change set is the verb `force` in a watch.
+pub(super) fn forced_watch(set: &ChangeSet) -> Option<ObjectFinding> {
+    let (key, state) = written_state(&set.changes)?;
+    if state.last.action != RolloutAction::Force || state.phase != RolloutPhase::Completed {
+        return None;
+    }
+
+    let object = set.changes.first()?.object().ok()?;
+    let message = format!(
+        "`force` ends the watch of the rollout {key} and discards its evidence, so neither harm \
+         nor late labels can roll that promotion back. To go back, run `verdict admin rollout \
+         abort {key}`"
+    );
+    Some(ObjectFinding::new(object, "ends_watch", String::new(), message))
 }
 
 fn describe_end(

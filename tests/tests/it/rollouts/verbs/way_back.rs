@@ -35,6 +35,16 @@ fn no_change_in_the_watch_makes_the_promotion_irreversible() {
     }
     change(&cluster, &[rules("kept", "amount > 2")]);
     verb("abort");
+
+    // Only the third step ends the watch.
+    verb("start");
+    for ends_watch in [false, false, true] {
+        for dry_run in [true, false] {
+            let forced = send(&cluster, 0, "/v1/rollouts/r:force", json!({ "dry_run": dry_run }));
+            let findings = forced.body["findings"].to_string();
+            assert_eq!(findings.contains("ends_watch"), ends_watch, "{}", forced.body);
+        }
+    }
 }
 
 #[test]
