@@ -31,7 +31,7 @@ pub struct Alerts {
     pub retry: Duration,
     /// Silence of a voter from which an alert fires.
     pub voter_down: Duration,
-    pager: Mutex<Pager>,
+    pub(crate) pager: Mutex<Pager>,
     /// The checkpoint that was parsed last.
     parsed: Mutex<(Arc<[u8]>, Arc<AlertState>)>,
     /// Held during a write, so that the leader's duties do not conflict with each other.
@@ -98,10 +98,8 @@ impl Alerts {
             state.origin.get_or_insert_with(|| log.cluster_id().to_owned());
         }
         change(&mut state);
-        let (silences, now) = (silences(&log.catalogue()), clock::now());
-        let is_silenced = |alert: &Alert| {
-            silences.iter().any(|(_, it)| is_held_back(it, &alert.name, &alert.subject, now))
-        };
+        let now = clock::now();
+        let is_silenced = silence_filter(&log.catalogue(), now);
         self.pager.lock().label(&mut state, &is_silenced, Instant::now(), now);
         state.notify(is_silenced, now);
         if state != *before {
@@ -195,6 +193,17 @@ pub fn is_held_back(
 pub fn silences(catalogue: &Catalogue) -> Vec<(String, SilenceDefinition)> {
     let objects = catalogue.of_kind(ObjectKind::Silence);
     objects.filter_map(|object| Some((object.id.name.to_string(), object.parse().ok()?))).collect()
+}
+
+/// Returns the test whether any silence covers an alert.
+pub(crate) fn silence_filter(
+    catalogue: &Catalogue,
+    now: TimestampMs,
+) -> impl Fn(&Alert) -> bool + use<> {
+    let silences = silences(catalogue);
+    move |alert: &Alert| {
+        silences.iter().any(|(_, silence)| is_held_back(silence, &alert.name, &alert.subject, now))
+    }
 }
 
 /// Logs alerts that begin or end, also silenced ones.

@@ -13,7 +13,7 @@ mod renewal;
 mod rotation;
 mod status_metrics;
 mod trusted_authorities;
-mod webhooks;
+pub(crate) mod webhooks;
 
 use crate::Cluster;
 use crate::duty::{DutyRow, always, leading};
@@ -24,6 +24,7 @@ pub(crate) const DUTIES: &[DutyRow<Cluster>] = &[
     always::<certificate_files::ReloadCertificates>(),
     always::<renewal::RenewCertificate>(),
     always::<crate::fitness::WatchFitness>(),
+    always::<crate::fitness::ReportStoppedLog>().lasting_hours(1),
     always::<addresses::PublishAddresses>(),
     always::<crate::audit::upkeep::ReportAccesses>(),
     always::<crate::audit::upkeep::KeepAudit>(),

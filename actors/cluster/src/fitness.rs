@@ -11,6 +11,7 @@
 
 mod alerts;
 mod judgement;
+mod stopped_log;
 mod watch;
 
 use std::convert::Infallible;
@@ -32,6 +33,7 @@ use crate::{Cluster, ClusterError};
 
 pub(crate) use alerts::RaiseAlerts;
 pub use alerts::alerts_of;
+pub(crate) use stopped_log::ReportStoppedLog;
 pub(crate) use watch::WatchFitness;
 pub use watch::check_at_start;
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use tokio::time::sleep;
-use verdict_alerts::{Cursor, DeliveryError, Webhook};
+use verdict_alerts::{AlertState, Cursor, DeliveryError, Webhook};
+use verdict_consensus::{FATES_SINCE, Log};
 use verdict_outbound::RetryPauses;
 
 use crate::Cluster;
@@ -52,11 +53,12 @@ async fn deliver(cluster: &Cluster, webhook: &Arc<Webhook>) {
     // It outlives a failed write, so a leader without a majority repeats no notification.
     let mut progress = Cursor::default();
     loop {
-        if alerts.state(log).pending(target).next().is_none() {
+        let state = alerts.state(log);
+        if state.pending(target).next().is_none() {
             sleep(DeliverAlerts::PERIOD).await;
             continue;
         }
-        let sent = watch_step(send_batch(cluster, webhook, &mut progress)).await;
+        let sent = watch_step(send_batch(cluster, webhook, &state, &mut progress)).await;
         match alerts.update(log, cluster.term, |state| state.advance(target, &progress)).await {
             Ok(()) => progress.dropped = 0,
             Err(_) => sleep(DeliverAlerts::PERIOD).await,
@@ -69,15 +71,21 @@ async fn deliver(cluster: &Cluster, webhook: &Arc<Webhook>) {
 }
 
 /// Sends waiting notifications until one needs a retry.
-async fn send_batch(
+pub(crate) async fn send_batch(
     cluster: &Cluster,
     webhook: &Arc<Webhook>,
+    state: &AlertState,
     progress: &mut Cursor,
 ) -> Result<(), DeliveryError> {
-    let (state, done) = (cluster.alerts().state(cluster.log()), progress.sequence);
+    let done = progress.sequence;
     let waiting = state.pending(webhook.name()).filter(|waiting| waiting.sequence > done);
     let batch: Vec<_> = waiting.take(BATCH_MAX).cloned().collect();
-    for notification in batch {
+    for mut notification in batch {
+        // A leader of the last release drops the label, and the pager's incident would stay open.
+        if webhook.is_pager() && cluster.log().command_version() < FATES_SINCE {
+            notification.page |= cluster.alerts().pager.lock().may_end_page(&notification);
+        }
+
         let sequence = notification.sequence;
         if webhook.accepts(&notification) {
             let sent = cluster.alerts().send(webhook, notification, cluster.log()).await;

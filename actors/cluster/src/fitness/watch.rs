@@ -8,6 +8,7 @@ use verdict_consensus::{Log, NAMED_LOSSES_SINCE, is_disk_full};
 use verdict_supervision::clock;
 
 use super::judgement::{Lasting, Voters};
+use super::stopped_log::LOG_STOPPED;
 use crate::Cluster;
 use crate::duty::{Agent, Duty, DutyResult, Next};
 
@@ -120,7 +121,7 @@ impl WatchFitness {
         if let Some(failure) = status.failed {
             let remedy =
                 if is_disk_full(&failure) { "it waits for free space" } else { "restart the node" };
-            let detail = format!("its log has stopped ({failure}): {remedy}");
+            let detail = format!("{LOG_STOPPED} ({failure}): {remedy}");
             health.leave_service(Cause::LogStopped, detail);
         }
 

@@ -1,4 +1,4 @@
-//! Webhooks: what receivers may ask for, proxies, and the alert about a dead voter.
+//! Webhooks: what receivers may ask for, proxies, and the alerts about dead voters and full disks.
 
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use super::{Remote, restart};
 use crate::commands::run;
 use crate::fixture::FILES;
 use crate::process::{KEY, Node, eventually};
+use crate::regions::support::{Layout, Place, Regions};
 use crate::rollouts::controller::shop::{self, Shop, stricter};
 
 const TEST: &str = "/v1/admin/alerts/test";
@@ -134,4 +135,45 @@ fn a_dead_voter_has_an_alert_until_it_returns() {
     });
     shop.cluster.restart(dead);
     shop.wait(leader, "/v1/alerts", |list| list["alerts"].is_array() && !fires(list));
+}
+
+#[test]
+fn full_disks_on_all_nodes_page_once_and_the_page_ends() {
+    let receiver = Remote::start(&[]);
+    let settings = format!(
+        "[alerts]\nallow_hosts = ['127.0.0.1']\nallow_networks = ['127.0.0.1/32']\n\
+         timeout_ms = 20000\n[[alerts.targets]]\nname = 't'\nurl = 'http://{}/'\n\
+         secret = '{NEW_SECRET}'\npage_only = true\n",
+        receiver.address
+    );
+    let mut layout = Layout::near(&[Place::voter("eu", "a"); 3]);
+    layout.setup.sections = settings.leak();
+
+    let cluster = Regions::start(layout);
+    for id in cluster.ids() {
+        cluster.stop(id);
+        cluster.spawn_limited(id, 1 << 30).unwrap();
+        cluster.runtime.block_on(cluster.wait_ready(id)).unwrap();
+    }
+
+    for id in cluster.ids() {
+        cluster.change_limit(id, 1).unwrap();
+    }
+    let change = json!({ "kind": "setting", "name": "s", "op": "put", "body": {} });
+    let request = json!({ "request_id": "full", "why": "a test", "changes": [change] });
+    assert_ne!(cluster.post(1, "/v1/changes", &request).status, 200);
+
+    let page = receiver.wait_for(1)[0].json();
+    assert_eq!(page["data"]["name"], "node_out_of_service");
+
+    for id in cluster.ids() {
+        cluster.lift_limit(id).unwrap();
+    }
+    let end = receiver.wait_for(2)[1].json();
+    assert_eq!(end["type"], "alert.resolved");
+    assert_eq!(end["data"]["subject"], page["data"]["subject"]);
+
+    for id in cluster.ids() {
+        eventually(|| cluster.dir(id).join("data/open-page").exists(), |exists| !exists);
+    }
 }
