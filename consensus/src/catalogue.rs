@@ -7,6 +7,7 @@ pub mod audit;
 mod former_fields;
 mod gaps;
 mod history;
+mod list_values;
 mod lists;
 mod patch_history;
 pub(crate) mod reference_index;
@@ -26,6 +27,7 @@ pub use gaps::{REVISION_STEP, RevisionGap};
 pub use history::{
     ChangeHead, ChangeSummary, HistoryEntry, HistoryError, HistoryPage, HistoryQuery, Version,
 };
+pub use list_values::ListValues;
 pub use lists::{ListSize, PATCHES_SINCE};
 pub use patch_history::AppliedPatch;
 pub(crate) use snapshot::Bytes;

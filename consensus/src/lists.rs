@@ -4,11 +4,14 @@
 //! alter them (`validate/lists.rs`). The request id and the reason mark imports and requests for older
 //! editions, because these fields pass through signatures, drafts and the log as they are.
 
+mod order;
 mod restore;
 
 use verdict_config::definition::{ListDefinition, Maintainer};
 use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind};
 
+pub use self::order::EditionTime;
+pub(crate) use self::order::is_outdated;
 pub(crate) use self::restore::restore_list;
 use crate::catalogue::{Catalogue, HistoryEntry, Object};
 use crate::command::{Change, ChangeSet, FATES_SINCE, Op};
@@ -23,8 +26,8 @@ pub const OLDER_EDITION_PREFIX: &str = "older edition: ";
 pub const ENTRIES_KEPT: &str = "entries_kept";
 /// The kind of a finding about a rollback that takes an edition back.
 pub const OLDER_EDITION: &str = "older_edition";
-/// The most replaced editions of one day with which a file is compared.
-const EDITIONS_COMPARED_MAX: usize = 24;
+/// The beginning of the reason that the command line gives a rollback by default. The revision follows.
+pub const ROLLBACK_REASON: &str = "rollback to revision ";
 
 /// A remark for the author of a change about one list.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,13 +85,17 @@ pub fn is_fact(catalogue: &Catalogue, entry: &HistoryEntry) -> bool {
     }
 
     let list = catalogue.get(&entry.object).and_then(|object| object.list().ok());
-    let is_managed = list.is_some_and(|list| list.outside_maintainer().is_some());
+    let maintainer = list.and_then(|list| list.managed_by);
+    let is_of_folder = maintainer == Some(Maintainer::Folder);
+    let is_managed = maintainer.is_some() && !is_of_folder;
+    // Before version 13, the history did not mark editions.
+    let is_imported = !is_of_folder && is_import(&entry.head.request_id, &entry.head.why);
     let is_patch = entry.patch.is_some() && !entry.is_import();
     // A plan has kept the whole list.
     let versions = entry.before.as_ref().zip(entry.after.as_ref());
     let is_kept = versions.is_some_and(|(before, after)| before.hash == after.hash);
 
-    entry.is_edition() || (is_patch && is_managed) || is_kept
+    entry.is_edition() || is_imported || (is_patch && is_managed) || is_kept
 }
 
 /// Returns whether a change can be the `apply` of a file over a list with facts.
@@ -130,25 +137,9 @@ fn keep_in_file(latest: &Catalogue, stored: &Object, change: &Change) -> Option<
         return None;
     }
 
-    let is_of_same_day = wanted.published == present.published && wanted.entries != present.entries;
     wanted.keep_facts(&present).or_else(|| {
-        let is_older = is_of_same_day && was_replaced(latest, stored, &wanted);
-        is_older.then(|| wanted.with_edition_of(&present))
+        is_outdated(latest, stored, &wanted, None).then(|| wanted.with_edition_of(&present))
     })
-}
-
-/// Returns whether an import has replaced these very entries. Dates cannot order the editions of one day.
-fn was_replaced(catalogue: &Catalogue, stored: &Object, wanted: &ListDefinition) -> bool {
-    let imports = catalogue.history_entries().filter(|entry| {
-        entry.object == stored.id
-            && entry.head.revision <= stored.revision
-            && is_import(&entry.head.request_id, &entry.head.why)
-    });
-    imports
-        .take(EDITIONS_COMPARED_MAX)
-        .map_while(|entry| ListDefinition::read(&catalogue.value_before(entry)?).ok())
-        .take_while(|replaced| replaced.published == wanted.published)
-        .any(|replaced| replaced.entries == wanted.entries)
 }
 
 /// Refuses `managed_by` until every node can read it.
@@ -175,10 +166,11 @@ pub(crate) fn check_challenger(catalogue: &Catalogue, change: &Change) -> Result
         return wanted.map_or(Ok(()), |wanted| check_declaration(catalogue, &wanted));
     }
 
-    let stored = catalogue.find(change.kind, &change.name);
-    let Some(Ok(present)) = stored.map(Object::list) else { return Ok(()) };
+    let Some(stored) = catalogue.find(change.kind, &change.name) else { return Ok(()) };
+    let Ok(present) = stored.list() else { return Ok(()) };
     let alters_facts = wanted.map_or(present.has_facts(), |wanted| {
-        wanted.keep_facts(&present).map_or(present.has_facts(), |kept| kept != wanted)
+        let kept = wanted.keep_facts(&present).or_else(|| keep_in_file(catalogue, stored, change));
+        kept.map_or(present.has_facts(), |kept| kept != wanted)
     });
     if !alters_facts {
         return Ok(());

@@ -74,7 +74,7 @@ pub fn plan_rollback_with_notes(
         let now = catalogue.get(id);
         // A leader of an earlier version plans a signed rollback again, and must get the same.
         let then = if id.kind == ObjectKind::List && catalogue.version() >= FATES_SINCE {
-            restore_list(catalogue, id, &restores, &mut notes)?
+            restore_list(catalogue, id, &restores, &why, &mut notes)?
         } else {
             catalogue.object_at(id, to_revision)?
         };
@@ -137,8 +137,8 @@ fn describe_no_effect(to_revision: u64, notes: &[ListNote]) -> String {
 
     let kept: Vec<&str> = notes.iter().map(|note| note.message.as_str()).collect();
     format!(
-        "there is nothing to roll back: {}. To restore an older edition, name its list. To end a \
-         block, remove its entry",
+        "there is nothing to roll back: {}. To restore an older edition, name its list and give a \
+         reason. To end a block, remove its entry",
         kept.join("; ")
     )
 }

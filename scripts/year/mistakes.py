@@ -107,7 +107,7 @@ def import_bad_editions(firm: Firm) -> None:
     expect("whether the cut edition has the last name", names[-1] in read_values(node, "sanctions"), False)
 
     [entry] = node.get("/v1/history", kind="list", name="sanctions", limit=1)["entries"]
-    expect("whether the history has an import as a whole list", bool(entry["after"].get("body")), False)
+    expect("whether the history shows an import as a whole list", bool(entry["after"].get("body")), True)
 
     node.admin("rollback", f"--to={revision}", "--object=list/sanctions", "--why", "the file was cut")
     firm.cluster.wait_for_change()

@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use verdict_config::ObjectId;
 use verdict_config::definition::TextUndo;
 
-use super::{Catalogue, HistoryEntry, Object};
+use super::{Catalogue, HistoryEntry, Object, Version};
 use crate::digest::ContentHash;
 
 /// The body of the record of a publisher's edition. It is no JSON, so no patch has it.
@@ -54,19 +55,36 @@ impl HistoryEntry {
 impl Catalogue {
     /// Returns the value that a change replaced, if the history retains it.
     pub(crate) fn value_before(&self, entry: &HistoryEntry) -> Option<Arc<[u8]>> {
-        let before = entry.before.as_ref()?;
-        let Some(first) = entry.undo() else { return before.body.clone() };
-        let mut undos = vec![first];
-        let mut whole = self.get(&entry.object).map(|object| &object.body);
-        for later in self.history.of_object_after(&entry.object, entry.head.revision) {
+        self.rebuild_value(&entry.object, entry.before.as_ref()?, None)
+    }
+
+    /// Returns the value of a version. The way back begins at `start`, or else at the present value.
+    pub(crate) fn rebuild_value(
+        &self,
+        id: &ObjectId,
+        version: &Version,
+        start: Option<&Version>,
+    ) -> Option<Arc<[u8]>> {
+        if version.body.is_some() {
+            return version.body.clone();
+        }
+
+        let (mut whole, last) = match start {
+            Some(start) => (start.body.as_ref(), start.revision),
+            None => (self.get(id).map(|object| &object.body), u64::MAX),
+        };
+        let mut undos = Vec::new();
+        let changes = self.history.of_object_after(id, version.revision);
+        for later in changes.take_while(|later| later.head.revision <= last) {
             let Some(undo) = later.undo() else {
                 whole = later.before.as_ref()?.body.as_ref();
                 break;
             };
             undos.push(undo);
         }
+
         let text = undos.iter().rev().try_fold(whole?.to_vec(), |text, undo| undo.apply(text))?;
-        (ContentHash::of(&text) == before.hash).then(|| text.into())
+        (ContentHash::of(&text) == version.hash).then(|| text.into())
     }
 
     /// Returns the bytes of the lists that patches have written after a revision.

@@ -4,9 +4,11 @@ use verdict_config::definition::{ListDefinition, Maintainer};
 use verdict_config::{Code, Fault, Faults, ObjectKind};
 
 use crate::catalogue::{Catalogue, Object};
-use crate::command::{FATES_SINCE, Op};
+use crate::command::{ChangeSet, FATES_SINCE, Op};
 use crate::experiments::Replaced;
-use crate::lists::{OLDER_EDITION_PREFIX, asks_for_older, check_declaration};
+use crate::lists::{
+    EditionTime, OLDER_EDITION_PREFIX, asks_for_older, check_declaration, is_outdated,
+};
 use crate::rollouts::written_state;
 
 /// Returns a fault for each put or delete that would undo what has happened to a list.
@@ -25,15 +27,20 @@ pub(super) fn check(next: &Catalogue, replaced: Replaced<'_>) -> Faults {
             // The plan of a rollback keeps the facts, and a rollout that alters them does not start.
             None
         } else {
-            let may_go_back = asks_for_older(replaced.set);
-            before.and_then(|before| check_step(before, after.as_deref(), may_go_back))
+            before.and_then(|before| check_step(next, replaced.set, before, after.as_deref()))
         };
         faults.extend(fault.map(|fault| fault.under(&format!("changes[{position}].body"))));
     }
     faults
 }
 
-fn check_step(stored: &Object, after: Option<&ListDefinition>, may_go_back: bool) -> Option<Fault> {
+fn check_step(
+    next: &Catalogue,
+    set: &ChangeSet,
+    stored: &Object,
+    after: Option<&ListDefinition>,
+) -> Option<Fault> {
+    let may_go_back = asks_for_older(set);
     let before = stored.list().ok()?;
     let refuse = |path: &str, rest: &str| {
         Fault::new(Code::InvalidValue, path, format!("the list {} {rest}", stored.id.name))
@@ -60,12 +67,23 @@ fn check_step(stored: &Object, after: Option<&ListDefinition>, may_go_back: bool
             Some(refuse("managed_by", rest))
         }
         Some(Maintainer::Publisher) | None => {
+            if may_go_back {
+                return None;
+            }
+
+            let cause = if after.is_older_than(&before) {
+                "is older or has no date"
+            } else if is_outdated(next, stored, after, EditionTime::read(&set.request_id)) {
+                "is older by its time, or repeats an edition that an import has replaced"
+            } else {
+                return None;
+            };
             let rest = format!(
-                "has the edition of {}, and this one is older or has no date: check its source. To \
-                 go back, begin the reason with {OLDER_EDITION_PREFIX:?}",
-                before.published?
+                "has {}, and this one {cause}: check its source. To go back, import it with \
+                 --allow-older, or begin the reason with {OLDER_EDITION_PREFIX:?}",
+                before.describe_facts()
             );
-            (after.is_older_than(&before) && !may_go_back).then(|| refuse("published", &rest))
+            Some(refuse("published", &rest))
         }
     }
 }

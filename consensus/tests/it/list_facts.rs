@@ -2,13 +2,15 @@
 
 use serde_json::{Value as Json, json};
 use verdict_config::{ObjectKind, TimestampMs};
-use verdict_consensus::catalogue::{decode_snapshot, encode_snapshot};
+use verdict_consensus::catalogue::{ListValues, decode_snapshot, encode_snapshot};
 use verdict_consensus::experiments::{Intent, PlanTime};
+use verdict_consensus::lists::EditionTime::{self, Downloaded, Stated};
 use verdict_consensus::{
-    Catalogue, Change, ChangeSet, DefinitionValidator, Limits, apply, plan_rollback_with_notes,
+    Catalogue, Change, ChangeSet, DefinitionValidator, Limits, Version, apply, plan_rollback,
+    plan_rollback_with_notes,
 };
 
-use crate::support::{after, body, command, id, put, run, setting};
+use crate::support::{DAY_MS, HOUR_MS, after, body, command, id, put, run, setting};
 
 fn list(value: &Json) -> Change {
     put(ObjectKind::List, "l", value)
@@ -57,10 +59,45 @@ fn an_edition_goes_back_only_on_request() {
         assert_eq!(stored(&third), new);
         assert_eq!(file.plan(&third, PlanTime::Now(TimestampMs(2))).unwrap(), planned);
 
-        assert_eq!(run(&second, "edition-3", vec![list(&old)]).is_ok(), day == 1);
+        let unmeant = plan_rollback(
+            &second,
+            "last",
+            "rollback to revision 1",
+            1,
+            &[id(ObjectKind::List, "l")],
+        );
+        assert!(unmeant.is_err());
+
+        assert!(run(&second, "edition-3", vec![list(&old)]).is_err());
         let asked = ChangeSet::new("asked", "older edition: a cut file", vec![list(&old)]);
         assert_eq!(stored(&commit(&second, asked)), old);
     }
+}
+
+#[test]
+fn times_and_entries_order_the_editions_that_dates_do_not() {
+    let import = |catalogue: &Catalogue, time: EditionTime, value: Json| {
+        let request_id = format!("edition-{}{}", catalogue.revision(), time.to_suffix());
+        let set = ChangeSet::new(request_id, "w", vec![list(&value)]);
+        let applied = apply(catalogue, &command(set, DAY_MS), 0, &DefinitionValidator);
+        applied.ok().map(|done| done.catalogue)
+    };
+    let hour = |hours: i64| TimestampMs(hours * HOUR_MS);
+    let first = after(&Catalogue::default(), "first", vec![list(&edition(1, &["a"]))]);
+
+    let dated = import(&first, Stated(hour(12)), edition(1, &["b"])).unwrap();
+    assert!(import(&dated, Stated(hour(9)), edition(2, &["c"])).is_none());
+    assert!(import(&dated, Stated(hour(12)), edition(1, &["a"])).is_none());
+    assert!(import(&dated, Stated(hour(18)), edition(1, &["a"])).is_some());
+
+    let undated = import(&first, Downloaded(hour(12)), edition(2, &["b"])).unwrap();
+    assert!(import(&undated, Downloaded(hour(9)), edition(2, &["c"])).is_none());
+    assert!(import(&undated, Downloaded(hour(18)), edition(3, &["a"])).is_none());
+    assert!(import(&undated, Downloaded(hour(18)), edition(2, &["c"])).is_some());
+
+    let repeated = import(&undated, Downloaded(hour(18)), edition(3, &["b"])).unwrap();
+    let patched = after(&repeated, "patch", vec![Change::patch("l", r#"{"add":[{"value":"x"}]}"#)]);
+    assert!(import(&patched, Downloaded(hour(20)), edition(4, &["b"])).is_some());
 }
 
 #[test]
@@ -103,6 +140,27 @@ fn a_list_without_a_maintainer_keeps_only_the_entries_of_cases() {
     let cleared = after(&second, "clear", vec![Change::patch("l", r#"{"remove":["a"]}"#)]);
     assert_eq!(roll_back(&cleared, 2, false), (stored(&cleared), vec!["entries_kept"]));
     assert_eq!(roll_back(&cleared, 2, true).0, stored(&second));
+}
+
+#[test]
+fn readers_of_the_history_get_the_newest_imports_whole() {
+    let long_name = "x".repeat(20_000);
+    let of_day = |day: u32| edition(day, &[&long_name, &day.to_string()]);
+    let mut catalogue = Catalogue::new(Limits { history_bytes_max: 100_000, ..Limits::default() });
+    for day in 1..=5 {
+        catalogue = after(&catalogue, &format!("edition-{day}"), vec![list(&of_day(day))]);
+    }
+
+    let read = |version: Option<Version>| serde_json::from_slice::<Json>(&version?.body?).ok();
+    let mut values = ListValues::new(&catalogue);
+    for (entry, day) in catalogue.history_entries().zip([5, 4, 3]) {
+        assert_eq!(read(entry.after.clone()), None);
+
+        let whole = values.complete(entry);
+        let fits = day > 3;
+        assert_eq!(read(whole.before), fits.then(|| of_day(day - 1)));
+        assert_eq!(read(whole.after), fits.then(|| of_day(day)));
+    }
 }
 
 #[test]

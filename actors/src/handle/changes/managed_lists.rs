@@ -1,17 +1,19 @@
 //! The warnings about entries of publishers and reviewers that a change leaves without effect.
 
 use verdict_compiler::{ObjectFinding, ServingState};
-use verdict_config::definition::Maintainer;
+use verdict_config::definition::{ListEntry, Maintainer};
 use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::{Change, Op};
 
-/// Returns a finding for each such list that loses its last reader, and for each patch of an edition.
+/// Returns a finding for each such list that is deleted or loses its last reader, and for each patch of an edition.
 pub(super) fn find(
     changes: &[Change],
     state: &ServingState,
     before: &ServingState,
 ) -> Vec<ObjectFinding> {
-    let mut findings = Vec::new();
+    let mut findings: Vec<_> =
+        changes.iter().filter_map(|change| find_deleted(change, before)).collect();
+
     for object in state.objects_of(ObjectKind::List) {
         let Ok(list) = object.list() else { continue };
         let id = &object.id;
@@ -41,6 +43,22 @@ pub(super) fn find(
         }
     }
     findings
+}
+
+/// Returns a finding if a change deletes a list with entries that no file can bring back.
+fn find_deleted(change: &Change, before: &ServingState) -> Option<ObjectFinding> {
+    let id = change.object().ok().filter(|_| change.op == Op::Delete)?;
+    let list = before.objects_of(ObjectKind::List).find(|object| object.id == id)?.list().ok()?;
+
+    let is_reviewed =
+        |entry: &ListEntry| entry.is_signed() || ListEntry::hash_key(&entry.value).is_some();
+    let lost = list.entries.iter().filter(is_reviewed).count();
+    let message = format!(
+        "this deletes the list {} with {lost} of the entries from resolved cases and reviewers: a \
+         rollback brings them back, and `managed_by: reviewers` protects them",
+        id.name
+    );
+    (lost > 0).then(|| ObjectFinding::new(id, "undone_patches", "entries".into(), message))
 }
 
 fn is_read(state: &ServingState, list: &ObjectId) -> bool {

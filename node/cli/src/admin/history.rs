@@ -10,12 +10,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::{Value as Json, json};
 use verdict_admin::{ObjectName, Request, RollbackRequest};
-use verdict_api::{HISTORY, HistoryEntry, HistoryFilter, RevisionDifferences};
+use verdict_api::{HISTORY, HistoryEntry, HistoryFilter, Operation, RevisionDifferences};
 use verdict_config::ObjectKind;
-use verdict_config::definition::{SESSION_PREFIX, is_cluster_author};
+use verdict_config::definition::{AUTOMATION_FREEZE_NAME, SESSION_PREFIX, is_cluster_author};
+use verdict_consensus::lists::ROLLBACK_REASON;
 
 use super::changes::{self, WriteArgs};
 use crate::client::{Client, Sent, call_route};
@@ -117,7 +118,7 @@ pub struct RollbackArgs {
     #[arg(long, value_name = "REVISION")]
     to: Option<u64>,
     /// Undo a person's last change set by restoring the previous state of its objects. It skips the
-    /// work of publishers and reviewers in lists.
+    /// work of publishers and reviewers in lists, and freezes. A revoked key needs --object.
     #[arg(long)]
     last: bool,
     /// Restore only these objects, as KIND/NAME; default: all. A publisher's list returns to an older
@@ -162,34 +163,47 @@ fn object_name(text: &str) -> Result<ObjectName, String> {
 }
 
 /// A page of the history, whose entries are printed as the node sent them.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize)]
 struct Entries {
     entries: Vec<Sent<HistoryEntry>>,
 }
 
-fn entries(client: &mut dyn Client, request: &Request) -> Result<Vec<Sent<HistoryEntry>>, Failure> {
-    Ok(client.call(request)?.read::<Entries>()?.entries)
-}
+/// Reads a page. A few long lists fill a response of the admin port, so only JSON gets the values.
+fn read_page(
+    client: &mut dyn Client,
+    filter: &HistoryFilter,
+) -> Result<export::Page<Sent<HistoryEntry>>, Failure> {
+    if filter.bodies == Some(false)
+        && let Ok(reply) = call_route(client, HISTORY.call(filter))
+    {
+        return reply.untyped().read();
+    }
 
-fn page(limit: u32) -> Request {
-    Request::History { kind: None, name: None, limit: Some(limit), cursor: None }
+    // An earlier release has only this request.
+    let HistoryFilter { kind, name, limit, cursor, .. } = filter.clone();
+    let limit = limit.and_then(|limit| u32::try_from(limit).ok());
+    client.call(&Request::History { kind, name, limit, cursor })?.read()
 }
 
 /// Returns the changes before a revision. A page of a long history may be short, so it reads on.
 fn search(
     client: &mut dyn Client,
-    object: (Option<ObjectKind>, Option<String>),
+    (kind, name): (Option<ObjectKind>, Option<String>),
     before: Option<u64>,
     limit: u32,
+    output: &Output,
 ) -> Result<Vec<Sent<HistoryEntry>>, Failure> {
-    let (mut found, mut cursor) = (Vec::new(), before.map(|revision| format!("{revision}.0")));
+    let cursor = before.map(|revision| format!("{revision}.0"));
+    let mut filter =
+        HistoryFilter { kind, name, cursor, limit: None, bodies: Some(output.is_json()) };
+
+    let mut found = Vec::new();
     loop {
-        let ((kind, name), left) = (object.clone(), limit - found.len() as u32);
-        let request = Request::History { kind, name, limit: Some(left), cursor };
-        let page: export::Page<Sent<HistoryEntry>> = client.call(&request)?.read()?;
+        filter.limit = Some(u64::from(limit) - found.len() as u64);
+        let page = read_page(client, &filter)?;
         found.extend(page.entries);
-        cursor = page.next;
-        if cursor.is_none() || found.len() >= limit as usize {
+        filter.cursor = page.next;
+        if filter.cursor.is_none() || found.len() >= limit as usize {
             return Ok(found);
         }
     }
@@ -211,7 +225,7 @@ pub fn log(arguments: &LogArgs, client: &mut dyn Client, output: &Output) -> Com
         if arguments.accesses {
             accesses = audit::accesses(client, limit, true)?;
         } else {
-            changes = search(client, (None, None), arguments.before, limit)?;
+            changes = search(client, (None, None), arguments.before, limit, output)?;
             match has_accesses.then(|| audit::accesses(client, limit, false)) {
                 None => {}
                 Some(Ok(found)) => accesses = found,
@@ -278,7 +292,7 @@ fn show_entries(entries: &[Sent<HistoryEntry>], mut accesses: Vec<Json>, output:
 /// Shows the history of an object.
 pub fn history(arguments: &HistoryArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
     let HistoryArgs { kind, name, before, limit } = arguments;
-    let found = search(client, (Some(*kind), name.clone()), *before, *limit)?;
+    let found = search(client, (Some(*kind), name.clone()), *before, *limit, output)?;
     if output.is_json() {
         output.json(&Entries { entries: found });
         return Ok(EXIT_OK);
@@ -329,10 +343,14 @@ pub fn rollback(
         Some(to) => (to, arguments.objects.clone()),
         None => last_change(client, &arguments.objects, output)?,
     };
+
+    // With the plain default reason, the cluster keeps a list's edition.
+    let names_list = arguments.objects.iter().any(|object| object.kind == ObjectKind::List);
+    let scope = if names_list { ", with the named lists" } else { "" };
     let why = arguments.write.why.clone();
     let request = Request::Rollback(RollbackRequest {
         request_id: changes::request_id(),
-        why: why.unwrap_or_else(|| format!("rollback to revision {to_revision}")),
+        why: why.unwrap_or_else(|| format!("{ROLLBACK_REASON}{to_revision}{scope}")),
         dry_run: arguments.write.dry_run,
         to_revision,
         objects,
@@ -367,13 +385,7 @@ fn read_past_last_change(
         ..Default::default()
     };
     for _ in 0..SEARCHED_PAGES_MAX {
-        let page: export::Page<Sent<HistoryEntry>> = match call_route(client, HISTORY.call(&filter))
-        {
-            Ok(reply) => reply.untyped().read()?,
-            // An earlier release has only this request. A change set fits into its page.
-            Err(_) if found.is_empty() => return entries(client, &page(1_000)),
-            Err(failure) => return Err(failure),
-        };
+        let page = read_page(client, &filter)?;
         found.extend(page.entries);
         filter.cursor = page.next;
 
@@ -405,6 +417,16 @@ fn choose_last_change(
              would bring back what it undid: name the revision to restore with --to"
         )));
     }
+    if only.is_empty()
+        && let Some(key) = touched.clone().find(|entry| is_revocation(entry))
+    {
+        return Err(Failure::new(format!(
+            "the last change, revision {last}, revoked the key {name}: to accept that key again, add \
+             --object key/{name}. To undo an earlier change, name the revision before it with --to",
+            name = key.name
+        )));
+    }
+
     // The name of a list would ask for its older edition.
     let skipped = skipped_lists(found, last, only);
     let mut objects = Vec::new();
@@ -450,10 +472,15 @@ fn skipped_lists<'a>(
     skipped.map(|entry| entry.name.as_str()).collect()
 }
 
-/// A comment on a draft or a sign-out must not hide the change that a person wants to undo.
+fn is_revocation(entry: &HistoryEntry) -> bool {
+    entry.kind == ObjectKind::Key && entry.op == Operation::Delete && is_undoable(entry)
+}
+
+/// A comment on a draft, a sign-out or a freeze must not hide the change that a person wants to undo.
 fn is_undoable(entry: &HistoryEntry) -> bool {
     let is_sign_out = entry.kind == ObjectKind::Key && entry.name.starts_with(SESSION_PREFIX);
-    entry.kind != ObjectKind::ChangeDraft && !is_sign_out
+    let is_freeze = entry.kind == ObjectKind::Automation && entry.name == AUTOMATION_FREEZE_NAME;
+    entry.kind != ObjectKind::ChangeDraft && !is_sign_out && !is_freeze
 }
 
 #[cfg(test)]
@@ -498,6 +525,16 @@ mod tests {
         ];
         assert_eq!(choose_last_change(&imported, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
         assert_eq!(choose_last_change(&imported, &[name("list/un")]).ok().unwrap().0, 7);
+
+        let frozen = [entry(8, "bob", "automation", "freeze"), entry(7, "alice", "flag", "a")];
+        assert_eq!(choose_last_change(&frozen, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
+
+        let mut revocation = json!(entry(8, "bob", "key", "shop"));
+        revocation["op"] = json!("delete");
+        let revoked = [serde_json::from_value(revocation).unwrap()];
+        assert!(choose_last_change(&revoked, &[]).is_err());
+        assert!(choose_last_change(&revoked, &[name("key/shop")]).is_ok());
+
         // The cluster was restored from revision 3.
         let restored = [entry(1_000_000, "alice", "flag", "a"), entry(3, "bob", "flag", "a")];
         assert_eq!(choose_last_change(&restored, &[]).ok().unwrap().0, 3);

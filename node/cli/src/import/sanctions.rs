@@ -2,7 +2,6 @@
 
 mod csv_files;
 mod entries;
-mod generation;
 mod open_sanctions;
 #[cfg(test)]
 mod tests;
@@ -21,7 +20,7 @@ use verdict_config::csv::decode_table;
 use verdict_config::definition::{ListDefinition, ListEntry, Maintainer};
 use verdict_config::time::DurationMs;
 use verdict_config::{Code, Date, ObjectId, ObjectKind, TimestampMs};
-use verdict_consensus::lists::{IMPORT_REASON, OLDER_EDITION_PREFIX};
+use verdict_consensus::lists::{EDITION_PREFIX, EditionTime, IMPORT_REASON, OLDER_EDITION_PREFIX};
 use verdict_decisions::screening::changed_entries;
 use verdict_rules::names::NameList;
 use verdict_supervision::clock;
@@ -111,8 +110,20 @@ fn invalid(cause: String) -> Failure {
     Failure::new(cause).with_code(Code::InvalidValue)
 }
 
-/// Reads one file, and returns its date, and whether its content states that.
-fn read_file(path: &Path, reading: &mut Reading) -> Result<Option<(Date, bool)>, Failure> {
+/// The signs of a file's age.
+struct FileTime {
+    /// The date in its content.
+    stated: Option<Date>,
+    written: Option<TimestampMs>,
+}
+
+impl FileTime {
+    fn date(&self) -> Option<Date> {
+        self.stated.or_else(|| entries::date(&self.written?.to_string()))
+    }
+}
+
+fn read_file(path: &Path, reading: &mut Reading) -> Result<FileTime, Failure> {
     let failure =
         |code, cause: &str| Failure::new(format!("{}: {cause}", path.display())).with_code(code);
     let metadata = path.metadata().map_err(|error| Failure::new(data::unreadable(path, &error)))?;
@@ -136,8 +147,8 @@ fn read_file(path: &Path, reading: &mut Reading) -> Result<Option<(Date, bool)>,
         .and_then(|text| read_text(text, reading))
         .map_err(|it| failure(Code::InvalidSyntax, &it))?;
     let modified = metadata.modified().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-    let downloaded = || entries::date(&TimestampMs(modified?.as_millis() as i64).to_string());
-    Ok(stated.or_else(downloaded).map(|date| (date, stated.is_some())))
+    let written = modified.map(|since| TimestampMs(since.as_millis() as i64));
+    Ok(FileTime { stated, written })
 }
 
 /// Returns the two files of a list, each with its path in a catalogue.
@@ -163,12 +174,12 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
     let (mut reading, mut dates) = (Reading::default(), Vec::new());
     let progress = output.progress(arguments.files.len() as u64, "reading");
     for path in progress.wrap_iter(arguments.files.iter()) {
-        dates.extend(read_file(path, &mut reading)?);
+        dates.push(read_file(path, &mut reading)?);
     }
     progress.finish_and_clear();
-    let generated_at = reading.generated_at;
+    let time = find_time(&dates, reading.generated_at);
     let (entries, mut notes) = reading.finish().map_err(invalid)?;
-    if arguments.published.is_none() && dates.iter().any(|(_, is_stated)| !is_stated) {
+    if arguments.published.is_none() && dates.iter().any(|file| file.stated.is_none()) {
         notes.push("a file states no date that can be read, so its own time counts".to_owned());
     }
     if entries.is_empty() {
@@ -177,7 +188,7 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
     let update = |before: &ListDefinition| {
         let list = ListDefinition {
             shrinks_to: arguments.allow_shrink.then_some(entries.len() as u64),
-            published: arguments.published.or(dates.into_iter().map(|(date, _)| date).min()),
+            published: arguments.published.or(dates.iter().filter_map(FileTime::date).min()),
             max_age: arguments.max_age.or(before.max_age),
             entries: entries.into(),
             ..before.clone()
@@ -223,10 +234,7 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
                 present.map(|it| it.revision),
                 changes::to_value(&list)?,
             );
-            if !arguments.allow_older && before.managed_by != Some(Maintainer::Folder) {
-                check_generation(client, name, generated_at)?;
-            }
-            notes.extend(send_edition(client, change, generated_at, arguments)?);
+            notes.extend(send_edition(client, change, time, arguments)?);
         }
     }
     if let Some(earlier) = before.published.filter(|_| list.published < before.published) {
@@ -239,32 +247,28 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
     Ok(EXIT_OK)
 }
 
-fn check_generation(
-    client: &mut dyn Client,
-    list: &str,
-    generated_at: Option<TimestampMs>,
-) -> Result<(), Failure> {
-    let Some(own) = generated_at else { return Ok(()) };
-    match generation::of_last_import(client, list) {
-        Some(last) if own < last => Err(invalid(format!(
-            "these files of {own} are older than the imported ones of {last}: check the download, or \
-             add --allow-older and --why"
-        ))),
-        _ => Ok(()),
+/// Returns the time by which the cluster orders these files among its editions.
+fn find_time(files: &[FileTime], generated_at: Option<TimestampMs>) -> Option<EditionTime> {
+    if files.iter().any(|file| file.stated.is_none()) {
+        return files.iter().filter_map(|file| file.written).min().map(EditionTime::Downloaded);
     }
+
+    let day = files.iter().filter_map(|file| file.stated).min()?;
+    generated_at.or_else(|| TimestampMs::parse(&day.to_string()).ok()).map(EditionTime::Stated)
 }
 
 /// Sends the list as an edition, and returns the node's warnings about it.
 fn send_edition(
     client: &mut dyn Client,
     change: ObjectChange,
-    generated_at: Option<TimestampMs>,
+    time: Option<EditionTime>,
     arguments: &SanctionsArgs,
 ) -> Result<Vec<String>, Failure> {
     let prefix = if arguments.allow_older { OLDER_EDITION_PREFIX } else { "" };
     let reason = arguments.write.why.as_deref().unwrap_or(IMPORT_REASON);
+    let suffix = time.map(EditionTime::to_suffix).unwrap_or_default();
     let response = client.call(&Request::Change(ChangeRequest {
-        request_id: generation::request_id(generated_at),
+        request_id: format!("{EDITION_PREFIX}{}{suffix}", changes::request_id()),
         why: format!("{prefix}{reason}"),
         dry_run: arguments.write.dry_run,
         changes: vec![change],

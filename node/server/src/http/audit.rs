@@ -7,6 +7,7 @@ use verdict_cluster::audit::{self, Access};
 use verdict_cluster::order_format::DecisionRead;
 use verdict_consensus::Catalogue;
 use verdict_consensus::audit::{ACCESS_KIND, Entry};
+use verdict_consensus::catalogue::ListValues;
 
 use super::admin::{audit_access, cluster};
 use super::changes::entry_response;
@@ -41,22 +42,31 @@ pub(super) async fn list(
         for entry in audit::entries_before(cluster, &chain, end).await?.into_iter().rev() {
             end -= 1;
             if !only_accesses || entry.kind == ACCESS_KIND {
-                entries.push(with_values(entry, &catalogue, bodies));
+                entries.push(entry);
             }
             if entries.len() == limit {
                 break;
             }
         }
     }
-    json(&api::AuditPage { entries, next: (end > chain.first).then(|| end.to_string()) })
+    let next = (end > chain.first).then(|| end.to_string());
+
+    // Rebuilding long lists takes time.
+    let writing = async move {
+        let mut values = bodies.then(|| ListValues::new(&catalogue));
+        let lines =
+            entries.into_iter().map(|entry| with_values(entry, &catalogue, values.as_mut()));
+        json(&api::AuditPage { entries: lines.collect(), next })
+    };
+    verdict_supervision::spawn::aside(Box::pin(writing)).await
 }
 
 /// Returns an entry with its hash. A change also gets what the history still has of it.
-fn with_values(entry: Entry, catalogue: &Catalogue, bodies: bool) -> Json {
+fn with_values(entry: Entry, catalogue: &Catalogue, values: Option<&mut ListValues<'_>>) -> Json {
     let older = entry.to_change();
     let change = catalogue.history_entry(entry.key()).map(|it| &**it).or(older.as_ref());
     let mut line: Json = serde_json::from_str(&entry.into_line().0).unwrap_or_default();
-    let full = change.and_then(|it| serde_json::to_value(entry_response(it, bodies)).ok());
+    let full = change.and_then(|it| serde_json::to_value(entry_response(it, values)).ok());
     if let Some((mut full, line)) = full.zip(line.as_object_mut()) {
         for field in ["before", "after", "evidence"] {
             line.insert(field.to_owned(), full[field].take());

@@ -12,6 +12,7 @@ use verdict_compiler::{CheckReport, ObjectFinding};
 use verdict_config::flags::relax_flag;
 use verdict_config::number::first_rounded_in_json;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName, ObjectType, is_invisible};
+use verdict_consensus::catalogue::ListValues;
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::lists::{self, ListNote};
 use verdict_consensus::permissions::{Action, cluster_objects};
@@ -387,15 +388,29 @@ pub(super) async fn get_history(
     if let Some(cluster) = &services.cluster {
         verdict_cluster::audit::older_history(cluster, &catalogue, &history, &mut page).await?;
     }
-    let describe = |entry: &Arc<HistoryEntry>| api::HistoryEntry {
-        is_fact: lists::is_fact(&catalogue, entry),
-        ..entry_response(entry, bodies)
+
+    // Rebuilding long lists takes time.
+    let writing = async move {
+        let mut values = bodies.then(|| ListValues::new(&catalogue));
+        let describe = |entry: &Arc<HistoryEntry>| api::HistoryEntry {
+            is_fact: lists::is_fact(&catalogue, entry),
+            ..entry_response(entry, values.as_mut())
+        };
+        let entries = page.entries.iter().map(describe).collect();
+        json(&api::HistoryPage { entries, next: page.next })
     };
-    let entries = page.entries.iter().map(describe).collect();
-    json(&api::HistoryPage { entries, next: page.next })
+    verdict_supervision::spawn::aside(Box::pin(writing)).await
 }
 
-pub(super) fn entry_response(entry: &HistoryEntry, bodies: bool) -> api::HistoryEntry {
+/// Returns an entry for a client. Without `values`, it has only hashes.
+pub(super) fn entry_response(
+    entry: &HistoryEntry,
+    values: Option<&mut ListValues<'_>>,
+) -> api::HistoryEntry {
+    let whole = values.map(|values| values.complete(entry));
+    let bodies = whole.is_some();
+    let entry = whole.as_ref().unwrap_or(entry);
+
     let version = |version: &Version| {
         version_response(&Version { body: version.body.clone().filter(|_| bodies), ..*version })
     };

@@ -263,6 +263,14 @@ fn an_edition_outlasts_a_failing_test_an_old_folder_and_a_rollback() {
     let change = json!({ "request_id": "off", "why": "w", "changes": [put("flow", "join", &unscreened), patch] });
     let done = team.ok("operator", "POST /v1/changes", &change);
     assert_eq!(each(&done["findings"], "finding"), json!(["list_unread", "edition_patched"]));
+
+    let of_case =
+        json!({ "value": "a", "expires": "2090-01-01", "comment": "case 7 by ann: fraud" });
+    team.put(&[put("list", "blocks", &json!({ "entries": [of_case] }))]);
+    let deletion = json!({ "kind": "list", "name": "blocks", "op": "delete" });
+    let change = json!({ "request_id": "prune", "why": "w", "changes": [deletion] });
+    let done = team.ok("operator", "POST /v1/changes", &change);
+    assert_eq!(each(&done["findings"], "finding"), json!(["undone_patches"]));
 }
 
 #[test]

@@ -18,14 +18,17 @@ const UN: &str = "<CONSOLIDATED_LIST><INDIVIDUAL><REFERENCE_NUMBER>7</REFERENCE_
     <INDIVIDUAL_DOCUMENT><NUMBER>number AB 123</NUMBER></INDIVIDUAL_DOCUMENT></INDIVIDUAL></CONSOLIDATED_LIST>";
 
 #[test]
-fn the_request_id_carries_the_time_that_a_file_states() {
+fn an_edition_has_the_most_exact_time_of_its_files() {
     let dated = UN.replacen('>', " dateGenerated='2026-03-01T18:00:00.5+01:00'>", 1);
     let mut reading = Reading::default();
-    read_text(&dated, &mut reading).unwrap();
+    let stated = read_text(&dated, &mut reading).unwrap();
+    let written = Some(TimestampMs(7));
+    let stated_at = |text: &str| Some(EditionTime::Stated(TimestampMs::parse(text).unwrap()));
 
-    let carried = generation::read_time(&generation::request_id(reading.generated_at));
-    assert_eq!(carried.unwrap(), TimestampMs::parse("2026-03-01T17:00:00.5Z").unwrap());
-    assert_eq!(generation::read_time(&generation::request_id(None)), None);
+    let files = [FileTime { stated, written }, FileTime { stated: None, written }];
+    assert_eq!(find_time(&files[..1], reading.generated_at), stated_at("2026-03-01T17:00:00.5Z"));
+    assert_eq!(find_time(&files[..1], None), stated_at("2026-03-01"));
+    assert_eq!(find_time(&files, None), written.map(EditionTime::Downloaded));
 }
 
 #[test]

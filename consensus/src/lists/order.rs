@@ -1,0 +1,129 @@
+//! The order of editions that their dates do not decide.
+//!
+//! A list has only a day, and many files state none. So the request id of an import carries the time of
+//! its files, and the history shows whether a later import has replaced the same entries.
+
+use std::sync::Arc;
+
+use verdict_config::TimestampMs;
+use verdict_config::definition::{ListDefinition, Maintainer};
+
+use super::{EDITION_PREFIX, OLDER_EDITION_PREFIX, is_import};
+use crate::catalogue::{Catalogue, HistoryEntry, Object, Version};
+
+/// The most earlier versions with which an edition is compared.
+const COMPARED_VERSIONS_MAX: usize = 24;
+/// The bytes of these versions. Two versions are compared at any size.
+const COMPARED_BYTES_MAX: usize = 8 << 20;
+/// The span within which the times of files say nothing, because a copy writes files in any order.
+const COPY_SPAN_MS: i64 = 60_000;
+
+/// The time of an import's files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EditionTime {
+    /// The time or the day in their content.
+    Stated(TimestampMs),
+    /// The time at which they were written. Their content can be much older.
+    Downloaded(TimestampMs),
+}
+
+impl EditionTime {
+    /// Returns the end of the import's request id.
+    #[must_use]
+    pub fn to_suffix(self) -> String {
+        match self {
+            Self::Stated(at) => format!("@{at}"),
+            Self::Downloaded(at) => format!("~{at}"),
+        }
+    }
+
+    pub(crate) fn read(request_id: &str) -> Option<Self> {
+        let rest = request_id.strip_prefix(EDITION_PREFIX)?;
+        let read_after = |mark: char| TimestampMs::parse(rest.split_once(mark)?.1).ok();
+        read_after('@').map(Self::Stated).or_else(|| read_after('~').map(Self::Downloaded))
+    }
+
+    /// Returns the time of a past import. A wrong time in the future must not stop all later imports.
+    fn of_import(entry: &HistoryEntry) -> Option<Self> {
+        let time = Self::read(&entry.head.request_id)?;
+        let (Self::Stated(at) | Self::Downloaded(at)) = time;
+        (at <= entry.head.at).then_some(time)
+    }
+}
+
+/// Returns whether the history shows that an edition is older than the stored one.
+pub(crate) fn is_outdated(
+    catalogue: &Catalogue,
+    stored: &Object,
+    wanted: &ListDefinition,
+    time: Option<EditionTime>,
+) -> bool {
+    use EditionTime::{Downloaded, Stated};
+
+    let Ok(present) = stored.list() else { return false };
+    let changes = list_changes_to_last_import(catalogue, stored, &present);
+    let Some(import) = changes.first() else { return false };
+    let is_of_same_day = wanted.published == present.published;
+
+    let compares_all_days = match (time, EditionTime::of_import(import)) {
+        (Some(Stated(own)), Some(Stated(last))) if own != last => return own < last,
+        (Some(Downloaded(own)), Some(Downloaded(last)))
+            if is_of_same_day && own.0.saturating_add(COPY_SPAN_MS) < last.0 =>
+        {
+            return wanted.entries != present.entries;
+        }
+        (Some(Stated(_)), Some(Stated(_))) | (Some(Downloaded(_)), _) => true,
+        _ => false,
+    };
+    if !(is_of_same_day || compares_all_days) || wanted.entries == present.entries {
+        return false;
+    }
+
+    let newest = Version::from(stored);
+    let is_same_edition = |version: &Version| {
+        let text = catalogue.rebuild_value(&stored.id, version, Some(&newest));
+        text.and_then(|text| ListDefinition::read(&text).ok()).is_some_and(|earlier| {
+            (compares_all_days || earlier.published == wanted.published)
+                && earlier.entries == wanted.entries
+        })
+    };
+
+    // After a patch, the last import's own files differ from the list too.
+    choose_similar(&changes, wanted).into_iter().any(is_same_edition)
+        && !import.after.as_ref().is_some_and(is_same_edition)
+}
+
+/// Returns a list's last import and the changes before it, newest first. They end where a person went back.
+fn list_changes_to_last_import<'a>(
+    catalogue: &'a Catalogue,
+    stored: &'a Object,
+    present: &ListDefinition,
+) -> Vec<&'a HistoryEntry> {
+    let is_declared = present.managed_by == Some(Maintainer::Publisher);
+    let brings_edition = |entry: &HistoryEntry| {
+        is_import(&entry.head.request_id, &entry.head.why) || (is_declared && entry.is_edition())
+    };
+
+    let all = catalogue.history.of_object_after(&stored.id, 0).map(Arc::as_ref);
+    let changes: Vec<_> = all.take_while(|entry| entry.head.revision <= stored.revision).collect();
+
+    let forward = changes.into_iter().rev().take_while(|entry| !goes_back(entry));
+    forward.skip_while(|entry| !brings_edition(entry)).collect()
+}
+
+fn goes_back(entry: &HistoryEntry) -> bool {
+    let restores = entry.head.restores.as_ref();
+    entry.after.is_none()
+        || entry.head.why.starts_with(OLDER_EDITION_PREFIX)
+        || restores.is_some_and(|restores| restores.objects.contains(&entry.object))
+}
+
+/// Returns the replaced versions whose length is nearest to that of an edition.
+fn choose_similar<'a>(changes: &[&'a HistoryEntry], wanted: &ListDefinition) -> Vec<&'a Version> {
+    let bytes = serde_json::to_vec(wanted).map_or(1, |text| text.len());
+
+    let mut versions: Vec<_> = changes.iter().filter_map(|entry| entry.before.as_ref()).collect();
+    versions.sort_by_key(|version| version.bytes.abs_diff(bytes as u64));
+    versions.truncate((COMPARED_BYTES_MAX / bytes).clamp(2, COMPARED_VERSIONS_MAX));
+    versions
+}
