@@ -163,7 +163,9 @@ fn write_files(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPa
             let path = path_in(&trial, UNITS)?;
             damaged.extend((!copy_units(&folder.join(UNITS), &path)?).then_some(name));
             // Erasures change the object, so it has no hash.
-            keys.push(Item { sha256: None, ..places.put_file(UNITS, object, &path)? });
+            places.keys.put_file(&object, &path)?;
+            let bytes = path.metadata()?.len();
+            keys.push(Item { name: UNITS.to_owned(), object, bytes, sha256: None, key: None });
             std::fs::remove_file(path)?;
             continue;
         }
@@ -266,7 +268,11 @@ fn share(
         return Ok((Some(places.put(name, format!("{prefix}{name}"), content)?), is_local_good));
     }
 
-    let is_stored_good = stored.as_deref().is_some_and(|content| is_intact(name, content));
+    // A comparison costs far less than another hash of the same bytes.
+    let is_stored_good = match stored == local {
+        true => is_local_good,
+        false => stored.as_deref().is_some_and(|content| is_intact(name, content)),
+    };
     match (stored.filter(|_| is_stored_good || !is_local_good), local) {
         (Some(content), _) => {
             let (bytes, sha256) = (content.len() as u64, Some(sha256_hex(&content)));

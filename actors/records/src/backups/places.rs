@@ -248,7 +248,7 @@ impl Places {
     /// Reads an object, checks it and decrypts it.
     pub fn get(&self, item: &Item) -> Step<Vec<u8>> {
         let mut bytes = self.store_of(&item.object).get(&item.object, None)?;
-        item.compare(bytes.len() as u64, &sha256_hex(&bytes))?;
+        item.compare(bytes.len() as u64, || Ok(sha256_hex(&bytes)))?;
         if let Some(key) = &item.key {
             let (key, nonce) = cipher(&self.get(key)?)?;
             let plain = key.open_in_place(nonce, Aad::empty(), &mut bytes);
@@ -267,7 +267,7 @@ impl Places {
             files::replace_file(parent, &name, &self.get(item)?)?;
         } else {
             self.store_of(&item.object).get_to_file(&item.object, &path)?;
-            item.compare(path.metadata()?.len(), &hash_file(&path)?)?;
+            item.compare(path.metadata()?.len(), || hash_file(&path))?;
             files::sync_folder(parent)?;
         }
         Ok(path)
@@ -327,8 +327,10 @@ pub(crate) fn model_object(hash: &str) -> String {
 }
 
 impl Item {
-    fn compare(&self, bytes: u64, sha256: &str) -> Step<()> {
-        if bytes < self.bytes || self.sha256.as_ref().is_some_and(|known| known != sha256) {
+    fn compare(&self, bytes: u64, hash: impl FnOnce() -> Step<String>) -> Step<()> {
+        // The keys of units are large, and the manifest has no hash of them.
+        let sha256 = self.sha256.is_some().then(hash).transpose()?;
+        if bytes < self.bytes || sha256 != self.sha256 {
             return Err(
                 format!("{} is corrupted: it differs from the manifest", self.object).into()
             );

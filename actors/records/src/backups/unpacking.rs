@@ -47,7 +47,8 @@ pub(crate) fn open_journal(
 ) -> Step<(Journal, JournalRecovery)> {
     let window_series_max = settings.journal.window_keys_max;
     let options = JournalOptions { bytes_max: 0, window_series_max, ..Default::default() };
-    let (clock, may_expire) = (Arc::new(now), Arc::new(|| false));
+    let clock = Arc::new(now);
+    let may_expire = Arc::new(|| false);
     let archive = Some(Arc::new(places.data.clone()) as _);
     Ok(Journal::open_for(folder, options, JournalHost { node, role, clock, may_expire, archive })?)
 }
@@ -109,14 +110,17 @@ impl Unpacking<'_> {
 
     /// Returns what it found in each part.
     pub fn run(&self, progress: &dyn Fn(&str)) -> Vec<BackupCheck> {
-        let (mut checks, mut carried) = (Vec::new(), Carried::default());
+        let mut checks = Vec::new();
         let mut check = |part: &str, step: &mut dyn FnMut() -> Step<String>| {
             progress(&format!("reading the {part} of backup {}", self.manifest.id));
             let found = step().map_err(|error| error.to_string());
-            let (is_good, fault) = (found.is_ok(), found.as_ref().err().cloned());
+            let is_good = found.is_ok();
+            let fault = found.as_ref().err().cloned();
             checks.push(BackupCheck { part: part.to_owned(), found: found.ok(), fault });
             is_good
         };
+
+        let mut carried = Carried::default();
         let stores = self.each_store();
         if stores.iter().all(|store| check("keys", &mut || store.find_keys())) {
             check("state", &mut || self.state());
@@ -151,8 +155,8 @@ impl Unpacking<'_> {
             let lost = format!("{} records of node {}", part.contents.records, part.id.node());
             needed.extend(part.keys.iter().map(|key| (key, lost.clone())));
         }
-        let (stored, url) =
-            (self.places.keys.list(&format!("keys/{id}/"))?, &self.places.keys.settings().url);
+
+        let stored = self.places.keys.list(&format!("keys/{id}/"))?;
         let missing =
             needed.iter().filter(|(key, _)| !stored.iter().any(|it| it.name == key.object));
         let describe = |(key, lost): &(&Item, String)| {
@@ -160,6 +164,8 @@ impl Unpacking<'_> {
             let fingerprint = fingerprint.map(|it| format!(" ({it})")).unwrap_or_default();
             format!("\n    {}{fingerprint}, for {lost}", key.object)
         };
+
+        let url = &self.places.keys.settings().url;
         match missing.map(describe).collect::<String>() {
             missing if missing.is_empty() => Ok(format!("{} files in {url}", needed.len())),
             missing => Err(format!("{url} lacks these keys; set backup.keys.url:{missing}").into()),
@@ -181,11 +187,12 @@ impl Unpacking<'_> {
     }
 
     fn models(&self) -> Step<String> {
-        let (blobs, path) =
-            (BlobStore::open(self.folder.join("blobs"))?, self.folder.join("model"));
+        let blobs = BlobStore::open(self.folder.join("blobs"))?;
+        let path = self.folder.join("model");
         for hash in &self.manifest.models {
             self.places.data.get_to_file(&model_object(hash), &path)?;
-            let (file, mut writer) = (BufReader::new(std::fs::File::open(&path)?), blobs.writer()?);
+            let file = BufReader::new(std::fs::File::open(&path)?);
+            let mut writer = blobs.writer()?;
             verdict_cluster::archive::each_file(file, |name, content| -> Step<()> {
                 Ok(writer.add(name, content)?)
             })?;
@@ -219,7 +226,7 @@ impl Unpacking<'_> {
     }
 
     fn journal(&self, part: &JournalPart, carried: &mut Carried) -> Step<String> {
-        let (data, id) = (&self.places.data, part.id);
+        let id = part.id;
         let is_outside = |region| part.limited.iter().any(|(_, it)| !allows_region(it, region));
         if self.region.is_some_and(is_outside) {
             return Ok(format!(
@@ -227,6 +234,7 @@ impl Unpacking<'_> {
                 id.node()
             ));
         }
+
         let folder = &self.folder.join(INHERITED_FOLDER).join(id.to_string());
         let _removal = self.is_trial.then(|| Scratch(folder.clone()));
         // A trial reads the blocks from the store, because the leader's disk has no room for them.
@@ -243,6 +251,7 @@ impl Unpacking<'_> {
             }
             fetched => fetched.map(|()| None),
         };
+
         for item in &part.keys {
             self.places.get_into(item, folder)?;
         }
@@ -254,8 +263,8 @@ impl Unpacking<'_> {
             if !self.is_archive && !self.is_trial {
                 return excuse(item, self.get_any(item, folder));
             }
-            let found = match data.get(&item.object, Some(item.bytes.saturating_sub(1)..item.bytes))
-            {
+            let last_byte = item.bytes.saturating_sub(1)..item.bytes;
+            let found = match self.places.data.get(&item.object, Some(last_byte)) {
                 Ok(last) if last.is_empty() => Err(StoreError::Absent(item.object.clone())),
                 found => found,
             };
@@ -265,6 +274,7 @@ impl Unpacking<'_> {
         let remote: BTreeSet<&String> =
             part.files.iter().filter(|item| is_remote(item)).map(|item| &item.name).collect();
         self.erase(id, folder, carried)?;
+
         // Only its writer's role counts the frames after the checkpoint.
         let role = if part.has_windows { JournalRole::Own } else { JournalRole::Inherited };
         let (journal, report) = self.open(folder, id.node(), role)?;
@@ -275,12 +285,15 @@ impl Unpacking<'_> {
         if let Some(damage) = damage.filter(|_| self.is_trial && is_whole) {
             return Err(format!("{}: {}", damage.file, damage.detail).into());
         }
-        let (found, listed) = (journal.inspect(part.end, self.is_trial && is_whole), part.contents);
+
+        let listed = part.contents;
+        let found = journal.inspect(part.end, self.is_trial && is_whole);
         let found = if is_whole { found? } else { found.unwrap_or_default() };
         let has_less = found.records < listed.records || found.others < listed.others;
         if journal.id() != id || (has_less && is_whole) {
             return Err(format!("it has {found:?}, and the manifest lists {listed:?}").into());
         }
+
         if let Some(key) = journal.window_key().filter(|_| part.has_windows)
             && *carried.window_key.get_or_insert(key) == key
         {
@@ -290,6 +303,7 @@ impl Unpacking<'_> {
         for name in files::names(folder)?.iter().filter(|name| name.starts_with("windows.")) {
             std::fs::remove_file(folder.join(name))?;
         }
+
         let read = match self.is_trial {
             _ if !is_whole => format!(", with an accepted loss in {}", lacking.join(", ")),
             true => format!(" ({} erased), {} outcomes", found.erased, found.outcomes),
@@ -336,7 +350,9 @@ impl Unpacking<'_> {
                 homes.entry(&item.name).or_default().push((store.places, item));
             }
         }
-        let (scratch, mut rows) = (Scratch::new(self.folder.join("pieces"))?, 0);
+
+        let scratch = Scratch::new(self.folder.join("pieces"))?;
+        let mut rows = 0;
         for (name, items) in homes {
             let store = RowStore::open(&path_in(self.folder, name)?, &self.settings.experiments)?;
             // First, so that no erased row reaches a file.

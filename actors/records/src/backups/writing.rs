@@ -129,12 +129,16 @@ fn rotate(cluster: &Records, id: &str) -> Step<()> {
 /// Stores the state, the audit and the models that the store lacks or has corrupted. Returns the manifest without members.
 fn write_state(cluster: &Records, id: String, mut prepared: PreparedBackup) -> Step<Manifest> {
     let backups = &cluster.backups;
-    let (places, scratch) = (backups.places()?, backups.scratch()?);
+    let places = backups.places()?;
+    let scratch = backups.scratch()?;
+
     for hash in &prepared.hashes {
-        let (path, stored) = (scratch.0.join("model"), scratch.0.join("stored"));
+        let path = scratch.0.join("model");
         let mut file = BufWriter::new(std::fs::File::create(&path)?);
         verdict_cluster::archive::pack_folder(&mut file, &prepared.store.list(hash)?)?;
         file.flush()?;
+
+        let stored = scratch.0.join("stored");
         let is_stored = match places.data.get_to_file(&model_object(hash), &stored) {
             Err(StoreError::Absent(_)) => false,
             Err(error) => return Err(error.into()),
@@ -144,6 +148,7 @@ fn write_state(cluster: &Records, id: String, mut prepared: PreparedBackup) -> S
             places.data.put_file(&model_object(hash), &path)?;
         }
     }
+
     let after_last = places.manifests()?.first().map(|last| last.position().saturating_add(1));
     let mut state = Vec::new();
     std::io::copy(&mut prepared.state, &mut state)?;
