@@ -90,6 +90,8 @@ pub struct OtherCluster {
     pub erasures: u64,
     /// Whether this cluster was restored from it, directly or not.
     pub ancestor: bool,
+    /// The folder that gets this cluster's rows in place of `parquet/` until the adoption, if any.
+    pub parquet_folder: Option<String>,
     /// Whether it may still use the store, so that its adoption needs `force`.
     pub may_run: bool,
     /// Whether it has adopted this cluster, and so deletes this cluster's backups.

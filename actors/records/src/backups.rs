@@ -25,6 +25,7 @@ pub mod restore;
 pub(crate) mod rotation;
 pub(crate) mod shared;
 pub(crate) mod stored_notes;
+mod succession;
 pub(crate) mod unpacking;
 pub(crate) mod verified;
 mod verifying;

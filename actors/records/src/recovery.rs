@@ -178,6 +178,8 @@ pub(crate) struct NewCluster {
     pub is_drill: bool,
     /// Whether the backup's cluster may use the same store.
     pub shares_store: bool,
+    /// The restored clusters that were only tests.
+    pub ignored: BTreeSet<String>,
     pub restored_at: TimestampMs,
 }
 
@@ -194,6 +196,7 @@ impl NewCluster {
             has_rows: false,
             is_drill,
             shares_store,
+            ignored: BTreeSet::new(),
             restored_at: now(),
         }
     }
@@ -205,6 +208,7 @@ impl NewCluster {
         let journals = &Ledger::read(checkpoints).journals | &self.journals;
         let mut own = Ownership::read(checkpoints, parent).restored(self.restored_at, journals);
         own.origin.regions.clone_from(&self.regions);
+        own.origin.ignored.clone_from(&self.ignored);
         own
     }
 }

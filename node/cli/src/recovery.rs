@@ -43,9 +43,9 @@ Example: verdict restore --config node.toml
          verdict restore --config spare.toml --drill";
 
 const AFTER_DRILL: &str = "The cluster is a drill: it only reads the store, and its webhooks, sources and Valkey are off.";
-const AFTER_RESTORE: &str = "The cluster leaves the old one's backups and archive alone. If the old \
-cluster is lost for good, run `verdict backup --adopt`. If it still runs, both use the webhooks, \
-sources and Valkey of their settings: --drill turns these off.";
+const AFTER_RESTORE: &str = "The cluster leaves the old one's backups and archive alone, so parquet/ \
+gets none of its rows. If the old cluster is lost for good, run `verdict backup --adopt`. If it still \
+runs, both use the webhooks, sources and Valkey of their settings: --drill turns these off.";
 
 /// The note about a backup in a file.
 const FILE_LACKS: &str = "A backup in a file has no records, outcomes, windows or rows of \
@@ -109,6 +109,9 @@ pub struct RestoreArgs {
     /// Also take the parts in another region's store, which these settings name. Repeat it for each.
     #[arg(long, value_name = "FILE")]
     with_store: Vec<PathBuf>,
+    /// Leave out the erasures of a restored cluster that was only a test. Repeat it for each.
+    #[arg(long, value_name = "CLUSTER")]
+    ignore_cluster: Vec<String>,
 }
 
 impl RestoreArgs {
@@ -219,8 +222,10 @@ pub fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
         return store::restore(arguments, output);
     };
     let settings = crate::settings::load_file(&arguments.config, &[])?;
-    if !arguments.with_store.is_empty() {
-        return Err(Failure::new("--with-store needs a backup in the store: leave out the file"));
+    if !arguments.with_store.is_empty() || !arguments.ignore_cluster.is_empty() {
+        return Err(Failure::new(
+            "--with-store and --ignore-cluster need a backup in the store: leave out the file",
+        ));
     }
 
     let drill = arguments.drill;

@@ -21,6 +21,7 @@ use super::newest::{Found, age_at};
 use super::overdue::Overdue;
 use super::places::Step;
 use super::shared::blocking;
+use super::succession::describe_late_adoption;
 use super::verified::Verification;
 use super::verifying::verify_everywhere;
 use crate::Records;
@@ -40,6 +41,7 @@ const PUBLISH_INTERVAL: Duration = Duration::from_secs(20);
 const LEADER_CHANGED: &str = "the leader changed: try again";
 /// Least time that an overdue job gets before its alert.
 const GRACE_MIN: Duration = Duration::from_secs(10);
+const ADOPTION_ALERT: &str = "adoption_waiting";
 
 /// The requests about the leader's job. The response is its last one.
 #[derive(Serialize, Deserialize)]
@@ -294,6 +296,17 @@ impl Drop for Ending<'_> {
     }
 }
 
+/// Raises or ends the alert about an adoption that is late.
+async fn watch_adoption(cluster: &Records, runtime: &Handle, interval: Duration) -> Step<()> {
+    let places = cluster.backups.places()?.clone();
+    let own = cluster.ownership();
+    let owners = blocking(move || places.owners()).await?.with(&own);
+
+    let text = describe_late_adoption(&owners, &own.cluster_id, interval, now());
+    runtime.journals().set_trouble(ADOPTION_ALERT, text);
+    Ok(())
+}
+
 /// Duty of every member: the metric of the last backup's age. The leader also raises the alerts.
 pub(crate) struct WatchBackups {
     started: CalendarInstant,
@@ -363,7 +376,8 @@ impl Duty for WatchBackups {
         let seconds = if has_store { backups.settings.backup.interval_seconds } else { 0 };
         let interval = Duration::from_secs(seconds);
         let pause = if interval.is_zero() { LOOK_INTERVAL } else { interval.min(LOOK_INTERVAL) };
-        if has_store && self.looked.is_none_or(|at| at.elapsed() >= pause) {
+        let is_look_due = has_store && self.looked.is_none_or(|at| at.elapsed() >= pause);
+        if is_look_due {
             self.looked = Some(CalendarInstant::now());
             // Without the store, the known backup goes on ageing.
             let _ = look(cluster).await;
@@ -395,6 +409,13 @@ impl Duty for WatchBackups {
         runtime.journals().set_trouble("backup_unverified", unverified.filter(|_| is_leader));
         if !is_leader {
             runtime.journals().set_trouble("backup_keys_unerased", None);
+        }
+
+        if !is_leader || !cluster.ownership().awaits_adoption() {
+            runtime.journals().set_trouble(ADOPTION_ALERT, None);
+        } else if is_look_due {
+            // A store that fails has its own alert.
+            let _ = watch_adoption(cluster, runtime, interval).await;
         }
         Ok(if has_store { Next::Period } else { Next::Change })
     }

@@ -159,7 +159,7 @@ fn apply_notes(
             continue;
         }
         let applies = |author: &str| match owner.filter(|owner| *owner != own.cluster_id) {
-            Some(adopted) => owners.erases_in_backups(author, adopted),
+            Some(adopted) => owners.destroys_keys_of(author, adopted),
             None => owners.erases_in(author, &own.cluster_id),
         };
 

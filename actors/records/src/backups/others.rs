@@ -63,11 +63,14 @@ pub(crate) fn describe_others(
 
         let is_earlier = |adopter: &&str| owners.descends_from(own, adopter);
         let is_unclaimed = owners.adopters(other).iter().all(is_earlier);
+        // After a restore by an earlier release, the cluster has no origin and writes `parquet/`.
+        let is_in_origin = owners.descends_from(own, other);
         others.push(OtherCluster {
             cluster_id: other.to_owned(),
             backups: backups.iter().filter(|(_, backup)| backup.is_complete).count() as u64,
             erasures: units.len() as u64,
-            ancestor: owners.descends_from(own, other) || owners.succeeds(own, other),
+            ancestor: is_in_origin || owners.succeeds(own, other),
+            parquet_folder: is_in_origin.then(|| format!("clusters/{own}/parquet/")),
             may_run: !(owners.has_replaced(own, other) && is_unclaimed),
             adopter: owners.owns(other, own),
         });

@@ -45,6 +45,8 @@ pub(crate) struct Owners {
     clusters: BTreeMap<String, Published>,
     /// The lineage of each cluster, if the store has backups of earlier releases.
     lineages: BTreeMap<String, String>,
+    /// The clusters that the running restore ignores.
+    ignored: BTreeSet<String>,
 }
 
 impl Places {
@@ -152,6 +154,20 @@ impl Owners {
         self
     }
 
+    /// Treats some restored clusters as copies, although no running cluster has noted them.
+    pub fn ignoring(self, ignored: BTreeSet<String>) -> Step<Self> {
+        if let Some(unknown) = ignored.iter().find(|cluster| self.ancestors(cluster).is_empty()) {
+            let advice = "`verdict restore --dry-run` names those that it can ignore";
+            return Err(format!("the store has no restored cluster {unknown:?}: {advice}").into());
+        }
+        Ok(Self { ignored, ..self })
+    }
+
+    fn is_ignored(&self, cluster: &str) -> bool {
+        self.ignored.contains(cluster)
+            || self.clusters.values().any(|other| other.origin.ignored.contains(cluster))
+    }
+
     pub fn owner_of(&self, id: &str) -> Option<&str> {
         self.backups.get(id)?.owner.as_deref()
     }
@@ -184,6 +200,21 @@ impl Owners {
         all.filter(|other| *other != cluster && self.owns(other, cluster)).collect()
     }
 
+    /// Returns whether `other` has an adopter that is neither an ancestor nor a descendant of `cluster`.
+    fn is_adopted_elsewhere(&self, cluster: &str, other: &str) -> bool {
+        self.adopters(other).into_iter().any(|adopter| {
+            adopter != cluster
+                && !self.descends_from(cluster, adopter)
+                && !self.descends_from(adopter, cluster)
+        })
+    }
+
+    /// Returns the nearest ancestor that a cluster has not adopted.
+    pub fn unadopted_ancestor(&self, cluster: &str) -> Option<&str> {
+        let mut ancestors = self.ancestors(cluster).iter().map(String::as_str);
+        ancestors.rfind(|ancestor| !self.owns(cluster, ancestor))
+    }
+
     /// Returns whether the owner of the backup from which a cluster began still ran afterwards.
     fn began_beside_parent(&self, cluster: &str) -> bool {
         let Some(origin) = self.origin(cluster) else { return false };
@@ -205,7 +236,10 @@ impl Owners {
         }
 
         let between = ancestors.iter().skip(position.map_or(0, |position| position + 1));
-        !between.map(String::as_str).chain([cluster]).any(|link| self.began_beside_parent(link))
+        let mut links = between.map(String::as_str).chain([cluster]);
+        !links.any(|link| {
+            self.began_beside_parent(link) || (self.is_ignored(link) && !self.owns(link, other))
+        })
     }
 
     /// Does the same for a restore by an earlier release, which published no origin and kept the lineage.
@@ -232,6 +266,7 @@ impl Owners {
         let was_replaced = !self.descends_from(cluster, other) || !self.adopters(other).is_empty();
         self.succeeds(cluster, other)
             && (would_publish || self.origin(other).is_some() || was_replaced)
+            && !self.is_adopted_elsewhere(cluster, other)
     }
 
     /// Returns whether a restore may take a newer backup of `cluster` without asking about `other`.
@@ -249,7 +284,15 @@ impl Owners {
         self.owns(author, cluster) || self.descends_from(cluster, author)
     }
 
-    /// Returns whether the erasures of `author` hold for the backups of a cluster that may be lost.
+    /// Returns whether the erasures of `author` may destroy keys in the backups of a cluster. Nobody can
+    /// undo that, so a successor counts only after an adoption by itself or by a descendant.
+    pub fn destroys_keys_of(&self, author: &str, cluster: &str) -> bool {
+        let mut adopters = self.adopters(cluster).into_iter();
+        let is_confirmed = adopters.any(|adopter| self.descends_from(adopter, author));
+        self.erases_in(author, cluster) || (is_confirmed && self.succeeds(author, cluster))
+    }
+
+    /// Returns whether a restore applies the erasures of `author` to a backup of a cluster.
     pub fn erases_in_backups(&self, author: &str, cluster: &str) -> bool {
         self.erases_in(author, cluster) || self.succeeds(author, cluster)
     }

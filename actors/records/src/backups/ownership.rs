@@ -23,6 +23,8 @@ pub(crate) struct Origin {
     pub restored_at: Option<TimestampMs>,
     /// The regions of the members that the restore brought, if it left out other regions.
     pub regions: BTreeSet<String>,
+    /// The restored clusters that were only tests, as the operator of this restore has stated.
+    pub ignored: BTreeSet<String>,
 }
 
 /// The content of the checkpoint, with the id of its cluster.

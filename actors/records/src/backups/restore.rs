@@ -15,6 +15,7 @@ use verdict_supervision::clock::now;
 
 use super::choice::{open_backup, other_verified};
 use super::places::{Manifest, Places, Scratch, Step, StoreSummary, time_of};
+use super::succession::{describe_choice, describe_erasures};
 use super::unpacking::Unpacking;
 use crate::recovery::{self, NewCluster, RowsReport};
 
@@ -32,6 +33,8 @@ pub struct RestoreOptions<'a> {
     pub drill: bool,
     /// Settings that name the stores of other regions, whose parts the node takes too.
     pub other_stores: &'a [Settings],
+    /// The restored clusters that were only tests, so that their erasures do not apply.
+    pub ignored_clusters: &'a [String],
     /// Gets the name of each step.
     pub progress: &'a dyn Fn(&str),
 }
@@ -48,6 +51,8 @@ pub struct Restored {
     pub checks: Vec<BackupCheck>,
     /// What stays in the stores of other regions, and how to get it.
     pub left_out: Vec<String>,
+    /// What it has taken from clusters that may be tests, and how to avoid that.
+    pub warnings: Vec<String>,
 }
 
 fn temporary_folder() -> Step<Scratch> {
@@ -145,7 +150,18 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
     recovery::require_no_state(data_dir)?;
     let (places, manifest) = &open_backup(settings, options.backup)?;
     let other_stores = &open_other_stores(manifest, options.other_stores)?;
-    let owners = &places.owners()?;
+    let ignored: BTreeSet<String> = options.ignored_clusters.iter().cloned().collect();
+    let owners = &places.owners()?.ignoring(ignored.clone())?;
+
+    let owner = &manifest.cluster_id;
+    if ignored.contains(owner) {
+        let advice = "name the backup of another cluster";
+        return Err(format!("backup {} is of the ignored cluster: {advice}", manifest.id).into());
+    }
+    let mut warnings = describe_erasures(owners, owner, &places.note_names()?);
+    if options.backup.is_none() {
+        warnings.extend(describe_choice(owners, owner));
+    }
 
     let of_others = other_stores.iter().flat_map(|(_, manifest)| manifest.journals());
     let parts: Vec<_> = manifest.journals().chain(of_others).collect();
@@ -164,6 +180,7 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
         has_rows: left_out.is_empty(),
         is_drill: options.drill,
         shares_store: true,
+        ignored,
         restored_at: owners.backups.keys().filter_map(|id| time_of(id)).fold(now(), Ord::max),
     };
 
@@ -197,21 +214,8 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
         takes_rows: new.has_rows,
     };
     let checks = unpacking.run(options.progress);
-    let faults =
-        checks.iter().filter_map(|it| Some(format!("{}: {}", it.part, it.fault.as_ref()?)));
-    let faults: Vec<String> = faults.collect();
-    if !faults.is_empty() {
-        let faults = faults.join("\n  ");
-        let other = other_verified(places, manifest);
-        let other = other.map(|id| format!("\nThe last verified backup is {id}."));
-        let (id, other) = (&manifest.id, other.unwrap_or_default());
-        let mut journals = checks.iter().filter(|it| it.part.starts_with("journal"));
-        let advice = match !accept_loss && journals.any(|it| it.fault.is_some()) {
-            true => "\nWith --accept-loss, a restore goes on without the lost files of journals.",
-            false => "",
-        };
-        return Err(format!("backup {id} cannot be restored\n  {faults}{other}{advice}").into());
-    }
+    require_no_fault(&checks, places, manifest, accept_loss)?;
+
     let info = check_backup(&folder.join(state))?;
     let rows = recovery::check_state(&folder.join(state), &info, settings, &new)?;
     if !is_trial {
@@ -232,7 +236,35 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
         files::sync_folder(data_dir)?;
         recovery::begin_cluster(&folder.join(state), &info, settings, &new)?;
     }
-    Ok(Restored { backup: manifest.describe(), info, rows, checks, left_out })
+    Ok(Restored { backup: manifest.describe(), info, rows, checks, left_out, warnings })
+}
+
+/// Refuses a backup with a part that failed its check, and names the ways to go on.
+fn require_no_fault(
+    checks: &[BackupCheck],
+    places: &Places,
+    manifest: &Manifest,
+    accept_loss: bool,
+) -> Step<()> {
+    let faults: Vec<String> = checks.iter().filter_map(describe_fault).collect();
+    if faults.is_empty() {
+        return Ok(());
+    }
+
+    let mut lines = vec![format!("backup {} cannot be restored", manifest.id)];
+    lines.extend(faults.iter().map(|fault| format!("  {fault}")));
+    if let Some(id) = other_verified(places, manifest) {
+        lines.push(format!("The last verified backup is {id}."));
+    }
+    if !accept_loss && faults.iter().any(|fault| fault.starts_with("journal")) {
+        let advice = "With --accept-loss, a restore goes on without the lost files of journals.";
+        lines.push(advice.to_owned());
+    }
+    Err(lines.join("\n").into())
+}
+
+pub(super) fn describe_fault(check: &BackupCheck) -> Option<String> {
+    Some(format!("{}: {}", check.part, check.fault.as_ref()?))
 }
 
 /// Returns whether a path is a folder with nothing but folders below it.

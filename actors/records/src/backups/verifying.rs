@@ -7,7 +7,7 @@ use super::choice::open_backup;
 use super::places::Step;
 use super::region_messages::{StoreTask, TaskResult};
 use super::regions::run_in;
-use super::restore::verify_in;
+use super::restore::{describe_fault, verify_in};
 use super::shared::blocking;
 use super::verified::Verification;
 use crate::Records;
@@ -81,8 +81,4 @@ pub(crate) async fn verify_and_note(
         verified
     })
     .await
-}
-
-fn describe_fault(check: &BackupCheck) -> Option<String> {
-    Some(format!("{}: {}", check.part, check.fault.as_ref()?))
 }

@@ -39,8 +39,9 @@ pub(crate) fn describe_other_cluster(other: &OtherCluster) -> (String, String) {
     if *erasures > 0 {
         found.push_str(&format!(", erasures (at least {erasures}) wait for them"));
     }
-    if other.ancestor {
-        found.push_str(", and its archive gets no new Parquet files, expiry or erasure");
+    if let Some(folder) = &other.parquet_folder {
+        found.push_str(", and this cluster neither expires nor erases its archive");
+        found.push_str(&format!("; parquet/ gets no rows of this cluster, which go to {folder}"));
     }
     let remedy = match other.may_run {
         true if other.ancestor => format!(

@@ -199,15 +199,17 @@ pub(super) fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult
         accept_loss,
         drill,
         other_stores: &other_stores,
+        ignored_clusters: &arguments.ignore_cluster,
         progress,
     };
     let restored = restore::restore(&settings, &options);
-    let Restored { backup, info, rows, checks, left_out } =
+    let Restored { backup, info, rows, checks, left_out, warnings } =
         restored.map_err(|error| Failure::new(error.to_string()))?;
     if output.is_json() {
         let mut plan = json!(super::RestorePlan { info: &info, rows: &rows, dry_run, drill });
         (plan["backup"], plan["checks"]) = (json!(backup), json!(checks));
         plan["left_out"] = json!(left_out);
+        plan["warnings"] = json!(warnings);
         output.json(&plan);
     }
     show_checks(&checks, output);
@@ -220,7 +222,7 @@ pub(super) fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult
         as_text(&backup.at),
     ));
     output.print(arguments.consequences());
-    for warning in left_out {
+    for warning in left_out.iter().chain(&warnings) {
         output.warn(warning);
     }
     Ok(EXIT_OK)

@@ -92,6 +92,41 @@ fn a_restored_cluster_changes_the_old_backups_only_after_their_adoption() {
     assert!(files_in(&store) == before, "the store has changed");
 }
 
+#[test]
+fn a_restore_names_what_it_takes_from_a_cluster_that_may_be_a_test() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = folder.path().join("store");
+    let production = Regions::start(layout(&store, 1));
+    production.apply(&[("flows/pay.yaml", FLOW), ("rules/pay.yaml", RULES)]);
+    production.decide(1, "pay", &json!({ "input": { "card": ERASED } }));
+    let made: Json = serde_json::from_str(&production.run(1, &["--json", "backup"])).unwrap();
+    let backup = made["id"].as_str().unwrap();
+    production.stop(1);
+
+    let staging = Regions::restore_from_store(layout(&store, 1));
+    let own: Json = serde_json::from_str(&staging.run(1, &["--json", "backup"])).unwrap();
+    let staging_id = own["cluster_id"].as_str().unwrap();
+    erase(&staging, ERASED);
+    eventually(|| live_keys(&store), |left| *left == 1);
+    let others = staging.get(1, "/v1/admin/backups").body["others"].clone();
+    assert_eq!(others[0]["parquet_folder"], format!("clusters/{staging_id}/parquet/"));
+    staging.stop(1);
+
+    std::fs::remove_dir_all(production.dir(1).join("data")).unwrap();
+    let restore = |more: &[&str]| {
+        let command = ["--json", "restore", "--dry-run", "--config", "node-1/node.toml"];
+        production.run(1, &[&command[..], more].concat())
+    };
+    let advice = format!("--ignore-cluster {staging_id}");
+    assert!(restore(&[]).contains(&format!("{backup} {advice}")));
+
+    let named = restore(&[backup]);
+    assert!(named.contains("(1 erased)") && named.contains(&advice), "{named}");
+
+    let ignoring = restore(&[backup, "--ignore-cluster", staging_id]);
+    assert!(ignoring.contains("(0 erased)") && !ignoring.contains(&advice), "{ignoring}");
+}
+
 fn move_to_own_store(cluster: &Regions, node: u64) {
     cluster.stop(node);
     let settings = cluster.dir(node).join("node.toml");

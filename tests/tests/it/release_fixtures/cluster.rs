@@ -106,7 +106,20 @@ fn check_all(release: &Release, node: &Node, folder: &Path) {
 fn the_state_folder_has_the_work_of_people_and_the_records_of_both_members(release: &Release) {
     let temporary = TempDir::new().unwrap();
     let (folder, settings) = unpack(release, &temporary);
-    check_all(release, &release.start_unpacked(&folder, &settings), &folder);
+    let node = release.start_unpacked(&folder, &settings);
+    check_all(release, &node, &folder);
+    check_own_backup(&node);
+}
+
+/// The release's backup needs no adoption. Without an id, a cluster verifies only a backup that it owns.
+fn check_own_backup(node: &Node) {
+    let path = "/v1/admin/backups";
+    node.post(path, &json!({ "verify": true }));
+
+    let list = eventually(|| node.get(path).json(), |list| list["job"]["done"] == true);
+    assert!(list["job"]["error"].is_null(), "{list}");
+    assert!(!list["backups"][0]["verified_at"].is_null(), "{list}");
+    assert_eq!(list["others"], json!([]));
 }
 
 fn the_backup_in_the_archive_restores_the_same(release: &Release) {
