@@ -82,6 +82,8 @@ mod large_objects;
 mod learning;
 #[path = "it/losses.rs"]
 mod losses;
+#[path = "it/merges.rs"]
+mod merges;
 #[path = "it/messages.rs"]
 mod messages;
 #[path = "it/model_serving.rs"]

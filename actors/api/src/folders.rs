@@ -6,6 +6,9 @@ use serde_json::{Map, Value as Json};
 
 use crate::{Area, Role, Route, Typed};
 
+/// The beginning of the names of folders that have none of their own.
+pub const UNNAMED_FOLDER: &str = "unnamed-";
+
 /// The content of a folder when it was applied.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

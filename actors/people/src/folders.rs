@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use verdict_api::{AppliedFolder, FolderBase, FolderList, SavedFolder};
+use verdict_api::{AppliedFolder, FolderBase, FolderList, SavedFolder, UNNAMED_FOLDER};
 use verdict_cluster::ClusterError;
 use verdict_config::name::is_plain_name;
 use verdict_config::{Code, ObjectKind};
@@ -70,10 +70,17 @@ fn read_bases(catalogue: &Catalogue, checkpoints: &Checkpoints) -> Vec<StoredBas
 }
 
 /// Returns the write of a base, and the deletes of the bases that it replaces or crowds out.
-fn plan_writes(folder: &AppliedFolder, value: &str, stored: Vec<StoredBase>) -> CheckpointWrites {
+fn plan_writes(
+    folder: &AppliedFolder,
+    value: &str,
+    mut stored: Vec<StoredBase>,
+) -> CheckpointWrites {
     let draft = folder.base.draft.as_deref().unwrap_or_default();
     let checkpoint = format!("{PREFIX}{}/{draft}", folder.name);
     let mut writes: CheckpointWrites = vec![(checkpoint.clone(), Some(value.as_bytes().into()))];
+
+    // Each clone without a name leaves a base. Those must not crowd out the named ones.
+    stored.sort_by_key(|base| base.folder.name.starts_with(UNNAMED_FOLDER));
 
     let mut count = 1;
     let mut bytes = value.len();
@@ -144,7 +151,8 @@ mod tests {
         for revision in 0..BASES_MAX as u64 + 3 {
             let draft = (revision == 5).then(|| "discarded".to_owned());
             let base = FolderBase { objects: Default::default(), export_revision: 0, draft };
-            let folder = AppliedFolder { name: format!("f{revision}"), revision, base };
+            let prefix = if revision == 0 { "named" } else { UNNAMED_FOLDER };
+            let folder = AppliedFolder { name: format!("{prefix}{revision}"), revision, base };
             let stored = read_bases(&catalogue, &checkpoints);
             for (name, value) in plan_writes(&folder, &reply(&folder).unwrap(), stored) {
                 checkpoints.set(&name, value).unwrap();
@@ -155,6 +163,6 @@ mod tests {
         let oldest: Vec<u64> =
             bases.iter().rev().take(4).map(|base| base.folder.revision).collect();
         assert_eq!(bases.len(), BASES_MAX);
-        assert_eq!(oldest, [2, 3, 4, 6]);
+        assert_eq!(oldest, [0, 3, 4, 6]);
     }
 }

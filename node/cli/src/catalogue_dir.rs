@@ -20,6 +20,7 @@ use verdict_config::{ObjectId, ObjectKind, ObjectType};
 use verdict_consensus::Change;
 
 pub use batches::batches;
+pub(crate) use experiments::experiment_id;
 pub use experiments::is_applied;
 pub(crate) use kills::describe_held_kills;
 pub use kills::{hold_kill, killed_variant};

@@ -3,6 +3,7 @@
 //! *Ours* is the folder, *theirs* the cluster, and the *base* what the folder last applied. A merge only
 //! asks whether a part still equals the base, so the base has hashes and no values.
 
+mod experiments;
 mod hashes;
 mod rule_texts;
 mod settings;
@@ -17,6 +18,7 @@ use verdict_config::catalogue::read_yaml;
 use verdict_config::kinds::ObjectValue;
 use verdict_config::{ObjectId, ObjectKind};
 
+pub(crate) use experiments::inline_form;
 pub(crate) use hashes::{digest, matches, rebase};
 pub(crate) use rule_texts::merge_texts;
 pub use settings::FolderSettings;
@@ -60,12 +62,24 @@ fn normalise<'a>(id: &ObjectId, body: &'a Json) -> Cow<'a, Json> {
             fields.retain(|field, _| !MODEL_CONTENT.contains(&field.as_str()));
             Json::Object(fields)
         }),
+        Ok(_) if id.kind == ObjectKind::Flag => experiments::normalise_flag(body),
         Ok(value) if id.object_type().properties().is_yaml() => {
             value.to_yaml().ok().and_then(|text| Some(read_yaml("", &text).ok()?.json))
         }
         _ => None,
     };
     normal.map_or(Cow::Borrowed(body), Cow::Owned)
+}
+
+/// Makes two lists agree in what a publisher or reviewers maintain, because that is never merged.
+pub fn copy_facts(from: &Json, to: &mut Json) {
+    let Some(fields) = to.as_object_mut() else { return };
+    for field in ["entries", "published", "shrinks_to"] {
+        match from.get(field) {
+            Some(value) => fields.insert(field.to_owned(), value.clone()),
+            None => fields.shift_remove(field),
+        };
+    }
 }
 
 /// The folder's side of a merge. `None` stands for an absent object.

@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 use verdict_cli::catalogue_dir::has_foreign_entries;
-use verdict_cli::merge::{FolderSide, Merged, base_of};
+use verdict_cli::merge::{FolderSide, Merged, base_of, copy_facts};
 use verdict_config::catalogue::{CatalogueText, SourceObject};
 use verdict_config::{Code, Fault, Faults, ObjectId};
 use verdict_consensus::{Catalogue, Change};
@@ -61,16 +61,20 @@ impl FolderSync {
         let base = self.agreed.get(&id.to_string())?.base.as_ref().filter(|_| self.merges)?;
         let saved: Option<Json> =
             change.body.as_deref().and_then(|body| serde_json::from_slice(body).ok());
-        let present = catalogue.get(id).and_then(|object| object.json().ok());
+        let stored = |id: &ObjectId| catalogue.get(id).and_then(|object| object.json().ok());
+        let mut present = stored(id);
 
-        // The cluster has made an object of an inline experiment, so the flag has another form.
-        if let Some((saved, present)) = saved.as_ref().zip(present.as_ref())
-            && (has_foreign_entries(id, saved, present) || saved["experiment"].is_object())
+        let mut is_edition = false;
+        if let Some((saved, present)) = saved.as_ref().zip(present.as_mut())
+            && has_foreign_entries(id, saved, present)
         {
-            return None;
+            is_edition = saved["published"] != present["published"];
+            copy_facts(saved, present);
         }
 
         let side = FolderSide { id, base: Some(base), value: saved.as_ref() };
-        Some(side.merge(present.as_ref())).filter(|merged| !merged.edits.is_empty())
+        let mut merged = side.merge_with(present.as_ref(), stored);
+        merged.is_applied &= !is_edition;
+        (!merged.edits.is_empty()).then_some(merged)
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn inline_ids(folder: &CatalogueText) -> BTreeSet<ObjectId> {
     flags.filter_map(|flag| experiment_id(&inline_experiment(&flag.body)?.key)).collect()
 }
 
-fn experiment_id(key: &str) -> Option<ObjectId> {
+pub(crate) fn experiment_id(key: &str) -> Option<ObjectId> {
     let kind = ObjectKind::Experiment;
     Some(ObjectId { kind, name: ObjectName::new(kind, key).ok()? })
 }

@@ -66,7 +66,7 @@ fn feed(hasher: &mut Sha256, value: &Json) {
 /// Returns whether the fields of the map at a path merge one by one. Deeper maps, such as one window,
 /// stay whole, because half of each side's definition would be a definition that nobody wrote.
 pub(super) fn has_parts(path: &str) -> bool {
-    (!path.contains('.') && path != "targeting") || path == "score.levels"
+    (!path.contains('.') && !matches!(path, "targeting" | "experiment")) || path == "score.levels"
 }
 
 pub(super) fn path_of(parent: &str, field: &str) -> String {

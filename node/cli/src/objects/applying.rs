@@ -81,7 +81,9 @@ pub(super) fn send(
     }
     let of_texts = texts::describe(sources, changes);
     let parts = catalogue_dir::batches_with_sources(changes.clone(), sources.clone());
-    let (count_parts, mut responses) = (parts.len(), Vec::new());
+    let count_parts = parts.len();
+
+    let mut responses = Vec::new();
     for part in parts {
         responses.push(propose(client, &part, why, dry_run)?);
         // A later change set can refer to objects that an earlier one creates, so a dry run covers

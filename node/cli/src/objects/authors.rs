@@ -4,16 +4,21 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde_json::Value as Json;
-use verdict_api::{HISTORY, HistoryEntry, HistoryFilter};
-use verdict_config::ObjectId;
+use verdict_api::{HISTORY, HistoryEntry, HistoryFilter, ObjectVersion};
+use verdict_config::definition::ExperimentDefinition;
+use verdict_config::{ObjectId, ObjectKind};
 
-use crate::client::{HttpClient, call_route};
-use crate::merge::{Edit, FolderSide, entry_place};
+use super::APPLY_PREFIX;
+use crate::catalogue_dir::experiment_id;
+use crate::client::{HttpClient, call_with_retries};
+use crate::merge::{Edit, FolderSide, WATCHED_REASON, entry_place, inline_form};
 
 /// The entries of the first page. They have values, and the search usually ends early.
 const FIRST_PAGE_ENTRIES: u64 = 4;
-/// Each page is twice as long as the one before, so the search reads about 1,000 changes at most.
-const PAGES_MAX: u32 = 8;
+/// Each page is twice as long as the one before, up to the route's limit.
+const PAGE_ENTRIES_MAX: u64 = 1_000;
+/// The most pages of one object. They hold more changes than a history has by default.
+const PAGES_MAX: u32 = 32;
 /// The most places that one message names.
 const SHOWN_PLACES_MAX: usize = 10;
 
@@ -29,6 +34,8 @@ pub(super) struct LaterChange {
     why: String,
     /// False if the history has lost the values, and so shows only that the author changed the object.
     certain: bool,
+    #[serde(skip)]
+    pub is_by_folder: bool,
 }
 
 impl LaterChange {
@@ -41,7 +48,17 @@ impl LaterChange {
             author: Some(entry.author.clone()),
             why: entry.why.clone(),
             certain,
+            is_by_folder: is_by_folder(entry),
         }
+    }
+
+    pub fn without_author(id: &ObjectId, places: Vec<String>) -> Self {
+        Self { object: id.to_string(), places, ..Self::default() }
+    }
+
+    /// Returns whether this names an entry's author as a possible one.
+    pub fn suspects(&self, entry: &HistoryEntry) -> bool {
+        !self.certain && self.author.as_ref() == Some(&entry.author)
     }
 
     pub fn describe_author(&self) -> String {
@@ -64,24 +81,79 @@ impl LaterChange {
     }
 }
 
-/// Visits the changes of an object, newest first, while `visit` returns true. An error only ends the
-/// walk, because an unknown author must not stop a deployment.
+pub(super) fn is_by_folder(entry: &HistoryEntry) -> bool {
+    entry.request_id.starts_with(APPLY_PREFIX) || entry.why == WATCHED_REASON
+}
+
+/// The reason that a walk through the history has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum WalkEnd {
+    Stopped,
+    /// There is no older change.
+    Complete,
+    /// Older changes are deep in the audit, which has no values and no index.
+    TooOld,
+    /// The history cannot be read. An unknown author must not stop a deployment.
+    Failed,
+}
+
+/// Visits the changes of an object, newest first, while `visit` returns true.
 pub(super) fn walk_history(
-    client: &mut HttpClient,
+    client: &HttpClient,
     id: &ObjectId,
+    with_values: bool,
     visit: &mut dyn FnMut(&HistoryEntry) -> bool,
-) {
-    let name = Some(id.name.to_string());
-    let mut filter = HistoryFilter { kind: Some(id.kind), name, ..HistoryFilter::default() };
+) -> WalkEnd {
+    let mut filter = HistoryFilter {
+        kind: Some(id.kind),
+        name: Some(id.name.to_string()),
+        bodies: (!with_values).then_some(false),
+        ..HistoryFilter::default()
+    };
+
     for number in 0..PAGES_MAX {
-        filter.limit = Some(FIRST_PAGE_ENTRIES << number);
-        let reply = call_route(client, HISTORY.call(&filter));
-        let Ok(page) = reply.and_then(|reply| reply.read()) else { return };
-        if !page.entries.iter().all(&mut *visit) || page.next.is_none() {
-            return;
+        let limit = (FIRST_PAGE_ENTRIES << number).min(PAGE_ENTRIES_MAX);
+        filter.limit = Some(limit);
+        let reply = call_with_retries(client, &HISTORY.call(&filter));
+        let Ok(page) = reply.and_then(|reply| reply.read()) else { return WalkEnd::Failed };
+
+        if !page.entries.iter().all(&mut *visit) {
+            return WalkEnd::Stopped;
+        }
+        if page.next.is_none() {
+            return WalkEnd::Complete;
+        }
+        if page.entries.is_empty() {
+            return WalkEnd::TooOld;
         }
         filter.cursor = page.next;
     }
+    WalkEnd::Failed
+}
+
+/// Returns the last change of the experiment that an edit of a flag concerns.
+pub(super) fn find_in_experiment(
+    client: &HttpClient,
+    flag: &ObjectId,
+    edit: &Edit,
+) -> Option<LaterChange> {
+    let is_experiment = flag.kind == ObjectKind::Flag && edit.place == "experiment";
+    let theirs = edit.theirs.as_ref().filter(|_| is_experiment)?;
+    let key = theirs["key"].as_str().or(theirs.as_str().filter(|_| edit.is_conflict))?;
+    let read = |version: &ObjectVersion| {
+        let (experiment, _) = ExperimentDefinition::from_stored(key, &version.body);
+        (inline_form(&experiment), theirs.get("state").and(Some(experiment.state)))
+    };
+
+    let mut found = None;
+    walk_history(client, &experiment_id(key)?, true, &mut |entry| {
+        let has_values = entry.before.iter().all(|version| !version.body.is_null());
+        if !has_values || entry.before.as_ref().map(read) != entry.after.as_ref().map(read) {
+            found = Some(LaterChange::new(flag, entry, vec![edit.place.clone()], has_values));
+        }
+        found.is_none()
+    });
+    found
 }
 
 /// The places whose authors are not all known yet, with their values after the visited change.
@@ -131,32 +203,31 @@ pub(super) fn undo(
 }
 
 /// Returns the changes that made some edits, newest first.
-pub(super) fn find(
-    client: &mut HttpClient,
-    side: FolderSide<'_>,
-    edits: &[Edit],
-) -> Vec<LaterChange> {
+pub(super) fn find(client: &HttpClient, side: FolderSide<'_>, edits: &[Edit]) -> Vec<LaterChange> {
     let mut open = places_of(edits);
     let mut found: Vec<LaterChange> = Vec::new();
-    let mut certain = true;
+    for edit in edits {
+        if let Some(change) = find_in_experiment(client, side.id, edit) {
+            open.remove(edit.label());
+            found.push(change);
+        }
+    }
 
-    walk_history(client, side.id, &mut |entry| {
+    let mut certain = true;
+    walk_history(client, side.id, true, &mut |entry| {
         let touched = undo(entry, side, &mut open);
         certain &= touched.is_some();
         let is_sure = certain || (touched.is_some() && entry.patch.is_some());
 
         let places = touched.unwrap_or_else(|| open.keys().cloned().collect());
-        let is_named =
-            |change: &LaterChange| !change.certain && change.author.as_ref() == Some(&entry.author);
-        if !places.is_empty() && (is_sure || !found.iter().any(is_named)) {
+        if !places.is_empty() && (is_sure || !found.iter().any(|change| change.suspects(entry))) {
             found.push(LaterChange::new(side.id, entry, places, is_sure));
         }
         !open.is_empty()
     });
 
     if certain && !open.is_empty() {
-        let places = open.into_keys().collect();
-        found.push(LaterChange { object: side.id.to_string(), places, ..LaterChange::default() });
+        found.push(LaterChange::without_author(side.id, open.into_keys().collect()));
     }
     found
 }

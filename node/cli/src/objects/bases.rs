@@ -5,7 +5,9 @@ use std::path::Path;
 
 use serde_json::{Map, Value as Json, json};
 use verdict_admin::Request;
-use verdict_api::{AppliedFolder, FolderBase, FolderParameters, LIST_FOLDERS, SAVE_FOLDER};
+use verdict_api::{
+    AppliedFolder, FolderBase, FolderParameters, LIST_FOLDERS, SAVE_FOLDER, UNNAMED_FOLDER,
+};
 use verdict_config::ObjectId;
 use verdict_config::catalogue::{CatalogueText, EXPORT_FILE};
 use verdict_config::model::sha256_hex;
@@ -17,8 +19,6 @@ use crate::merge::{base_of, digest, rebase, whole_base_of};
 
 /// The most bytes of a base, which must fit into a checkpoint.
 const BASE_BYTES_MAX: usize = 3 << 20;
-/// The beginning of the names of folders that have none of their own.
-const UNNAMED: &str = "unnamed-";
 /// The beginning of the names that `export` gives to new folders.
 pub(super) const EXPORTED: &str = "export-";
 /// The beginning of the keys under which a base has the hashes of YAML texts.
@@ -130,7 +130,12 @@ pub(super) struct Identity<'a> {
     pub export_note: Option<&'a [u8]>,
 }
 
-/// Finds the base of a folder without a name. A fresh clone has another path, but most of the objects.
+fn has_path(folder: &AppliedFolder, path_hash: &str) -> bool {
+    folder.name.strip_prefix(UNNAMED_FOLDER).is_some_and(|rest| rest.starts_with(path_hash))
+}
+
+/// Finds the base of a folder without a name: that of its path, or else the newest similar one. A
+/// fresh clone has another path, but most of the objects.
 fn recognise<'a>(
     folders: &'a [AppliedFolder],
     path_hash: &str,
@@ -139,15 +144,17 @@ fn recognise<'a>(
     let count_shared = |left: &Outlines, right: &Outlines| {
         left.keys().filter(|id| !id.starts_with(TEXT_PREFIX) && right.contains_key(*id)).count()
     };
-    let candidates = folders.iter().rev().filter_map(|folder| {
-        let is_same_path = folder.name.strip_prefix(UNNAMED)?.starts_with(path_hash);
+    let shared = |folder: &&AppliedFolder| count_shared(&folder.base.objects, objects);
+    let is_similar = |folder: &&AppliedFolder| {
         let before = &folder.base.objects;
-        let shared = count_shared(before, objects);
-        let is_similar = 2 * shared > count_shared(before, before)
-            && 2 * shared >= count_shared(objects, objects);
-        (is_similar || (is_same_path && shared > 0)).then_some((shared, folder))
-    });
-    candidates.max_by_key(|(shared, _)| *shared).map(|(_, folder)| folder)
+        2 * shared(folder) > count_shared(before, before)
+            && 2 * shared(folder) >= count_shared(objects, objects)
+    };
+
+    let of_path = folders.iter().rev().filter(|folder| has_path(folder, path_hash));
+    let own = of_path.max_by_key(shared).filter(|folder| shared(folder) > 0);
+    let mut unnamed = folders.iter().filter(|folder| folder.name.starts_with(UNNAMED_FOLDER));
+    own.or_else(|| unnamed.find(is_similar))
 }
 
 /// What is known about the past of one folder in one cluster.
@@ -160,6 +167,10 @@ pub(super) struct Bases {
     export: Option<ExportNote>,
     /// The folder as it is now.
     next: Outlines,
+    /// Whether the base is that of a similar folder without a name, which may be another folder.
+    pub is_borrowed: bool,
+    /// Whether the folder has applied a newer export than its files have, as an old checkout has.
+    pub lacks_export: bool,
 }
 
 impl Bases {
@@ -186,18 +197,23 @@ impl Bases {
         // A folder that gets a name keeps its base. A new export is a new folder.
         let next = outline_folder(folder);
         let mut applied = folders.iter().find(|found| Some(&found.name) == identity.name.as_ref());
+        let mut is_borrowed = false;
         if applied.is_none() && !identity.path_hash.is_empty() {
             let is_new_export =
                 identity.name.as_ref().is_some_and(|name| name.starts_with(EXPORTED));
             applied = recognise(&folders, &identity.path_hash, &next).filter(|_| !is_new_export);
+            is_borrowed = applied.is_some_and(|folder| !has_path(folder, &identity.path_hash));
         }
 
-        let known_name = identity.name.clone().or_else(|| Some(applied?.name.clone()));
+        let own = applied.filter(|_| !is_borrowed);
+        let known_name = identity.name.clone().or_else(|| Some(own?.name.clone()));
         let name = known_name.unwrap_or_else(|| {
             let ids: String = next.keys().map(String::as_str).collect();
-            format!("{UNNAMED}{}-{}", identity.path_hash, short_hash(&ids))
+            format!("{UNNAMED_FOLDER}{}-{}", identity.path_hash, short_hash(&ids))
         });
+
         let applied_export = applied.map_or(0, |folder| folder.base.export_revision);
+        let lacks_export = export.as_ref().map_or(0, |note| note.revision) < applied_export;
         let mut export =
             export.filter(|note| note.cluster == cluster.id && note.revision > applied_export);
         if let Some((note, applied)) = export.as_mut().zip(applied)
@@ -205,12 +221,16 @@ impl Bases {
         {
             note.catch_up(&applied.base.objects);
         }
-        Ok(Self {
-            name: cluster.stores_bases.then_some(name),
-            applied: applied.cloned(),
-            export,
-            next,
-        })
+
+        // A guess must not let --prune delete the objects of another folder.
+        let mut applied = applied.cloned();
+        if let Some(folder) = applied.as_mut().filter(|_| is_borrowed) {
+            folder.base.objects.retain(|id, _| next.contains_key(id));
+        }
+
+        let name = cluster.stores_bases.then_some(name);
+        let is_borrowed = is_borrowed && export.is_none();
+        Ok(Self { name, applied, export, next, is_borrowed, lacks_export })
     }
 
     /// Returns the base from which the folder's files descend.
@@ -276,7 +296,12 @@ mod tests {
     #[test]
     fn a_folder_without_a_name_is_recognised_by_its_objects() {
         let objects = |ids: &str| ids.split(' ').map(|id| (id.to_owned(), Json::Null)).collect();
-        let stored = [("unnamed-ci-1", "a b c"), ("unnamed-ci-2", "x y"), ("shop", "m n")];
+        let stored = [
+            ("unnamed-ci-1", "a b c"),
+            ("unnamed-ci-2", "x y"),
+            ("shop", "m n"),
+            ("unnamed-other-1", "a b"),
+        ];
         let folders = stored.map(|(name, ids)| {
             let base = FolderBase { objects: objects(ids), export_revision: 0, draft: None };
             AppliedFolder { name: name.to_owned(), revision: 1, base }
@@ -285,6 +310,7 @@ mod tests {
 
         assert_eq!(find("clone", "a b d"), Some("unnamed-ci-1"));
         assert_eq!(find("ci", "x"), Some("unnamed-ci-2"));
+        assert_eq!(find("other", "a b c"), Some("unnamed-other-1"));
         assert_eq!(find("hotfix", "a"), None);
         assert_eq!(find("ci", "m n"), None);
     }

@@ -186,7 +186,8 @@ fn find_unapplied<'a>(
 
         let base = bases.current().and_then(|base| base.get(&id.to_string()));
         let side = FolderSide { id, base, value: Some(&object.body) };
-        if !replaced.is_empty() && !side.merge(objects.get(id)).is_applied {
+        let stored = |id: &ObjectId| objects.get(id).cloned();
+        if !replaced.is_empty() && !side.merge_with(objects.get(id), stored).is_applied {
             unapplied.extend(replaced);
         }
     }

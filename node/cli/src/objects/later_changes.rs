@@ -4,15 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 use verdict_config::catalogue::CatalogueText;
-use verdict_config::definition::{ExperimentDefinition, inline_experiment};
+use verdict_config::definition::{ExperimentDefinition, ExperimentState, inline_experiment};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::Change;
 
 use super::authors::{self, LaterChange, walk_history};
 use super::bases::Bases;
-use crate::catalogue_dir::{PresentObject, exported_value, has_foreign_entries, is_applied};
+use crate::catalogue_dir::{
+    PresentObject, experiment_id, exported_value, has_foreign_entries, is_applied,
+};
 use crate::client::HttpClient;
-use crate::merge::{Edit, FolderSide, Merged, WATCHED_REASON, base_of, matches};
+use crate::merge::{Edit, FolderSide, Merged, WATCHED_REASON, base_of, copy_facts, matches};
 
 /// The most conflicts that are shown for one object.
 const CONFLICTS_MAX: usize = 50;
@@ -49,7 +51,7 @@ pub(super) struct Reconciled {
 
 impl Comparison<'_> {
     /// Compares each change of a plain `apply` with its object's base.
-    pub fn reconcile(&self, client: &mut HttpClient, changes: Vec<Change>) -> Reconciled {
+    pub fn reconcile(&self, client: &HttpClient, changes: Vec<Change>) -> Reconciled {
         let mut result = Reconciled::default();
         for mut change in changes {
             let id = change.object().ok();
@@ -66,10 +68,47 @@ impl Comparison<'_> {
         result
     }
 
+    /// Makes the puts of inline experiments safe against an edit that arrives before them. The
+    /// revision that a flag expects does not cover its experiment's object.
+    pub fn guard_experiments(&self, changes: &mut Vec<Change>) {
+        let flags = changes.iter_mut().filter(|change| change.kind == ObjectKind::Flag);
+        let puts: Vec<Change> = flags.filter_map(|flag| self.split_experiment(flag)).collect();
+
+        for put in puts {
+            if !changes.iter().any(|change| change.kind == put.kind && change.name == put.name) {
+                changes.push(put);
+            }
+        }
+    }
+
+    /// Returns the put of an experiment whose run a flag changes. An unchanged one becomes its key.
+    fn split_experiment(&self, change: &mut Change) -> Option<Change> {
+        let mut flag: Json = serde_json::from_slice(change.body.as_deref()?).ok()?;
+        let before = self.stored(&change.object().ok()?)?;
+        let rule = inline_experiment(&flag).filter(|rule| before["experiment"] == rule.key)?;
+        let object = self.present.get(&experiment_id(&rule.key)?)?;
+        let (mut experiment, _) = ExperimentDefinition::from_stored(&rule.key, &object.body);
+
+        if experiment.agrees_with(&rule) {
+            flag["experiment"] = rule.key.into();
+            change.body = Some(flag.to_string().into_bytes());
+            return None;
+        }
+        if experiment.state != ExperimentState::Running || !experiment.has_arms_of(&rule) {
+            return None;
+        }
+
+        experiment.take_eligibility(&rule);
+        let body = experiment.to_json().to_string();
+        Some(
+            Change::put(ObjectKind::Experiment, rule.key.as_str(), body).expecting(object.revision),
+        )
+    }
+
     /// Adds the later changes and conflicts of one object. Returns the merge, if it replaces the change.
     fn examine(
         &self,
-        client: &mut HttpClient,
+        client: &HttpClient,
         id: &ObjectId,
         change: &Change,
         result: &mut Reconciled,
@@ -86,7 +125,7 @@ impl Comparison<'_> {
         // The put has what `apply` always keeps, such as promoted thresholds. That is no edit of the
         // folder, so it must not cause a conflict.
         let wanted = wanted_value(id, change, stored);
-        let mut theirs = self.comparable_value(id, base, file);
+        let mut theirs = self.comparable_value(id, file);
         let has_facts =
             file.zip(stored).is_some_and(|(file, stored)| has_foreign_entries(id, file, stored));
         if has_facts && let Some((theirs, wanted)) = theirs.as_mut().zip(wanted.as_ref()) {
@@ -94,10 +133,10 @@ impl Comparison<'_> {
         }
 
         let mut side = FolderSide { id, base, value: wanted.as_ref() };
-        let mut merged = side.merge(theirs.as_ref());
+        let mut merged = side.merge_with(theirs.as_ref(), |id| self.stored(id));
         if merged.has_conflict() && self.strategy != Strategy::Replace && !has_facts {
             let as_written = FolderSide { value: file, ..side };
-            let second = as_written.merge(theirs.as_ref());
+            let second = as_written.merge_with(theirs.as_ref(), |id| self.stored(id));
             if !second.has_conflict() {
                 side = as_written;
                 merged = second;
@@ -139,13 +178,13 @@ impl Comparison<'_> {
     }
 
     /// Returns the last save in a watched folder as the base of a folder that has no other.
-    fn watched_base(&self, client: &mut HttpClient, id: &ObjectId) -> Option<Json> {
+    fn watched_base(&self, client: &HttpClient, id: &ObjectId) -> Option<Json> {
         if !self.may_be_watched || self.bases.current().is_some() {
             return None;
         }
 
         let mut saved = None;
-        walk_history(client, id, &mut |entry| {
+        walk_history(client, id, true, &mut |entry| {
             if entry.why == WATCHED_REASON {
                 saved = entry.after.as_ref().map(|version| version.body.clone());
             }
@@ -154,17 +193,12 @@ impl Comparison<'_> {
         saved.filter(Json::is_object).map(|body| base_of(id, &body))
     }
 
-    fn stored(&self, id: &ObjectId) -> Option<Json> {
+    pub fn stored(&self, id: &ObjectId) -> Option<Json> {
         Some(self.present.get(id)?.body.clone())
     }
 
     /// Returns the cluster's value in the form that the folder's file has.
-    fn comparable_value(
-        &self,
-        id: &ObjectId,
-        base: Option<&Json>,
-        file: Option<&Json>,
-    ) -> Option<Json> {
+    fn comparable_value(&self, id: &ObjectId, file: Option<&Json>) -> Option<Json> {
         let mut value = self.stored(id)?;
         let Some(file) = file else { return Some(value) };
 
@@ -175,18 +209,6 @@ impl Comparison<'_> {
             ObjectKind::Flow if self.force_models && self.strategy != Strategy::Replace => {
                 if let Some(levels) = file["score"].get("levels") {
                     value["score"]["levels"] = levels.clone();
-                }
-            }
-            // The cluster has made an object of an inline experiment, and the flag has only its key.
-            ObjectKind::Flag
-                if inline_experiment(file).is_some_and(|rule| value["experiment"] == rule.key) =>
-            {
-                let mut inline = value.clone();
-                inline["experiment"] = file["experiment"].clone();
-                let before = base.and_then(|base| base.get("experiment"));
-                let is_edited = !matches(before, file.get("experiment"));
-                if is_edited || is_applied(id, &inline, |id| self.stored(id)) {
-                    value = inline;
                 }
             }
             _ => {}
@@ -223,19 +245,8 @@ impl Comparison<'_> {
     }
 }
 
-/// Makes two lists agree in what a publisher or reviewers maintain, because that is never merged.
-fn copy_facts(from: &Json, to: &mut Json) {
-    let Some(fields) = to.as_object_mut() else { return };
-    for field in ["entries", "published", "shrinks_to"] {
-        match from.get(field) {
-            Some(value) => fields.insert(field.to_owned(), value.clone()),
-            None => fields.shift_remove(field),
-        };
-    }
-}
-
 /// Returns the value that a change would store. A running experiment keeps its slices and times.
-fn wanted_value(id: &ObjectId, change: &Change, stored: Option<&Json>) -> Option<Json> {
+pub(super) fn wanted_value(id: &ObjectId, change: &Change, stored: Option<&Json>) -> Option<Json> {
     let body: Json = serde_json::from_slice(change.body.as_deref()?).ok()?;
     let Some(stored) = stored.filter(|_| id.kind == ObjectKind::Experiment) else {
         return Some(body);

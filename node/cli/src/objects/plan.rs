@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use verdict_config::catalogue::CatalogueText;
+use verdict_config::catalogue::{CatalogueText, FOLDER_FILE};
 use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::Change;
 
 use super::authors::LaterChange;
 use super::bases::{Bases, ClusterState, Identity};
 use super::later_changes::{Comparison, Strategy};
-use super::{ApplyArgs, editions, fetch_kinds, texts};
+use super::{ApplyArgs, editions, fetch_kinds, reversals, texts};
 use crate::Failure;
 use crate::catalogue_dir::{self, LearntNote, PresentObject};
 use crate::client::{Client, HttpClient};
@@ -72,6 +72,12 @@ impl<'a> Folder<'a> {
             output
                 .warn("until its upgrade, the cluster does not remember what a folder has applied");
         }
+        if bases.is_borrowed && strategy != Strategy::Replace {
+            output.warn(format!(
+                "the merge takes this folder for a clone of a similar one without a name, and \
+                 deletes no object: give each folder its `name` in {FOLDER_FILE}"
+            ));
+        }
         Ok(Self { text, merges_by_default, strategy, bases })
     }
 
@@ -120,11 +126,12 @@ impl<'a> Folder<'a> {
             output.note("`verdict apply --merge` keeps what others have changed.");
         }
 
-        if self.bases.current().is_some() {
-            let reversed =
-                super::reversals::find(client, present, &reconciled.changes, &reconciled.later);
-            reversed.iter().for_each(|change| output.warn(change.describe()));
-            reconciled.later.extend(reversed);
+        let reversed = reversals::find(client, &comparison, &reconciled);
+        reversed.iter().for_each(|change| output.warn(change.describe()));
+        reconciled.later.extend(reversed);
+
+        if is_merge {
+            comparison.guard_experiments(&mut reconciled.changes);
         }
 
         let bases = is_merge.then_some(&self.bases);

@@ -232,6 +232,7 @@ pub(super) fn promote(arguments: &ApplyArgs, url: &str, output: &Output) -> Comm
     })?;
     objects.iter_mut().for_each(|(id, body)| catalogue_dir::drop_reviewed_entries(id, body));
     let mut present = fetch_kinds(&mut target, shapes_files)?;
+    let of_target: Vec<ObjectId> = present.keys().cloned().collect();
     leave_out(&mut objects, &mut present, output);
     if objects.is_empty() {
         return Err(Failure::new(format!("{origin} has nothing to promote: check --from")));
@@ -239,7 +240,11 @@ pub(super) fn promote(arguments: &ApplyArgs, url: &str, output: &Output) -> Comm
     let text = as_folder(&mut source, objects, output)?;
     let identity = Identity { name: Some(name), ..Identity::default() };
     let folder = Folder::open(&mut target, &text, &identity, false, arguments, output)?;
-    let plan = folder.plan(&mut target, &present, arguments, output)?;
+    let mut plan = folder.plan(&mut target, &present, arguments, output)?;
+
+    // An object that is left out keeps its base for the next promotion.
+    plan.unpruned.extend(of_target.into_iter().filter(|id| !present.contains_key(id)));
+
     if plan.is_empty() {
         let message = "The target has what the source has already.";
         return report_no_changes(&mut target, &plan, message, arguments, output);

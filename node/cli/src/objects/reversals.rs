@@ -3,82 +3,122 @@
 //! An old checkout removes a rule that an export has brought, or a commit brings back what on-call has
 //! rolled back. To a merge both are edits of the folder, so they apply, and the command names the author.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use serde_json::Value as Json;
 use verdict_api::{HistoryEntry, ObjectVersion};
-use verdict_config::ObjectId;
+use verdict_config::ObjectKind;
 use verdict_consensus::Change;
 
-use super::APPLY_PREFIX;
-use super::authors::{LaterChange, places_of, undo, walk_history};
-use crate::catalogue_dir::PresentObject;
+use super::authors::{self, LaterChange, WalkEnd, is_by_folder, places_of, undo, walk_history};
+use super::later_changes::{Comparison, Reconciled, wanted_value};
 use crate::client::HttpClient;
-use crate::merge::{Edit, FolderSide, WATCHED_REASON, base_of};
+use crate::merge::{Edit, FolderSide, base_of};
 
-/// The most objects that are searched, the bytes of each, and its newest changes. Every `apply` pays for it.
-const OBJECTS_MAX: usize = 100;
-const BYTES_MAX: usize = 256 << 10;
-const ENTRIES_MAX: usize = 28;
-
-/// Returns what some changes take back, apart from the places that are `named` already.
+/// Returns what a folder's changes take back, apart from the places that are named already.
 pub(super) fn find(
-    client: &mut HttpClient,
-    present: &BTreeMap<ObjectId, PresentObject>,
-    changes: &[Change],
+    client: &HttpClient,
+    comparison: &Comparison<'_>,
+    reconciled: &Reconciled,
+) -> Vec<LaterChange> {
+    let changes = reconciled.changes.iter();
+    changes.flat_map(|change| examine(client, comparison, change, &reconciled.later)).collect()
+}
+
+fn examine(
+    client: &HttpClient,
+    comparison: &Comparison<'_>,
+    change: &Change,
     named: &[LaterChange],
 ) -> Vec<LaterChange> {
-    let is_small = |change: &&Change| change.body.as_ref().map_or(0, Vec::len) <= BYTES_MAX;
-    let mut found = Vec::new();
-    for change in changes.iter().filter(is_small).take(OBJECTS_MAX) {
-        let Ok(id) = change.object() else { continue };
-        let value: Option<Json> =
-            change.body.as_deref().and_then(|body| serde_json::from_slice(body).ok());
+    let Ok(id) = change.object() else { return Vec::new() };
+    let is_doubtful = comparison.bases.is_borrowed || comparison.bases.lacks_export;
 
-        // With the new value as the base, every part that will change is an edit of the cluster.
-        let base = value.as_ref().map(|value| base_of(&id, value));
-        let side = FolderSide { id: &id, base: base.as_ref(), value: value.as_ref() };
-        let mut edits = side.merge(present.get(&id).map(|object| &object.body)).edits;
+    // Values are slow to compare, and only folders write most objects. A flag has its experiment too.
+    if !is_doubtful
+        && id.kind != ObjectKind::Flag
+        && walk_history(client, &id, false, &mut is_by_folder) == WalkEnd::Complete
+    {
+        return Vec::new();
+    }
 
-        let object = id.to_string();
-        let of_object = named.iter().filter(|change| change.object == object);
-        let known: BTreeSet<&str> =
-            of_object.flat_map(|change| &change.places).map(String::as_str).collect();
-        edits.retain(|edit| !known.contains(edit.label()));
-        if !edits.is_empty() {
-            found.extend(search(client, side, &edits));
-        }
+    // With the new value as the base, every part that will change is an edit of the cluster.
+    let present = comparison.present.get(&id).map(|object| &object.body);
+    let value = wanted_value(&id, change, present);
+    let base = value.as_ref().map(|value| base_of(&id, value)).unwrap_or_default();
+    let side = FolderSide { id: &id, base: Some(&base), value: value.as_ref() };
+    let mut edits = side.merge_with(present, |id| comparison.stored(id)).edits;
+
+    let object = id.to_string();
+    drop_named(&mut edits, named.iter().filter(|change| change.object == object));
+
+    let of_experiment =
+        edits.iter().find_map(|edit| authors::find_in_experiment(client, &id, edit));
+    drop_named(&mut edits, of_experiment.iter());
+    let mut found = search(client, side, &edits, comparison.bases.lacks_export);
+    found.extend(of_experiment.filter(|change| is_doubtful || !change.is_by_folder));
+
+    // The files may not descend from the base, so any replaced part can be somebody else's.
+    drop_named(&mut edits, found.iter());
+    edits.retain(|edit| edit.theirs.is_some());
+    if is_doubtful && !edits.is_empty() {
+        found.extend(authors::find(client, FolderSide { base: None, ..side }, &edits));
     }
     found
 }
 
-fn search(client: &mut HttpClient, side: FolderSide<'_>, edits: &[Edit]) -> Vec<LaterChange> {
-    let removed: BTreeSet<&str> =
-        edits.iter().filter(|edit| edit.ours.is_none()).map(Edit::label).collect();
+fn drop_named<'a>(edits: &mut Vec<Edit>, named: impl Iterator<Item = &'a LaterChange>) {
+    let places = named.flat_map(|change| &change.places);
+    let places: BTreeSet<&str> = places.map(String::as_str).collect();
+    edits.retain(|edit| !places.contains(edit.label()));
+}
+
+/// Returns people's changes of the parts that the folder removes, or returns to an earlier value.
+fn search(
+    client: &HttpClient,
+    side: FolderSide<'_>,
+    edits: &[Edit],
+    is_old_checkout: bool,
+) -> Vec<LaterChange> {
+    if edits.is_empty() {
+        return Vec::new();
+    }
+    let undoing = edits.iter().filter(|edit| is_old_checkout || edit.ours.is_none());
+    let mut reversed: BTreeSet<String> = undoing.map(|edit| edit.label().to_owned()).collect();
     let mut open = places_of(edits);
-    let mut found = Vec::new();
-    let mut visited = 0;
+    let mut found: Vec<LaterChange> = Vec::new();
+    let mut certain = true;
 
-    walk_history(client, side.id, &mut |entry| {
-        let Some(mut places) = undo(entry, side, &mut open) else { return false };
+    let end = walk_history(client, side.id, true, &mut |entry| {
+        let touched = undo(entry, side, &mut open);
+        certain &= touched.is_some();
+        let is_sure = certain || (touched.is_some() && entry.patch.is_some());
+        let mut places = touched.unwrap_or_else(|| open.keys().cloned().collect());
 
-        // A place that is no longer open had the folder's value before this change.
-        places.retain(|place| {
-            removed.contains(place.as_str())
-                || (open.remove(place).is_none() && entry.before.is_some())
-        });
         for edit in edits.iter().filter(|edit| is_renamed_return(edit, entry)) {
             places.extend(open.remove_entry(edit.label()).map(|(place, _)| place));
         }
 
-        let is_by_folder =
-            entry.request_id.starts_with(APPLY_PREFIX) || entry.why == WATCHED_REASON;
-        if !places.is_empty() && !is_by_folder {
-            found.push(LaterChange::new(side.id, entry, places, true));
+        // A place that is no longer open had the folder's value before this change.
+        if entry.before.is_some() {
+            reversed.extend(places.iter().filter(|place| !open.contains_key(*place)).cloned());
         }
-        visited += 1;
-        !open.is_empty() && visited < ENTRIES_MAX
+        if !is_by_folder(entry) && (is_sure || !found.iter().any(|change| change.suspects(entry))) {
+            found.push(LaterChange::new(side.id, entry, places, is_sure));
+        }
+        !open.is_empty()
     });
+
+    // A search without a result must not look as if nobody's change were replaced.
+    if end == WalkEnd::Failed {
+        reversed.extend(open.keys().cloned());
+    }
+    let existing = open.into_iter().filter(|(_, value)| end == WalkEnd::Failed || value.is_some());
+    found.push(LaterChange::without_author(side.id, existing.map(|(place, _)| place).collect()));
+
+    for change in &mut found {
+        change.places.retain(|place| reversed.contains(place));
+    }
+    found.retain(|change| !change.places.is_empty());
     found
 }
 

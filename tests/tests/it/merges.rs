@@ -1,0 +1,170 @@
+//! Tests of `apply --merge` beside other writers. `readme.rs` runs the pipeline of the guide.
+
+use std::process::Command;
+
+use serde_json::{Value as Json, json};
+
+use crate::process::{KEY, Node, VERDICT, write_files};
+
+const FLOW: &str = "flow: pay\nfields:\n  amount: { type: int }\n";
+const CONFLICT: i32 = 3;
+
+fn start() -> Node {
+    Node::start(&[("flows/pay.yaml", FLOW)])
+}
+
+fn run(node: &Node, line: &str, status: i32) -> String {
+    let mut command = Command::new(VERDICT);
+    command.current_dir(&node.folder).args(line.split(' '));
+    command.env("VERDICT_URL", &node.address);
+    command.env("VERDICT_API_KEY", KEY).env("VERDICT_FROM_API_KEY", KEY);
+
+    let output = command.output().unwrap();
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(status), "{line}: {printed}");
+    printed
+}
+
+fn assert_prints(node: &Node, line: &str, status: i32, part: &str) {
+    let printed = run(node, line, status);
+    assert!(printed.contains(part), "{line}: {printed}");
+}
+
+fn read(node: &Node, object: &str) -> Json {
+    node.get(&format!("/v1/objects/{object}")).json()["body"].clone()
+}
+
+fn put(node: &Node, object: &str, body: &Json, why: &str) {
+    let (kind, name) = object.split_once('/').unwrap();
+    let change = json!({ "kind": kind, "name": name, "op": "put", "body": body });
+    let set = json!({ "request_id": why, "why": why, "changes": [change] });
+    let response = node.post("/v1/changes", &set);
+    assert_eq!(response.status, 200, "{}", response.text);
+}
+
+fn rules(large: u32, small: u32) -> Json {
+    let large = json!({ "id": "large", "when": format!("amount > {large}") });
+    let small = json!({ "id": "small", "when": format!("amount < {small}") });
+    json!({ "rule_set": "pay", "flow": "pay", "rules": [large, small] })
+}
+
+fn write_rules(node: &Node, folder: &str, rules: &Json) {
+    let rules = rules.to_string();
+    write_files(&node.folder.join(folder), &[("flows/pay.yaml", FLOW), ("rules/pay.yaml", &rules)]);
+}
+
+fn flag() -> Json {
+    json!({ "state": "ENABLED", "variants": { "on": true, "off": false }, "defaultVariant": "off" })
+}
+
+#[test]
+fn a_merge_keeps_the_edits_of_an_inline_experiment() {
+    let node = start();
+    let commit = |share: u32, default: &str| {
+        let arms = json!([{ "variant": "off", "weight": 1 }, { "variant": "on", "weight": 1 }]);
+        let mut flag = flag();
+        flag["experiment"] = json!({ "key": "e", "share": share, "arms": arms });
+        flag["defaultVariant"] = default.into();
+        let text = json!({ "flags": { "f": flag } }).to_string();
+        write_files(&node.folder, &[("git/flags/all.flagd.json", &text)]);
+    };
+    let share = || read(&node, "experiment/e")["allocation"].as_f64();
+
+    for own in [10, 25, 20] {
+        commit(own, "off");
+        run(&node, "apply git --merge", 0);
+        assert_eq!(share(), Some(own.into()));
+    }
+
+    let mut experiment = read(&node, "experiment/e");
+    experiment["allocation"] = 30.into();
+    put(&node, "experiment/e", &experiment, "ramp");
+    commit(20, "on");
+    assert_prints(&node, "apply git --merge", 0, "(\"ramp\"): experiment");
+    assert_eq!(read(&node, "flag/f")["defaultVariant"], "on");
+
+    commit(40, "on");
+    assert_prints(&node, "apply git --merge", CONFLICT, "\"ramp\"");
+    assert_prints(&node, "apply git --dry-run", 0, "\"ramp\"");
+    assert_eq!(share(), Some(30.0));
+    run(&node, "apply git --prefer-folder", 0);
+    assert_eq!(share(), Some(40.0));
+
+    // Another share would resume the experiment.
+    let mut experiment = read(&node, "experiment/e");
+    experiment["state"] = "paused".into();
+    put(&node, "experiment/e", &experiment, "incident");
+    commit(50, "on");
+    assert_prints(&node, "apply git --merge", CONFLICT, "\"incident\"");
+}
+
+#[test]
+fn an_old_checkout_names_what_it_takes_back_after_many_changes() {
+    let node = start();
+    write_rules(&node, "git", &rules(100, 1));
+    run(&node, "apply git --merge", 0);
+
+    put(&node, "rule_set/pay", &rules(200, 1), "first");
+    put(&node, "rule_set/pay", &rules(300, 1), "second");
+    for small in 2..=32 {
+        put(&node, "rule_set/pay", &rules(300, small), &format!("other-{small}"));
+    }
+    write_rules(&node, "git", &rules(300, 32));
+    run(&node, "apply git --merge", 0);
+
+    write_rules(&node, "git", &rules(400, 32));
+    assert!(!run(&node, "apply git --merge --dry-run", 0).contains("replaces"));
+
+    write_rules(&node, "git", &rules(100, 32));
+    for number in 0..100 {
+        let flow = FLOW.replace("pay", &format!("f{number}"));
+        write_files(&node.folder, &[(&format!("git/flows/f{number}.yaml"), &flow)]);
+    }
+    assert_prints(&node, "apply git --merge --dry-run", 0, "(\"second\"): rule large");
+}
+
+#[test]
+fn similar_folders_without_a_name_have_their_own_bases() {
+    let node = start();
+    write_rules(&node, "one", &rules(100, 1));
+    write_files(&node.folder, &[("one/lists/own.csv", "value\nx\n")]);
+    run(&node, "apply one --merge --why of-one", 0);
+
+    write_rules(&node, "two", &rules(200, 1));
+    assert_prints(&node, "apply two --merge --prune", 0, "(\"of-one\"): rule large");
+    run(&node, "apply two --merge --prune", 0);
+    assert!(read(&node, "list/own").is_object());
+
+    run(&node, "apply one --merge", 0);
+    assert_eq!(read(&node, "rule_set/pay")["rules"][0]["when"], "amount > 200");
+}
+
+#[test]
+fn a_promotion_merges_with_the_changes_of_its_target() {
+    let staging = start();
+    let production = start();
+    let promote = format!("apply --from {} --merge --yes", staging.address);
+    put(&staging, "rule_set/pay", &rules(100, 1), "first");
+    put(&staging, "flag/f", &flag(), "flag");
+    run(&production, &promote, 0);
+
+    let mut killed = flag();
+    killed["off"] = "off".into();
+    put(&staging, "flag/f", &killed, "kill");
+    put(&staging, "rule_set/pay", &rules(200, 1), "second");
+    put(&production, "rule_set/pay", &rules(100, 2), "hotfix");
+    assert_prints(&production, &promote, 0, "(\"hotfix\"): rule small");
+    let merged = read(&production, "rule_set/pay");
+    assert_eq!(merged["rules"][0]["when"], "amount > 200");
+    assert_eq!(merged["rules"][1]["when"], "amount < 2");
+
+    // The killed flag was left out, and still has its base.
+    let mut fixed = flag();
+    fixed["defaultVariant"] = "on".into();
+    put(&staging, "flag/f", &fixed, "fix");
+    run(&production, &promote, 0);
+    assert_eq!(read(&production, "flag/f")["defaultVariant"], "on");
+
+    put(&staging, "rule_set/pay", &rules(200, 3), "third");
+    assert_prints(&production, &promote, CONFLICT, "\"hotfix\"");
+}
