@@ -76,21 +76,26 @@ pub(super) fn keepers(listings: &Listings, id: JournalId) -> Vec<(u64, JournalIn
     listings.iter().filter_map(find).collect()
 }
 
-/// Raises the alert about copies that are set aside, and names their records as lost.
+/// Names the records of copies that are set aside as lost, with an alert until that loss is accepted.
 async fn report_aside(agent: &Agent) -> Result<(), ClusterError> {
     let (Agent { cluster, runtime, .. }, copies) = (agent, agent.runtime.journals().copies());
     let aside = blocking(move || Ok(copies.aside())).await?;
-    let text = aside.first().map(|(_, folder)| {
+    let loss_of = |(id, folder): &(JournalId, String)| {
+        let part = format!("the records that only {folder} on node {} has", cluster.node_id());
+        Loss::new(*id, part, "their node went on from an earlier state of its disk")
+    };
+
+    let unaccepted = aside.iter().find(|copy| !cluster.ledger().has_accepted(&loss_of(copy)));
+    let text = unaccepted.map(|(_, folder)| {
         format!(
             "{folder} has records that their owner has lost, as after a start from an old \
              snapshot of its disk: keep the folder elsewhere, or delete it"
         )
     });
     runtime.journals().set_trouble("copy_diverged", text);
-    for (id, folder) in aside.into_iter().filter(|_| can_repair(cluster)) {
-        let part = format!("the records that only {folder} on node {} has", cluster.node_id());
-        let cause = "their node went on from an earlier state of its disk";
-        cluster.report_loss(Loss::new(id, part, cause)).await?;
+
+    for copy in aside.into_iter().filter(|_| can_repair(cluster)) {
+        cluster.report_loss(loss_of(&copy)).await?;
     }
     Ok(())
 }

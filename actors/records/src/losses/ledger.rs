@@ -123,6 +123,11 @@ impl Ledger {
         self.entries.iter().any(|entry| entry.id == id)
     }
 
+    pub fn has_accepted(&self, loss: &Loss) -> bool {
+        let id = loss.id();
+        self.entries.iter().any(|entry| entry.id == id && entry.accepted_by.is_some())
+    }
+
     pub fn add(&mut self, mut loss: Loss, now: TimestampMs) {
         if self.has(&loss) {
             return;

@@ -184,6 +184,19 @@ async fn the_only_copy_of_records_is_set_aside_after_a_start_from_an_old_image()
     for alert in ["copy_diverged", "records_lost"] {
         wait_for_alert(cluster, 3, alert).await;
     }
+
+    // The acceptance ends the alert, and deletes nothing.
+    let names_copy = |list: &Json| list.to_string().contains(".aside-");
+    let list = get_when(cluster, 3, "/v1/admin/losses", names_copy).await;
+    let ids: Json =
+        list["losses"].as_array().unwrap().iter().map(|loss| loss["id"].clone()).collect();
+    let body = json!({ "ids": ids });
+    let accept = async || ask(cluster, 3, ApiRequest::post("/v1/admin/losses/accept", &body)).await;
+    until_some("the acceptance", accept).await;
+
+    let has_ended = |body: &Json| !body["alerts"].to_string().contains("copy_diverged");
+    get_when(cluster, 3, "/v1/alerts", has_ended).await;
+
     let is_aside = |path: &PathBuf| path.to_string_lossy().contains("0001.aside-");
     let aside = entries(&copies, "", "").into_iter().find(is_aside).unwrap();
     assert!(fs::read(aside.join(segment)).unwrap() == held);
