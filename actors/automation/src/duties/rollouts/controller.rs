@@ -15,6 +15,7 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::duty::watch_step;
 use verdict_config::definition::{RollbackStrategy, RolloutAction, RolloutPhase, Transition};
 use verdict_consensus::Log;
+use verdict_consensus::rollouts::is_timely;
 use verdict_rollouts::{ReviewLoad, StepVerdict, WaitKind};
 use verdict_supervision::clock;
 
@@ -109,7 +110,12 @@ impl Controller<'_> {
         drop(timeout(FIRST_REPORTS_TIMEOUT, complete).await);
         while member_ids(self.context) == self.members {
             let newest = reports.borrow_and_update().clone();
-            if let Err(error) = watch_step(self.guard_once(newest)).await {
+            let began = clock::now();
+
+            // The log rejects a plan from before a sleep or a step of the clock. The next plan is new.
+            if let Err(error) = watch_step(self.guard_once(newest)).await
+                && is_timely(began, clock::now())
+            {
                 let summary = format!("the controller cannot roll back: {error}");
                 self.set(Condition::HARM, Some(&summary));
             }
