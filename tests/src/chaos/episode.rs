@@ -177,8 +177,13 @@ impl Episode {
         load.add_observers(&shared, self.seed, NODES);
         let team_folder = self.folder.join("team");
         let faulting = async {
-            load.add_team(&shared, self.seed, &team_folder);
-            self.run_faults(&faults, &shared, &mut runner, &mut report_progress).await
+            let mut team = Load::start(&shared, self.seed, 0);
+            team.add_team(&shared, self.seed, &team_folder);
+            let result = self.run_faults(&faults, &shared, &mut runner, &mut report_progress).await;
+
+            // A rollback of everything could delete the model of the last job, which must not fail.
+            team.stop().await;
+            result
         };
         let (mut stopped, automated) = self.automate_during(&shared, faulting).await?;
         // The load still runs, and its last erasures follow this backup.

@@ -32,7 +32,7 @@
 //! - 35: no merge loses an acknowledged edit
 //! - 36: soon after the last fault, with no open loss, no mark, alert or refusal is left
 
-mod alarms;
+pub(super) mod alarms;
 mod backups;
 mod cases;
 mod decisions;

@@ -27,6 +27,8 @@ const REPLICAS_MAX: usize = 2;
 /// Prefixes of the alerts that judge the models of `--automation`, whose payments drift on purpose.
 const MODEL_ALERTS: [&str; 7] =
     ["rollout_", "learning_", "drift", "data_quality", "estimate", "performance_", "retrain_"];
+/// The alerts with such a prefix that report a stuck controller.
+const CONTROLLER_ALERTS: [&str; 2] = ["rollout_blocked", "rollout_harm_continues"];
 
 /// A flow of an episode, with an input that opens no case.
 pub struct Probe {
@@ -37,13 +39,22 @@ pub struct Probe {
 /// Returns the probes of an episode at one site.
 #[must_use]
 pub fn probes_at_one_site() -> Vec<Probe> {
-    vec![
+    let mut probes = probes_of_payers();
+    probes.extend([
         Probe { flow: catalogue::FLOW, input: json!({ "card": "quiet", "amount": 1 }) },
+        Probe { flow: records::FLOW, input: records::input("quiet", 0, false) },
+        Probe { flow: screening::NAME, input: json!({ "name": "quiet customer" }) },
+    ]);
+    probes
+}
+
+/// Returns the probes of the flows that an episode with Valkey has too.
+#[must_use]
+pub fn probes_of_payers() -> Vec<Probe> {
+    vec![
         Probe { flow: windows::FLOW, input: windows::input(0, 0) },
         Probe { flow: windows::LONG_FLOW, input: windows::input(0, 0) },
         Probe { flow: retries::FLOW, input: json!({ "card": "quiet" }) },
-        Probe { flow: records::FLOW, input: records::input("quiet", 0, false) },
-        Probe { flow: screening::NAME, input: json!({ "name": "quiet customer" }) },
     ]
 }
 
@@ -143,7 +154,8 @@ async fn check_alerts(cluster: &Cluster) -> Result<()> {
     let alerts = response["alerts"].as_array_mut().context("alerts")?;
     alerts.retain(|alert| {
         let name = alert["name"].as_str().unwrap_or_default();
-        !MODEL_ALERTS.iter().any(|prefix| name.starts_with(prefix))
+        CONTROLLER_ALERTS.contains(&name)
+            || !MODEL_ALERTS.iter().any(|prefix| name.starts_with(prefix))
     });
     ensure!(alerts.is_empty(), "alerts still fire: {}", json!(alerts));
     Ok(())

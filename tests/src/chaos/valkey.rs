@@ -1,4 +1,4 @@
-//! An episode whose windows are in Valkey. It checks invariant 22 and the exact limit, invariant 31.
+//! An episode whose windows are in Valkey. It checks invariants 22 and 36, and the exact limit, invariant 31.
 
 mod servers;
 
@@ -22,7 +22,7 @@ use super::oracle::{self, CheckResult};
 use super::records::{self, Kept};
 use super::schedule::episode_seed;
 use super::services::Services;
-use super::{retries, windows};
+use super::{quiet, retries, windows};
 use servers::{SERVERS, Servers, wait};
 
 const EXACT_LIMIT: u8 = 31;
@@ -194,7 +194,10 @@ pub async fn run(episode: &Episode, report: impl Fn(String)) -> Result<EpisodeRe
             records::read_all(&shared.cluster, 1, "records", &format!("&flow={flow}")).await?;
         kept.charged.extend(found.into_iter().map(|mut record| record["input"].take()));
     }
+    quiet::record(&shared, "the last fault", &quiet::probes_of_payers()).await;
+
     let records = shared.recorder.records();
+    oracle::alarms::check(&records, &mut checks);
     oracle::windows::check(&records, &kept, &mut checks);
     ensure!(checks.checked.contains_key("exact limits"), "every parallel try had a mark");
     let history = episode.folder.join("history.ndjson");
