@@ -39,6 +39,8 @@ impl Places {
             protected.push(last.map(|manifest| manifest.id.as_str()));
         }
 
+        // A backup names its owner before it pins files, so the later listing has each running backup.
+        let pins = self.data.list("pins/")?;
         let owners = self.owners()?;
         let mut deleted = BTreeSet::new();
         for id in ids().skip(keep.max(1)).filter(|id| !protected.contains(&Some(*id))) {
@@ -49,6 +51,15 @@ impl Places {
             let is_abandoned = !backup.is_complete && id.as_str() < newest;
             if is_abandoned && ownership.may_change(backup.owner.as_deref()) {
                 deleted.insert(id.as_str());
+            }
+        }
+
+        // An interrupted rotation of an earlier release leaves pins, which would keep expired records.
+        for pin in pins {
+            let id = pin.name.split('/').nth(2).unwrap_or_default();
+            let is_orphan = time_of(id).is_some() && !owners.backups.contains_key(id);
+            if is_orphan && ownership.may_change(None) {
+                self.data.delete(&pin.name)?;
             }
         }
 
@@ -181,6 +192,9 @@ mod tests {
         // The third backup is unfinished, and the fifth is running.
         let ids = [(1, "other"), (2, "own"), (3, ""), (4, "own"), (5, "")]
             .map(|(time, lineage)| put_backup(&places, time, lineage, None));
+        let orphan = format!("pins/journal/{}", ulid::Ulid::from_parts(1, 1));
+        places.data.put(&orphan, b"name").unwrap();
+
         places.rotate(&ids[4], &own(), 1, &[]).unwrap();
         assert_eq!(places.complete_ids().unwrap(), [ids[3].clone(), ids[0].clone()]);
         let left = ["pins/", MODELS, "keys/"].map(|prefix| count(&places.data, prefix));
