@@ -41,7 +41,8 @@ class Learning:
         self.settle()
         self.flow.report_chargebacks()
 
-        if hour == 12 and day % 7 == 2:
+        # At noon, this could come between the team's mistake and its `rollback --last`.
+        if hour == 6 and day % 7 == 2:
             self.apply_folder(day)
 
         is_flow_free = all(job["phase"] not in ("passed", "rolling_out") for job in self.jobs.values())

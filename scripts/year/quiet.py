@@ -8,6 +8,8 @@ from .report import Report
 DEGRADED_SHARE_MAX = 0.001
 # The firm gives the learning loop new attacks and a broken field, so its alerts are true.
 MODEL_ALERTS = ("rollout_", "learning_", "drift", "data_quality", "estimate", "performance_", "retrain_")
+# These have such a prefix too, but report a stuck controller.
+CONTROLLER_ALERTS = ("rollout_blocked", "rollout_harm_continues")
 # Each of these pages after a delay in real time, which a stepped day never reaches. So none may even begin.
 PAGING_ALERTS = {
     "backup_old",
@@ -20,6 +22,10 @@ PAGING_ALERTS = {
     "valkey_failing",
     "voter_down",
 }
+
+
+def judges_model(alert: str) -> bool:
+    return alert.startswith(MODEL_ALERTS) and alert not in CONTROLLER_ALERTS
 
 
 def read_marks(node: Node) -> Json:
@@ -49,7 +55,7 @@ def check_quiet(nodes: list[Node]) -> None:
             expect(f"the marks at {node.name}", read_marks(node), [])
 
             alerts = node.get("/v1/alerts")["alerts"]
-            of_cluster = [alert for alert in alerts if not alert["name"].startswith(MODEL_ALERTS)]
+            of_cluster = [alert for alert in alerts if not judges_model(alert["name"])]
             expect(f"the alerts at {node.name}", of_cluster, [])
 
     eventually(check)
@@ -61,9 +67,9 @@ def check_no_pages(report: Report) -> None:
 
 
 def check_degraded_share(report: Report) -> None:
-    """The firm's payments are valid and its flow has no source, so each mark is the cluster's own."""
+    """The firm's flows have no source, so each mark that the report counts is the cluster's own."""
     degraded = sum(month.degraded for month in report.months)
     payments = sum(month.payments for month in report.months)
 
-    what = f"whether {degraded} degraded decisions of {payments} are fewer than {DEGRADED_SHARE_MAX:.1%}"
+    what = f"whether {degraded} degraded decisions for {payments} payments are fewer than {DEGRADED_SHARE_MAX:.1%}"
     expect(what, degraded < DEGRADED_SHARE_MAX * payments, True)

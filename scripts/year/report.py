@@ -61,9 +61,12 @@ class Report:
 
     def count_payment(self, payment: Payment, degraded: list[str]) -> None:
         self.month.payments += 1
-        self.month.decisions += 1
         self.month.frauds += payment.fraud is not None
         self.month.stopped += payment.is_stopped
+        self.count_decision(degraded)
+
+    def count_decision(self, degraded: list[str]) -> None:
+        self.month.decisions += 1
         self.month.degraded += bool(degraded)
         self.month.degraded_by.update(degraded)
 

@@ -2,8 +2,9 @@
 
 import sys
 import time
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable
+from typing import ParamSpec
 
 from . import (
     checks,
@@ -19,7 +20,7 @@ from . import (
     subsidiary,
     team,
 )
-from .common import DAY, HOUR, expect
+from .common import DAY, HOUR, Mismatch, expect
 from .firm import Firm
 from .ledger import RETENTION, Payment
 from .policy import check_policy
@@ -31,7 +32,10 @@ HOURS = (6, 12, 18, 24)
 # Without payments the clock takes longer steps, which must not outlast a certificate or the sanctions list.
 QUIET_STEP_DAYS = 12
 PROGRESS_SECONDS = 30
+# With --keep-going, a step is left out after so many failures in a row, because each can take minutes.
+FAILURES_MAX = 3
 
+Arguments = ParamSpec("Arguments")
 Event = Callable[[Firm], None]
 # These follow the report's last row, because they are no planned work or end the cluster.
 LAST_EVENTS = (incidents.crash_node, incidents.lose_journal, restores.restore_after_disaster, subsidiary.run_subsidiary)
@@ -75,13 +79,17 @@ def calendar_of(day: int, days: int) -> list[tuple[int, bool, Event]]:
 
 
 class Year:
-    def __init__(self, firm: Firm, start: int, days: int) -> None:
+    def __init__(self, firm: Firm, start: int, days: int, keeps_going: bool) -> None:
         self.firm = firm
         self.cluster = firm.cluster
         self.start = start
         self.days = days
         self.day = 0
         self.progress_at = time.monotonic()
+
+        self.keeps_going = keeps_going
+        self.failures: list[str] = []
+        self.failures_in_a_row: Counter[str] = Counter()
 
         has_learning = days >= learning.DAYS_MIN
         self.learning = learning.Learning(ScoredFlow(firm, start, days), days) if has_learning else None
@@ -101,20 +109,42 @@ class Year:
             self.firm.report.close_month(self.cluster, self.day)
 
         if self.learning:
-            self.learning.check()
+            self.attempt(self.learning.check)
             self.learning.pause()
         self.run_out()
 
         # An event that never came would check nothing.
         names = {event.__name__ for _, _, event in calendar_of(1, self.days)}
         expect("the events that never came", names - self.firm.report.events.keys(), set())
-        quiet.check_degraded_share(self.firm.report)
+        self.attempt(quiet.check_degraded_share, self.firm.report)
 
         for event in LAST_EVENTS:
             self.run_event(event)
 
+    def attempt(self, step: Callable[Arguments, None], *values: Arguments.args, **named: Arguments.kwargs) -> None:
+        """Runs an event or a check without which the calendar can go on."""
+        name = step.__qualname__
+        if self.failures_in_a_row[name] == FAILURES_MAX:
+            return
+
+        try:
+            step(*values, **named)
+            self.failures_in_a_row[name] = 0
+        except Mismatch as error:
+            if not self.keeps_going:
+                raise
+
+            self.failures.append(f"day {self.day}: {name}: {str(error).strip()}")
+            self.failures_in_a_row[name] += 1
+            sequel = f" without {name}" if self.failures_in_a_row[name] == FAILURES_MAX else ""
+            print(f"FAILED on {self.failures[-1]}\nThe run goes on{sequel}.", file=sys.stderr, flush=True)
+
     def run_event(self, event: Event) -> None:
-        event(self.firm)
+        self.attempt(event, self.firm)
+        # A failed event may have left its own cluster running.
+        for node in self.cluster.spares:
+            node.kill()
+
         self.firm.report.events[event.__name__] += 1
         self.firm.report.last_event = f"{event.__name__} on day {self.day}"
 
@@ -136,24 +166,24 @@ class Year:
 
             self.cluster.catch_up(until)
             if until == midnight + DAY:
-                checks.check_records(firm.any_node(), firm.ledger, midnight)
+                self.attempt(checks.check_records, firm.any_node(), firm.ledger, midnight)
 
             for event_hour, is_due, event in calendar_of(self.day, self.days):
                 if is_due and event_hour == hour:
                     self.run_event(event)
 
             if self.learning:
-                self.learning.run_events(self.day, hour)
-            firm.report.observe(self.cluster)
+                self.attempt(self.learning.run_events, self.day, hour)
+            self.attempt(firm.report.observe, self.cluster)
 
-        check_policy(firm.any_node(), firm.ledger)
-        quiet.check_no_pages(firm.report)
+        self.attempt(check_policy, firm.any_node(), firm.ledger)
+        self.attempt(quiet.check_no_pages, firm.report)
 
         if self.day % 7 == 0 or self.day == self.days:
-            checks.check_counts(firm.any_node(), firm.ledger)
-            checks.check_erased(firm.any_node(), firm.ledger)
-            checks.check_backups(firm.any_node())
-            quiet.check_quiet(self.cluster.nodes)
+            self.attempt(checks.check_counts, firm.any_node(), firm.ledger)
+            self.attempt(checks.check_erased, firm.any_node(), firm.ledger)
+            self.attempt(checks.check_backups, firm.any_node())
+            self.attempt(quiet.check_quiet, self.cluster.nodes)
 
     def run_out(self) -> None:
         """Goes on without payments, until the last chargeback has come and the last record has expired."""
@@ -166,22 +196,22 @@ class Year:
             self.cluster.catch_up(self.start + self.day * DAY)
 
             if self.learning:
-                self.learning.settle()
+                self.attempt(self.learning.settle)
                 self.learning.flow.report_chargebacks()
 
             firm.report_chargebacks()
             team.import_sanctions(firm)
-            checks.check_counts(firm.any_node(), firm.ledger)
-            firm.report.observe(self.cluster)
+            self.attempt(checks.check_counts, firm.any_node(), firm.ledger)
+            self.attempt(firm.report.observe, self.cluster)
 
-        imports.import_expired(firm)
+        self.attempt(imports.import_expired, firm)
         # The history has dropped the last release by now, but the folder's base must remain.
         self.run_event(team.release)
 
         # After an election, the next backup waits for some minutes.
         self.cluster.catch_up(firm.clock.now() + HOUR)
-        quiet.check_quiet(self.cluster.nodes)
-        quiet.check_no_pages(firm.report)
+        self.attempt(quiet.check_quiet, self.cluster.nodes)
+        self.attempt(quiet.check_no_pages, firm.report)
         firm.report.close_month(self.cluster, self.day)
 
     def advance(self, days: int) -> None:

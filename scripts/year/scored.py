@@ -15,6 +15,8 @@ MODEL = "risk"
 BROKEN_FIELD = "distance_km"
 KEYS = ("card_id", "account_id", "device_id")
 FIELDS = (*KEYS, "amount", "channel", "mcc", "cvv_result", "device_age_days", "failed_attempts", BROKEN_FIELD)
+# The firm's own data cause these marks, as in the broken week.
+INPUT_MARKS = ("out_of_range", "absent_input", "windows_young")
 YEAR_DAYS = 365
 HISTORY_DAYS = 120
 REPLAY_SECONDS_MAX = 3_600
@@ -117,10 +119,11 @@ class ScoredFlow:
         nodes = self.firm.cluster.nodes
         node = nodes[payment.at // (6 * HOUR) % len(nodes)]
         request = {"request_id": payment.request_id, "as_of": to_text(payment.at), "input": payment.input}
-        payment.outcome = node.post(f"/v1/decisions/{FLOW}", request)["outcome"]
+        response = node.post(f"/v1/decisions/{FLOW}", request)
+        payment.outcome = response["outcome"]
 
         self.live.append(payment)
-        self.firm.report.month.decisions += 1
+        self.firm.report.count_decision([mark for mark in response["degraded"] if not mark.startswith(INPUT_MARKS)])
         if payment.fraud and payment.outcome != "decline":
             self.awaiting_chargeback.append(payment)
 
