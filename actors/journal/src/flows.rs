@@ -18,7 +18,7 @@ mod repair;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{HashMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -84,7 +84,7 @@ struct Inventory {
     leases: HashMap<ContentHash, Arc<FlowLease>>,
     chunks: ChunkReferences,
     /// The flows that this run has deleted lately. A copy may still have them.
-    deleted: HashSet<ContentHash>,
+    deleted: VecDeque<ContentHash>,
 }
 
 /// The stored flows of one journal. Its methods block.
@@ -294,9 +294,9 @@ impl FlowStore {
     fn delete(&self, inventory: &mut Inventory, hash: ContentHash) -> Result<(), JournalError> {
         let Some(entry) = inventory.flows.remove(&hash) else { return Ok(()) };
         if inventory.deleted.len() >= DELETED_MAX {
-            inventory.deleted.clear();
+            inventory.deleted.pop_front();
         }
-        inventory.deleted.insert(hash);
+        inventory.deleted.push_back(hash);
         let path = self.folder.join(file_name(hash, entry.last_segment));
         let manifest = entry.compiled.and_then(|_| Manifest::read(&path, hash).ok());
         let freed = manifest.map_or(0, |manifest| inventory.chunks.remove(&self.folder, &manifest));

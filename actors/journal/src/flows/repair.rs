@@ -3,11 +3,28 @@
 use std::sync::atomic::Ordering;
 
 use super::manifest::{Manifest, file_name, parse_file_name};
-use super::{Entry, FOLDER_NAME, FlowStore};
+use super::{Entry, FOLDER_NAME, FlowStore, Inventory};
 use crate::{JournalError, files};
 
 fn path_of(name: &str) -> String {
     format!("{FOLDER_NAME}/{name}")
+}
+
+impl Inventory {
+    /// Returns the path under which it needs the content of a file, if it does. A manifest that it does
+    /// not have and has not deleted was gone at the start.
+    fn needed_name(&self, path: &str, oldest_segment: u64) -> Option<String> {
+        let name = path.strip_prefix("flows/")?;
+        let Some((hash, last_segment)) = parse_file_name(name) else {
+            let is_needed = name.ends_with(".chunk") && !self.chunks.is_orphan(name);
+            return is_needed.then(|| path.to_owned());
+        };
+        if let Some(entry) = self.flows.get(&hash) {
+            return Some(path_of(&file_name(hash, entry.last_segment)));
+        }
+        let is_expired = last_segment.is_some_and(|last| last < oldest_segment);
+        (!is_expired && !self.deleted.contains(&hash)).then(|| path.to_owned())
+    }
 }
 
 impl FlowStore {
@@ -18,19 +35,21 @@ impl FlowStore {
         flows.chain(inventory.chunks.names()).map(|name| path_of(&name)).collect()
     }
 
-    /// Returns the path under which it needs the content of a file, if it does. A manifest that it does
-    /// not have and has not deleted was gone at the start.
+    /// Returns the path under which it needs the content of a file, if it does.
     pub(crate) fn needed_name(&self, path: &str, oldest_segment: u64) -> Option<String> {
-        let (inventory, name) = (self.inventory.lock(), path.strip_prefix("flows/")?);
-        let Some((hash, last_segment)) = parse_file_name(name) else {
-            let is_needed = name.ends_with(".chunk") && !inventory.chunks.is_orphan(name);
-            return is_needed.then(|| path.to_owned());
-        };
-        if let Some(entry) = inventory.flows.get(&hash) {
-            return Some(path_of(&file_name(hash, entry.last_segment)));
-        }
-        let is_expired = last_segment.is_some_and(|last| last < oldest_segment);
-        (!is_expired && !inventory.deleted.contains(&hash)).then(|| path.to_owned())
+        self.inventory.lock().needed_name(path, oldest_segment)
+    }
+
+    /// Calls `read` with that path. A flow can go and return under the same name, so only the lock
+    /// proves that an absent file is lost.
+    pub(crate) fn read_needed<T>(
+        &self,
+        path: &str,
+        oldest_segment: u64,
+        read: impl FnOnce(&str) -> T,
+    ) -> Option<T> {
+        let inventory = self.inventory.lock();
+        inventory.needed_name(path, oldest_segment).as_deref().map(read)
     }
 
     /// Stores the intact content of a file.

@@ -124,3 +124,18 @@ fn a_truncated_manifest_is_read_from_its_first_copy() {
     std::fs::write(path, &bytes[..bytes.len() - 9]).unwrap();
     assert_eq!(value_of(&flows, hash).as_deref(), Some("cards"));
 }
+
+#[test]
+fn a_check_takes_no_collected_flow_for_lost() {
+    let folder = tempfile::tempdir().unwrap();
+    let (flows, _) = open(folder.path(), 1);
+    flows.inventory.lock().deleted.resize(DELETED_MAX - 1, ContentHash::of(b"earlier"));
+    store(&flows, "first");
+    store(&flows, "second");
+
+    let names = flows.needed_names();
+    assert_eq!(flows.read_needed(&names[0], 1, |_| flows.inventory.is_locked()), Some(true));
+
+    flows.collect(1).unwrap();
+    assert!(names.iter().all(|name| flows.needed_name(name, 1).is_none()));
+}

@@ -105,18 +105,18 @@ impl JournalCore {
                 .tombstones
                 .rewrite_if_corrupted()
                 .map(|bytes| Inspection { bytes, damage: None }),
+            JournalPart::File(name) if name == MASTER_FILE => self.inspect_file(name),
             JournalPart::File(name) => {
-                let oldest = self.oldest();
-                let own_name = || match name == MASTER_FILE {
-                    true => Some(name.clone()),
-                    false => self.flows.needed_name(name, oldest),
-                };
-                let Some(own) = own_name() else { return Ok(Inspection::default()) };
-                let bytes = files::read_remains(&self.folder, &own)?;
-                let is_moved = own_name().as_ref() != Some(&own);
-                Ok(Inspection::of(&bytes, is_moved || is_intact(&own, &bytes)))
+                let found =
+                    self.flows.read_needed(name, self.oldest(), |own| self.inspect_file(own));
+                Ok(found.transpose()?.unwrap_or_default())
             }
         }
+    }
+
+    fn inspect_file(&self, name: &str) -> Result<Inspection, JournalError> {
+        let bytes = files::read_remains(&self.folder, name)?;
+        Ok(Inspection::of(&bytes, is_intact(name, &bytes)))
     }
 
     fn inspect_plain(&self, segment: &Segment) -> Result<Inspection, JournalError> {
