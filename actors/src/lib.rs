@@ -57,7 +57,7 @@ pub use monitoring::descriptions::describe_metrics;
 pub use recording::DecisionResponse;
 pub use rollouts::copy_progress::CopyProgress;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};
-pub use windows::filling::LostEvents;
+pub use windows::filling::{LostEvents, has_counts_of};
 
 #[cfg(test)]
 mod tests;

@@ -20,6 +20,15 @@ fn parse_time<T: FromStr>(body: &[u8]) -> Result<Option<T>, String> {
     if body.is_empty() { Ok(None) } else { parse_text(body).map(Some) }
 }
 
+/// Returns the time until which a closed journal lacks events; `None` if that is its next start.
+pub fn noted_until_ms(folder: &Path) -> Option<i64> {
+    match WINDOWS_LOST.read(folder, parse_time) {
+        Stored::Absent => Some(i64::MIN),
+        Stored::Intact(until_ms) => until_ms,
+        Stored::Corrupted => None,
+    }
+}
+
 /// Notes in the folder of a closed journal that it lacks events until its next start. If the folder
 /// is absent, that start reports its loss.
 ///
@@ -46,7 +55,7 @@ pub fn note_if_copied(folder: &Path) -> Result<(), JournalError> {
     if stored_ns.zip(created_ns()).is_some_and(|(stored, created)| stored != created) {
         tracing::error!(
             "the state folder is a copy and may lack later records: decisions say windows_partial \
-             until such events have left the windows"
+             until you run `verdict admin losses accept`, or such events have left the windows"
         );
         note_lost_events(folder)?;
     }
@@ -79,20 +88,24 @@ impl Journal {
     /// Returns the time until which events are lost, if any are. Blocking.
     #[must_use]
     pub fn lost_until(&self) -> Option<TimestampMs> {
-        match WINDOWS_LOST.read(self.folder(), parse_time) {
-            Stored::Absent => None,
-            Stored::Intact(Some(until_ms)) => Some(TimestampMs(until_ms)),
-            Stored::Intact(None) | Stored::Corrupted => Some(self.record_lost_events()),
-        }
+        let until_ms = noted_until_ms(self.folder()).unwrap_or_else(|| {
+            let now = self.core().now();
+            self.store_lost_until(now);
+            now.0
+        });
+        (until_ms != i64::MIN).then_some(TimestampMs(until_ms))
     }
 
-    /// Records that events until the present are lost, and returns that time. Blocking.
-    pub fn record_lost_events(&self) -> TimestampMs {
-        let now = self.core().now();
-        let text = now.0.to_string();
+    /// Records that events until a time are lost. Blocking.
+    pub fn record_lost_events(&self, until: TimestampMs) {
+        self.core().windows.recount.lock().otherwise_lost_ms = None;
+        self.store_lost_until(until);
+    }
+
+    fn store_lost_until(&self, until: TimestampMs) {
+        let text = until.0.to_string();
         if let Err(error) = WINDOWS_LOST.write(self.folder(), text.as_bytes()) {
             tracing::warn!(%error, "the time of lost events cannot be written: check the disk");
         }
-        now
     }
 }

@@ -17,7 +17,7 @@ use super::head::{RecordHead, read_head};
 use super::index::Index;
 use super::keys::Keys;
 use super::loss::{find_loss, find_lost};
-use super::lost_events::note_lost_events;
+use super::lost_events::{note_lost_events, noted_until_ms};
 use super::options::{CorruptedRange, JournalRecovery};
 use super::pack::{Pack, PackName, Shelf};
 use super::policy::RetentionFile;
@@ -266,9 +266,8 @@ impl Recovery<'_> {
             let until = TimestampMs(oldest.span().at_min).min((self.clock)());
             self.windows.store.mark_missing(until);
         }
-        if self.role == JournalRole::Own && self.has_skipped_events() {
-            // A repair brings the records back, but nothing counts their events.
-            note_lost_events(self.folder)?;
+        if self.role == JournalRole::Own {
+            self.note_skipped_frames()?;
         }
         self.report.segments = segments.len() as u64;
         self.report.window_series = self.windows.store.series_count();
@@ -287,15 +286,29 @@ impl Recovery<'_> {
         })
     }
 
-    /// Returns whether frames after the checkpoint of windows are corrupted or gone.
-    fn has_skipped_events(&self) -> bool {
-        let is_skipped = |range: &CorruptedRange| {
+    /// Marks the windows if frames after their checkpoint are corrupted or gone.
+    fn note_skipped_frames(&mut self) -> Result<(), JournalError> {
+        let mut skipped = Vec::new();
+        for range in self.report.damage.iter().filter(|range| range.records != Some(0)) {
+            let Some(number) = segment_of(&range.file) else { continue };
             let end = if range.bytes == 0 { u64::MAX } else { range.offset + range.bytes };
-            let number = segment_of(&range.file).filter(|_| range.records != Some(0));
-            number.is_some_and(|number| (number, end) > self.windows_from)
-        };
-        self.report.damage.iter().any(is_skipped)
-            || self.lacking.iter().any(|end| *end > self.windows_from)
+            if (number, end) > self.windows_from {
+                // No frame follows an unknown number of records, but a replica may have more.
+                let end = range.records.map_or(u64::MAX, |_| end);
+                skipped.push(self.windows_from.max((number, range.offset))..(number, end));
+            }
+        }
+        for &(number, _) in self.lacking.iter().filter(|end| **end > self.windows_from) {
+            skipped.push(self.windows_from.max((number, 0))..(number, u64::MAX));
+        }
+        if skipped.is_empty() {
+            return Ok(());
+        }
+
+        let recount = self.windows.recount.get_mut();
+        recount.skipped = skipped;
+        recount.otherwise_lost_ms = noted_until_ms(self.folder);
+        note_lost_events(self.folder)
     }
 
     fn create_segment(&self, number: u64) -> Result<Segment, JournalError> {

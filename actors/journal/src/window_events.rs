@@ -177,7 +177,7 @@ impl JournalCore {
         Ok(None)
     }
 
-    fn has_window_events(&self, id: u128, takes_out: bool) -> Result<bool, JournalError> {
+    pub fn has_window_events(&self, id: u128, takes_out: bool) -> Result<bool, JournalError> {
         let key = window_events_key(id, takes_out);
         for segment in self.newest_first() {
             if segment.find_outcome(key)?.is_some() {

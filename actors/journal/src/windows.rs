@@ -17,6 +17,7 @@ use super::epochs::Epochs;
 use super::events::{self, SeriesEvent};
 use super::head::{RecordHead, WindowEventsHead};
 use super::keys::Keys;
+use super::repair::recount::Recount;
 
 /// A position in the journal: segment and offset.
 pub type Position = (u64, u64);
@@ -55,6 +56,7 @@ pub struct Windows {
     pub searched: Mutex<CalendarInstant>,
     /// Lock for frames of events without a decision, so that each id is stored once.
     pub frame_turn: Mutex<()>,
+    pub recount: Mutex<Recount>,
 }
 
 pub fn shared_request_hash(keys: &Keys, request: u128) -> u128 {

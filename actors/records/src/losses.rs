@@ -4,6 +4,7 @@
 
 mod ends;
 pub(crate) mod ledger;
+mod regions;
 pub(crate) mod windows;
 
 use std::collections::BTreeSet;
@@ -25,7 +26,7 @@ use verdict_supervision::clock::now;
 use crate::Records;
 use crate::handle::Incoming;
 pub use ledger::Loss;
-use ledger::{CHECKPOINT, Ledger};
+use ledger::{CHECKPOINT, COUNTS, Ledger};
 
 const ALERT_SCOPE: &str = "losses";
 
@@ -118,9 +119,17 @@ impl Records {
         self.ledger().journals_to_keep()
     }
 
-    /// Returns the losses as this node has them.
+    /// Returns the losses of records as this node has them.
     #[must_use]
     pub fn list_losses(&self) -> LossList {
+        let mut list = self.list_all_losses();
+        list.losses.retain(|loss| !loss.part.starts_with(COUNTS));
+        list
+    }
+
+    /// Returns the losses of records and of window counts.
+    #[must_use]
+    pub fn list_all_losses(&self) -> LossList {
         self.ledger().list()
     }
 

@@ -47,6 +47,7 @@ use crate::windows::peers::{WindowPeer, WindowPeers};
 pub use accepted::LostEvents;
 use book::Book;
 use claims::ImportClaims;
+pub use coverage::has_counts_of;
 use coverage::{COMPLETE, Coverages, FILLING};
 use first_events::FirstEvents;
 use imported::FirstDecisions;
@@ -429,9 +430,14 @@ impl Filling {
         Ok(Some(correct()))
     }
 
-    /// Records that the journal lacks events until the present. Blocking.
-    pub(crate) fn record_lost_events(&self) {
-        self.lost_ms.fetch_max(self.journal.record_lost_events().0, Ordering::SeqCst);
+    /// Records that the journal lacks events until a time. Blocking.
+    pub(crate) fn record_lost_events(&self, until: TimestampMs) {
+        if self.lost_ms.load(Ordering::SeqCst) >= until.0 {
+            return;
+        }
+
+        self.journal.record_lost_events(until);
+        self.lost_ms.fetch_max(until.0, Ordering::SeqCst);
         if let Some(book) = &mut self.known.lock().book {
             self.announce(book);
         }

@@ -256,6 +256,9 @@ impl Journal {
         if damage.is_some() || !is_long_enough {
             return Ok(false);
         }
+        if let JournalPart::Segment(number) = *part {
+            core.recount(number)?;
+        }
         core.update_repairs(|repairs| {
             repairs.pending.remove(part);
             repairs.lost.remove(part);

@@ -105,6 +105,7 @@ impl Windows {
             written,
             searched: Mutex::new(CalendarInstant::now()),
             frame_turn,
+            recount: Mutex::default(),
         };
         Ok(Loaded { windows, from, damage })
     }

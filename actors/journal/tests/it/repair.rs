@@ -14,7 +14,7 @@ use verdict_journal::{
 };
 
 use super::copy::{catch_up, hold, link, open, open_copy, write};
-use super::support::{Bench, RecordValues, last_file};
+use super::support::{Bench, RecordValues, counted, last_file};
 
 /// A journal with two compacted segments and an active one, and its copy.
 struct Pair {
@@ -140,6 +140,45 @@ async fn damage_at_the_owner_leaves_the_copy_whole_and_is_repaired_from_it() {
         scrub(&journal);
         assert_eq!(journal.corrupted_parts(), [], "{case}");
         pair.assert_whole(&journal, case);
+    }
+}
+
+#[tokio::test]
+async fn a_repair_counts_the_events_that_the_start_has_skipped() {
+    for (is_cut, has_other_loss) in [(false, false), (true, false), (false, true)] {
+        let (mut pair, journal) = Pair::new().await;
+        let checkpoint = pair.bench.path().join("windows.checkpoint");
+        let before = fs::read(&checkpoint).unwrap();
+        for _ in 0..5 {
+            let values = RecordValues { key: "card", open: &[7; 100], ..RecordValues::default() };
+            pair.bench.append(&journal, values);
+        }
+        pair.push(&journal).await;
+        journal.drain().await;
+        drop(journal);
+
+        let segment = last_file(pair.bench.path(), "segment", ".vj");
+        let mut bytes = fs::read(&segment).unwrap();
+        let damaged = bytes.len() - 500;
+        bytes[damaged] ^= 1;
+        bytes.truncate(if is_cut { damaged } else { usize::MAX });
+        fs::write(segment, bytes).unwrap();
+        fs::write(checkpoint, before).unwrap();
+        if has_other_loss {
+            verdict_journal::note_lost_events(pair.bench.path()).unwrap();
+        }
+
+        let journal = pair.bench.open().0;
+        assert!(counted(&journal, "card", pair.bench.at()) < 5);
+        assert!(journal.lost_until().is_some() && !journal.has_recounted_after(0));
+
+        assert_eq!(pair.repair(&journal), []);
+        assert_eq!(counted(&journal, "card", pair.bench.at()), 5);
+        assert_eq!(journal.has_recounted_after(0), !has_other_loss);
+        assert_eq!(journal.take_repaired().len(), 1);
+
+        drop(journal);
+        assert_eq!(counted(&pair.bench.open().0, "card", pair.bench.at()), 5);
     }
 }
 

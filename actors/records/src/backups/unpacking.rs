@@ -29,6 +29,7 @@ use super::owners::Owners;
 use super::places::{Item, JournalPart, Manifest, Places, Scratch, Step};
 use super::places::{model_object, path_in};
 use super::stored_notes::StoredNote;
+use crate::recovery::regional_windows::drop_other_shares;
 
 /// Returns whether an error says nothing about an object, so that another attempt may get it.
 fn is_store_failure(error: &(dyn std::error::Error + 'static)) -> bool {
@@ -330,13 +331,19 @@ impl Unpacking<'_> {
         Ok(())
     }
 
-    fn windows(&self, carried: Carried) -> Step<String> {
+    fn windows(&self, mut carried: Carried) -> Step<String> {
         let Some(key) = carried.window_key else { return Ok("none".to_owned()) };
         let folder = self.folder.join("journal");
         let (journal, _) = self.open(&folder, self.settings.node.id, JournalRole::Own)?;
         journal.install_window_key(key)?;
         for (unit, ordered) in carried.erased_series {
             journal.erase_in_valkey(unit, ordered)?;
+        }
+        // Only a restore that leaves out stores takes no rows.
+        if !self.takes_rows {
+            let stores = self.each_store();
+            let members: Vec<_> = stores.iter().flat_map(|store| &store.manifest.members).collect();
+            drop_other_shares(&mut carried.windows, &self.folder.join("state"), &members)?;
         }
         carried.windows.merge_into(journal.windows(), now());
         journal.checkpoint_windows()?;

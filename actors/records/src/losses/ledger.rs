@@ -11,7 +11,11 @@ use verdict_journal::JournalId;
 
 pub(crate) const CHECKPOINT: &str = "losses";
 /// The part of a journal that no member has.
-const WHOLE: &str = "the whole journal";
+pub(super) const WHOLE: &str = "the whole journal";
+/// The beginning of the parts that concern only windows. Searches and streams ignore such a loss.
+pub(super) const COUNTS: &str = "window counts";
+/// The part of a journal that waits in the store of another region.
+pub(super) const REGIONAL_COUNTS: &str = "window counts in a regional backup";
 /// The entries from which accepted ones go, and new losses of a node share one entry.
 const ENTRIES_MAX: usize = 256;
 /// The entries with those that are shared.
@@ -113,9 +117,10 @@ impl Ledger {
         serde_json::to_vec(self).unwrap_or_default()
     }
 
-    /// Returns the losses that no operator has accepted.
+    /// Returns the losses of records that no operator has accepted.
     pub fn open(&self) -> impl Iterator<Item = &Loss> {
-        self.entries.iter().filter(|it| it.accepted_by.is_none()).map(|it| &it.loss)
+        let open = self.entries.iter().filter(|entry| entry.accepted_by.is_none());
+        open.map(|entry| &entry.loss).filter(|loss| !loss.part.starts_with(COUNTS))
     }
 
     pub fn has(&self, loss: &Loss) -> bool {
@@ -124,6 +129,11 @@ impl Ledger {
     }
 
     pub fn has_accepted(&self, loss: &Loss) -> bool {
+        let id = loss.id();
+        self.entries.iter().any(|entry| entry.id == id && entry.accepted_by.is_some())
+    }
+
+    pub fn is_accepted(&self, loss: &Loss) -> bool {
         let id = loss.id();
         self.entries.iter().any(|entry| entry.id == id && entry.accepted_by.is_some())
     }
@@ -159,9 +169,10 @@ impl Ledger {
 
     /// Notes the journals that members have. One that has come back may still lack its end.
     pub fn note_journals(&mut self, found: &BTreeSet<JournalId>) {
-        let is_back = |entry: &mut Entry| {
-            entry.loss.part == WHOLE && entry.loss.journal.is_some_and(|id| found.contains(&id))
-        };
+        let is_found = |loss: &Loss| loss.journal.is_some_and(|id| found.contains(&id));
+        self.entries.retain(|entry| entry.loss.part != REGIONAL_COUNTS || !is_found(&entry.loss));
+
+        let is_back = |entry: &mut Entry| entry.loss.part == WHOLE && is_found(&entry.loss);
         let back: Vec<Entry> = self.entries.extract_if(.., is_back).collect();
         for Entry { loss, found_at, .. } in back.into_iter().filter(|it| it.accepted_by.is_none()) {
             let cause = "the journal was lost, and may have come back from a backup".to_owned();

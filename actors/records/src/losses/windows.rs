@@ -1,5 +1,5 @@
 //! The duty that ends the marks of windows by the list of losses: no loss, no mark, and an accepted
-//! loss ends its mark.
+//! loss ends its mark. For a mark that no loss explains, it names one.
 
 use std::time::{Duration, Instant};
 
@@ -13,16 +13,30 @@ use verdict_consensus::{FATES_SINCE, Log};
 use verdict_journal::{JournalId, JournalRole};
 use verdict_windows::lag::{Departure, Holding};
 
+use super::Loss;
+use super::ledger::COUNTS;
+use super::regions::follow_restore;
 use crate::handle::Agent;
 
 /// The time between two runs while no mark waits for its end.
 const IDLE_PERIOD: Duration = Duration::from_secs(5);
 /// The time in which an heir announces its backfill.
 const ANNOUNCING_TIME: Duration = Duration::from_secs(1);
+/// The time in which other duties and members name the loss behind a mark, and do so more exactly.
+const NAMING_WAIT: Duration = Duration::from_secs(15);
 /// The largest difference between the times at which two nodes note the same event.
 const SAME_EVENT_MS: i64 = 60_000;
 /// The longest time between a start that lacks events and the report of their loss.
 const NAMING_MS_MAX: i64 = 3_600_000;
+
+/// The next step for the events that a node's state folder has lost until a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum MarkStep {
+    Wait,
+    /// No loss explains the mark, so no operator could end it.
+    Name(i64),
+    End(i64),
+}
 
 #[derive(Default)]
 pub(crate) struct FollowLosses {
@@ -48,11 +62,16 @@ impl Duty for FollowLosses {
             return Ok(Next::Change);
         }
 
-        let losses = cluster.list_losses().losses;
+        let losses = cluster.list_all_losses().losses;
+        let awaits_counts = follow_restore(agent, &losses).await?;
         let Some(lost) = runtime.windows().review_losses(accepted_damage(&losses)).await? else {
             return Ok(Next::Period);
         };
-        let accepted_ms = accepted_until_ms(&losses, cluster.node_id(), lost);
+        let step = if awaits_counts {
+            MarkStep::Wait
+        } else {
+            next_step(&losses, cluster.node_id(), lost)
+        };
 
         let peers = runtime.windows().window_peers();
         let mut waiting = Vec::clone(&peers.departures());
@@ -60,7 +79,7 @@ impl Duty for FollowLosses {
             let is_partial = gone.flows.values().any(|holding| *holding == Holding::Partial);
             (is_partial || !peers.is_settled(gone.node_id)) && !has_open_loss(&losses, gone)
         });
-        if waiting.is_empty() && accepted_ms.is_none() {
+        if waiting.is_empty() && step == MarkStep::Wait {
             return Ok(if losses.iter().any(is_open) {
                 Next::Period
             } else {
@@ -79,13 +98,19 @@ impl Duty for FollowLosses {
         let announced = since + ANNOUNCING_TIME;
         let is_current = announced.elapsed() > cluster.log().time_since_contact()
             && peers.roster().iter().all(|peer| peers.complete_at(peer.node_id) > Some(announced))
-            && cluster.list_losses().losses.len() == losses.len();
+            && cluster.list_all_losses().losses.len() == losses.len();
         if !is_current {
             return Ok(Next::Period);
         }
 
-        if let Some(until_ms) = accepted_ms {
-            runtime.windows().accept_lost_events(until_ms).await?;
+        let may_name = peers.roster().is_empty() || since.elapsed() >= NAMING_WAIT;
+        match step {
+            MarkStep::End(until_ms) => runtime.windows().accept_lost_events(until_ms).await?,
+            MarkStep::Name(until_ms) if may_name => {
+                let journal = runtime.journals().current().id();
+                cluster.report_loss(loss_of_counts(journal, TimestampMs(until_ms))).await?;
+            }
+            MarkStep::Name(_) | MarkStep::Wait => {}
         }
         for gone in std::mem::take(&mut self.waiting) {
             settle_departure(cluster, runtime, gone).await?;
@@ -129,8 +154,14 @@ fn accepted_damage(losses: &[LossReport]) -> Vec<(JournalId, TimestampMs)> {
         .collect()
 }
 
-/// Returns a later time until which a node's lost events are accepted, if there is one.
-fn accepted_until_ms(losses: &[LossReport], node_id: u64, lost: LostEvents) -> Option<i64> {
+fn loss_of_counts(journal: JournalId, until: TimestampMs) -> Loss {
+    let cause =
+        "its state folder was copied or damaged. If you only moved a stopped node, nothing is lost";
+    let loss = Loss::new(journal, format!("{COUNTS} until {until}"), cause);
+    Loss { is_certain: false, until: Some(until), ..loss }
+}
+
+fn next_step(losses: &[LossReport], node_id: u64, lost: LostEvents) -> MarkStep {
     // `restore` and `recover` name their losses without a journal, at any time before the first start.
     let is_of_new_cluster =
         |loss: &LossReport| loss.journal.is_none() && Some(loss.found_at.0) > lost.accepted_ms;
@@ -140,10 +171,15 @@ fn accepted_until_ms(losses: &[LossReport], node_id: u64, lost: LostEvents) -> O
             .iter()
             .filter(|loss| is_of_new_cluster(loss))
             .map(|loss| loss.found_at.0)
-            .max();
+            .max()
+            .map_or(MarkStep::Wait, MarkStep::End);
     };
 
     let is_related = |loss: &&LossReport| {
+        if loss.part.starts_with(COUNTS) {
+            return loss.node_id == node_id && loss.until == Some(TimestampMs(until_ms));
+        }
+
         let is_later = loss.found_at.0 >= until_ms;
         let is_own = loss.node_id == node_id && (is_later || is_found_at(loss, until_ms));
         is_own
@@ -157,7 +193,13 @@ fn accepted_until_ms(losses: &[LossReport], node_id: u64, lost: LostEvents) -> O
     let latest_ms = until_ms.saturating_add(NAMING_MS_MAX);
     let is_explained = is_recounted
         || related.iter().any(|loss| loss.until.unwrap_or(loss.found_at).0 <= latest_ms);
-    (is_explained && !related.into_iter().any(is_open)).then_some(until_ms)
+    if is_explained && !related.into_iter().any(is_open) {
+        MarkStep::End(until_ms)
+    } else if !is_explained && lost.is_marked {
+        MarkStep::Name(until_ms)
+    } else {
+        MarkStep::Wait
+    }
 }
 
 #[cfg(test)]
@@ -182,9 +224,26 @@ mod tests {
     }
 
     #[test]
+    fn each_unexplained_mark_gets_a_loss_of_its_own() {
+        let lost = |until_ms| LostEvents {
+            until_ms: Some(until_ms),
+            is_marked: true,
+            ..LostEvents::default()
+        };
+        assert_eq!(next_step(&[], 1, lost(7)), MarkStep::Name(7));
+        assert_eq!(next_step(&[], 1, LostEvents { is_marked: false, ..lost(7) }), MarkStep::Wait);
+
+        let Loss { part, until, .. } = loss_of_counts(JournalId(1), TimestampMs(7));
+        let named = [LossReport { part, until, ..accepted(1, Some("own"), 0) }];
+        assert_eq!(next_step(&named, 1, lost(7)), MarkStep::End(7));
+        assert_eq!(next_step(&named, 1, lost(8)), MarkStep::Name(8));
+    }
+
+    #[test]
     fn only_the_acceptance_of_its_own_loss_ends_a_mark() {
         let lost = LostEvents { until_ms: Some(5 * HOUR_MS), ..LostEvents::default() };
-        let ends = |losses: &[LossReport], lost| accepted_until_ms(losses, 1, lost).is_some();
+        let ends =
+            |losses: &[LossReport], lost| matches!(next_step(losses, 1, lost), MarkStep::End(_));
 
         assert!(!ends(&[], lost));
         assert!(!ends(&[accepted(1, Some("own"), 50)], lost));

@@ -1,27 +1,107 @@
 //! The windows of flows that a restore in another region has left in the store. Every function blocks.
 //!
-//! Each member that served a flow has the counts of all the others. So one journal brings them all.
+//! Each member that served a flow has the counts of all the others. So each store brings only its share:
+//! the counts of its own members. Those of removed members come with one of the stores.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use verdict_actors::has_counts_of;
 use verdict_actors::journals::INHERITED_FOLDER;
+use verdict_config::ObjectKind;
 use verdict_config::settings::Settings;
 use verdict_consensus::peers::StoredIdentity;
+use verdict_consensus::{Catalogue, read_backup};
 use verdict_journal::{JournalId, JournalRole, files};
 use verdict_supervision::clock::now;
 use verdict_windows::{RestoredParts, Scope};
 
-use crate::backups::places::{Manifest, Places, Step};
+use crate::backups::places::{Manifest, MemberPart, Places, Step};
 use crate::backups::unpacking::open_journal;
 
 const WINDOW_FILES: &str = "windows.";
+
+/// Returns the flows that no restored region serves, each with its regions.
+pub(crate) fn flows_outside(
+    catalogue: &Catalogue,
+    restored: &BTreeSet<String>,
+) -> BTreeMap<Scope, BTreeSet<String>> {
+    #[derive(serde::Deserialize)]
+    struct Limit {
+        regions: BTreeSet<String>,
+    }
+
+    let mut flows = BTreeMap::new();
+    for flow in catalogue.of_kind(ObjectKind::Flow) {
+        if let Ok(Limit { regions }) = serde_json::from_slice::<Limit>(&flow.body)
+            && !regions.is_empty()
+            && regions.is_disjoint(restored)
+        {
+            flows.insert(Scope::of_flow(flow.id.name.as_str()), regions);
+        }
+    }
+    flows
+}
+
+/// Drops the counts that other stores bring later. A restored member has such counts from the time
+/// before their flow was limited.
+pub(crate) fn drop_other_shares(
+    parts: &mut RestoredParts,
+    state: &Path,
+    restored: &[&MemberPart],
+) -> Step<()> {
+    let (catalogue, _) = read_backup(state)?;
+    let regions = restored.iter().map(|member| member.region.clone()).collect();
+    let flows = flows_outside(&catalogue, &regions);
+
+    let is_restored = |origin| restored.iter().any(|member| member.node_id == origin);
+    parts.retain(|flow, origin| !flows.contains_key(&flow) || is_restored(origin));
+    Ok(())
+}
+
+/// The members of a backup, as one of its stores sees them.
+struct Members {
+    own: Vec<u64>,
+    elsewhere: Vec<u64>,
+    /// Those of all stores that the restore has left out.
+    left_out: Vec<u64>,
+}
+
+impl Members {
+    fn new(manifest: &Manifest, restored: &BTreeSet<String>) -> Self {
+        let own: Vec<u64> = manifest.members.iter().map(|member| member.node_id).collect();
+        let mut members = Self { left_out: own.clone(), own, elsewhere: Vec::new() };
+        for store in &manifest.elsewhere {
+            members.elsewhere.extend(&store.members);
+            if !restored.contains(&store.region) {
+                members.left_out.extend(&store.members);
+            }
+        }
+        members
+    }
+
+    /// Keeps the store's share of some flows. The store of a flow's first member with events also
+    /// brings the members that were removed or away.
+    fn keep_share(&self, parts: &mut RestoredParts, flows: &[Scope]) {
+        let mut led = flows.to_vec();
+        led.retain(|flow| {
+            parts.first_origin(*flow, &self.left_out).is_none_or(|first| self.own.contains(&first))
+        });
+
+        parts.retain(|flow, origin| match self.own.contains(&origin) {
+            true => flows.contains(&flow),
+            false => led.contains(&flow) && !self.elsewhere.contains(&origin),
+        });
+    }
+}
 
 /// Returns the flows that no restored region serves, and whose counts come with this journal.
 fn flows_of(journal: JournalId, manifest: &Manifest, restored: &BTreeSet<String>) -> Vec<Scope> {
     let mut scopes = Vec::new();
     for (flow, regions) in manifest.journals().flat_map(|part| &part.limited) {
         let members = manifest.members.iter().filter(|member| regions.contains(&member.region));
+        // The flow may have left this store's region since its records.
+        let members = members.chain(&manifest.members);
         let first = members.flat_map(|member| &member.journals).find(|part| part.has_windows);
 
         let is_restored = regions.iter().any(|region| restored.contains(region));
@@ -32,7 +112,8 @@ fn flows_of(journal: JournalId, manifest: &Manifest, restored: &BTreeSet<String>
     scopes
 }
 
-/// Adds such counts to a stopped node that has just taken a journal from a backup.
+/// Adds such counts to a stopped node that has just taken a journal from a backup. The coverages come
+/// too, so that a window which is newer than the backup gets a backfill.
 pub(super) fn restore_windows(
     settings: &Settings,
     identity: &StoredIdentity,
@@ -54,8 +135,8 @@ pub(super) fn restore_windows(
 
     let data_dir = Path::new(&settings.node.data_dir);
     let folder = data_dir.join(INHERITED_FOLDER).join(journal.to_string());
-    let scopes = flows_of(journal, &manifest, &origin.regions);
-    if scopes.is_empty() || !folder.exists() {
+    let has_windows = manifest.journals().any(|part| part.id == journal && part.has_windows);
+    if !has_windows || !folder.exists() {
         return Ok(());
     }
 
@@ -73,18 +154,62 @@ pub(super) fn restore_windows(
         std::fs::remove_file(folder.join(name))?;
     }
 
-    // The members of another store bring their own counts.
-    let stores = manifest.elsewhere.iter();
-    let other_members: Vec<u64> = stores.flat_map(|store| store.members.iter().copied()).collect();
-    parts.limit_to(&scopes, &other_members);
-
     let node = u16::try_from(identity.node_id)?;
     let own_folder = data_dir.join("journal");
     let (own, _) = open_journal(&places, settings, &own_folder, node, JournalRole::Own)?;
+    if own.window_key().is_none() && window_key.is_some() {
+        return Err(
+            "the node lacks the window key, which it gets some seconds after it joins".into()
+        );
+    }
+
     // Under another key, a backfill counts the whole journal.
     if own.window_key() == window_key {
+        // An earlier `recover` may have brought the counts, which outlast their journal.
+        let mut flows = flows_of(journal, &manifest, &origin.regions);
+        flows.retain(|flow| !has_counts_of(&own, journal, *flow));
+
+        Members::new(&manifest, &origin.regions).keep_share(&mut parts, &flows);
         parts.merge_into(own.windows(), now());
         own.checkpoint_windows()?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use verdict_windows::{Change, Event, StoreOptions, WindowStore};
+
+    use super::*;
+
+    #[test]
+    fn only_one_of_two_stores_brings_a_removed_member() {
+        const REMOVED: u64 = 1;
+        let scope = Scope::of_flow("pay");
+        let event = Event {
+            series: 7,
+            measure: serde_json::from_value("events".into()).unwrap(),
+            span: 3_600_000_u64.try_into().unwrap(),
+            at: now(),
+            value: None,
+            settled: None,
+            in_valkey: false,
+        };
+        let options =
+            StoreOptions { series_max: 1_000, bytes_max: 1 << 24, requests_max: 1, request_ms: 1 };
+        let store = WindowStore::new(options, 1);
+        store.record(&Change { scope, events: &[event], request: None }, now());
+
+        for (own, other, first) in [(2, 3, REMOVED), (3, 2, 3)] {
+            let mut parts = RestoredParts::default();
+            for origin in [REMOVED, 2, 3] {
+                parts.add(origin, &store);
+            }
+
+            let members = Members { own: vec![own], elsewhere: vec![other], left_out: vec![2, 3] };
+            members.keep_share(&mut parts, &[scope]);
+            assert_eq!(parts.first_origin(scope, &[REMOVED, own]), Some(first));
+            assert_eq!(parts.first_origin(scope, &[other]), None);
+        }
+    }
 }

@@ -50,10 +50,12 @@ impl Windows<'_> {
              windows_partial until that loss is accepted, or has left the windows"
         );
         let record = |core: &RuntimeCore| {
-            core.filling.record_lost_events();
-            let now = verdict_supervision::clock::now().0.to_string();
+            let now = verdict_supervision::clock::now();
+            core.filling.record_lost_events(now);
             let folder = &core.journals.data_dir;
-            Ok(OLD_SNAPSHOT.write(folder, now.as_bytes()).map_err(JournalError::from)?)
+            Ok(OLD_SNAPSHOT
+                .write(folder, now.0.to_string().as_bytes())
+                .map_err(JournalError::from)?)
         };
         self.handle.blocking("lost events", record).await
     }

@@ -78,9 +78,22 @@ impl Windows<'_> {
             for (journal, until) in accepted {
                 core.filling.accept_unreadable(journal, until);
             }
+            core.filling.follow_repairs();
             Ok(core.filling.lost_events())
         });
         reviewing.await
+    }
+
+    /// Marks the windows that include events until a time.
+    ///
+    /// # Errors
+    /// The node is shutting down.
+    pub async fn record_lost_events(self, until: TimestampMs) -> Result<(), RuntimeError> {
+        let recording = self.handle.blocking("filling", move |core| {
+            core.filling.record_lost_events(until);
+            Ok(())
+        });
+        recording.await
     }
 
     /// Ends the mark of the events that this node's state folder has lost until a time.

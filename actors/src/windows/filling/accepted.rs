@@ -1,7 +1,8 @@
-//! The end of the marks that lost records cause, once an operator has accepted the loss.
+//! The end of the marks that lost records cause, after their repair or an accepted loss.
 
 use verdict_config::TimestampMs;
 use verdict_journal::{JournalId, Place};
+use verdict_supervision::clock;
 
 use super::Filling;
 use super::coverage::{self, Note, coverage_of};
@@ -10,8 +11,10 @@ use super::ledger::{Cause, Loss};
 /// What this node's windows lack because its state folder was restored, old or lost.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LostEvents {
-    /// The time until which events are lost, while that marks decisions.
+    /// The time until which events are lost, unless that is accepted.
     pub until_ms: Option<i64>,
+    /// Whether a window is still partial for that reason.
+    pub is_marked: bool,
     /// The time until which losses are accepted.
     pub accepted_ms: Option<i64>,
     /// When this node last lost a journal that another member counts again.
@@ -31,7 +34,42 @@ impl Filling {
         });
         let recounted_ms = recounts.max();
 
-        Some(LostEvents { until_ms, accepted_ms, recounted_ms })
+        Some(LostEvents {
+            until_ms,
+            is_marked: self.marks_lost_events(),
+            accepted_ms,
+            recounted_ms,
+        })
+    }
+
+    fn marks_lost_events(&self) -> bool {
+        let Some(book) = &self.known.lock().book else { return false };
+        let now_ms = clock::now().0;
+
+        self.plan.read().counters.values().any(|counter| {
+            let loss = book.loss(counter.id).filter(|loss| loss.cause == Cause::Restored);
+            loss.is_some_and(|loss| {
+                coverage::partial_until_ms(counter.read.span(), loss.until_ms) > now_ms
+            })
+        })
+    }
+
+    /// Ends the marks of the damage that this start has found, as far as it is repaired. Blocking.
+    pub(crate) fn follow_repairs(&self) {
+        let repaired = self.journal.take_repaired();
+        if repaired.is_empty() {
+            return;
+        }
+
+        let Some(book) = &mut self.known.lock().book else { return };
+        book.ledger.corrupted.retain(|segment| !repaired.contains(&segment.start.segment()));
+
+        // The time comes first, so that it includes no loss that is recorded after the check.
+        let until_ms = self.lost_until_ms();
+        if self.journal.has_recounted_after(book.ledger.accepted_ms.unwrap_or(i64::MIN)) {
+            book.ledger.accepted_ms = book.ledger.accepted_ms.max(until_ms);
+        }
+        self.announce(book);
     }
 
     /// Ends the mark of the events that were lost until a time. Blocking.

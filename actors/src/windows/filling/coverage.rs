@@ -11,9 +11,9 @@ use verdict_compiler::{FlowWindows, ServingState};
 use verdict_config::TimestampMs;
 use verdict_config::definition::allows_region;
 use verdict_decisions::CompiledFlow;
-use verdict_journal::{Journal, content_hash};
+use verdict_journal::{Journal, JournalId, content_hash};
 use verdict_rules::window::WindowSpan;
-use verdict_windows::Origin;
+use verdict_windows::{Origin, Scope};
 
 use super::ledger::{Statement, WindowId};
 use super::plan::window_id;
@@ -85,6 +85,16 @@ pub(super) fn decode<T: serde::de::DeserializeOwned + Default>(bytes: &[u8]) -> 
 pub(super) fn coverage_of(journal: &Journal, member: Option<u64>) -> Coverage {
     let bytes = journal.windows().coverage_of(member.map_or(Origin::Own, Origin::Member));
     bytes.map(|bytes| decode(&bytes)).unwrap_or_default()
+}
+
+/// Returns whether a node's windows have a flow's counts from an owner of a journal.
+#[must_use]
+pub fn has_counts_of(own: &Journal, journal: JournalId, flow: Scope) -> bool {
+    let is_owner = |member| coverage_of(own, member).contains_key(&Note::Keeps.id(journal.0, 0));
+    let has_events = |origin: &u64| own.windows().newest_event(*origin, flow).is_some();
+
+    let senders = own.windows().origins().into_iter().filter(has_events);
+    senders.map(Some).chain([None]).any(is_owner)
 }
 
 /// Returns the first time at which a window no longer includes `missing_until_ms`.

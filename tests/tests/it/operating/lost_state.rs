@@ -82,6 +82,13 @@ fn a_single_node_says_that_the_windows_of_a_copied_folder_are_partial() {
     let node = start();
     assert!(is_partial(&node));
     eventually(|| node.get("/v1/status").text, |status| status.contains("an old copy"));
+
+    // The named loss concerns only the windows, and its acceptance ends the mark.
+    let losses = || node.get("/v1/alerts").text;
+    eventually(losses, |alerts| alerts.contains("window counts until"));
+    assert_eq!(node.get("/v1/decisions?scope=cluster").json()["missing"], json!([]));
+    run_at(&node, &["admin", "losses", "accept"]);
+    eventually(|| is_partial(&node), |is_partial| !*is_partial);
 }
 
 #[test]

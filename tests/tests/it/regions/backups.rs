@@ -171,18 +171,31 @@ fn records_of_a_limited_flow_go_only_to_the_store_of_their_region() {
     let journal = store_us.join("pins").read_dir().unwrap().next().unwrap().unwrap().file_name();
     cluster.run(1, &["restore", "--config", "node-1/node.toml"]);
     cluster.start_again(1);
+    let losses = || cluster.get(1, "/v1/admin/losses").body.to_string();
+    eventually(losses, |list| list.contains("the newest records"));
+    cluster.run(1, &["admin", "losses", "accept"]);
     assert_eq!(cluster.add(Place::learner("us", "a")), 3);
+    eventually(losses, |list| list.contains("in a regional backup"));
     move_to_own_store(&cluster, 3);
     eventually(|| store_us.join("owners").exists(), |is_published| *is_published);
 
-    cluster.stop(3);
-    cluster.run(
-        1,
-        &["recover", "--config", "node-3/node.toml", "--journal", journal.to_str().unwrap()],
-    );
-    cluster.start_again(3);
-    let next = cluster.decide(3, "pay", &payment);
-    assert_eq!(cluster.record(3, &next)["windows"][0]["value"], 1);
+    let test = json!({ "input": { "card": BUSY }, "test": true });
+    let is_partial = || cluster.decide(3, "pay", &test)["windows"]["partial"] == true;
+    assert!(is_partial());
+
+    // The second time, the node has lost the journal and kept the counts.
+    let journal = journal.to_str().unwrap();
+    for count in [1, 2] {
+        cluster.stop(3);
+        let _ = std::fs::remove_dir_all(cluster.dir(3).join("data/inherited").join(journal));
+        cluster.run(1, &["recover", "--config", "node-3/node.toml", "--journal", journal]);
+        cluster.start_again(3);
+        let next = cluster.decide(3, "pay", &payment);
+        assert_eq!(cluster.record(3, &next)["windows"][0]["value"], count);
+
+        eventually(losses, |list| !list.contains("in a regional backup"));
+        eventually(is_partial, |is_partial| !*is_partial);
+    }
 }
 
 #[test]

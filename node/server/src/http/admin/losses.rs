@@ -17,7 +17,7 @@ pub(in crate::http) async fn losses(
     request: Incoming,
 ) -> Handled<api::LossList> {
     request.check_query()?;
-    json(&features(&services)?.records.list_losses())
+    json(&features(&services)?.records.list_all_losses())
 }
 
 /// Accepts losses.

@@ -1,0 +1,72 @@
+//! The marks of a restored cluster in the regions that join it later.
+//!
+//! The restored node's mark does not reach flows that are limited to other regions. So their nodes mark too.
+
+use verdict_api::LossReport;
+use verdict_cluster::ClusterError;
+use verdict_consensus::Log;
+
+use super::Loss;
+use super::ledger::{REGIONAL_COUNTS, WHOLE};
+use crate::Records;
+use crate::handle::Agent;
+use crate::recovery::regional_windows::flows_outside;
+
+/// Marks this node's windows while a loss of a restore is open. Returns whether counts wait in a store.
+pub(super) async fn follow_restore(
+    agent: &Agent,
+    losses: &[LossReport],
+) -> Result<bool, ClusterError> {
+    let Agent { cluster, runtime, .. } = agent;
+    let mut of_restore: Vec<&LossReport> =
+        losses.iter().filter(|loss| loss.journal.is_none()).collect();
+    if of_restore.is_empty() {
+        // After a restore from a file, the leader names the journals, whose writers it has never removed.
+        let whole = losses.iter().filter(|loss| loss.part == WHOLE);
+        of_restore.extend(whole.filter(|loss| !cluster.log().is_removed(loss.node_id)));
+    }
+    let Some(restored_at) = of_restore.iter().filter_map(|loss| loss.until).max() else {
+        return Ok(false);
+    };
+
+    let region = &cluster.backups.settings.node.region;
+    let members = cluster.log().members().members;
+    let has_other_region = members.iter().any(|member| member.attributes.region != *region);
+    let is_open = of_restore.iter().any(|loss| loss.accepted_by.is_none());
+
+    let awaited = awaited_counts(cluster, region);
+    let is_waiting = !awaited.is_empty();
+    if is_waiting || (is_open && has_other_region) {
+        runtime.windows().record_lost_events(restored_at).await?;
+    }
+
+    for loss in awaited {
+        cluster.report_loss(loss).await?;
+    }
+    Ok(is_waiting)
+}
+
+/// Returns an open loss for each journal that the restore has left out, if a flow of a region may need it.
+fn awaited_counts(cluster: &Records, region: &str) -> Vec<Loss> {
+    let own = cluster.ownership();
+    if own.origin.regions.is_empty() {
+        return Vec::new();
+    }
+
+    let ledger = cluster.ledger();
+    let mut awaited = Vec::new();
+    for id in own.restored_journals.difference(&ledger.journals) {
+        let cause = format!(
+            "the restore left them in their region's store. To get them, stop a node of that region and \
+             run `verdict recover --journal {id}`"
+        );
+        awaited.push(Loss { is_certain: false, ..Loss::new(*id, REGIONAL_COUNTS, cause) });
+    }
+    awaited.retain(|loss| !ledger.is_accepted(loss));
+    if awaited.is_empty() {
+        return awaited;
+    }
+
+    let flows = flows_outside(&cluster.log().catalogue(), &own.origin.regions);
+    if flows.values().any(|regions| regions.contains(region)) { awaited } else { Vec::new() }
+}
