@@ -14,6 +14,8 @@ use crate::{COVERAGE_BYTES_MAX, Request, Scope, Settled};
 pub const WITHHELD_MAX: usize = 4_096;
 /// Maximum series and requests that one batch covers, sent or withheld.
 pub const ITEMS_MAX: usize = 8_192;
+/// The same without the entry that has the offsets.
+pub const CHANGES_MAX: usize = ITEMS_MAX - 1;
 /// Encoded size of a request in bytes.
 pub const REQUEST_BYTES: usize = 34;
 /// Encoded size of a kind of series in bytes, at most.

@@ -30,6 +30,11 @@ impl Scope {
     /// The scope of series whose names only this node can compute. No batch carries them.
     pub const LOCAL: Self = Self(0);
 
+    /// Returns a key for a number that a store keeps beside those of flows.
+    pub(crate) const fn reserved(id: u64) -> Self {
+        Self(id)
+    }
+
     /// Returns the scope of a flow, which is equal on all nodes and never [`Self::LOCAL`].
     #[must_use]
     pub fn of_flow(flow: &str) -> Self {

@@ -52,4 +52,4 @@ pub use event::{
 pub use requests::FirstDecision;
 pub use settled::{Settled, Ticket};
 pub use store::{OwnSeries, Relay, RelayCursor, SettledOf, Snapshot, SnapshotError, WindowStore};
-pub use store::{RestoredParts, UnitTag, Usage};
+pub use store::{ReplicaScan, RestoredParts, SentOffsets, UnitTag, Usage};

@@ -7,8 +7,10 @@
 mod ending;
 mod erasure;
 mod exchange;
+mod offsets;
 mod own;
 mod relay;
+mod replicas;
 mod restore;
 mod retries;
 mod room;
@@ -25,7 +27,9 @@ use verdict_config::{TimestampMs, Value};
 use verdict_rules::window::{Bucket, WindowReading, WindowSeries};
 
 pub use erasure::UnitTag;
+pub use offsets::SentOffsets;
 pub use relay::{Relay, RelayCursor};
+pub use replicas::ReplicaScan;
 pub use restore::RestoredParts;
 pub use room::Usage;
 pub use snapshot::{OwnSeries, Snapshot, SnapshotError};
@@ -50,7 +54,8 @@ struct Peer {
     /// Number of transfers of all its parts that have begun.
     transfers: u64,
     is_rebuilding: bool,
-    /// The end of its newest bucket by scope, in milliseconds since the epoch.
+    /// The end of its newest bucket by scope, in milliseconds since the epoch. Reserved scopes
+    /// hold offsets in its journals.
     newest_ms: BTreeMap<Scope, i64>,
     coverage: Option<Arc<[u8]>>,
 }
@@ -80,6 +85,8 @@ struct State {
     /// The newest event in Valkey by scope. It ends the series that a flow has left here.
     newest_in_valkey: BTreeMap<Scope, i64>,
     recent: RecentEvents,
+    /// The offset in the journal before which the own parts have all events, and after which none.
+    offset: Option<u64>,
     /// The state at the instant of the snapshot in progress.
     saved: Option<(Progress, Requests)>,
 }
@@ -120,6 +127,8 @@ pub struct WindowStore {
     evicted: AtomicU64,
     received: AtomicU64,
     coverage_version: AtomicU64,
+    /// The offset after the newest frame of the journal.
+    frame_end: AtomicU64,
 }
 
 impl WindowStore {
@@ -137,6 +146,7 @@ impl WindowStore {
             evicted: AtomicU64::new(0),
             received: AtomicU64::new(0),
             coverage_version: AtomicU64::new(0),
+            frame_end: AtomicU64::new(0),
         }
     }
 
@@ -213,7 +223,9 @@ impl WindowStore {
         let Some(series) = shard.get(query.series) else { return Vec::new() };
         let whole = shard.view(query, Some(&series));
         let others = state.progress.peers.iter();
-        let others = others.map(|(node, peer)| (Origin::Member(*node), peer.part));
+        let others = others.map(|(node, peer)| {
+            (Origin::Member(replicas::away_member(*node).unwrap_or(*node)), peer.part)
+        });
         std::iter::once((Origin::Own, OWN))
             .chain(others)
             .map(|(origin, part)| (origin, View { slots: series.part(part), ..whole }))
@@ -280,6 +292,7 @@ impl WindowStore {
             progress: Progress { epoch: epoch.max(1), ..Progress::default() },
             changed: state.changed.is_some().then(Changed::default),
             saved: state.saved.take(),
+            offset: state.offset,
             ..State::default()
         };
         self.shards.iter().for_each(|shard| shard.lock().clear());

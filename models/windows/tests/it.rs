@@ -10,6 +10,8 @@ mod convergence;
 mod doubles;
 #[path = "it/ending.rs"]
 mod ending;
+#[path = "it/journals.rs"]
+mod journals;
 #[path = "it/room.rs"]
 mod room;
 #[path = "it/snapshots.rs"]

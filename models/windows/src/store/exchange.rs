@@ -8,8 +8,10 @@ use std::sync::atomic::Ordering;
 
 use verdict_config::TimestampMs;
 
+use super::offsets::{OFFSETS_HASH, SentOffsets};
+use super::replicas::{away_member, temporary_origin};
 use super::{Peer, Progress, State, WindowStore};
-use crate::batch::{Delta, ITEMS_MAX, KIND_BYTES, REQUEST_BYTES, WITHHELD_MAX};
+use crate::batch::{CHANGES_MAX, Delta, KIND_BYTES, REQUEST_BYTES, WITHHELD_MAX};
 use crate::marks::{Mark, NEVER};
 use crate::series::{Kind, OWN, Part, Series, Slot, Stamp};
 use crate::{Applied, Batch, BatchError, Cursor, NodeId, Origin, Request, Scope};
@@ -118,6 +120,23 @@ impl WindowStore {
     pub fn batch(&self, from: &Cursor, allows: &dyn Fn(Scope) -> bool, bytes_max: usize) -> Batch {
         let state = &mut *self.state.lock();
         self.share(state);
+        let mut batch = self.next_page(state, from, allows, bytes_max);
+
+        // A heartbeat leaves the offsets as they are, but the last page of a backlog may be empty too.
+        let ends_backlog = batch.is_end && from.complete != from.paged;
+        if let Some(offset) = state.offset.filter(|_| !batch.is_empty() || ends_backlog) {
+            SentOffsets { all_before: offset, none_from: offset }.add_to(&mut batch);
+        }
+        batch
+    }
+
+    fn next_page(
+        &self,
+        state: &State,
+        from: &Cursor,
+        allows: &dyn Fn(Scope) -> bool,
+        bytes_max: usize,
+    ) -> Batch {
         let progress = &state.progress;
         let begins_transfer = !progress.continues(from, allows);
         let mut start = if begins_transfer { Cursor::default() } else { from.clone() };
@@ -135,7 +154,7 @@ impl WindowStore {
         };
         let mut page = Page { batch, allows, bytes: 0 };
         for (covered, (sequence, item)) in state.items_after(paged).enumerate() {
-            if covered == ITEMS_MAX || page.bytes >= bytes_max.max(1) {
+            if covered == CHANGES_MAX || page.bytes >= bytes_max.max(1) {
                 return page.batch;
             }
             self.push_item(&mut page, &item);
@@ -195,6 +214,8 @@ impl WindowStore {
             return Err(BatchError::OutOfOrder);
         }
         let mut peer = state.progress.take_peer(origin)?;
+        self.remove_origin(state, temporary_origin(origin));
+        peer.follow_sent(batch);
         if batch.begins_transfer {
             peer.transfers += 1;
             peer.is_rebuilding = true;
@@ -206,7 +227,7 @@ impl WindowStore {
                 self.apply_delta(state, &mut peer, delta, *kind, now);
             }
         }
-        for request in &batch.requests {
+        for request in batch.requests.iter().filter(|request| request.hash != OFFSETS_HASH) {
             state.requests.add_other(*request, origin, &self.options);
         }
         if batch.is_end && std::mem::take(&mut peer.is_rebuilding) && peer.transfers > 1 {
@@ -287,7 +308,9 @@ impl WindowStore {
     /// Returns the other origins from which the store has applied a batch, ascending.
     #[must_use]
     pub fn origins(&self) -> Vec<NodeId> {
-        self.state.lock().progress.peers.keys().copied().collect()
+        let state = self.state.lock();
+        let origins = state.progress.peers.keys().copied();
+        origins.filter(|origin| away_member(*origin).is_none()).collect()
     }
 
     /// Returns the time of the newest event of a scope that has arrived from an origin. It may be up
@@ -301,7 +324,10 @@ impl WindowStore {
     /// Removes the parts and the cursor of an origin. Call it only when the origin's last event has
     /// left every window, because readings stay complete.
     pub fn forget(&self, origin: NodeId) {
-        let mut state = self.state.lock();
+        self.remove_origin(&mut self.state.lock(), origin);
+    }
+
+    fn remove_origin(&self, state: &mut State, origin: NodeId) {
         if let Some(peer) = state.progress.peers.remove(&origin) {
             // Transfers count from 1, so every slot of the part is stale.
             self.remove_stale(Stamp::new(peer.part, 0));

@@ -19,6 +19,10 @@ impl WindowStore {
             return;
         }
         let state = &mut *self.state.lock();
+        if let Some(offset) = &mut state.offset {
+            *offset = self.frame_end.load(Ordering::Acquire);
+        }
+
         let request = request.filter(|_| state.changed.is_some() && scope != Scope::LOCAL);
         // The request comes first, so that no page brings an event whose request is unknown.
         if let Some(request) = request {

@@ -10,7 +10,8 @@ use verdict_config::TimestampMs;
 
 use super::WindowStore;
 use super::exchange::Page;
-use crate::batch::{Delta, ITEMS_MAX, WITHHELD_MAX};
+use super::offsets::SentOffsets;
+use crate::batch::{CHANGES_MAX, Delta, WITHHELD_MAX};
 use crate::series::{Kind, Stamp};
 use crate::shard::SHARDS;
 use crate::{Batch, BatchError, Cursor, NodeId, Scope};
@@ -63,8 +64,11 @@ impl WindowStore {
         let state = self.state.lock();
         let peer = state.progress.peers.get(&origin).filter(|peer| !peer.is_rebuilding)?;
         let shard = self.shards.get(usize::from(from.shard))?.lock();
-        let to = Cursor { epoch: 1, withheld: peer.cursor.withheld.clone(), ..Cursor::default() };
+        // The sequence number shows which of two members has the newer coverage.
+        let withheld = peer.cursor.withheld.clone();
+        let to = Cursor { epoch: 1, complete: 0, paged: peer.cursor.complete, withheld };
         let mut page = Page { batch: Batch { to, ..Batch::empty() }, allows, bytes: 0 };
+        peer.sent().add_to(&mut page.batch);
         // Any series that this node has evicted may have had a part of the origin.
         shard
             .evicted
@@ -78,7 +82,7 @@ impl WindowStore {
             .collect();
         parts.sort_unstable_by_key(|(name, _)| *name);
         for (name, series) in parts {
-            if page.batch.deltas.len() == ITEMS_MAX || page.bytes >= bytes_max.max(1) {
+            if page.batch.deltas.len() == CHANGES_MAX || page.bytes >= bytes_max.max(1) {
                 return Some(Relay { next: Some(RelayCursor { name, ..from }), batch: page.batch });
             }
             if page.admits(series.scope) {
@@ -107,6 +111,15 @@ impl WindowStore {
         let state = &mut *self.state.lock();
         let was_whole = state.progress.peers.get(&origin).is_some_and(|peer| !peer.is_rebuilding);
         let mut peer = state.progress.take_peer(origin)?;
+
+        let sent = SentOffsets::of(batch);
+        let is_ahead =
+            (sent.all_before, batch.to.paged) > (peer.sent().all_before, peer.cursor.complete);
+        let has_all_scopes = !was_whole
+            || batch.to.withheld.iter().all(|scope| peer.cursor.withheld.contains(scope));
+        let is_whole = next.is_none() && has_all_scopes;
+        peer.raise_sent(sent, is_whole);
+
         peer.transfers = peer.transfers.max(1);
         peer.is_rebuilding = next.is_some() && !was_whole;
         self.mark_lost(batch);
@@ -117,7 +130,10 @@ impl WindowStore {
                 self.apply_delta(state, &mut peer, &larger, *kind, now);
             }
         }
-        if peer.coverage.is_none() {
+        // With an older coverage, an heir would backfill the buckets that have just arrived.
+        if batch.coverage.is_some() && (peer.coverage.is_none() || (is_whole && is_ahead)) {
+            peer.cursor.complete = batch.to.paged;
+            peer.cursor.paged = batch.to.paged;
             self.replace_coverage(&mut peer, batch.coverage.clone());
         }
         // A relay from this node must not claim the scopes that it never got.
@@ -129,6 +145,14 @@ impl WindowStore {
         state.progress.peers.insert(origin, peer);
         self.received.fetch_add(1, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// Adds a removed origin without parts, so that relays report that nothing is left to fetch.
+    pub fn add_empty_origin(&self, origin: NodeId) {
+        let progress = &mut self.state.lock().progress;
+        if let Ok(peer) = progress.take_peer(origin) {
+            progress.peers.insert(origin, peer);
+        }
     }
 
     /// Returns the buckets of a delta that have more events than this store's copies.

@@ -8,6 +8,7 @@ use verdict_rules::window::WindowSeries;
 
 use super::WindowStore;
 use super::own::part_of;
+use super::replicas::away_member;
 use crate::series::{OWN, Series};
 use crate::{NodeId, Scope};
 
@@ -35,6 +36,7 @@ impl RestoredParts {
         self.coverages.insert(node, own.1);
 
         let others = state.progress.peers.iter().map(|(origin, peer)| (*origin, peer.part));
+        let others = others.filter(|(origin, _)| away_member(*origin).is_none());
         let origins: Vec<_> = others.chain([(node, OWN)]).collect();
         let mut add_series = |name: u128, series: &Series| {
             for (origin, part) in &origins {
@@ -52,13 +54,16 @@ impl RestoredParts {
         }
     }
 
-    /// Keeps the parts of some flows, apart from those of some origins. They complete an earlier restore,
-    /// which has brought the coverages.
-    pub fn limit_to(&mut self, scopes: &[Scope], other_origins: &[NodeId]) {
-        self.coverages.clear();
-        self.parts.retain(|(_, origin), (_, scope, _)| {
-            scopes.contains(scope) && !other_origins.contains(origin)
-        });
+    /// Keeps the parts that `is_kept` accepts, by their flow and their origin.
+    pub fn retain(&mut self, is_kept: impl Fn(Scope, NodeId) -> bool) {
+        self.parts.retain(|(_, origin), (_, scope, _)| is_kept(*scope, *origin));
+    }
+
+    /// Returns the lowest of some origins that has a part of a flow.
+    #[must_use]
+    pub fn first_origin(&self, flow: Scope, origins: &[NodeId]) -> Option<NodeId> {
+        let of_flow = self.parts.iter().filter(|(_, (_, scope, _))| *scope == flow);
+        of_flow.map(|((_, origin), _)| *origin).filter(|origin| origins.contains(origin)).min()
     }
 
     /// Adds all parts to the own parts of a store. The coverages go to origins without parts, under ids
@@ -69,7 +74,9 @@ impl RestoredParts {
         }
 
         let progress = &mut store.state.lock().progress;
-        for (origin, coverage) in (0..NodeId::MAX).rev().zip(self.coverages.into_values()) {
+        let used: Vec<NodeId> = progress.peers.keys().copied().collect();
+        let free = (0..NodeId::MAX).rev().filter(|origin| !used.contains(origin));
+        for (origin, coverage) in free.zip(self.coverages.into_values()) {
             if let Ok(mut peer) = progress.take_peer(origin) {
                 peer.coverage = Some(coverage);
                 progress.peers.insert(origin, peer);

@@ -1,0 +1,61 @@
+//! The counts that come from another node's journal: offsets for its heir, and its replicas.
+
+use verdict_rules::window::WindowMeasure;
+use verdict_windows::{Origin, RelayCursor, RestoredParts, SentOffsets};
+
+use crate::support::{
+    NOW, PAGE_BYTES, catch_up, count, count_one, event, payment, restored, snapshot_bytes, store,
+};
+
+#[test]
+fn offsets_and_coverage_follow_batches_snapshots_and_relays() {
+    let [lost, heir, ahead] = [1, 2, 3].map(store);
+    lost.start_offsets(10);
+    lost.set_coverage(vec![1]);
+    catch_up(&heir, 1, &lost, PAGE_BYTES);
+
+    for end in [20, 30] {
+        lost.begin_frame(end);
+        count_one(&lost, end, NOW);
+    }
+    lost.set_coverage(vec![2]);
+    // The store does not have the events of this frame yet.
+    lost.begin_frame(40);
+    catch_up(&ahead, 1, &lost, PAGE_BYTES);
+
+    heir.apply(1, &lost.batch(&heir.cursor(1), &|_| true, 1), NOW).unwrap();
+    let heir = restored(&snapshot_bytes(&heir), 10_000, 4);
+    assert_eq!(heir.sent_offsets(1), SentOffsets { all_before: 10, none_from: 30 });
+
+    let mut next = Some(RelayCursor::default());
+    while let Some(from) = next {
+        let page = ahead.relay(1, from, &|_| true, PAGE_BYTES).unwrap();
+        heir.apply_relay(1, &page, NOW).unwrap();
+        next = page.next;
+    }
+    assert_eq!(heir.sent_offsets(1), SentOffsets { all_before: 30, none_from: 30 });
+    assert_eq!(*heir.coverage_of(Origin::Member(1)).unwrap(), [2]);
+}
+
+#[test]
+fn the_events_of_a_replica_count_once_and_only_while_their_member_is_away() {
+    let [away, reader, new_cluster] = [1, 2, 3].map(store);
+    let events = [event(0, WindowMeasure::Events, NOW, 0)];
+    let scan = reader.replica_scan(1, 7);
+    assert!(reader.add_from_replica(&scan, payment(), &events, 10, NOW));
+
+    let reader = restored(&snapshot_bytes(&reader), 10_000, 4);
+    assert!(!reader.add_from_replica(&scan, payment(), &events, 10, NOW));
+    assert_eq!(count(&reader, 0, NOW).0, 1);
+    assert!(reader.origins().is_empty());
+
+    let mut parts = RestoredParts::default();
+    parts.add(2, &reader);
+    parts.merge_into(&new_cluster, NOW);
+    assert_eq!(count(&new_cluster, 0, NOW).0, 0);
+
+    count_one(&away, 0, NOW);
+    catch_up(&reader, 1, &away, PAGE_BYTES);
+    assert!(!reader.add_from_replica(&scan, payment(), &events, 10, NOW));
+    assert_eq!(count(&reader, 0, NOW).0, 1);
+}
