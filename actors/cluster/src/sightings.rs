@@ -77,6 +77,23 @@ impl Sightings {
         }
     }
 
+    /// Returns whether an owner may have gone on deciding after its last listing.
+    pub fn is_cut_off(&self, owner: u64) -> bool {
+        let known = self.0.lock();
+        let sightings = known.values().filter(|sighting| sighting.owner == owner);
+        let newest = sightings.max_by_key(|sighting| sighting.listed);
+        newest.is_some_and(|sighting| sighting.contact == Contact::CutOff)
+    }
+
+    /// Notes that an owner whose process had ended may run again, out of this node's reach.
+    pub fn note_possible_start(&self, owner: u64) {
+        for sighting in self.0.lock().values_mut() {
+            if sighting.owner == owner && sighting.contact == Contact::Ended {
+                sighting.contact = Contact::CutOff;
+            }
+        }
+    }
+
     /// Notes a failed request. The first clear result stays: a node that ends later has run until then.
     pub fn note_failure(&self, owner: u64, contact: Contact) {
         for sighting in self.0.lock().values_mut().filter(|it| it.owner == owner) {

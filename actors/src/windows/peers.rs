@@ -29,7 +29,7 @@ use crate::placement::PlacedMember;
 use crate::recording::DecisionResponse;
 use crate::windows::readings::Readings;
 use departures::DepartureFile;
-pub use quiet::{Quiet, START_HOLD};
+pub use quiet::{Quiet, START_HOLD, StopProof};
 
 /// The longest wait of a removal for the member's last counts.
 const LAST_COUNTS_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -211,7 +211,7 @@ impl WindowPeers {
     pub fn reset_lags(&self) {
         for peer in self.roster.load().iter() {
             peer.complete_us.store(0, Ordering::Release);
-            peer.quiet.end(Duration::ZERO);
+            peer.quiet.revoke(Duration::ZERO);
         }
     }
 

@@ -48,6 +48,12 @@ impl Cursor {
         self.epoch
     }
 
+    /// Returns whether the origin has left out something of a scope.
+    #[must_use]
+    pub fn lacks(&self, scope: Scope) -> bool {
+        self.withheld.contains(&scope)
+    }
+
     pub(crate) fn is_valid(&self) -> bool {
         self.complete <= self.paged
             && self.withheld.len() <= WITHHELD_MAX

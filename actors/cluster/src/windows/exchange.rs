@@ -10,6 +10,7 @@
 //! Each member pulls from each other one, on a connection of its own. The receiver owns the cursor,
 //! so a restart, a healed partition and a join are the same request, and no origin keeps a queue.
 
+mod absence;
 mod departures;
 mod key;
 mod origin;
@@ -17,6 +18,7 @@ mod receiver;
 mod relay;
 mod retries;
 mod stops;
+mod witnesses;
 
 use std::time::Duration;
 
@@ -52,6 +54,8 @@ pub(crate) enum WindowRequest {
     Relay(relay::RelayRequest),
     /// Asks for the next batch, and for what its requests have read. From cluster version 12 on.
     BatchWithReadings(origin::BatchRequest),
+    /// Asks whether a third member is still stopped. From cluster version 13 on.
+    Stop(witnesses::StopRequest),
 }
 
 /// The responses of the topic `windows`.
@@ -65,6 +69,8 @@ pub(crate) enum WindowResponse {
     Relay(Option<Box<relay::RelayResponse>>),
     /// The next batch, and the window values that its requests have read.
     BatchWithReadings(Box<origin::BatchResponse>, BatchReadings),
+    /// The state of that member's stop.
+    Stop(witnesses::StopReport),
 }
 
 impl Topic for WindowRequest {
@@ -91,6 +97,12 @@ impl Topic for WindowRequest {
             Self::BatchWithReadings(request) => {
                 let (response, readings) = next_batch(incoming, request).await?;
                 WindowResponse::BatchWithReadings(Box::new(response), readings)
+            }
+            Self::Stop(request) => {
+                let Incoming { cluster, runtime, .. } = incoming;
+                let runtime = runtime.clone();
+                let report = move || witnesses::report(&runtime, &request);
+                WindowResponse::Stop(cluster.inner.windows.run_blocking(report).await?)
             }
             Self::Relay(request) => {
                 let Incoming { from, cluster, runtime } = incoming;

@@ -16,6 +16,7 @@ use crate::process::{KEY, VERDICT, eventually, reserve_addresses, write_files};
 /// Three nodes that form and heal by a secret, with a store that keeps one backup.
 struct Site {
     nodes: Vec<Node>,
+    peer_addresses: [String; 3],
     root: TempDir,
 }
 
@@ -50,7 +51,8 @@ impl Site {
             write_files(&dir, &[("node.toml", &settings)]);
             nodes.push(Node::new(position as u64, &dir, http, KEY));
         }
-        let site = Self { nodes, root };
+        let peer_addresses = addresses.map(|[_, peer, _]| peer);
+        let site = Self { nodes, peer_addresses, root };
         site.start(&[0, 1, 2]);
         let fields = json!({ "card": { "type": "string", "sensitive": true, "indexed": true } });
         let rule = json!({ "id": "often", "when": "window_count(\"1h\", card) > 9",
@@ -146,6 +148,24 @@ impl Site {
     fn wait_until_safe(&self, asked: usize, node_id: u64) {
         let check = || self.admin(asked, &["safe-to-stop", &node_id.to_string()]);
         eventually(check, |output| output.status.success());
+    }
+
+    fn wait_partial(&self, node: usize, is_partial: bool) {
+        let probe = json!({ "input": { "card": "probe" }, "test": true });
+        let decide = || self.post(node, "/v1/decisions/pay", &probe);
+        eventually(decide, |decision| decision["windows"]["partial"] == is_partial);
+    }
+
+    /// Starts a node whose connections to one member are refused, as by a firewall.
+    fn start_without_route(&self, node: usize, member: u64) {
+        let path = self.nodes[node].dir.join("node.toml");
+        let settings = std::fs::read_to_string(&path).unwrap();
+        let [closed, ..]: [String; 3] = reserve_addresses();
+        let section = format!("[cluster]\npeer_routes = {{ {member} = '{closed}' }}");
+
+        std::fs::write(&path, settings.replace("[cluster]", &section)).unwrap();
+        self.start(&[node]);
+        std::fs::write(&path, settings).unwrap();
     }
 
     fn back_up(&self, node: usize) {
@@ -252,6 +272,40 @@ fn only_a_node_that_may_have_gone_on_deciding_leaves_a_loss() {
     eventually(|| site.search(holder, ""), |found| *found == (ids.clone(), json!([paused_id])));
     assert_eq!(site.search(holder, "&until=2020-01-01").1, json!([]));
     eventually(|| site.loss_alerts(holder), |severities| *severities == ["warning"]);
+}
+
+#[test]
+fn a_stop_holds_until_the_node_may_have_started_again() {
+    let site = Site::form("");
+    let ids = [0, 1].map(|node| site.id_of(node));
+    (0..3).for_each(|node| site.wait_partial(node, false));
+    site.wait_until_safe(0, ids[0]);
+
+    // Only the last node sees the whole stop, and then its end.
+    site.nodes[0].terminate().unwrap();
+    site.nodes[1].terminate().unwrap();
+    site.start_without_route(1, ids[0]);
+    site.wait_partial(1, false);
+    site.start_without_route(0, ids[1]);
+    site.wait_partial(1, true);
+
+    let path = format!("/v1/admin/safe-to-stop?node={}", ids[0]);
+    let check = || site.get(2, &path)["reasons"].to_string();
+    eventually(check, |reasons| !reasons.contains("copy"));
+    site.nodes[0].terminate().unwrap();
+    assert!(!check().contains("cut off"));
+
+    // A silent address looks like a node that decides behind a partition.
+    let silent = std::net::TcpListener::bind(&site.peer_addresses[0]).unwrap();
+    eventually(check, |reasons| reasons.contains("cut off"));
+    drop(silent);
+    site.destroy(0);
+    site.start(&[0]);
+    eventually(|| site.loss_alerts(2), |severities| *severities == ["warning"]);
+    (0..3).for_each(|node| site.wait_partial(node, true));
+
+    assert!(site.admin(2, &["losses", "accept", "--why", "a test"]).status.success());
+    (0..3).for_each(|node| site.wait_partial(node, false));
 }
 
 #[test]

@@ -3,20 +3,37 @@
 //! A member that was silent at its removal may have counted events that no other member got. A node
 //! that joins later hears of removed members from the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use verdict_actors::Handle;
+use verdict_actors::windows::peers::WindowPeer;
 use verdict_supervision::clock;
 use verdict_windows::Scope;
 use verdict_windows::lag::{Departure, Holding};
+
+use super::relay::{flows_of_region, served_flows};
 
 /// Returns a number that changes with a list of removed members, whose entries only grow.
 pub(super) fn digest(departures: &[Departure]) -> u64 {
     departures.iter().map(|gone| (1 << 32) + gone.flows.len() as u64).sum()
 }
 
-/// Records the removal of a member that this node knew. Blocking.
-pub(super) fn record_removal(runtime: &Handle, node_id: u64, is_current: bool) {
+/// Returns the flows that a member's batches have covered, with or without events.
+pub(super) fn shared_flows(runtime: &Handle, peer: &WindowPeer) -> BTreeSet<String> {
+    if !runtime.windows().window_journal().windows().origins().contains(&peer.node_id) {
+        return BTreeSet::new();
+    }
+    &served_flows(runtime) & &flows_of_region(runtime, &peer.region)
+}
+
+/// Records the removal of a member that this node knew. While it was cut off, it may have counted its
+/// first events of the flows in `unseen`. Blocking.
+pub(super) fn record_removal(
+    runtime: &Handle,
+    node_id: u64,
+    is_current: bool,
+    unseen: &BTreeSet<String>,
+) {
     let (journal, state) = (runtime.windows().window_journal(), runtime.serving());
     // Its buckets cannot be fetched from it again, so they are complete only once they are stored.
     let is_complete = journal.checkpoint_windows().is_ok() && is_current;
@@ -28,8 +45,9 @@ pub(super) fn record_removal(runtime: &Handle, node_id: u64, is_current: bool) {
     let is_in_valkey = |flow: &str| {
         readers().any(|it| it.flow.counted_flows().iter().any(|counted| **counted == *flow))
     };
-    let flows =
-        state.flows.keys().filter(|flow| newest_event(flow).is_some() || is_in_valkey(flow));
+    let flows = state.flows.keys().filter(|flow| {
+        newest_event(flow).is_some() || is_in_valkey(flow) || unseen.contains(*flow)
+    });
     let flows: BTreeMap<String, Holding> = flows.map(|flow| (flow.clone(), holding)).collect();
     if !is_complete && !flows.is_empty() {
         tracing::warn!(

@@ -74,7 +74,7 @@ pub(super) async fn respond(
     if !request.is_current && exchange.link(from, |link| link.is_unreachable) {
         exchange.member_returned.notify_waiters();
         if let Some(peer) = peers.roster().iter().find(|peer| peer.node_id == from) {
-            peer.quiet.note_request();
+            peer.quiet.note_return();
         }
     }
     runtime.windows().check_for_old_copy(&request.cursor).await?;

@@ -16,11 +16,11 @@ use verdict_config::Code;
 use verdict_consensus::{APPLICATIONS_SINCE, FATES_SINCE, Log};
 use verdict_windows::{Batch, lag};
 
+use super::absence::Absence;
 use super::origin::{BatchRequest, BatchResponse};
-use super::{WindowRequest, WindowResponse, departures, key, stops};
+use super::{WindowRequest, WindowResponse, departures, key};
 use crate::ClusterError;
 use crate::duty::{Agent, Duty, DutyResult, Next};
-use crate::journals::is_refused;
 use crate::windows::links::RegionFlows;
 
 /// The first and the longest pause after a failed request.
@@ -115,8 +115,16 @@ impl ExchangeWindows {
                 let peer = roster.iter().find(|peer| peer.node_id == node_id);
                 let counted_until = peer.and_then(WindowPeer::counted_until);
                 let is_current = counted_until.is_some_and(|at| peers.now() < at + limit);
+                let is_cut_off = !is_current && cluster.inner.sightings.is_cut_off(node_id);
+                let unseen =
+                    match peer.filter(|_| is_cut_off && log.command_version() >= FATES_SINCE) {
+                        Some(peer) => departures::shared_flows(runtime, peer),
+                        None => BTreeSet::new(),
+                    };
+
                 let runtime = runtime.clone();
-                let record = move || departures::record_removal(&runtime, node_id, is_current);
+                let record =
+                    move || departures::record_removal(&runtime, node_id, is_current, &unseen);
                 cluster.inner.windows.run_blocking(record).await?;
             }
             let others = placement.members().iter().filter(|it| it.node_id != cluster.node_id());
@@ -205,6 +213,7 @@ struct Receiver {
 async fn pull(agent: Agent, node_id: u64, quiet: Arc<Quiet>) {
     let cluster = agent.cluster.clone();
     let exchange = &cluster.inner.windows;
+    let mut absence = Absence::new(node_id, Arc::clone(&quiet));
     let mut receiver = Receiver {
         agent,
         node_id,
@@ -222,14 +231,7 @@ async fn pull(agent: Agent, node_id: u64, quiet: Arc<Quiet>) {
         let sent = receiver.agent.runtime.windows().window_peers().now();
         let failure = receiver.pull_once().await.err();
         let code = failure.as_ref().map(|error| error.code);
-        let is_replaced = failure.is_some() && stops::has_successor(&cluster, node_id);
-        let is_absent = is_replaced || failure.as_ref().is_some_and(is_refused);
-        if is_replaced && receiver.quiet.has_stopped() {
-            // The successor listened at that address before it joined, which explains a gap in refusals.
-            receiver.quiet.note_stop(sent);
-        } else if is_absent {
-            receiver.quiet.note_absence(sent);
-        }
+        let is_absent = absence.follow(&receiver.agent, sent, failure.as_ref()).await;
         exchange.link(node_id, |link| {
             link.is_unreachable = code == Some(Code::PeerUnreachable);
             link.is_absent = is_absent;
@@ -273,7 +275,7 @@ impl Receiver {
                 peers.readings.receive(self.node_id, readings);
                 response
             }
-            WindowResponse::Key(_) | WindowResponse::Relay(_) => {
+            WindowResponse::Key(_) | WindowResponse::Relay(_) | WindowResponse::Stop(_) => {
                 return Err(ClusterError::unexpected_response());
             }
         };

@@ -111,10 +111,15 @@ impl Duty for FetchRemovedWindows {
 }
 
 /// Returns the flows that this node's region serves.
-fn served_flows(runtime: &Handle) -> BTreeSet<String> {
+pub(super) fn served_flows(runtime: &Handle) -> BTreeSet<String> {
     let state = runtime.serving();
     let region = runtime.regions().region_in(&state).unwrap_or_default();
+    flows_of_region(runtime, region)
+}
 
+/// Returns the flows that a region serves.
+pub(super) fn flows_of_region(runtime: &Handle, region: &str) -> BTreeSet<String> {
+    let state = runtime.serving();
     let flows = state.flows.iter();
     let served =
         flows.filter(|(_, served)| allows_region(&served.flow.definition().regions, region));

@@ -91,12 +91,3 @@ async fn wait_while(condition: &(dyn Fn() -> bool + Sync)) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
-
-/// Returns whether a newer member has taken a member's address.
-pub(super) fn has_successor(cluster: &Cluster, node_id: u64) -> bool {
-    let members = cluster.log().members();
-    let Some(old) = members.get(node_id) else { return false };
-    members.members.iter().any(|new| {
-        new.node_id > node_id && new.attributes.peer_address == old.attributes.peer_address
-    })
-}
