@@ -57,6 +57,7 @@ pub use monitoring::descriptions::describe_metrics;
 pub use recording::DecisionResponse;
 pub use rollouts::copy_progress::CopyProgress;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};
+pub use windows::filling::replicas::{ReplicaGap, ReplicaPage, ReplicaQuery};
 pub use windows::filling::{LostEvents, has_counts_of};
 
 #[cfg(test)]

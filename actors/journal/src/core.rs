@@ -284,6 +284,10 @@ impl JournalCore {
         writer.offset += bytes;
         writer.sequence = writer.sequence.wrapping_add(1);
         segment.bytes.store(writer.offset, Ordering::Release);
+
+        let end =
+            super::Place::new(segment.number, u32::try_from(writer.offset).unwrap_or(u32::MAX));
+        self.windows.store.begin_frame(end.0);
         if let SegmentIndex::Live(live) = &mut *segment.index.write() {
             index(live, u32::try_from(offset).unwrap_or(u32::MAX));
             if let Some(recorded_ms) = recorded_ms {

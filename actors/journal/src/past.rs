@@ -69,6 +69,12 @@ impl PastEvents {
         self.old_series.extend(old.map(|old| (old, None)));
     }
 
+    /// Returns the added events.
+    #[must_use]
+    pub fn into_events(self) -> Vec<SeriesEvent> {
+        self.events
+    }
+
     /// Returns whether there is nothing to store.
     pub const fn is_empty(&self) -> bool {
         self.events.is_empty() && self.old_series.is_empty()

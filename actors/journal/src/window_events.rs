@@ -13,7 +13,9 @@ use super::events;
 use super::frame::KIND_WINDOW_EVENTS;
 use super::head::{RecordHead, WindowEventsHead, read_head, window_events_key};
 use super::windows::ERASURE_FLOW;
-use super::{Appended, DecisionId, Journal, JournalError, NewWindowEvent, SeriesId, StoredRecord};
+use super::{
+    Appended, DecisionId, Journal, JournalError, NewWindowEvent, Place, SeriesId, StoredRecord,
+};
 
 /// Maximum doubles that one call takes out.
 const DOUBLES_MAX: usize = 4_096;
@@ -63,6 +65,14 @@ impl Journal {
     pub fn window_events_once(&self, once: u128) -> Result<Option<Vec<SeriesId>>, JournalError> {
         let found = self.core().counted_once(once)?;
         Ok(found.map(|(_, events)| events.iter().map(|event| SeriesId(event.series)).collect()))
+    }
+
+    /// Returns the offset of the frame with the id `once`. Blocking.
+    ///
+    /// # Errors
+    /// An index cannot be read.
+    pub fn place_of_window_events(&self, once: u128) -> Result<Option<Place>, JournalError> {
+        self.core().find_window_events(once, false)
     }
 
     /// Takes the events of the frame with the id `once` out of their windows, once. Blocking.
@@ -178,13 +188,17 @@ impl JournalCore {
     }
 
     pub fn has_window_events(&self, id: u128, takes_out: bool) -> Result<bool, JournalError> {
+        Ok(self.find_window_events(id, takes_out)?.is_some())
+    }
+
+    fn find_window_events(&self, id: u128, takes_out: bool) -> Result<Option<Place>, JournalError> {
         let key = window_events_key(id, takes_out);
         for segment in self.newest_first() {
-            if segment.find_outcome(key)?.is_some() {
-                return Ok(true);
+            if let Some(row) = segment.find_outcome(key)? {
+                return Ok(Some(Place::new(segment.number, row.offset)));
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// Writes a frame, and runs `count` before another frame is written. `rest` follows the head,

@@ -5,3 +5,4 @@ pub(crate) mod exchange;
 pub(crate) mod filling;
 pub(crate) mod imports;
 mod members;
+mod other_journals;

@@ -21,6 +21,8 @@ mod inherited;
 mod ledger;
 mod members;
 mod plan;
+mod recount;
+pub(crate) mod replicas;
 mod report;
 mod scan;
 mod step;
@@ -90,6 +92,8 @@ pub(crate) struct Filling {
     pub may_follow_records: AtomicBool,
     /// Whether cursors have changed outside a step.
     pub needs_checkpoint: AtomicBool,
+    /// Whether an inherited journal waits for the batches that other members have of removed ones.
+    pub needs_batches: AtomicBool,
     /// Whether members may take this node for quiet at its start: it is new, or had stopped in order.
     pub starts_quiet: AtomicBool,
     has_stopped: AtomicBool,
@@ -126,6 +130,7 @@ impl Filling {
         if recovery.needs_filling {
             Book::forget(&journal);
         }
+        journal.windows().start_offsets(journal.places().end.0);
         peers.check_departures(&journal.windows().origins());
 
         let this = Self {
@@ -140,6 +145,7 @@ impl Filling {
             corrupted: journal.corrupted_segments(&recovery.damage),
             may_follow_records: AtomicBool::new(false),
             needs_checkpoint: AtomicBool::new(false),
+            needs_batches: AtomicBool::new(false),
             starts_quiet: AtomicBool::new(journal.window_key().is_none()),
             has_stopped: AtomicBool::new(false),
             journal,
@@ -152,7 +158,7 @@ impl Filling {
             wake: Notify::new(),
         };
         this.observe(state);
-        this.open_book(&mut this.known.lock());
+        this.open_book(&mut this.known.lock(), recovery.lacks_checkpoint);
         this
     }
 
@@ -174,14 +180,14 @@ impl Filling {
             plan.renamed_at = Some(Instant::now());
             installed
         };
-        self.open_book(&mut known);
+        self.open_book(&mut known, false);
         if known.book.is_none() {
             self.keys.store(0, Ordering::SeqCst);
         }
         installed
     }
 
-    fn open_book(&self, known: &mut Known) {
+    fn open_book(&self, known: &mut Known, lacks_checkpoint: bool) {
         let Some(key) = self.journal.window_key() else { return };
         let plan = self.plan.read();
         let book = known.book.insert(Book::open(&self.journal, &key, &plan, &self.ages));
@@ -193,6 +199,10 @@ impl Filling {
         book.stop_others(&plan, self.journal.places().end);
         book.start(&plan, self.journal.places().end, None, &[]);
         drop(plan);
+
+        if lacks_checkpoint {
+            book.note_lost_cursors(&self.journal, &self.inherited.lock());
+        }
         self.announce(book);
     }
 
@@ -200,6 +210,11 @@ impl Filling {
     fn announce(&self, book: &mut Book) {
         let inherited = self.inherited.lock().clone();
         book.forget_cursors(&inherited);
+        for gone in self.peers.departures().iter() {
+            // Its heir counts the same events.
+            self.journal.windows().forget_replicas(gone.node_id);
+        }
+
         book.ledger.follows_records |= self.may_follow_records.load(Ordering::Acquire);
         if book.ledger.follows_records {
             self.follow_records(book, inherited);

@@ -11,6 +11,7 @@
 //! so a restart, a healed partition and a join are the same request, and no origin keeps a queue.
 
 mod absence;
+mod backfill;
 mod departures;
 mod key;
 mod origin;
@@ -24,14 +25,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
-use verdict_actors::Handle;
 use verdict_actors::windows::readings::BatchReadings;
+use verdict_actors::{Handle, ReplicaPage};
 use verdict_consensus::{Log, PeerChannel, REGIONS_SINCE};
 use verdict_supervision::spawn;
 
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::windows::links::task_error;
 use crate::{Cluster, ClusterError};
+pub(crate) use backfill::BackfillFromMembers;
 pub(crate) use key::KeepWindowKey;
 pub(crate) use receiver::ExchangeWindows;
 pub(crate) use relay::FetchRemovedWindows;
@@ -54,6 +56,8 @@ pub(crate) enum WindowRequest {
     Relay(relay::RelayRequest),
     /// Asks for the next batch, and for what its requests have read. From cluster version 12 on.
     BatchWithReadings(origin::BatchRequest),
+    /// Asks for the events that a replica adds to a window. From cluster version 13 on.
+    Replica(backfill::ReplicaRequest),
     /// Asks whether a third member is still stopped. From cluster version 13 on.
     Stop(witnesses::StopRequest),
 }
@@ -69,6 +73,8 @@ pub(crate) enum WindowResponse {
     Relay(Option<Box<relay::RelayResponse>>),
     /// The next batch, and the window values that its requests have read.
     BatchWithReadings(Box<origin::BatchResponse>, BatchReadings),
+    /// The events, if the member has the window.
+    Replica(Option<ReplicaPage>),
     /// The state of that member's stop.
     Stop(witnesses::StopReport),
 }
@@ -103,6 +109,9 @@ impl Topic for WindowRequest {
                 let runtime = runtime.clone();
                 let report = move || witnesses::report(&runtime, &request);
                 WindowResponse::Stop(cluster.inner.windows.run_blocking(report).await?)
+            }
+            Self::Replica(request) => {
+                WindowResponse::Replica(backfill::respond(incoming, request).await?)
             }
             Self::Relay(request) => {
                 let Incoming { from, cluster, runtime } = incoming;

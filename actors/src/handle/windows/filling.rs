@@ -134,10 +134,15 @@ async fn blocking<T: Send + 'static>(
 }
 
 fn step(core: &RuntimeCore) -> Result<bool, RuntimeError> {
+    with_sources(core, |sources| core.filling.step(sources))
+}
+
+/// Runs a scan with the parts of the node that it reads.
+pub(super) fn with_sources<T>(core: &RuntimeCore, scan: impl FnOnce(Sources<'_>) -> T) -> T {
     let compile = |journal: &Journal, record: &OpenRecord, stored| {
         let recording = Recording { journal: journal.clone() };
         flow_of(&RuntimeCore { recording, shared: Arc::clone(&core.shared) }, record, stored).ok()
     };
     let state = core.serving.state();
-    core.filling.step(Sources { recording: &core.recording, state: &state, flow_of: &compile })
+    scan(Sources { recording: &core.recording, state: &state, flow_of: &compile })
 }

@@ -10,7 +10,7 @@ use verdict_disk::state_files::WINDOWS_GAPS;
 use verdict_journal::{Journal, JournalError, Place, content_hash};
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
-use verdict_windows::{COVERAGE_BYTES_MAX, Origin};
+use verdict_windows::COVERAGE_BYTES_MAX;
 
 use super::coverage::{self, COMPLETE, Coverage, FILLING, Note, Part};
 use super::first_events::{LONG_AGO_MS, coverage_id};
@@ -44,8 +44,8 @@ pub(super) struct Book {
     /// The number of inherited journals when they were last searched for flows.
     pub inherited_seen: usize,
     pub passes: Vec<Pass>,
-    /// Whether the store began empty, and so without the counts of inherited journals.
-    pub has_lost_counts: bool,
+    /// The removed members whose batches this process has fetched from all other members.
+    pub fetched: Vec<u64>,
 }
 
 /// A part of a journal that a window lacks.
@@ -96,8 +96,6 @@ impl Book {
         }
         journal.windows().set_note(coverage::encode(&progress));
         let (old_names, measures, records) = Default::default();
-        let has_lost_counts = journal.windows().origins().is_empty()
-            && journal.windows().coverage_of(Origin::Own).is_none_or(|bytes| bytes.is_empty());
         Self {
             ledger,
             progress,
@@ -107,7 +105,7 @@ impl Book {
             records,
             inherited_seen: 0,
             passes: Vec::new(),
-            has_lost_counts,
+            fetched: Vec::new(),
         }
     }
 
@@ -270,6 +268,9 @@ impl Book {
         let lost_ms = entry.lost_ms.filter(|_| entry.lost_ms > self.ledger.accepted_ms);
         let of_folder = lost_ms.map(|until_ms| Loss { until_ms, cause: Cause::Restored });
         let inherited = self.inherited_cursors(id).filter_map(|(_, cursor)| cursor.loss.clone());
+        let uncounted = self.ledger.uncounted.values();
+        let uncounted = uncounted.map(|&until_ms| Loss { until_ms, cause: Cause::RemovedMember });
+        let inherited = inherited.chain(uncounted);
         let of_fill = self.progress.get(&id).and_then(|cursor| cursor.loss.as_ref());
         let loss = entry.loss(of_fill, left_ms.copied(), inherited.chain(of_folder).collect());
 

@@ -6,14 +6,14 @@
 
 use std::collections::BTreeSet;
 
+use verdict_config::TimestampMs;
 use verdict_journal::{Journal, Place};
 use verdict_supervision::clock;
-use verdict_windows::Scope;
+use verdict_windows::{Scope, SentOffsets};
 
 use super::book::{Book, last_record_ms};
 use super::coverage::{self, Coverage, FILLING, Note, Part, coverage_of};
 use super::ledger::{Cause, Cursor, Entry, Loss, WindowId, oldest_needed_ms};
-use super::plan::Plan;
 
 /// The offset of a window that has a whole journal, and counts its later frames as they come.
 pub(super) const WHOLE: Place = Place(u64::MAX);
@@ -46,30 +46,62 @@ impl Pass {
         note.id(self.journal.id().0, window)
     }
 
-    /// Returns the time of the newest event of a flow that the journal's writer has sent.
-    pub fn sent_until_ms(&self, own: &Journal, flow: &str) -> i64 {
+    /// Returns what the journal's writer has sent of a flow, if this pass looks for the other events.
+    pub fn sent(&self, own: &Journal, flow: &str) -> Option<Sent> {
         let writer = self.journal.id().node().into();
-        own.windows().newest_event(writer, Scope::of_flow(flow)).map_or(i64::MIN, |at| at.0)
+        (self.selection == Selection::Unsent).then(|| Sent {
+            offsets: own.windows().sent_offsets(writer),
+            newest: own.windows().newest_event(writer, Scope::of_flow(flow)),
+        })
+    }
+}
+
+/// The events of one flow that the batches of a lost node have brought.
+#[derive(Clone, Copy)]
+pub(super) struct Sent {
+    offsets: SentOffsets,
+    newest: Option<TimestampMs>,
+}
+
+impl Sent {
+    /// Returns the offset from which a scan meets all other events.
+    pub const fn scan_start(self, counts_labels: bool) -> Place {
+        let first = Place(self.offsets.all_before);
+
+        // A scan finds the frame of a label by its outcome, which comes a little earlier.
+        if counts_labels { Place::new(first.segment().saturating_sub(1), 0) } else { first }
+    }
+
+    /// Returns whether the batches lack the event of a frame; `None` if that is unknown.
+    pub fn lacks(self, frame: Place, at: TimestampMs) -> Option<bool> {
+        if frame.0 < self.offsets.all_before {
+            return Some(false);
+        }
+        (frame.0 >= self.offsets.none_from || Some(at) > self.newest).then_some(true)
     }
 }
 
 /// What the other nodes have announced, also removed ones and those of a restored cluster.
-struct Announced(Vec<Coverage>);
+pub(super) struct Announced(Vec<Coverage>);
 
 impl Announced {
-    fn read(own: &Journal) -> Self {
+    pub fn read(own: &Journal) -> Self {
         let origins = own.windows().origins().into_iter();
         Self(origins.map(|origin| coverage_of(own, Some(origin))).collect())
     }
 
-    fn values(&self, id: WindowId) -> impl Iterator<Item = i64> {
+    pub fn values(&self, id: WindowId) -> impl Iterator<Item = i64> {
         self.0.iter().filter_map(move |coverage| Some(coverage.get(&id)?.missing_until_ms))
+    }
+
+    /// Returns the offset before which the owners of a journal have counted it in a window.
+    pub fn offset(&self, journal: u64, window: WindowId) -> Option<Place> {
+        self.values(Note::Offset.id(journal, window)).map(i64::cast_unsigned).max().map(Place)
     }
 
     /// Returns the cursor at which the earlier owners of a journal have left a window.
     fn cursor(&self, journal: &Journal, window: WindowId, entry: &Entry) -> Option<Cursor> {
-        let offsets = self.values(Note::Offset.id(journal.id().0, window));
-        let filled = Place(offsets.map(i64::cast_unsigned).max()?);
+        let filled = self.offset(journal.id().0, window)?;
 
         Some(match self.values(Note::Loss.id(journal.id().0, window)).max() {
             Some(FILLING) => in_doubt(journal, entry),
@@ -82,12 +114,12 @@ const fn inherited_loss(until_ms: i64) -> Loss {
     Loss { until_ms, cause: Cause::Inherited }
 }
 
-const fn cursor_at(filled: Place) -> Cursor {
+pub(super) const fn cursor_at(filled: Place) -> Cursor {
     Cursor { filled, loss: None }
 }
 
 /// Returns the cursor of a window that has an unknown share of a journal.
-fn in_doubt(journal: &Journal, entry: &Entry) -> Cursor {
+pub(super) fn in_doubt(journal: &Journal, entry: &Entry) -> Cursor {
     // Labels arrive long after their records.
     let last_ms = entry.flow.as_deref().and_then(|flow| last_record_ms(journal, flow));
     Cursor { filled: WHOLE, loss: last_ms.map(|_| inherited_loss(clock::now().0)) }
@@ -108,29 +140,10 @@ fn unannounced_cursor(own: &Journal, journal: &Journal, window: WindowId, entry:
     }
 }
 
-/// Returns the first cursor of the search for events that no batch has brought.
-fn unsent_cursor(own: &Journal, pass: &Pass, plan: &Plan, window: WindowId) -> Cursor {
-    // The heir sends the journal's events to Valkey in any case.
-    let Some(counter) =
-        plan.counters.get(&window).filter(|counter| !counter.read.storage.in_valkey)
-    else {
-        return cursor_at(WHOLE);
-    };
-
-    let sent_ms = pass.sent_until_ms(own, counter.flow());
-    let may_have_more = last_record_ms(&pass.journal, counter.flow())
-        .is_some_and(|last_ms| last_ms > sent_ms || counter.read.counts_labels());
-    cursor_at(if may_have_more { pass.journal.place_before(sent_ms) } else { WHOLE })
-}
-
 impl Book {
     /// Gives each window a cursor in each inherited journal. Returns whether a cursor has changed.
-    pub fn plan_inherited(&mut self, own: &Journal, plan: &Plan, inherited: &[Journal]) -> bool {
+    pub fn plan_inherited(&mut self, own: &Journal, inherited: &[Journal]) -> bool {
         self.passes.clear();
-        let has_lost_counts = std::mem::take(&mut self.has_lost_counts);
-        if has_lost_counts {
-            self.ledger.unsent.clear();
-        }
         if inherited.is_empty() {
             return false;
         }
@@ -138,14 +151,15 @@ impl Book {
         let before = self.progress.clone();
         let announced = Announced::read(own);
         for journal in inherited {
-            let pass = self.plan_journal(own, journal, &announced, has_lost_counts);
+            let pass = self.plan_journal(own, journal, &announced);
             self.passes.push(pass.clone());
 
-            if self.ledger.unsent.contains(&journal.id().0) {
+            if self.ledger.unsent.contains(&journal.id().0) && pass.selection != Selection::All {
                 let pass = Pass { selection: Selection::Unsent, ..pass };
-                for &window in self.ledger.windows.keys() {
-                    let cursor = self.progress.entry(pass.cursor_id(window));
-                    cursor.or_insert_with(|| unsent_cursor(own, &pass, plan, window));
+                for (&window, entry) in &self.ledger.windows {
+                    // The heir sends the journal's events to Valkey in any case.
+                    let first = if entry.in_valkey { WHOLE } else { Place::default() };
+                    self.progress.entry(pass.cursor_id(window)).or_insert(cursor_at(first));
                 }
                 self.passes.push(pass);
             }
@@ -157,13 +171,7 @@ impl Book {
         self.progress != before
     }
 
-    fn plan_journal(
-        &mut self,
-        own: &Journal,
-        journal: &Journal,
-        announced: &Announced,
-        has_lost_counts: bool,
-    ) -> Pass {
+    fn plan_journal(&mut self, own: &Journal, journal: &Journal, announced: &Announced) -> Pass {
         let id = journal.id().0;
         let keeps = Note::Keeps.id(id, 0);
         let has_other_key = journal.window_key() != own.window_key();
@@ -188,10 +196,7 @@ impl Book {
                 (Some(cursor), _) => cursor,
                 _ if !is_first_plan || has_other_key => Cursor::default(),
                 // Valkey keeps its counts when a node loses its own.
-                _ if entry.in_valkey && (has_lost_counts || selection == Selection::All) => {
-                    cursor_at(WHOLE)
-                }
-                _ if has_lost_counts => in_doubt(journal, entry),
+                (None, Selection::All) if entry.in_valkey => cursor_at(WHOLE),
                 (None, Selection::Unannounced) => unannounced_cursor(own, journal, window, entry),
                 (None, _) => Cursor::default(),
             };
@@ -215,6 +220,7 @@ impl Book {
             }
         }
         self.progress.retain(|id, _| kept.contains(id));
+        self.ledger.uncounted.retain(|id, _| kept.contains(&Note::Keeps.id(*id, 0)));
     }
 
     /// Returns a window's cursor in each pass.
@@ -233,7 +239,9 @@ impl Book {
             let mut add =
                 |journal: &Journal, offset: Place, is_filling: bool, cursor: Option<&Cursor>| {
                     let id = journal.id().0;
-                    notes.insert(Note::Offset.id(id, window), Part::note(offset.0.cast_signed()));
+                    // The first pass over a journal has its offset.
+                    let offset = Part::note(offset.0.cast_signed());
+                    notes.entry(Note::Offset.id(id, window)).or_insert(offset);
 
                     let of_fill_ms = cursor.and_then(|cursor| Some(cursor.loss.as_ref()?.until_ms));
                     let until_ms =
@@ -241,17 +249,16 @@ impl Book {
                     if let Some(until_ms) = until_ms
                         && until_ms > oldest_needed_ms(entry.window_ms, now_ms)
                     {
-                        notes.insert(Note::Loss.id(id, window), Part::note(until_ms));
+                        raise_note(&mut notes, Note::Loss.id(id, window), until_ms);
                     }
                 };
 
             let offset = entry.stopped.map_or(WHOLE, |(place, _)| place);
             add(own, offset, self.next_gap(window).is_some(), self.progress.get(&window));
             for (pass, cursor) in self.inherited_cursors(window) {
-                if pass.selection != Selection::Unsent {
-                    let is_filling = entry.stopped.is_none() && cursor.filled != WHOLE;
-                    add(&pass.journal, cursor.filled, is_filling, Some(cursor));
-                }
+                // The next owner does not look for unsent events, so it must doubt an open search.
+                let must_end = entry.stopped.is_none() || pass.selection == Selection::Unsent;
+                add(&pass.journal, cursor.filled, must_end && cursor.filled != WHOLE, Some(cursor));
             }
         }
 
@@ -260,12 +267,31 @@ impl Book {
             let id = pass.journal.id();
             notes.insert(Note::Keeps.id(id.0, 0), Part::note(pass.closed_ms));
             if let Some(&at_ms) = self.ledger.abandoned.get(&id.0) {
-                let known = notes
-                    .entry(Note::Recounts.id(id.node().into(), 0))
-                    .or_insert(Part::note(at_ms));
-                known.missing_until_ms = known.missing_until_ms.max(at_ms);
+                raise_note(&mut notes, Note::Recounts.id(id.node().into(), 0), at_ms);
             }
         }
         notes
+    }
+}
+
+fn raise_note(notes: &mut Coverage, id: WindowId, value: i64) {
+    let known = notes.entry(id).or_insert(Part::note(value));
+    known.missing_until_ms = known.missing_until_ms.max(value);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_event_within_a_partly_sent_backlog_is_in_doubt() {
+        let offsets = SentOffsets { all_before: 10, none_from: 20 };
+        let sent = Sent { offsets, newest: Some(TimestampMs(500)) };
+        let lacks = |frame, at_ms| sent.lacks(Place(frame), TimestampMs(at_ms));
+
+        assert_eq!(lacks(9, 100), Some(false));
+        assert_eq!(lacks(10, 100), None);
+        assert_eq!(lacks(10, 501), Some(true));
+        assert_eq!(lacks(20, 100), Some(true));
     }
 }

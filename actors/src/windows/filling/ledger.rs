@@ -220,6 +220,9 @@ pub(super) struct Ledger {
     /// The inherited journals whose last events may be in no batch.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unsent: BTreeSet<u64>,
+    /// The inherited journals whose cursors this node has lost with its checkpoint, each with the time.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub uncounted: BTreeMap<u64, i64>,
 }
 
 impl Ledger {

@@ -78,8 +78,12 @@ impl Filling {
 
     /// Plans the backfill from inherited journals, and marks the windows that wait for an heir.
     pub(super) fn follow_records(&self, book: &mut Book, mut inherited: Vec<Journal>) {
+        let count = inherited.len();
+        inherited.retain(|journal| !self.waits_for_batches(book, journal));
+        self.needs_batches.store(inherited.len() < count, Ordering::Release);
+
         inherited.retain(|journal| self.has_final_offsets(book, journal));
-        if book.plan_inherited(&self.journal, &self.plan.read(), &inherited) {
+        if book.plan_inherited(&self.journal, &inherited) {
             self.needs_checkpoint.store(true, Ordering::Release);
         }
 

@@ -17,7 +17,7 @@ use verdict_supervision::clock;
 use verdict_supervision::pace::Pace;
 
 use super::imported::{ImportedRow, counted_flow, import_flow, imported_label_events};
-use super::inherited::{Pass, Selection, WHOLE};
+use super::inherited::{Pass, Selection, Sent, WHOLE};
 use super::ledger::{Cause, Loss, WindowId, oldest_needed_ms};
 use super::plan::Counter;
 use crate::error::RuntimeError;
@@ -91,8 +91,8 @@ pub(super) struct Scan<'a> {
     journal: &'a Journal,
     /// The journal that has the windows.
     own: &'a Journal,
-    /// The time of the newest event that the journal's writer has sent.
-    sent_until_ms: i64,
+    /// What the journal's writer has sent, if the scan looks for the other events.
+    sent: Option<Sent>,
     job: &'a Job,
     /// Records that were received before this time have no event in the windows.
     oldest_ms: i64,
@@ -111,10 +111,7 @@ impl<'a> Scan<'a> {
             sources,
             journal: job.pass.as_ref().map_or(own, |pass| &pass.journal),
             own,
-            sent_until_ms: job
-                .pass
-                .as_ref()
-                .map_or(i64::MAX, |pass| pass.sent_until_ms(own, &job.flow)),
+            sent: job.pass.as_ref().and_then(|pass| pass.sent(own, &job.flow)),
             job,
             oldest_ms: oldest_needed_ms(job.window_ms, clock::now().0),
             deadline: Instant::now() + STEP_TIME,
@@ -133,7 +130,10 @@ impl<'a> Scan<'a> {
     /// Reads at most one page of the index. Blocking.
     pub fn run(mut self) -> Result<Scanned, RuntimeError> {
         let (journal, job) = (self.journal, self.job);
-        let start = journal.place_before(self.oldest_ms).max(job.range.start).min(job.range.end);
+        let first_unsent = self.sent.map(|sent| sent.scan_start(job.counts_labels));
+        let first_needed =
+            journal.place_before(self.oldest_ms).max(first_unsent.unwrap_or_default());
+        let start = first_needed.max(job.range.start).min(job.range.end);
         let first_of_flow = job.range.start.max(job.flow_start.unwrap_or_default());
         if start > first_of_flow.max(journal.places().start) {
             self.lose_all(self.oldest_ms, &Cause::Age);
@@ -157,10 +157,6 @@ impl<'a> Scan<'a> {
             }
         }
 
-        if job.selection() == Selection::Unsent {
-            // Batches have brought the older events, or the other pass reports them.
-            self.found.losses.fill(None);
-        }
         if job.pass.is_some() && self.found.next >= job.range.end {
             self.found.next = WHOLE;
         }
@@ -168,6 +164,10 @@ impl<'a> Scan<'a> {
     }
 
     fn lose_all(&mut self, until_ms: i64, cause: &Cause) {
+        if self.sent.is_some() {
+            // Batches have brought the older events, or the other pass reports them.
+            return;
+        }
         for known in &mut self.found.losses {
             Loss { until_ms, cause: cause.clone() }.raise(known);
         }
@@ -255,12 +255,12 @@ impl<'a> Scan<'a> {
             return Ok(());
         };
         if stored.flow != self.job.flow {
-            return self.add_import(&stored, &counted);
+            return self.add_import(place, &stored, &counted);
         }
         let Some(record) = self.counted_record(&stored)? else { return Ok(()) };
         if self.journal.counts_event(record.open.as_of, stored.at) {
             self.check_fields(&stored, &record, record.open.as_of)?;
-            self.add_events(&counted, |reader| reader.window_events(&record));
+            self.add_events(place, &counted, |reader| reader.window_events(&record));
         }
         Ok(())
     }
@@ -275,7 +275,12 @@ impl<'a> Scan<'a> {
         Ok((!is_repeat).then_some(record))
     }
 
-    fn add_import(&mut self, stored: &StoredRecord, counted: &Counted) -> Result<(), RuntimeError> {
+    fn add_import(
+        &mut self,
+        place: Place,
+        stored: &StoredRecord,
+        counted: &Counted,
+    ) -> Result<(), RuntimeError> {
         if self.journal.is_taken_out(stored.id)? {
             return Ok(());
         }
@@ -284,7 +289,7 @@ impl<'a> Scan<'a> {
             return Ok(());
         };
         let job = self.job;
-        self.add_events(counted, |reader| row.events(reader, &job.flow));
+        self.add_events(place, counted, |reader| row.events(reader, &job.flow));
         Ok(())
     }
 
@@ -353,7 +358,9 @@ impl<'a> Scan<'a> {
         }
 
         let counted = self.journal.window_events_once(label.once)?.unwrap_or_default();
-        self.add_events(&counted.into(), |_| events.clone());
+        let frame = self.sent.map(|_| self.journal.place_of_window_events(label.once));
+        let place = frame.transpose()?.flatten().unwrap_or_default();
+        self.add_events(place, &counted.into(), |_| events.clone());
         Ok(())
     }
 
@@ -361,6 +368,7 @@ impl<'a> Scan<'a> {
     /// counted under an old name.
     fn add_events(
         &mut self,
+        place: Place,
         counted: &Counted,
         events_of: impl Fn(&CompiledFlow) -> Vec<WindowEvent>,
     ) {
@@ -371,15 +379,21 @@ impl<'a> Scan<'a> {
             let Some(event) = events.iter().find(|event| event.read == *read) else { continue };
             let series = journal.series(reader.name(), read, &event.key);
             let is_counted = counted.contains(reader.name(), read, series);
-            if is_counted && self.job.selection() == Selection::Unannounced {
-                // The writer had this window, so its backfill may have counted the earlier records.
-                Loss { until_ms: event.at.0, cause: Cause::Inherited }
-                    .raise(&mut self.found.losses[index]);
-            }
+
             let is_wanted = match self.job.selection() {
-                Selection::Uncounted | Selection::Unannounced => !is_counted,
-                Selection::All => true,
-                Selection::Unsent => is_counted && event.at.0 > self.sent_until_ms,
+                // The writer had this window, so its backfill may have counted the earlier records.
+                Selection::Unannounced if is_counted => None,
+                Selection::Uncounted | Selection::Unannounced => Some(!is_counted),
+                Selection::All => Some(true),
+                Selection::Unsent if is_counted => {
+                    self.sent.and_then(|sent| sent.lacks(place, event.at))
+                }
+                Selection::Unsent => Some(false),
+            };
+            let Some(is_wanted) = is_wanted else {
+                let doubt = Loss { until_ms: event.at.0, cause: Cause::Inherited };
+                doubt.raise(&mut self.found.losses[index]);
+                continue;
             };
             if !is_wanted {
                 continue;
@@ -420,6 +434,10 @@ impl<'a> Scan<'a> {
         record: &DecisionRecord,
         at: TimestampMs,
     ) -> Result<(), RuntimeError> {
+        if self.sent.is_some() {
+            return Ok(());
+        }
+
         let (Sources { state, flow_of, .. }, input) =
             (self.sources, record.input().map_err(record_error)?);
         let compile = || flow_of(self.journal, &record.open, OpenRecord::stored_flow(&stored.open));

@@ -235,8 +235,9 @@ fn an_heir_counts_the_events_that_its_own_crash_has_lost() {
     cluster.stop(1);
     cluster.start_again(1);
     pay();
-    let path = format!("/v1/admin/safe-to-stop?node={lost}");
-    eventually(|| cluster.get(1, &path).body, |check| check["safe"] == true);
+    let as_of = verdict_config::TimestampMs(verdict_supervision::clock::now().0 - 120_000);
+    cluster.decide(lost, "hour", &json!({ "input": { "card": "c" }, "as_of": as_of.to_string() }));
+    wait_safe_to_stop(&cluster, lost);
     cluster.kill(lost);
     cluster.kill(1);
     cluster.start_again(1);
@@ -244,7 +245,69 @@ fn an_heir_counts_the_events_that_its_own_crash_has_lost() {
     cluster.runtime.block_on(cluster.change_member(lost, "remove")).unwrap();
     accept_losses(&cluster);
     wait_partial(&cluster, 1, "hour", false);
-    assert_eq!(count(&cluster, 1, "hour", "c"), 2);
+    assert_eq!(count(&cluster, 1, "hour", "c"), 3);
+
+    // No other member has the counts, so the heir takes all from the journal.
+    lose_checkpoint(&cluster, 1);
+    assert_complete(&cluster, &[1], 3);
+    let joined = cluster.add(Place::learner("eu", "b"));
+    assert_complete(&cluster, &[joined], 3);
+}
+
+#[test]
+fn a_backfill_reads_the_replica_of_a_member_that_is_away_and_counts_nothing_twice() {
+    let cluster = Regions::start(Layout::near(&PLACES[..1]));
+    apply_flows(&cluster);
+    let other = cluster.add(Place::learner("eu", "b"));
+    let away = cluster.add(Place::learner("eu", "c"));
+    let change_while_away = |over: &str, payments: u64| {
+        cluster.decide(away, "hour", &json!({ "input": { "card": "c" } }));
+        wait_safe_to_stop(&cluster, away);
+        cluster.stop(away);
+        apply_flows_over(&cluster, over);
+
+        for id in [1, other] {
+            let read = || cluster.record(id, &probe(&cluster, id, "hour", "c"));
+            eventually(read, |record| record["windows"][0]["value"] == payments);
+        }
+    };
+
+    change_while_away("2h", 1);
+    cluster.start_again(away);
+    cluster.wait_newest_served();
+    assert_complete(&cluster, &[1, other, away], 1);
+
+    change_while_away("3h", 2);
+    cluster.runtime.block_on(cluster.change_member(away, "remove")).unwrap();
+    assert_complete(&cluster, &[1, other], 2);
+
+    // One of the two is the heir. It gets the removed member's counts back, and adds only the rest.
+    for id in [1, other] {
+        lose_checkpoint(&cluster, id);
+        assert_complete(&cluster, &[1, other], 2);
+    }
+    apply_flows_over(&cluster, "2h");
+    assert_complete(&cluster, &[1, other], 2);
+}
+
+fn wait_safe_to_stop(cluster: &Regions, id: u64) {
+    let path = format!("/v1/admin/safe-to-stop?node={id}");
+    eventually(|| cluster.get(1, &path).body, |check| check["safe"] == true);
+}
+
+fn lose_checkpoint(cluster: &Regions, id: u64) {
+    cluster.stop(id);
+    std::fs::remove_file(cluster.dir(id).join("data/journal/windows.checkpoint")).unwrap();
+    cluster.start_again(id);
+}
+
+/// Checks the count of the card `c` in the first decision of each node that has no mark.
+fn assert_complete(cluster: &Regions, ids: &[u64], payments: u64) {
+    for &id in ids {
+        let read = || probe(cluster, id, "hour", "c");
+        let decision = eventually(read, |decision| decision["windows"]["partial"] == false);
+        assert_eq!(cluster.record(id, &decision)["windows"][0]["value"], payments, "node {id}");
+    }
 }
 
 #[test]

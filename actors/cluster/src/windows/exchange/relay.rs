@@ -149,11 +149,7 @@ pub async fn settle_departure(
         gone.flows.is_empty() || gone.flows.values().any(|holding| *holding == Holding::Partial);
 
     if may_lack_batches {
-        let wanted = served_flows(runtime);
-        for peer in runtime.windows().window_peers().roster().iter() {
-            let flows = copy_parts(cluster, runtime, peer.node_id, gone.node_id, &wanted).await?;
-            gone.merge(Departure { flows, ..gone });
-        }
+        copy_from_all(cluster, runtime, &mut gone).await?;
     }
 
     let node_id = gone.node_id;
@@ -162,6 +158,20 @@ pub async fn settle_departure(
     cluster.inner.windows.run_blocking(settle).await??;
 
     tracing::info!(node_id, "the windows follow the records of a removed member");
+    Ok(())
+}
+
+/// Copies a removed member's parts from all members, and adds the flows that have arrived to `gone`.
+pub(super) async fn copy_from_all(
+    cluster: &Cluster,
+    runtime: &Handle,
+    gone: &mut Departure,
+) -> Result<(), ClusterError> {
+    let wanted = served_flows(runtime);
+    for peer in runtime.windows().window_peers().roster().iter() {
+        let flows = copy_parts(cluster, runtime, peer.node_id, gone.node_id, &wanted).await?;
+        gone.merge(Departure { flows, ..*gone });
+    }
     Ok(())
 }
 
