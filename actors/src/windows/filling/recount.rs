@@ -15,6 +15,8 @@ use super::inherited::{Announced, WHOLE, cursor_at, in_doubt};
 
 /// The time of a recount that no loss of a member has caused, so that it ends no member's mark.
 const WITHOUT_LOSS_MS: i64 = 0;
+/// The id of a restored cluster's first node.
+const FIRST_NODE: u16 = 1;
 
 impl Book {
     /// Notes that the counts from inherited journals are gone with the checkpoint.
@@ -86,10 +88,7 @@ impl Filling {
             return Ok(());
         }
 
-        let departures = self.peers.departures();
-        if !book.ledger.abandoned.contains_key(&id)
-            && departures.iter().any(|gone| self.has_unannounced_counts(gone))
-        {
+        if self.may_be_counted_elsewhere(book, journal) {
             for (&window, entry) in &book.ledger.windows {
                 let cursor = book.progress.entry(Note::Offset.id(id, window));
                 cursor.or_insert_with(|| in_doubt(journal, entry));
@@ -99,6 +98,7 @@ impl Filling {
 
         // No member has counts of the journal, so this node counts all its records.
         book.ledger.abandoned.entry(id).or_insert(WITHOUT_LOSS_MS);
+        let departures = self.peers.departures();
         let Some(mut gone) = departures.iter().find(|gone| gone.node_id == writer).cloned() else {
             return Ok(());
         };
@@ -109,9 +109,25 @@ impl Filling {
         self.peers.merge_departure(gone)
     }
 
-    /// Returns whether a removed member has left counts without naming their journals.
-    fn has_unannounced_counts(&self, gone: &Departure) -> bool {
-        let coverage = coverage_of(&self.journal, Some(gone.node_id));
-        !coverage.is_empty() && !coverage.contains_key(&Note::Writes.id(0, 0))
+    /// Returns whether another node's part may have counts of a journal that no coverage names.
+    fn may_be_counted_elsewhere(&self, book: &Book, journal: &Journal) -> bool {
+        let id = journal.id().0;
+        let ledger = &book.ledger;
+        if ledger.abandoned.contains_key(&id) || ledger.writers.values().any(|known| *known == id) {
+            return false;
+        }
+
+        let is_of_earlier_release = |gone: &Departure| {
+            let coverage = coverage_of(&self.journal, Some(gone.node_id));
+            !coverage.is_empty() && !coverage.contains_key(&Note::Writes.id(0, 0))
+        };
+        if self.peers.departures().iter().any(is_of_earlier_release) {
+            return true;
+        }
+
+        // A restore gives all counts to the first node, apart from those of other regions.
+        let has_regions = journal.policy().flows.values().any(|flow| !flow.regions.is_empty());
+        let had_all_counts = self.journal.id().node() == FIRST_NODE && !has_regions;
+        !had_all_counts && !self.peers.is_alone()
     }
 }

@@ -10,7 +10,7 @@ use super::scan::{Job, Scan, Scanned, Sources};
 use super::{Filling, report};
 use crate::error::RuntimeError;
 
-/// The pause of a backfill whose inherited journal waits for a repair.
+/// The pause of a backfill whose journal waits for a repair.
 const REPAIR_PAUSE: Duration = Duration::from_millis(100);
 
 impl Filling {
@@ -48,7 +48,7 @@ impl Filling {
     pub(crate) fn step(&self, sources: Sources<'_>) -> Result<bool, RuntimeError> {
         let mut turn = self.turn.lock();
         let Some(job) = self.next_job(&mut turn) else { return Ok(false) };
-        if job.pass.as_ref().is_some_and(|pass| !pass.journal.is_complete()) {
+        if self.waits_for_repair(&job) {
             std::thread::sleep(REPAIR_PAUSE);
             return Ok(false);
         }
@@ -56,6 +56,11 @@ impl Filling {
             return self.step_in_valkey(sources, &job);
         }
         let Scanned { past, next, losses, records, .. } = Scan::new(sources, &job).run()?;
+        if self.waits_for_repair(&job) {
+            // The scan has just found the damage.
+            return Ok(false);
+        }
+
         let known = &mut *self.known.lock();
         let Some(book) = &mut known.book else { return Ok(false) };
         for (counter, loss) in job.counters.iter().zip(losses) {
@@ -72,6 +77,14 @@ impl Filling {
             job.counters.iter().for_each(|counter| report::log_end(book, counter));
         }
         Ok(has_added)
+    }
+
+    /// Returns whether a replica may still bring back records that a scan would report as lost.
+    fn waits_for_repair(&self, job: &Job) -> bool {
+        match &job.pass {
+            Some(pass) => !pass.journal.is_complete(),
+            None => !self.journal.is_complete() && !self.known_writers().is_empty(),
+        }
     }
 
     /// Returns the gap of the window after `last`, with all windows that need the same records.
