@@ -128,6 +128,7 @@ impl Filling {
         // A restore gives all counts to the first node, apart from those of other regions.
         let has_regions = journal.policy().flows.values().any(|flow| !flow.regions.is_empty());
         let had_all_counts = self.journal.id().node() == FIRST_NODE && !has_regions;
-        !had_all_counts && !self.peers.is_alone()
+        let mut others = self.journal.windows().origins().into_iter();
+        !had_all_counts && others.any(|origin| !coverage_of(&self.journal, Some(origin)).is_empty())
     }
 }

@@ -46,6 +46,8 @@ impl Filling {
 
     /// Fills a part of one gap. Returns whether it has changed a series. Blocking.
     pub(crate) fn step(&self, sources: Sources<'_>) -> Result<bool, RuntimeError> {
+        self.follow_repairs();
+
         let mut turn = self.turn.lock();
         let Some(job) = self.next_job(&mut turn) else { return Ok(false) };
         if self.waits_for_repair(&job) {
