@@ -33,6 +33,17 @@ tests:
       - expr: count by (alertname) (ALERTS{page="true",alertstate="firing"})
         eval_time: 1h
         exp_samples: [{ labels: '{alertname="VerdictUnavailable"}', value: 1 }]
+  - name: A stopped log that has paged by itself gets no second page
+    interval: 1m
+    input_series:
+      - { series: 'up{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'verdict_log_failed{job="verdict",instance="a"}', values: 1x60 }
+      - { series: 'verdict_http_requests_total{job="verdict",instance="a",route="/v1/decisions",status="5xx"}', values: 0+99x60 }
+      - { series: 'verdict_alerts_own_page{job="verdict",instance="a"}', values: 1x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{page="true",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: []
   - name: Failing decisions page once
     interval: 1m
     input_series:

@@ -9,6 +9,7 @@ groups:
           (
             count by (job) (up{job="verdict"})
             unless on (job) (verdict_raft_leader_known == 1 unless verdict_log_failed == 1)
+            unless on (job) verdict_alerts_own_page == 1
           ) or (
             (
               sum by (job) (rate(verdict_http_requests_total{route=~"/v1/decisions.*",status="5xx"}[2m]))
@@ -16,6 +17,7 @@ groups:
               or count by (job) (verdict_node_unfit{cause=~"disk_stalled|clock_in_doubt"} == 1)
             )
             unless on (job) verdict_alerts_paging{alert=~"node_.*|cluster_split"} > 0
+            unless on (job) verdict_alerts_own_page == 1
           )
         for: 3m
         labels: { severity: critical, page: "true" }

@@ -39,6 +39,7 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_alerts_firing", Unit::Count, "Alerts of the cluster that fire, by severity."),
     ("verdict_alerts_paging", Unit::Count, "Alerts of the cluster with the label page, by name."),
     ("verdict_alerts_pagers", Unit::Count, "Targets with page_only that have no failed delivery."),
+    ("verdict_alerts_own_page", Unit::Count, "1 once this node has paged for its stopped log."),
     ("verdict_alerts_pending", Unit::Count, "Notifications that wait, by target."),
     ("verdict_rollouts", Unit::Count, "Rollouts in the catalogue, by phase."),
     ("verdict_rollout_share_max", Unit::Percent, "The share of units in the largest canary."),
@@ -180,6 +181,8 @@ fn record_alerts(cluster: &Cluster) {
         .iter()
         .filter(|webhook| webhook.is_pager() && works(webhook.name()));
     gauge!("verdict_alerts_pagers").set(pagers.count() as f64);
+    // A rule of Prometheus must find the metric on a node without targets too.
+    gauge!("verdict_alerts_own_page").increment(0.0);
 
     for target in cluster.alerts().webhooks.iter().map(|webhook| webhook.name()) {
         let labels = [("target", target.to_owned())];

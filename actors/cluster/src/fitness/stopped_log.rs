@@ -83,6 +83,8 @@ impl Duty for ReportStoppedLog {
 
         self.update_files(cluster).await;
         self.deliver(cluster).await;
+
+        metrics::gauge!("verdict_alerts_own_page").set(f64::from(self.has_reached_pager(cluster)));
         Ok(Next::Period)
     }
 }
@@ -92,7 +94,9 @@ impl ReportStoppedLog {
         let shared = cluster.alerts().state(cluster.log());
         let targets: Vec<&str> =
             cluster.alerts().webhooks.iter().map(|webhook| webhook.name()).collect();
-        self.state.sequence = self.state.sequence.max(shared.sequence);
+        if self.state.cursors.is_empty() {
+            self.state.sequence = shared.sequence;
+        }
         self.state.register(&targets);
 
         let now = clock::now();
@@ -131,6 +135,14 @@ impl ReportStoppedLog {
                 self.retries.insert(target.to_owned(), Retry { pauses, due_at });
             }
         }
+    }
+
+    fn has_reached_pager(&self, cluster: &Cluster) -> bool {
+        let pagers = cluster.alerts().webhooks.iter().filter(|webhook| webhook.is_pager());
+        let mut cursors = pagers.filter_map(|pager| self.state.cursors.get(pager.name()));
+
+        self.state.firing.iter().any(|known| known.page)
+            && cursors.any(|cursor| cursor.sequence >= self.state.sequence && cursor.dropped == 0)
     }
 
     /// Takes over the open alert of an earlier run.

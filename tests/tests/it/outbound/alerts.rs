@@ -166,6 +166,9 @@ fn full_disks_on_all_nodes_page_once_and_the_page_ends() {
     let page = receiver.wait_for(1)[0].json();
     assert_eq!(page["data"]["name"], "node_out_of_service");
 
+    let has_paged = |id: &u64| cluster.metric(*id, "verdict_alerts_own_page") > 0.0;
+    eventually(|| (1..=3).filter(has_paged).count(), |count| *count == 1);
+
     for id in cluster.ids() {
         cluster.lift_limit(id).unwrap();
     }
