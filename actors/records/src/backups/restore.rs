@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use verdict_api::{BackupCheck, StoredBackup};
+use verdict_cluster::drill;
 use verdict_config::definition::allows_region;
 use verdict_config::settings::Settings;
 use verdict_consensus::{BackupInfo, check_backup};
@@ -129,6 +130,15 @@ fn open_other_stores(manifest: &Manifest, all: &[Settings]) -> Step<Vec<(Places,
     Ok(stores)
 }
 
+/// Returns a warning if the new cluster will use a service that a drill turns off.
+fn describe_services(settings: &Settings) -> Option<String> {
+    let warning = "the new cluster uses the webhooks, sources and Valkey of these settings, so it can \
+                   repeat events and resolve the old cluster's incidents. If the old cluster still \
+                   uses them, change the settings before the start, or restore with --drill";
+    let muted = drill::effective_settings(settings, drill::ID_PREFIX);
+    (muted != *settings).then(|| warning.to_owned())
+}
+
 fn describe_left_out(store: &StoreSummary) -> String {
     let StoreSummary { region, records, journals, .. } = store;
     let ids: Vec<String> = journals.iter().map(ToString::to_string).collect();
@@ -161,6 +171,9 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
     let mut warnings = describe_erasures(owners, owner, &places.note_names()?);
     if options.backup.is_none() {
         warnings.extend(describe_choice(owners, owner));
+    }
+    if !options.drill {
+        warnings.extend(describe_services(settings));
     }
 
     let of_others = other_stores.iter().flat_map(|(_, manifest)| manifest.journals());
@@ -272,4 +285,18 @@ fn has_only_folders(path: &Path) -> bool {
     let entries = std::fs::read_dir(path);
     entries
         .is_ok_and(|mut entries| entries.all(|it| it.is_ok_and(|it| has_only_folders(&it.path()))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_warns_only_about_services_that_it_has() {
+        let target = serde_json::json!({ "name": "shop", "url": "https://shop.example" });
+        let settings = serde_json::json!({ "alerts": { "targets": [target] } });
+
+        assert!(describe_services(&serde_json::from_value(settings).unwrap()).is_some());
+        assert_eq!(describe_services(&Settings::default()), None);
+    }
 }
