@@ -133,11 +133,6 @@ impl Ledger {
         self.entries.iter().any(|entry| entry.id == id && entry.accepted_by.is_some())
     }
 
-    pub fn is_accepted(&self, loss: &Loss) -> bool {
-        let id = loss.id();
-        self.entries.iter().any(|entry| entry.id == id && entry.accepted_by.is_some())
-    }
-
     pub fn add(&mut self, mut loss: Loss, now: TimestampMs) {
         if self.has(&loss) {
             return;

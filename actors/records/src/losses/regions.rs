@@ -62,7 +62,7 @@ fn awaited_counts(cluster: &Records, region: &str) -> Vec<Loss> {
         );
         awaited.push(Loss { is_certain: false, ..Loss::new(*id, REGIONAL_COUNTS, cause) });
     }
-    awaited.retain(|loss| !ledger.is_accepted(loss));
+    awaited.retain(|loss| !ledger.has_accepted(loss));
     if awaited.is_empty() {
         return awaited;
     }
