@@ -10,7 +10,7 @@ use super::core::JournalCore;
 use super::events::{self, SeriesEvent};
 use super::keys::WindowKey;
 use super::windows::{Recorded, shared_request_hash};
-use super::{Journal, JournalError, SeriesId, request_hash};
+use super::{Journal, JournalError, Place, SeriesId, request_hash};
 
 impl JournalCore {
     /// Counts events of a flow in memory, without a frame. The caller holds the writer lock.
@@ -87,6 +87,13 @@ impl Journal {
         core.keys.store_window_key(&core.folder, WindowKey { is_shared, ..key })?;
         core.windows.store.set_shared(is_shared);
         Ok(())
+    }
+
+    /// Makes this node's batches name their offset in the journal. Blocking.
+    pub fn start_window_offsets(&self) {
+        let writer = self.core().writer.lock();
+        let offset = u32::try_from(writer.offset).unwrap_or(u32::MAX);
+        self.windows().start_offsets(Place::new(writer.segment.number, offset).0);
     }
 
     /// Applies a batch of another node. The caller has checked that both have one window key.

@@ -130,7 +130,6 @@ impl Filling {
         if recovery.needs_filling {
             Book::forget(&journal);
         }
-        journal.windows().start_offsets(journal.places().end.0);
         peers.check_departures(&journal.windows().origins());
 
         let this = Self {
@@ -217,6 +216,8 @@ impl Filling {
 
         book.ledger.follows_records |= self.may_follow_records.load(Ordering::Acquire);
         if book.ledger.follows_records {
+            // An earlier release would keep old offsets beside newer counts.
+            self.journal.start_window_offsets();
             self.follow_records(book, inherited);
         }
 

@@ -275,7 +275,10 @@ impl Receiver {
                 peers.readings.receive(self.node_id, readings);
                 response
             }
-            WindowResponse::Key(_) | WindowResponse::Relay(_) | WindowResponse::Stop(_) => {
+            WindowResponse::Key(_)
+            | WindowResponse::Relay(_)
+            | WindowResponse::Replica(_)
+            | WindowResponse::Stop(_) => {
                 return Err(ClusterError::unexpected_response());
             }
         };
