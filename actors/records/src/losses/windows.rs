@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use verdict_actors::LostEvents;
 use verdict_api::LossReport;
+use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_cluster::journals::sources;
 use verdict_cluster::windows::exchange::settle_departure;
@@ -67,6 +68,10 @@ impl Duty for FollowLosses {
         let Some(lost) = runtime.windows().review_losses(accepted_damage(&losses)).await? else {
             return Ok(Next::Period);
         };
+        if let Some(until_ms) = lost.doubted_ms {
+            follow_doubt(agent, TimestampMs(until_ms)).await?;
+        }
+
         let step = if awaits_counts {
             MarkStep::Wait
         } else {
@@ -117,6 +122,21 @@ impl Duty for FollowLosses {
         }
         Ok(Next::Period)
     }
+}
+
+/// Names the doubt about inherited journals as a loss, and ends its mark after the acceptance.
+async fn follow_doubt(agent: &Agent, until: TimestampMs) -> Result<(), ClusterError> {
+    let Agent { cluster, runtime, .. } = agent;
+    let journal = runtime.journals().current().id();
+    let part = format!("{COUNTS} of inherited journals until {until}");
+    let cause = "a window may lack some of their records. `verdict status` names it, and another `over` or \
+                 `where` counts it anew";
+    let loss = Loss { is_certain: false, ..Loss::new(journal, part, cause) };
+
+    if cluster.ledger().has_accepted(&loss) {
+        return Ok(runtime.windows().accept_doubt(until.0).await?);
+    }
+    cluster.report_loss(loss).await
 }
 
 /// Returns whether all members respond, and each journal has an owner or is named as lost.

@@ -84,6 +84,18 @@ impl Windows<'_> {
         reviewing.await
     }
 
+    /// Ends the doubt about the counts of inherited journals until a time.
+    ///
+    /// # Errors
+    /// The node is shutting down.
+    pub async fn accept_doubt(self, until_ms: i64) -> Result<(), RuntimeError> {
+        let accepting = self.handle.blocking("filling", move |core| {
+            core.filling.accept_doubt(until_ms);
+            Ok(())
+        });
+        accepting.await
+    }
+
     /// Marks the windows that include events until a time.
     ///
     /// # Errors

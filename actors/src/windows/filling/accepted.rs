@@ -1,12 +1,13 @@
 //! The end of the marks that lost records cause, after their repair or an accepted loss.
 
 use verdict_config::TimestampMs;
-use verdict_journal::{JournalId, Place};
+use verdict_journal::{Journal, JournalId, Place};
 use verdict_supervision::clock;
 
 use super::Filling;
+use super::book::Book;
 use super::coverage::{self, Note, coverage_of};
-use super::ledger::{Cause, Loss};
+use super::ledger::{Cause, Entry, Loss, WindowId};
 
 /// What this node's windows lack because its state folder was restored, old or lost.
 #[derive(Debug, Clone, Copy, Default)]
@@ -19,12 +20,22 @@ pub struct LostEvents {
     pub accepted_ms: Option<i64>,
     /// When this node last lost a journal that another member counts again.
     pub recounted_ms: Option<i64>,
+    /// The time until which a window has an unknown share of an inherited journal.
+    pub doubted_ms: Option<i64>,
+}
+
+/// Returns the expired records before an accepted loss. A cursor has only its newest loss, which hid them.
+fn hidden_loss(journal: &Journal, entry: &Entry, until_ms: i64) -> Option<Loss> {
+    let dropped = journal.dropped_after(entry.flow.as_deref()?, Place::default())?;
+    Some(Loss { until_ms: dropped.0.min(until_ms), cause: Cause::Retention })
 }
 
 impl Filling {
     /// Returns `None` without a window key. Blocking.
     pub(crate) fn lost_events(&self) -> Option<LostEvents> {
-        let accepted_ms = self.known.lock().book.as_ref()?.ledger.accepted_ms;
+        let known = self.known.lock();
+        let book = known.book.as_ref()?;
+        let accepted_ms = book.ledger.accepted_ms;
         let until_ms = self.lost_until_ms().filter(|until_ms| Some(*until_ms) > accepted_ms);
 
         let note = Note::Recounts.id(self.journal.id().node().into(), 0);
@@ -36,22 +47,51 @@ impl Filling {
 
         Some(LostEvents {
             until_ms,
-            is_marked: self.marks_lost_events(),
+            is_marked: !self.marked_windows(book, &Cause::Restored).is_empty(),
+            doubted_ms: self.doubted_until_ms(book),
             accepted_ms,
             recounted_ms,
         })
     }
 
-    fn marks_lost_events(&self) -> bool {
-        let Some(book) = &self.known.lock().book else { return false };
+    /// Returns the windows that are partial for a cause.
+    fn marked_windows(&self, book: &Book, cause: &Cause) -> Vec<WindowId> {
         let now_ms = clock::now().0;
+        let mut marked = Vec::new();
+        for counter in self.plan.read().counters.values() {
+            if let Some(loss) = book.loss(counter.id).filter(|loss| loss.cause == *cause)
+                && coverage::partial_until_ms(counter.read.span(), loss.until_ms) > now_ms
+            {
+                marked.push(counter.id);
+            }
+        }
+        marked
+    }
 
-        self.plan.read().counters.values().any(|counter| {
-            let loss = book.loss(counter.id).filter(|loss| loss.cause == Cause::Restored);
-            loss.is_some_and(|loss| {
-                coverage::partial_until_ms(counter.read.span(), loss.until_ms) > now_ms
-            })
-        })
+    /// Returns `None` during a backfill, which may still raise the time.
+    fn doubted_until_ms(&self, book: &Book) -> Option<i64> {
+        let windows = self.marked_windows(book, &Cause::Inherited).into_iter();
+        let cursors = windows.flat_map(|window| book.inherited_cursors(window));
+        let times = cursors.filter_map(|(_, cursor)| Some(cursor.loss.as_ref()?.until_ms));
+        times.max().filter(|_| !book.has_gap())
+    }
+
+    /// Ends the doubt about the counts of inherited journals until a time. Blocking.
+    pub(crate) fn accept_doubt(&self, accepted_ms: i64) {
+        let Some(book) = &mut self.known.lock().book else { return };
+        for pass in &book.passes {
+            for (&window, entry) in &book.ledger.windows {
+                if let Some(cursor) = book.progress.get_mut(&pass.cursor_id(window))
+                    && let Some(Loss { until_ms, cause: Cause::Inherited }) = cursor.loss
+                    && until_ms <= accepted_ms
+                {
+                    cursor.loss = hidden_loss(&pass.journal, entry, until_ms);
+                }
+            }
+        }
+
+        self.journal.windows().set_note(coverage::encode(&book.progress));
+        self.announce(book);
     }
 
     /// Ends the marks of the damage that this start has found, as far as it is repaired. Blocking.
@@ -96,13 +136,7 @@ impl Filling {
                 && let Some(Loss { until_ms, cause: Cause::Unreadable }) = cursor.loss
                 && until_ms <= until.0
             {
-                // A cursor has only its newest loss, which may have hidden expired records.
-                let dropped = entry
-                    .flow
-                    .as_deref()
-                    .and_then(|flow| journal.dropped_after(flow, Place::default()));
-                cursor.loss = dropped
-                    .map(|at| Loss { until_ms: at.0.min(until_ms), cause: Cause::Retention });
+                cursor.loss = hidden_loss(journal, entry, until_ms);
                 has_changed = true;
             }
         }
