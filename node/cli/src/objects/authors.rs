@@ -167,6 +167,17 @@ pub(super) fn places_of(edits: &[Edit]) -> OpenPlaces {
     places
 }
 
+/// Returns the entries of a list's version that are open places.
+fn open_entries<'a>(
+    version: Option<&'a ObjectVersion>,
+    open: &OpenPlaces,
+) -> Option<Vec<&'a Json>> {
+    let is_open = |entry: &&Json| {
+        entry["value"].as_str().is_none_or(|value| open.contains_key(&entry_place(value)))
+    };
+    Some(version?.body["entries"].as_array()?.iter().filter(is_open).collect())
+}
+
 /// Takes the open places back to before a change. Returns those that it touched, or `None` if the
 /// history does not have its values.
 pub(super) fn undo(
@@ -183,6 +194,14 @@ pub(super) fn undo(
         let values = patch["remove"].as_array().into_iter().flatten().chain(added);
         let places = values.filter_map(Json::as_str).map(entry_place);
         return Some(places.filter(|place| open.remove(place).is_some()).collect());
+    }
+
+    // A long list is slow to merge, and most of its changes concern other entries.
+    if open.keys().all(|place| place.starts_with("entry "))
+        && let Some(entries) = open_entries(entry.before.as_ref(), open)
+        && Some(entries) == open_entries(entry.after.as_ref(), open)
+    {
+        return Some(Vec::new());
     }
 
     let mut earlier = has_values.then(|| places_of(&side.merge(before).edits))?;
