@@ -87,7 +87,8 @@ fn a_single_node_says_that_the_windows_of_a_copied_folder_are_partial() {
     let losses = || node.get("/v1/alerts").text;
     eventually(losses, |alerts| alerts.contains("window counts until"));
     assert_eq!(node.get("/v1/decisions?scope=cluster").json()["missing"], json!([]));
-    run_at(&node, &["admin", "losses", "accept"]);
+    let id = node.get("/v1/admin/losses").json()["losses"][0]["id"].take();
+    assert_eq!(node.post("/v1/admin/losses/accept", &json!({ "ids": [id] })).status, 200);
     eventually(|| is_partial(&node), |is_partial| !*is_partial);
 }
 
