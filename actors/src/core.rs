@@ -103,6 +103,8 @@ pub(crate) struct SharedCore {
     pub window_peers: Arc<WindowPeers>,
     pub filling: Arc<Filling>,
     pub valkey: Option<Arc<crate::windows::valkey::Valkey>>,
+    /// Whether the cluster is a drill, which runs without its Valkey on purpose.
+    pub is_drill: bool,
     pub limits: crate::limits::Limits,
     pub log: Arc<dyn Log>,
     pub sources: crate::sources::Sources,

@@ -92,6 +92,8 @@ pub struct RuntimeOptions {
     pub loader: Option<Arc<dyn ModelLoader>>,
     /// The last compiled state, shared with the log's validator.
     pub compiled: LastCompiled,
+    /// Whether the cluster is a drill, which runs without its Valkey on purpose.
+    pub is_drill: bool,
     /// The blob store; the one in the state folder if absent.
     pub blobs: Option<BlobStore>,
     /// Interface to other nodes, which prepare a model before it is activated; none if absent.
@@ -195,6 +197,7 @@ impl RuntimeOptions {
             batch_concurrency: 64,
             loader: None,
             compiled: LastCompiled::default(),
+            is_drill: false,
             blobs: None,
             peers: None,
             blob_replicas: settings.cluster.blob_replicas,
@@ -280,6 +283,7 @@ impl Runtime {
             sources,
             changed_entries: Default::default(),
             valkey: valkey.clone(),
+            is_drill: options.is_drill,
             limits: Default::default(),
             journals,
             copying: Copying::new(options.copy, options.wait_for_copy),

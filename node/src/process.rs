@@ -40,6 +40,7 @@ use verdict_cluster::{Agent, Cluster};
 use verdict_config::settings::Settings;
 use verdict_consensus::Log;
 use verdict_people::Provider;
+use verdict_records::losses::mark_windows_at_start;
 use verdict_records::outbox::fetch_erasures;
 use verdict_server::admin::{self, AdminParts};
 use verdict_server::features::Features;
@@ -304,7 +305,8 @@ async fn join_cluster(
         Arc::new(ClusterBlobs::new(cluster.clone(), tokio::runtime::Handle::current()));
     blobs.set_source(Arc::clone(&cluster_blobs) as Arc<dyn BlobSource>);
     let peers: Option<Arc<dyn ReadyPeers>> = Some(cluster_blobs);
-    let parts = RuntimeParts { log, blobs, peers, compiled };
+    let is_drill = verdict_cluster::drill::is_drill(&cluster.cluster_id());
+    let parts = RuntimeParts { log, blobs, peers, compiled, is_drill };
     let runtime = start_runtime(settings, parts, cluster.node_id()).await?;
     let leave = CancellationToken::new();
     let registry = features::registry(&cluster, &features);
@@ -334,6 +336,7 @@ async fn join_cluster(
         fetch_erasures(&features.records, &runtime).await;
     }
     wait_for_windows(&cluster, &runtime, stop).await;
+    mark_windows_at_start(&features.records, &runtime).await;
     verdict_cluster::fitness::check_at_start(&cluster, &runtime).await;
     Ok(Some(Member { cluster, features, runtime, leave }))
 }

@@ -4,6 +4,7 @@
 
 mod ends;
 pub(crate) mod ledger;
+mod recovered;
 mod regions;
 pub(crate) mod windows;
 
@@ -19,7 +20,7 @@ use verdict_cluster::journals::{Listings, Sources};
 use verdict_cluster::keys::Caller;
 use verdict_cluster::topic::{OlderForm, Senders, Topic};
 use verdict_config::{Code, TimestampMs};
-use verdict_consensus::{Log, NAMED_LOSSES_SINCE, ProposeError};
+use verdict_consensus::{FATES_SINCE, Log, NAMED_LOSSES_SINCE, ProposeError};
 use verdict_journal::JournalId;
 use verdict_supervision::clock::now;
 
@@ -27,6 +28,7 @@ use crate::Records;
 use crate::handle::Incoming;
 pub use ledger::Loss;
 use ledger::{CHECKPOINT, COUNTS, Ledger};
+pub use windows::mark_windows_at_start;
 
 const ALERT_SCOPE: &str = "losses";
 
@@ -179,6 +181,12 @@ impl Records {
         let found: BTreeSet<_> = sources.found.iter().map(|source| source.journal).collect();
         let change = |ledger: &mut Ledger| {
             ledger.note_journals(&found);
+            if self.log().command_version() >= FATES_SINCE {
+                // Both owners would also backfill each later window.
+                for loss in recovered::find_second_owners(listings, now()) {
+                    ledger.keep_open(loss, now());
+                }
+            }
             if sources.silent.is_empty() {
                 ledger.name_absent_journals(&found, now());
             }

@@ -10,6 +10,7 @@ mod journals;
 pub(crate) mod regional_windows;
 mod rows;
 mod survivor;
+pub(crate) mod unfinished;
 
 use std::collections::BTreeSet;
 use std::fs::File;

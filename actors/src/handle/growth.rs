@@ -70,6 +70,10 @@ fn evictions(core: &RuntimeCore) -> Option<String> {
 }
 
 fn valkey_trouble(core: &RuntimeCore) -> Option<String> {
+    if core.is_drill {
+        return None;
+    }
+
     let state = core.serving.state();
     let served = state.flows.values().filter(|it| core.check_serves(&state, it).is_ok());
     let mut flows = served.map(|it| it.flow.definition()).filter(|flow| flow.uses_valkey());

@@ -13,6 +13,7 @@ use verdict_disk::{Access, PendingFile};
 use super::client::{Client, WrittenFile};
 use super::{CommandResult, EXIT_OK, Failure};
 use crate::output::{GOOD, Output, WARN};
+use verdict_records::backups::restore::describe_services;
 use verdict_records::recovery::{self, BackupSource, Recovered, RowsReport, TakenJournal};
 
 /// The text below the options of `recover`.
@@ -213,6 +214,7 @@ struct RestorePlan<'a> {
     rows: &'a RowsReport,
     dry_run: bool,
     drill: bool,
+    warnings: &'a [String],
 }
 
 /// Creates a new cluster from a backup.
@@ -229,10 +231,12 @@ pub fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
     }
 
     let drill = arguments.drill;
+    let services = describe_services(&settings).filter(|_| !drill);
+    let warnings = services.as_slice();
     if arguments.dry_run {
         let (info, rows) = recovery::check_restore(file, &settings, drill).map_err(Failure::new)?;
         if output.is_json() {
-            output.json(&RestorePlan { info: &info, rows: &rows, dry_run: true, drill });
+            output.json(&RestorePlan { info: &info, rows: &rows, dry_run: true, drill, warnings });
         } else {
             output.print(format!(
                 "Would restore revision {} of cluster {} into {}, as a new cluster.",
@@ -240,11 +244,14 @@ pub fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
             ));
             output.print(rows.to_string());
         }
+        if let Some(warning) = &services {
+            output.warn(warning);
+        }
         return Ok(EXIT_OK);
     }
     let (info, rows) = recovery::restore(file, &settings, drill).map_err(Failure::new)?;
     if output.is_json() {
-        output.json(&RestorePlan { info: &info, rows: &rows, dry_run: false, drill });
+        output.json(&RestorePlan { info: &info, rows: &rows, dry_run: false, drill, warnings });
     } else {
         output.print(format!(
             "{} revision {} of cluster {} as a new cluster: start the node, then let others join",
@@ -256,6 +263,9 @@ pub fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
         if drill || !settings.archive.url.is_empty() {
             output.print(arguments.consequences());
         }
+    }
+    if let Some(warning) = &services {
+        output.warn(warning);
     }
     Ok(EXIT_OK)
 }

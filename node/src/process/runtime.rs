@@ -49,6 +49,8 @@ pub struct RuntimeParts {
     pub peers: Option<Arc<dyn ReadyPeers>>,
     /// The last compiled state, shared with the log's validator.
     pub compiled: LastCompiled,
+    /// Whether the cluster is a drill, which runs without its Valkey on purpose.
+    pub is_drill: bool,
 }
 
 /// Starts the supervision tree with an open log.
@@ -61,13 +63,14 @@ pub async fn start_runtime(
     parts: RuntimeParts,
     node_id: u64,
 ) -> Result<Handle, NodeError> {
-    let RuntimeParts { log, blobs, peers, compiled } = parts;
+    let RuntimeParts { log, blobs, peers, compiled, is_drill } = parts;
     let data_dir = PathBuf::from(&settings.node.data_dir);
     let store = verdict_store::Store::open_for_node(&settings.archive, Some(&data_dir));
     let mut options = RuntimeOptions::from_settings(data_dir, log, settings);
     options.archive = store.map_err(|fault| NodeError::Settings([fault].into_iter().collect()))?;
     (options.blobs, options.peers) = (Some(blobs), peers);
     options.compiled = compiled;
+    options.is_drill = is_drill;
     let beyond = |_| NodeError::Process(format!("node id {node_id} is beyond 65535"));
     options.node_id = u16::try_from(node_id).map_err(beyond)?;
     let started = Runtime::start(options).await;

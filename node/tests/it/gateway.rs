@@ -78,6 +78,7 @@ impl World {
             blobs: process::open_blobs(&settings).unwrap(),
             peers: None,
             compiled: LastCompiled::default(),
+            is_drill: false,
         };
         let handle = process::start_runtime(&settings, parts, 1).await.unwrap();
         let mut sync =

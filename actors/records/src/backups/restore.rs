@@ -131,7 +131,8 @@ fn open_other_stores(manifest: &Manifest, all: &[Settings]) -> Step<Vec<(Places,
 }
 
 /// Returns a warning if the new cluster will use a service that a drill turns off.
-fn describe_services(settings: &Settings) -> Option<String> {
+#[must_use]
+pub fn describe_services(settings: &Settings) -> Option<String> {
     let warning = "the new cluster uses the webhooks, sources and Valkey of these settings, so it can \
                    repeat events and resolve the old cluster's incidents. If the old cluster still \
                    uses them, change the settings before the start, or restore with --drill";

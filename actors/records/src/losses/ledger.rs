@@ -16,6 +16,8 @@ pub(super) const WHOLE: &str = "the whole journal";
 pub(super) const COUNTS: &str = "window counts";
 /// The part of a journal that waits in the store of another region.
 pub(super) const REGIONAL_COUNTS: &str = "window counts in a regional backup";
+/// The beginning of the parts whose counts `recover --journal` may have got wrong.
+pub(super) const RECOVERED_COUNTS: &str = "window counts of a recovered journal";
 /// The entries from which accepted ones go, and new losses of a node share one entry.
 const ENTRIES_MAX: usize = 256;
 /// The entries with those that are shared.
@@ -151,6 +153,13 @@ impl Ledger {
             let loss = Loss { part: shorten(&loss.part), cause: shorten(&loss.cause), ..loss };
             self.entries.push(Entry { id, loss, found_at: now, accepted_by: None });
         }
+    }
+
+    /// Adds a loss whose cause goes on, also after its acceptance.
+    pub fn keep_open(&mut self, loss: Loss, now: TimestampMs) {
+        let id = loss.id();
+        self.entries.retain(|entry| entry.id != id || entry.accepted_by.is_none());
+        self.add(loss, now);
     }
 
     /// Accepts losses. The error is an id that the list lacks.

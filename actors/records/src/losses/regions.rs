@@ -2,6 +2,7 @@
 //!
 //! The restored node's mark does not reach flows that are limited to other regions. So their nodes mark too.
 
+use verdict_actors::Handle;
 use verdict_api::LossReport;
 use verdict_cluster::ClusterError;
 use verdict_consensus::Log;
@@ -9,15 +10,14 @@ use verdict_consensus::Log;
 use super::Loss;
 use super::ledger::{REGIONAL_COUNTS, WHOLE};
 use crate::Records;
-use crate::handle::Agent;
 use crate::recovery::regional_windows::flows_outside;
 
-/// Marks this node's windows while a loss of a restore is open. Returns whether counts wait in a store.
-pub(super) async fn follow_restore(
-    agent: &Agent,
+/// Marks this node's windows while a loss of a restore is open. Returns the counts that wait in a store.
+pub(super) async fn mark_restored(
+    cluster: &Records,
+    runtime: &Handle,
     losses: &[LossReport],
-) -> Result<bool, ClusterError> {
-    let Agent { cluster, runtime, .. } = agent;
+) -> Result<Vec<Loss>, ClusterError> {
     let mut of_restore: Vec<&LossReport> =
         losses.iter().filter(|loss| loss.journal.is_none()).collect();
     if of_restore.is_empty() {
@@ -26,7 +26,7 @@ pub(super) async fn follow_restore(
         of_restore.extend(whole.filter(|loss| !cluster.log().is_removed(loss.node_id)));
     }
     let Some(restored_at) = of_restore.iter().filter_map(|loss| loss.until).max() else {
-        return Ok(false);
+        return Ok(Vec::new());
     };
 
     let region = &cluster.backups.settings.node.region;
@@ -35,15 +35,10 @@ pub(super) async fn follow_restore(
     let is_open = of_restore.iter().any(|loss| loss.accepted_by.is_none());
 
     let awaited = awaited_counts(cluster, region);
-    let is_waiting = !awaited.is_empty();
-    if is_waiting || (is_open && has_other_region) {
+    if !awaited.is_empty() || (is_open && has_other_region) {
         runtime.windows().record_lost_events(restored_at).await?;
     }
-
-    for loss in awaited {
-        cluster.report_loss(loss).await?;
-    }
-    Ok(is_waiting)
+    Ok(awaited)
 }
 
 /// Returns an open loss for each journal that the restore has left out, if a flow of a region may need it.

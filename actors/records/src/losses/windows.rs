@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use verdict_actors::LostEvents;
+use verdict_actors::{Handle, LostEvents};
 use verdict_api::LossReport;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
@@ -16,7 +16,9 @@ use verdict_windows::lag::{Departure, Holding};
 
 use super::Loss;
 use super::ledger::COUNTS;
-use super::regions::follow_restore;
+use super::recovered::{is_recovered, mark_recovered};
+use super::regions::mark_restored;
+use crate::Records;
 use crate::handle::Agent;
 
 /// The time between two runs while no mark waits for its end.
@@ -48,7 +50,7 @@ pub(crate) struct FollowLosses {
 }
 
 impl Duty for FollowLosses {
-    type Feature = crate::Records;
+    type Feature = Records;
     const NAME: &'static str = "window_losses";
     const PERIOD: Duration = Duration::from_secs(1);
 
@@ -64,7 +66,12 @@ impl Duty for FollowLosses {
         }
 
         let losses = cluster.list_all_losses().losses;
-        let awaits_counts = follow_restore(agent, &losses).await?;
+        let awaited = mark_windows(cluster, runtime, &losses).await?;
+        let awaits_counts = !awaited.is_empty();
+        for loss in awaited {
+            cluster.report_loss(loss).await?;
+        }
+
         let Some(lost) = runtime.windows().review_losses(accepted_damage(&losses)).await? else {
             return Ok(Next::Period);
         };
@@ -122,6 +129,29 @@ impl Duty for FollowLosses {
         }
         Ok(Next::Period)
     }
+}
+
+/// Sets the marks that follow from the list of losses, before the node's first decision.
+pub async fn mark_windows_at_start(cluster: &Records, runtime: &Handle) {
+    if cluster.log().command_version() < FATES_SINCE {
+        return;
+    }
+
+    let losses = cluster.list_all_losses().losses;
+    if let Err(error) = mark_windows(cluster, runtime, &losses).await {
+        tracing::warn!(%error, "the windows cannot be marked yet: a duty tries again");
+    }
+}
+
+/// Sets the marks of restores and recovered journals. Returns the open losses to report.
+async fn mark_windows(
+    cluster: &Records,
+    runtime: &Handle,
+    losses: &[LossReport],
+) -> Result<Vec<Loss>, ClusterError> {
+    let mut awaited = mark_restored(cluster, runtime, losses).await?;
+    awaited.extend(mark_recovered(cluster, runtime, losses).await?);
+    Ok(awaited)
 }
 
 /// Names the doubt about inherited journals as a loss, and ends its mark after the acceptance.
@@ -195,6 +225,16 @@ fn next_step(losses: &[LossReport], node_id: u64, lost: LostEvents) -> MarkStep 
             .map_or(MarkStep::Wait, MarkStep::End);
     };
 
+    if losses.iter().any(|loss| is_recovered(loss) && is_open(loss)) {
+        return MarkStep::Wait;
+    }
+    if losses.iter().any(|loss| is_recovered(loss) && loss.until == Some(TimestampMs(until_ms))) {
+        // A node has one mark, so this one may have replaced that of an earlier loss.
+        let is_hidden = |loss: &LossReport| loss.node_id == node_id || is_of_new_cluster(loss);
+        let must_wait = losses.iter().any(|loss| is_open(loss) && is_hidden(loss));
+        return if must_wait { MarkStep::Wait } else { MarkStep::End(until_ms) };
+    }
+
     let is_related = |loss: &&LossReport| {
         if loss.part.starts_with(COUNTS) {
             return loss.node_id == node_id && loss.until == Some(TimestampMs(until_ms));
@@ -257,6 +297,20 @@ mod tests {
         let named = [LossReport { part, until, ..accepted(1, Some("own"), 0) }];
         assert_eq!(next_step(&named, 1, lost(7)), MarkStep::End(7));
         assert_eq!(next_step(&named, 1, lost(8)), MarkStep::Name(8));
+    }
+
+    #[test]
+    fn the_mark_of_a_recovered_journal_ends_with_its_loss_on_every_node() {
+        let lost = LostEvents { until_ms: Some(7), is_marked: true, ..LostEvents::default() };
+        let loss = LossReport {
+            part: crate::losses::ledger::RECOVERED_COUNTS.to_owned(),
+            until: Some(TimestampMs(7)),
+            ..accepted(9, Some("other"), 0)
+        };
+        let open = LossReport { accepted_by: None, ..loss.clone() };
+
+        assert_eq!(next_step(&[open, accepted(2, None, 0)], 1, lost), MarkStep::Wait);
+        assert_eq!(next_step(&[loss], 1, lost), MarkStep::End(7));
     }
 
     #[test]

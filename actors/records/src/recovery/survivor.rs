@@ -17,7 +17,7 @@ use super::journals::{JournalStore, TakenJournal, journals_on_disk};
 use super::regional_windows::restore_windows;
 use super::{
     RowsReport, clean_up_interrupted_recovery, error_message, new_cluster_identity,
-    no_state_message, record_restore_time,
+    no_state_message, record_restore_time, unfinished,
 };
 use crate::backups::ownership::Ownership;
 use crate::backups::places::{NO_STORE, Step};
@@ -135,7 +135,17 @@ pub fn recover_journal(settings: &Settings, id: &str) -> Result<TakenJournal, St
 
     let store = JournalStore::open(settings, &identity.cluster_id);
     let store = store.map_err(error_message)?.ok_or(NO_STORE)?;
-    let taken = store.take(journal).map_err(error_message)?;
+
+    let inherited = data_dir.join(INHERITED_FOLDER).join(journal.to_string());
+    if !inherited.exists() {
+        unfinished::note(data_dir, journal, now()).map_err(error_message)?;
+    }
+    let taken = store.take(journal);
+    if !inherited.exists() {
+        unfinished::clear(data_dir, journal).map_err(error_message)?;
+    }
+
+    let taken = taken.map_err(error_message)?;
     let taken =
         taken.ok_or_else(|| format!("no backup has more of {id} than this node: {advice}"))?;
     if let Some(reason) = &taken.left_out {
@@ -147,5 +157,6 @@ pub fn recover_journal(settings: &Settings, id: &str) -> Result<TakenJournal, St
     restore_windows(settings, &identity, &taken.backup, journal).map_err(|error| {
         format!("the windows of {id} cannot be restored: {error}. Delete {INHERITED_FOLDER}/{id} in the state folder, and try again")
     })?;
+    unfinished::clear(data_dir, journal).map_err(error_message)?;
     Ok(taken)
 }

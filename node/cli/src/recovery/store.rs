@@ -206,10 +206,11 @@ pub(super) fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult
     let Restored { backup, info, rows, checks, left_out, warnings } =
         restored.map_err(|error| Failure::new(error.to_string()))?;
     if output.is_json() {
-        let mut plan = json!(super::RestorePlan { info: &info, rows: &rows, dry_run, drill });
+        let plan =
+            super::RestorePlan { info: &info, rows: &rows, dry_run, drill, warnings: &warnings };
+        let mut plan = json!(plan);
         (plan["backup"], plan["checks"]) = (json!(backup), json!(checks));
         plan["left_out"] = json!(left_out);
-        plan["warnings"] = json!(warnings);
         output.json(&plan);
     }
     show_checks(&checks, output);

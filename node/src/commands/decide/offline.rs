@@ -50,7 +50,7 @@ pub fn decide(catalogue: &Path, run: Run<'_>) -> Result<Summary, Failure> {
         let blobs = process::open_blobs(&settings).map_err(failed)?;
         let node_id = u64::from(settings.node.id);
         let compiled = LastCompiled::default();
-        let parts = process::RuntimeParts { log, blobs, peers: None, compiled };
+        let parts = process::RuntimeParts { log, blobs, peers: None, compiled, is_drill: false };
         let started = process::start_runtime(&settings, parts, node_id).await;
         let handle = started.map_err(failed)?;
         let decided = serve(&handle, catalogue, folder.path(), run).await;

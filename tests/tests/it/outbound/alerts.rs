@@ -102,6 +102,7 @@ fn an_incident_of_pagerduty_has_the_same_key_after_a_restore() {
     std::fs::remove_dir_all(node.folder.join("data")).unwrap();
     let restored = run(&node.folder, KEY, &["restore", "b.tar", "--config", "node.toml"]);
     assert!(restored.status.success(), "{restored:?}");
+    assert!(String::from_utf8_lossy(&restored.stderr).contains("webhooks"), "{restored:?}");
 
     let variables = [(ALLOWED.0, ALLOWED.1.as_ref())];
     let node = Node::spawn_with(&node.folder, node.address.clone(), &variables);

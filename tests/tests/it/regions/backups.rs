@@ -175,12 +175,13 @@ fn records_of_a_limited_flow_go_only_to_the_store_of_their_region() {
     eventually(losses, |list| list.contains("the newest records"));
     cluster.run(1, &["admin", "losses", "accept"]);
     assert_eq!(cluster.add(Place::learner("us", "a")), 3);
+    let test = json!({ "input": { "card": BUSY }, "test": true });
+    let is_partial = || cluster.decide(3, "pay", &test)["windows"]["partial"] == true;
+    assert!(is_partial(), "the first decision has the mark");
+
     eventually(losses, |list| list.contains("in a regional backup"));
     move_to_own_store(&cluster, 3);
     eventually(|| store_us.join("owners").exists(), |is_published| *is_published);
-
-    let test = json!({ "input": { "card": BUSY }, "test": true });
-    let is_partial = || cluster.decide(3, "pay", &test)["windows"]["partial"] == true;
     assert!(is_partial());
 
     // The second time, the node has lost the journal and kept the counts.
