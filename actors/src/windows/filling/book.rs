@@ -18,6 +18,7 @@ use super::imported::import_flow;
 use super::inherited::{Pass, WHOLE};
 use super::ledger::{Cause, Entry, FlowStart, Ledger, Loss, Progress, Statement, WindowId};
 use super::plan::Plan;
+use super::restored::forwarded;
 use crate::windows::ages::WindowAges;
 
 /// Maximum flows in the ledger. A flow beyond them counts as one that was always there.
@@ -297,8 +298,11 @@ impl Book {
         all.insert(Note::Writes.id(0, 0), Part::note(own.id().0.cast_signed()));
         all.extend(&parts);
 
+        let mut with_restored = forwarded(own, &all);
+        with_restored.extend(all);
+
         // Without the offsets, an heir treats the journals like those of an earlier release.
-        let bytes = coverage::encode(&all);
+        let bytes = coverage::encode(&with_restored);
         if bytes.len() <= COVERAGE_BYTES_MAX { bytes } else { coverage::encode(&parts) }
     }
 

@@ -57,6 +57,12 @@ pub(super) enum Note {
     Unsent = 6,
     /// For a member: when it lost a journal that this node counts again.
     Recounts = 7,
+    /// The first node has the counts of a restore.
+    RestoreHeld = 8,
+    /// The first node has lost them. As a cursor of a journal: this node has checked the journal since.
+    RestoreLost = 9,
+    /// For a journal: its writer announced no offsets.
+    Unannounced = 10,
 }
 
 impl Note {

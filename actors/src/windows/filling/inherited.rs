@@ -13,7 +13,8 @@ use verdict_windows::{Scope, SentOffsets};
 
 use super::book::{Book, last_record_ms};
 use super::coverage::{self, Coverage, FILLING, Note, Part, coverage_of};
-use super::ledger::{Cause, Cursor, Entry, Loss, WindowId, oldest_needed_ms};
+use super::ledger::{Cause, Cursor, Entry, Loss, RestoredCounts, WindowId, oldest_needed_ms};
+use super::restored::forwarded_id;
 
 /// The offset of a window that has a whole journal, and counts its later frames as they come.
 pub(super) const WHOLE: Place = Place(u64::MAX);
@@ -59,7 +60,7 @@ impl Pass {
 /// The events of one flow that the batches of a lost node have brought.
 #[derive(Clone, Copy)]
 pub(super) struct Sent {
-    offsets: SentOffsets,
+    pub offsets: SentOffsets,
     newest: Option<TimestampMs>,
 }
 
@@ -82,7 +83,7 @@ impl Sent {
 }
 
 /// What the other nodes have announced, also removed ones and those of a restored cluster.
-pub(super) struct Announced(Vec<Coverage>);
+pub(super) struct Announced(pub Vec<Coverage>);
 
 impl Announced {
     pub fn read(own: &Journal) -> Self {
@@ -94,16 +95,27 @@ impl Announced {
         self.0.iter().filter_map(move |coverage| Some(coverage.get(&id)?.missing_until_ms))
     }
 
+    fn lists(&self, journal: u64, window: WindowId) -> bool {
+        self.values(Note::Offset.id(journal, window)).next().is_some()
+    }
+
+    /// Returns the id of a note: a forwarded one, unless an owner of the journal lists the window.
+    fn id_of(&self, note: Note, journal: u64, window: WindowId) -> WindowId {
+        let id = note.id(journal, window);
+        if self.lists(journal, window) { id } else { forwarded_id(id) }
+    }
+
     /// Returns the offset before which the owners of a journal have counted it in a window.
     pub fn offset(&self, journal: u64, window: WindowId) -> Option<Place> {
-        self.values(Note::Offset.id(journal, window)).map(i64::cast_unsigned).max().map(Place)
+        let offsets = self.values(self.id_of(Note::Offset, journal, window));
+        offsets.map(i64::cast_unsigned).max().map(Place)
     }
 
     /// Returns the cursor at which the earlier owners of a journal have left a window.
     fn cursor(&self, journal: &Journal, window: WindowId, entry: &Entry) -> Option<Cursor> {
         let filled = self.offset(journal.id().0, window)?;
 
-        Some(match self.values(Note::Loss.id(journal.id().0, window)).max() {
+        Some(match self.values(self.id_of(Note::Loss, journal.id().0, window)).max() {
             Some(FILLING) => in_doubt(journal, entry),
             until_ms => Cursor { filled, loss: until_ms.map(inherited_loss) },
         })
@@ -175,9 +187,13 @@ impl Book {
         let id = journal.id().0;
         let keeps = Note::Keeps.id(id, 0);
         let has_other_key = journal.window_key() != own.window_key();
-        let selection = if has_other_key || self.ledger.abandoned.contains_key(&id) {
+        let has_owner = announced.values(keeps).next().is_some();
+        let has_offsets =
+            has_owner && announced.values(Note::Unannounced.id(id, 0)).next().is_none();
+        let is_abandoned = self.ledger.abandoned.contains_key(&id);
+        let selection = if has_other_key || is_abandoned {
             Selection::All
-        } else if announced.values(keeps).next().is_some() {
+        } else if has_offsets {
             Selection::Uncounted
         } else {
             Selection::Unannounced
@@ -193,12 +209,15 @@ impl Book {
 
         for (&window, entry) in &self.ledger.windows {
             let first_cursor = || match (announced.cursor(journal, window, entry), selection) {
-                (Some(cursor), _) => cursor,
+                // A forwarded offset says nothing about counts that were lost since the restore.
+                (Some(cursor), _) if !is_abandoned || announced.lists(id, window) => cursor,
                 _ if !is_first_plan || has_other_key => Cursor::default(),
                 // Valkey keeps its counts when a node loses its own.
-                (None, Selection::All) if entry.in_valkey => cursor_at(WHOLE),
-                (None, Selection::Unannounced) => unannounced_cursor(own, journal, window, entry),
-                (None, _) => Cursor::default(),
+                (_, Selection::All) if entry.in_valkey => cursor_at(WHOLE),
+                (None, Selection::Unannounced) if !has_owner => {
+                    unannounced_cursor(own, journal, window, entry)
+                }
+                _ => Cursor::default(),
             };
             let cursor = self.progress.entry(pass.cursor_id(window)).or_insert_with(first_cursor);
 
@@ -214,7 +233,7 @@ impl Book {
     pub fn forget_cursors(&mut self, inherited: &[Journal]) {
         let mut kept: BTreeSet<WindowId> = self.ledger.windows.keys().copied().collect();
         for id in inherited.iter().map(|journal| journal.id().0) {
-            kept.insert(Note::Keeps.id(id, 0));
+            kept.extend([Note::Keeps.id(id, 0), Note::RestoreLost.id(id, 0)]);
             for &window in self.ledger.windows.keys() {
                 kept.extend([Note::Offset.id(id, window), Note::Unsent.id(id, window)]);
             }
@@ -266,9 +285,20 @@ impl Book {
         for pass in &self.passes {
             let id = pass.journal.id();
             notes.insert(Note::Keeps.id(id.0, 0), Part::note(pass.closed_ms));
+            if pass.selection == Selection::Unannounced {
+                notes.insert(Note::Unannounced.id(id.0, 0), Part::note(0));
+            }
             if let Some(&at_ms) = self.ledger.abandoned.get(&id.0) {
                 raise_note(&mut notes, Note::Recounts.id(id.node().into(), 0), at_ms);
             }
+        }
+
+        if let Some(counts) = self.ledger.restored_counts {
+            let note = match counts {
+                RestoredCounts::Held => Note::RestoreHeld,
+                RestoredCounts::Lost => Note::RestoreLost,
+            };
+            notes.insert(note.id(0, 0), Part::note(0));
         }
         notes
     }

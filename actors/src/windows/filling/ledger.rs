@@ -181,6 +181,13 @@ impl Entry {
     }
 }
 
+/// The state of the counts that a restore has given to the first node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum RestoredCounts {
+    Held,
+    Lost,
+}
+
 /// The gaps of all windows under one window key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ledger {
@@ -223,6 +230,9 @@ pub(super) struct Ledger {
     /// The inherited journals whose cursors this node has lost with its checkpoint, each with the time.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub uncounted: BTreeMap<u64, i64>,
+    /// `None` in a cluster that no restore has created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_counts: Option<RestoredCounts>,
 }
 
 impl Ledger {

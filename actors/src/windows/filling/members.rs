@@ -10,7 +10,7 @@ use verdict_windows::lag::{Departure, Holding};
 
 use super::Filling;
 use super::book::{Book, last_record_ms};
-use super::coverage::{Coverage, FILLING, Note, coverage_of};
+use super::coverage::{self, Coverage, FILLING, Note, coverage_of};
 use super::ledger::{Entry, WindowId};
 use crate::windows::peers::WindowPeer;
 
@@ -84,6 +84,10 @@ impl Filling {
 
         inherited.retain(|journal| self.has_final_offsets(book, journal));
         if book.plan_inherited(&self.journal, &inherited) {
+            self.needs_checkpoint.store(true, Ordering::Release);
+        }
+        if book.follow_restored_counts(&self.journal) {
+            self.journal.windows().set_note(coverage::encode(&book.progress));
             self.needs_checkpoint.store(true, Ordering::Release);
         }
 

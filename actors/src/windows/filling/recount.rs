@@ -12,11 +12,10 @@ use super::Filling;
 use super::book::Book;
 use super::coverage::{self, Note, coverage_of};
 use super::inherited::{Announced, WHOLE, cursor_at, in_doubt};
+use super::restored::FIRST_NODE;
 
 /// The time of a recount that no loss of a member has caused, so that it ends no member's mark.
 const WITHOUT_LOSS_MS: i64 = 0;
-/// The id of a restored cluster's first node.
-const FIRST_NODE: u16 = 1;
 
 impl Book {
     /// Notes that the counts from inherited journals are gone with the checkpoint.

@@ -16,10 +16,12 @@ use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 use verdict_supervision::pace::Pace;
 
+use super::coverage::{Note, coverage_of};
 use super::imported::{ImportedRow, counted_flow, import_flow, imported_label_events};
 use super::inherited::{Pass, Selection, Sent, WHOLE};
 use super::ledger::{Cause, Loss, WindowId, oldest_needed_ms};
 use super::plan::Counter;
+use super::removals::Removals;
 use crate::error::RuntimeError;
 use crate::recording::{Recording, record_error};
 use crate::windows::labels::{LabelEvents, label_events};
@@ -158,9 +160,41 @@ impl<'a> Scan<'a> {
         }
 
         if job.pass.is_some() && self.found.next >= job.range.end {
+            self.doubt_removals()?;
             self.found.next = WHOLE;
         }
         Ok(self.found)
+    }
+
+    /// Marks the windows that may still have an event which the journal's writer took out.
+    fn doubt_removals(&mut self) -> Result<(), RuntimeError> {
+        let job = self.job;
+        let Some((sent, pass)) = self.sent.zip(job.pass.as_ref()) else { return Ok(()) };
+        let removals = Removals {
+            journal: self.journal,
+            sent: sent.offsets,
+            flow: &job.flow,
+            counts_labels: job.counts_labels,
+            oldest_ms: self.oldest_ms,
+        };
+        let is_in_doubt = match removals.has_unsent() {
+            Err(error) if matches!(error.code(), Code::StateDamaged | Code::StateVersion) => true,
+            other => other?,
+        };
+        if !is_in_doubt {
+            return Ok(());
+        }
+
+        // A window that the writer never had lacks the event. An unfinished transfer lists no window.
+        let id = self.journal.id();
+        let writer = coverage_of(self.own, Some(id.node().into()));
+        for (counter, known) in job.counters.iter().zip(&mut self.found.losses) {
+            let entries = [counter.id, Note::Offset.id(id.0, counter.id)];
+            if writer.is_empty() || entries.iter().any(|entry| writer.contains_key(entry)) {
+                Loss { until_ms: pass.closed_ms, cause: Cause::Inherited }.raise(known);
+            }
+        }
+        Ok(())
     }
 
     fn lose_all(&mut self, until_ms: i64, cause: &Cause) {
