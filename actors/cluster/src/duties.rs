@@ -13,7 +13,6 @@ mod renewal;
 mod rotation;
 mod status_metrics;
 mod trusted_authorities;
-pub(crate) mod webhooks;
 
 use crate::Cluster;
 use crate::duty::{DutyRow, always, leading};
@@ -43,5 +42,5 @@ pub(crate) const DUTIES: &[DutyRow<Cluster>] = &[
     leading::<dead_members::RemoveDeadMembers>(),
     leading::<preferred_region::PreferRegion>(),
     leading::<crate::fitness::RaiseAlerts>(),
-    leading::<webhooks::DeliverAlerts>().endless(),
+    leading::<crate::webhooks::DeliverAlerts>().endless(),
 ];

@@ -45,6 +45,7 @@ pub mod start;
 pub mod test_node;
 pub mod topic;
 mod topics;
+mod webhooks;
 pub mod windows;
 pub mod wire;
 

@@ -3,7 +3,7 @@
 //! A part on the list of repairs is not pushed, and no copy loses its files of that part.
 
 mod detection;
-pub mod recount;
+mod recount;
 mod restoration;
 
 use std::sync::Arc;

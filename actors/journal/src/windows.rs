@@ -6,6 +6,9 @@
 
 pub mod checkpoint;
 
+use std::collections::BTreeSet;
+use std::ops::Range;
+
 use parking_lot::Mutex;
 use verdict_config::TimestampMs;
 use verdict_time::CalendarInstant;
@@ -17,10 +20,20 @@ use super::epochs::Epochs;
 use super::events::{self, SeriesEvent};
 use super::head::{RecordHead, WindowEventsHead};
 use super::keys::Keys;
-use super::repair::recount::Recount;
 
 /// A position in the journal: segment and offset.
 pub type Position = (u64, u64);
+
+/// The frames that this start has skipped, and the progress of their repair.
+#[derive(Debug, Default)]
+pub struct Recount {
+    /// The positions that windows have not counted. Each range is within one segment.
+    pub skipped: Vec<Range<Position>>,
+    /// The time until which events are lost for other reasons; `None` if no recount can end the mark.
+    pub otherwise_lost_ms: Option<i64>,
+    /// The segments that this run has repaired.
+    pub repaired: BTreeSet<u64>,
+}
 
 /// The position of a frame that is being written, which follows every change of the window key.
 const LIVE: Position = (u64::MAX, 0);

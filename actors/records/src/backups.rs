@@ -9,6 +9,7 @@ pub mod jobs;
 pub(crate) mod journal_part;
 pub(crate) mod keys;
 mod lanes;
+pub(crate) mod limited_flows;
 mod making;
 pub(crate) mod newest;
 pub(crate) mod notes;

@@ -21,6 +21,7 @@ mod protection;
 pub mod recovery;
 pub mod search;
 pub mod streams;
+mod unfinished_recovery;
 pub mod units;
 
 use verdict_cluster::duty::{always, leading};

@@ -7,10 +7,9 @@
 //! with its own certificate authority, so that it rejects returning nodes of the old cluster.
 
 mod journals;
-pub(crate) mod regional_windows;
+mod regional_windows;
 mod rows;
 mod survivor;
-pub(crate) mod unfinished;
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -21,8 +21,8 @@ use verdict_supervision::{clock, spawn};
 use super::{FitnessRequest, alerts_of};
 use crate::Cluster;
 use crate::alerts::silence_filter;
-use crate::duties::webhooks::send_batch;
 use crate::duty::{Agent, Duty, DutyResult, Next};
+use crate::webhooks::send_batch;
 
 /// The beginning of the cause's detail. Reports have no other difference from a stopped journal.
 pub(super) const LOG_STOPPED: &str = "its log has stopped";

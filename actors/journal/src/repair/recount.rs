@@ -12,17 +12,6 @@ use crate::index::Index;
 use crate::windows::Position;
 use crate::{Journal, JournalError, events, files, segment};
 
-/// The frames that this start has skipped, and the progress of their repair.
-#[derive(Debug, Default)]
-pub struct Recount {
-    /// The positions that windows have not counted. Each range is within one segment.
-    pub skipped: Vec<Range<Position>>,
-    /// The time until which events are lost for other reasons; `None` if no recount can end the mark.
-    pub otherwise_lost_ms: Option<i64>,
-    /// The segments that this run has repaired.
-    repaired: BTreeSet<u64>,
-}
-
 impl JournalCore {
     /// Counts the skipped frames of a segment that is whole again. Blocking.
     pub(super) fn recount(&self, number: u64) -> Result<(), JournalError> {

@@ -25,11 +25,11 @@ use verdict_supervision::clock::now;
 use verdict_windows::{RestoredParts, UnitTag};
 
 use super::lanes::in_lanes;
+use super::limited_flows::drop_other_shares;
 use super::owners::Owners;
 use super::places::{Item, JournalPart, Manifest, Places, Scratch, Step};
 use super::places::{model_object, path_in};
 use super::stored_notes::StoredNote;
-use crate::recovery::regional_windows::drop_other_shares;
 
 /// Returns whether an error says nothing about an object, so that another attempt may get it.
 fn is_store_failure(error: &(dyn std::error::Error + 'static)) -> bool {

@@ -19,7 +19,7 @@ use super::Loss;
 use super::ledger::RECOVERED_COUNTS;
 use crate::Records;
 use crate::backups::places::Step;
-use crate::recovery::unfinished;
+use crate::unfinished_recovery;
 
 /// Returns a loss for each owner of a journal beyond the first.
 pub(super) fn find_second_owners(listings: &Listings, now: TimestampMs) -> Vec<Loss> {
@@ -91,13 +91,13 @@ fn disk_error(error: impl std::fmt::Display) -> ClusterError {
 /// Returns the losses of unfinished runs, and removes the notes that are no longer needed. Blocking.
 fn read_unfinished(data_dir: &Path, listed_parts: &[String]) -> Step<Vec<Loss>> {
     let mut losses = Vec::new();
-    for (journal, at) in unfinished::list(data_dir)? {
+    for (journal, at) in unfinished_recovery::list(data_dir)? {
         let loss = loss_of_unfinished(journal, at);
         let is_taken = data_dir.join(INHERITED_FOLDER).join(journal.to_string()).exists();
         if is_taken && !listed_parts.contains(&loss.part) {
             losses.push(loss);
         } else {
-            unfinished::clear(data_dir, journal)?;
+            unfinished_recovery::clear(data_dir, journal)?;
         }
     }
     Ok(losses)
@@ -150,15 +150,15 @@ mod tests {
     fn a_run_that_ends_after_taking_the_journal_is_a_loss_until_it_is_listed() {
         let folder = tempfile::tempdir().unwrap();
         let data_dir = folder.path();
-        unfinished::note(data_dir, ID, NOW).unwrap();
+        unfinished_recovery::note(data_dir, ID, NOW).unwrap();
         assert!(read_unfinished(data_dir, &[]).unwrap().is_empty());
 
-        unfinished::note(data_dir, ID, NOW).unwrap();
+        unfinished_recovery::note(data_dir, ID, NOW).unwrap();
         std::fs::create_dir_all(data_dir.join(INHERITED_FOLDER).join(ID.to_string())).unwrap();
         let loss = read_unfinished(data_dir, &[]).unwrap().remove(0);
         assert_eq!(loss.until, Some(NOW));
 
         assert!(read_unfinished(data_dir, &[loss.part]).unwrap().is_empty());
-        assert!(unfinished::list(data_dir).unwrap().is_empty());
+        assert!(unfinished_recovery::list(data_dir).unwrap().is_empty());
     }
 }

@@ -10,7 +10,7 @@ use verdict_consensus::Log;
 use super::Loss;
 use super::ledger::{REGIONAL_COUNTS, WHOLE};
 use crate::Records;
-use crate::recovery::regional_windows::flows_outside;
+use crate::backups::limited_flows::flows_outside;
 
 /// Marks this node's windows while a loss of a restore is open. Returns the counts that wait in a store.
 pub(super) async fn mark_restored(

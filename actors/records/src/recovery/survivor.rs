@@ -17,11 +17,12 @@ use super::journals::{JournalStore, TakenJournal, journals_on_disk};
 use super::regional_windows::restore_windows;
 use super::{
     RowsReport, clean_up_interrupted_recovery, error_message, new_cluster_identity,
-    no_state_message, record_restore_time, unfinished,
+    no_state_message, record_restore_time,
 };
 use crate::backups::ownership::Ownership;
 use crate::backups::places::{NO_STORE, Step};
 use crate::losses::ledger::{Ledger, OldMember};
+use crate::unfinished_recovery;
 
 /// The new cluster, and the folder of the old one.
 #[derive(Debug, Serialize)]
@@ -138,11 +139,11 @@ pub fn recover_journal(settings: &Settings, id: &str) -> Result<TakenJournal, St
 
     let inherited = data_dir.join(INHERITED_FOLDER).join(journal.to_string());
     if !inherited.exists() {
-        unfinished::note(data_dir, journal, now()).map_err(error_message)?;
+        unfinished_recovery::note(data_dir, journal, now()).map_err(error_message)?;
     }
     let taken = store.take(journal);
     if !inherited.exists() {
-        unfinished::clear(data_dir, journal).map_err(error_message)?;
+        unfinished_recovery::clear(data_dir, journal).map_err(error_message)?;
     }
 
     let taken = taken.map_err(error_message)?;
@@ -157,6 +158,6 @@ pub fn recover_journal(settings: &Settings, id: &str) -> Result<TakenJournal, St
     restore_windows(settings, &identity, &taken.backup, journal).map_err(|error| {
         format!("the windows of {id} cannot be restored: {error}. Delete {INHERITED_FOLDER}/{id} in the state folder, and try again")
     })?;
-    unfinished::clear(data_dir, journal).map_err(error_message)?;
+    unfinished_recovery::clear(data_dir, journal).map_err(error_message)?;
     Ok(taken)
 }

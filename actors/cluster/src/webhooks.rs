@@ -17,7 +17,7 @@ use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next, report_failed_ste
 const BATCH_MAX: usize = 16;
 
 /// Delivers notifications for as long as the term lasts.
-pub(super) struct DeliverAlerts;
+pub(crate) struct DeliverAlerts;
 
 impl LeaderDuty for DeliverAlerts {
     type Feature = Cluster;
