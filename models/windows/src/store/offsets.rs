@@ -5,7 +5,7 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{Peer, WindowStore};
+use super::{Peer, State, WindowStore};
 use crate::{Batch, NodeId, Request, Scope};
 
 /// The hash of the entry with the offsets among a batch's requests. Earlier releases read that entry
@@ -96,9 +96,16 @@ impl WindowStore {
         self.state.lock().offset = Some(end);
     }
 
-    /// Sets the offset after the frame whose events [`Self::record`] gets next.
+    /// Sets the offset after the frame whose events [`Self::record`] or [`Self::take_out`] gets next.
     pub fn begin_frame(&self, end: u64) {
         self.frame_end.store(end, Ordering::Release);
+    }
+
+    /// Moves the offset of batches past the frame that the caller applies under the same lock.
+    pub(super) fn advance_offset(&self, state: &mut State) {
+        if let Some(offset) = &mut state.offset {
+            *offset = self.frame_end.load(Ordering::Acquire);
+        }
     }
 
     /// Returns the frames of an origin's journal whose events have arrived.

@@ -19,9 +19,7 @@ impl WindowStore {
             return;
         }
         let state = &mut *self.state.lock();
-        if let Some(offset) = &mut state.offset {
-            *offset = self.frame_end.load(Ordering::Acquire);
-        }
+        self.advance_offset(state);
 
         let request = request.filter(|_| state.changed.is_some() && scope != Scope::LOCAL);
         // The request comes first, so that no page brings an event whose request is unknown.
@@ -52,6 +50,12 @@ impl WindowStore {
     pub fn take_out(&self, decision: u128, events: &[Event]) {
         let state = &mut *self.state.lock();
         state.requests.doubles.remove(&decision);
+
+        // A call without events may have no frame, and run while another frame waits to be counted.
+        if !events.is_empty() {
+            self.advance_offset(state);
+        }
+
         for event in events.iter().filter(|event| !event.in_valkey) {
             let mut shard = self.shard(event.series);
             let known = shard.get(event.series).map(|series| series.missing_until_ms);

@@ -8,6 +8,25 @@ use crate::support::{
 };
 
 #[test]
+fn the_offsets_include_a_removal_that_a_batch_has_brought() {
+    let [lost, heir] = [1, 2].map(store);
+    lost.start_offsets(10);
+    lost.begin_frame(20);
+    count_one(&lost, 0, NOW);
+    catch_up(&heir, 1, &lost, PAGE_BYTES);
+
+    lost.begin_frame(30);
+    lost.take_out(7, &[event(0, WindowMeasure::Events, NOW, 0)]);
+    // A duplicate whose record is gone has no frame, so this frame is another decision's.
+    lost.begin_frame(40);
+    lost.take_out(8, &[]);
+    catch_up(&heir, 1, &lost, PAGE_BYTES);
+
+    assert_eq!(count(&heir, 0, NOW).0, 0);
+    assert_eq!(heir.sent_offsets(1), SentOffsets { all_before: 30, none_from: 30 });
+}
+
+#[test]
 fn offsets_and_coverage_follow_batches_snapshots_and_relays() {
     let [lost, heir, ahead] = [1, 2, 3].map(store);
     lost.start_offsets(10);
