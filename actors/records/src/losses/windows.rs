@@ -138,8 +138,15 @@ pub async fn mark_windows_at_start(cluster: &Records, runtime: &Handle) {
     }
 
     let losses = cluster.list_all_losses().losses;
-    if let Err(error) = mark_windows(cluster, runtime, &losses).await {
-        tracing::warn!(%error, "the windows cannot be marked yet: a duty tries again");
+    match mark_windows(cluster, runtime, &losses).await {
+        Ok(awaited) if awaited.is_empty() => {}
+        Ok(awaited) => tracing::warn!(
+            journals = awaited.len(),
+            "this node starts without some window counts: see `verdict admin losses`"
+        ),
+        Err(error) => {
+            tracing::warn!(%error, "the windows cannot be marked yet: a duty tries again");
+        }
     }
 }
 

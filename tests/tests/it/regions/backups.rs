@@ -179,6 +179,10 @@ fn records_of_a_limited_flow_go_only_to_the_store_of_their_region() {
     let is_partial = || cluster.decide(3, "pay", &test)["windows"]["partial"] == true;
     assert!(is_partial(), "the first decision has the mark");
 
+    // A duty sets the same mark, and may be in time by chance. Only the start logs this line.
+    let read_log = || std::fs::read_to_string(cluster.dir(3).join("node.log")).unwrap();
+    eventually(read_log, |log| log.contains("starts without some window counts"));
+
     eventually(losses, |list| list.contains("in a regional backup"));
     move_to_own_store(&cluster, 3);
     eventually(|| store_us.join("owners").exists(), |is_published| *is_published);
