@@ -309,6 +309,27 @@ fn a_stop_holds_until_the_node_may_have_started_again() {
 }
 
 #[test]
+fn the_volume_of_a_retired_node_is_replaced_without_a_loss_although_its_address_is_silent() {
+    let site = Site::form("");
+    let ids = site.decide_on_all();
+    let retired = site.id_of(0);
+    site.wait_until_safe(1, retired);
+
+    let retire = || site.admin(1, &["members", "retire", &retired.to_string()]);
+    eventually(retire, |output| output.status.success());
+    site.destroy(0);
+    let silent = std::net::TcpListener::bind(&site.peer_addresses[0]).unwrap();
+    eventually(|| site.search(1, ""), |found| *found == (ids.clone(), json!([])));
+    (1..3).for_each(|node| site.wait_partial(node, false));
+
+    drop(silent);
+    site.start(&[0]);
+    site.wait_until_safe(1, site.id_of(2));
+    (0..3).for_each(|node| site.wait_partial(node, false));
+    assert_eq!(site.get(1, "/v1/admin/losses"), json!({ "losses": [] }));
+}
+
+#[test]
 fn the_last_decision_of_an_idle_node_is_kept_or_named() {
     let site = Site::form("");
     let (node_id, holder) = (site.id_of(0), site.holder_of(0));
