@@ -111,7 +111,10 @@ pub(super) fn troubles(core: &RuntimeCore) -> Vec<(String, String)> {
     };
     let near = core.limits.list().into_iter().filter(LimitUse::is_near).map(describe);
     let others = [(EVICTION_ALERT, evictions(core)), (VALKEY_ALERT, valkey_trouble(core))];
-    let degraded = core.monitoring.degraded_flows(clock::now()).into_iter();
+
+    // A drill decides without its Valkey and its sources on purpose.
+    let degraded =
+        core.monitoring.degraded_flows(clock::now()).into_iter().filter(|_| !core.is_drill);
     let degraded = degraded.map(|(flow, text)| (format!("{DEGRADED_ALERT}/{flow}"), text));
     near.chain(degraded)
         .chain(others.into_iter().filter_map(|(alert, text)| Some((alert.to_owned(), text?))))

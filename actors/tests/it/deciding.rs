@@ -1,15 +1,20 @@
 //! Tests of decisions, and of reading them back.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
-use verdict_actors::{DecideOptions, NewOutcomeInput, RuntimeError};
-use verdict_config::Code;
+use verdict_actors::{DecideOptions, NewOutcomeInput, Runtime, RuntimeError, RuntimeOptions};
 use verdict_config::definition::Outcome;
+use verdict_config::time::MINUTE_MS;
+use verdict_config::{Code, ObjectKind};
+use verdict_consensus::{Author, ChangeSet, MemoryLog};
 use verdict_decisions::{DecideRequest, ExplainOptions, RequestRejected};
 use verdict_journal::{OutcomeState, SearchQuery};
 
-use crate::support::{TIMEOUT, decide, json_of, payment_node, request, restart};
+use crate::support::{
+    TIMEOUT, decide, json_of, now, payment, payment_flow, payment_node, put, request, restart,
+};
 
 fn of(card: &str, amount: u32) -> DecideRequest {
     request(json!({"card": card, "amount": amount}))
@@ -179,4 +184,36 @@ async fn a_drain_rejects_new_requests_finishes_running_ones_and_stores_all_data(
     let third = decide(again, "payment", of("d", 1)).await.unwrap();
     assert_eq!(third.outcome, Outcome::Decline, "windows survive");
     assert!(again.tree().all_running(), "{}", again.tree().draw());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_drill_raises_no_alert_without_its_valkey() {
+    for is_drill in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let log = Arc::new(MemoryLog::new(Arc::default(), now));
+        let mut options = RuntimeOptions::new(folder.path(), log);
+        options.is_drill = is_drill;
+        let handle = Runtime::start(options).await.unwrap().0;
+
+        // The node's own check would reject the flow, so it goes straight to the log.
+        let mut flow = payment_flow();
+        flow["window_store"] = json!("valkey");
+        let mut changes = payment();
+        changes[0] = put(ObjectKind::Flow, "payment", &flow);
+        let set = ChangeSet::new("restored", "a test", changes);
+        let revision = handle.log().propose(set, Author::named("test")).await.unwrap().revision;
+
+        for minutes_ago in [4, 2, 0] {
+            let mut arrival = DecideOptions::within(TIMEOUT);
+            arrival.min_revision = Some(revision);
+            arrival.timing.received_at.0 -= minutes_ago * MINUTE_MS;
+            handle.decide("payment", of("a", 1), arrival).await.unwrap();
+        }
+
+        let troubles = handle.journals().troubles();
+        for alert in ["valkey_failing", "decisions_degraded/payment"] {
+            let fires = troubles.iter().any(|(name, _)| name == alert);
+            assert_eq!(fires, !is_drill, "{alert}: {troubles:?}");
+        }
+    }
 }
