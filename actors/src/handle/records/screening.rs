@@ -26,6 +26,9 @@ use crate::error::RuntimeError;
 use crate::handle::parts::Records;
 use crate::recording::{Recording, record_error};
 
+/// The error of a scan at a node that is behind or ahead of the leader. Earlier releases send it too.
+pub const OTHER_VERSION: &str = "the node serves another version of the flow";
+
 /// The time after which a page ends.
 const PAGE_TIME: Duration = Duration::from_millis(500);
 /// The pauses of a scan beside decisions, in multiples of its work.
@@ -212,9 +215,7 @@ fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
     let (journal, flow) = (&core.recording.journal, served(core, &scan.flow)?);
     let Some(unit_key) = core.log.unit_key().filter(|_| *flow.content_hash() == scan.flow_hash)
     else {
-        return Err(RuntimeError::Invalid(
-            "the node serves another version of the flow".to_owned(),
-        ));
+        return Err(RuntimeError::Invalid(OTHER_VERSION.to_owned()));
     };
     let rescreens = flow.definition().monitoring().is_some_and(|review| review.rescreen);
     let changed = scan.baseline.and_then(|it| changes_since(core, &flow, it.revision));

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use verdict_actors::Handle;
 use verdict_actors::limits::Limit;
-use verdict_actors::screening::{Baseline, KeyedHit, Scan, Sighting};
+use verdict_actors::screening::{Baseline, KeyedHit, OTHER_VERSION, Scan, Sighting};
 use verdict_api::{FoundHit, ScreenedList, Screening, UnitNotes};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
@@ -41,6 +41,8 @@ const IN_FLIGHT_MS: i64 = MINUTE_MS;
 const PAUSE_FACTOR: i64 = 5;
 /// The tries of a page, because a member may still compile the new list.
 const TRIES_MAX: u32 = 10;
+/// The time for which changes may interrupt every pass of a flow, before that is a problem.
+const INTERRUPTED_MAX: Duration = Duration::from_secs(600);
 
 pub(crate) struct MonitorUnits {
     runtime: Handle,
@@ -54,6 +56,29 @@ struct Passed {
     key: (u64, [u8; 32], String, u64),
     /// The time of the next pass by both clocks, because the wall clock may jump.
     next: (i64, Instant),
+    /// The time since which a change has interrupted each pass.
+    interrupted_since: Option<Instant>,
+}
+
+/// The interruptions of a flow's passes by changes of the flow or its lists.
+struct Interruptions {
+    /// The start of the series that reaches to the last pass.
+    earlier: Option<Instant>,
+    /// The same for this pass; `None` unless a change has interrupted it.
+    since: Option<Instant>,
+}
+
+impl Interruptions {
+    /// Notes a failed scan. Returns whether a change explains it, so that it needs no alert.
+    fn excuse(&mut self, error: &ClusterError, is_served: bool, now: Instant) -> bool {
+        if is_served && !error.detail.contains(OTHER_VERSION) {
+            return false;
+        }
+
+        let first = self.since.or(self.earlier).unwrap_or(now);
+        self.since = Some(first);
+        now.saturating_duration_since(first) < INTERRUPTED_MAX
+    }
 }
 
 /// Returns a text that changes when records may have gone or returned, so that no baseline holds.
@@ -87,6 +112,8 @@ impl LeaderDuty for MonitorUnits {
             }
             let changes = cluster.book().await?.watch(name).changes;
             let key = (leader.term, *flow.content_hash(), state_of_records(cluster), changes);
+            let mut interrupted_since =
+                self.passed.get(name).and_then(|last| last.interrupted_since);
             let next = match self.passed.get(name).filter(|last| last.key == key) {
                 Some(&Passed { next, .. })
                     if clock::now().0 < next.0 && Instant::now() < next.1 =>
@@ -102,8 +129,11 @@ impl LeaderDuty for MonitorUnits {
                         review,
                         report,
                         is_open: false,
+                        interruptions: Interruptions { earlier: interrupted_since, since: None },
                     };
                     let mut next_ms = pass.run(&key.2).await?;
+                    interrupted_since = pass.interruptions.since;
+
                     // Just after a start, a journal may not drop records yet.
                     if !self.passed.contains_key(name) {
                         next_ms = next_ms.min(clock::now().0 + 10 * SECOND_MS);
@@ -114,7 +144,7 @@ impl LeaderDuty for MonitorUnits {
                     )
                 }
             };
-            passed.insert(name.clone(), Passed { key, next });
+            passed.insert(name.clone(), Passed { key, next, interrupted_since });
         }
         self.passed = passed;
         Ok(if self.passed.is_empty() { Next::Change } else { Next::Period })
@@ -188,6 +218,7 @@ struct Pass<'a> {
     report: Screening,
     /// Whether the pass must be repeated to reach every unit.
     is_open: bool,
+    interruptions: Interruptions,
 }
 
 impl Pass<'_> {
@@ -270,7 +301,18 @@ impl Pass<'_> {
         }
         for (position, source) in sources.found.iter().enumerate() {
             if let Err(error) = self.scan((*source, position), scan.clone(), &mut census).await {
-                self.add_problem(format!("Node {} has not read a journal: {error}", source.member));
+                self.is_open = true;
+
+                let is_served = self.is_served();
+                if !self.interruptions.excuse(&error, is_served, Instant::now()) {
+                    self.add_problem(format!(
+                        "Node {} has not read a journal: {error}",
+                        source.member
+                    ));
+                } else if !is_served {
+                    // The flow has a new hash, so the duty's next run starts another pass.
+                    return Ok(i64::MAX);
+                }
             }
         }
         let (book, now_ms) = (self.cluster.book().await?, clock::now().0);
@@ -414,5 +456,29 @@ impl Pass<'_> {
         });
         self.report = noting.await?;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use verdict_actors::RuntimeError;
+
+    use super::*;
+
+    #[test]
+    fn a_change_during_a_pass_is_no_problem_unless_no_pass_ends() {
+        let changed = ClusterError::from(RuntimeError::Invalid(OTHER_VERSION.to_owned()));
+        let other = ClusterError::unexpected_response();
+        let now = Instant::now();
+
+        let mut first = Interruptions { earlier: None, since: None };
+        assert!(!first.excuse(&other, true, now));
+        assert_eq!(first.since, None);
+        assert!(first.excuse(&other, false, now), "the leader serves a newer flow");
+        assert!(first.excuse(&changed, true, now), "a member still compiles");
+
+        let mut later = Interruptions { earlier: first.since, since: None };
+        assert!(!later.excuse(&changed, true, now + INTERRUPTED_MAX));
+        assert_eq!(later.since, Some(now));
     }
 }
