@@ -48,6 +48,12 @@ impl Cursor {
         self.epoch
     }
 
+    /// Returns whether the last page of a backlog is missing. Only that page has the coverage.
+    #[must_use]
+    pub const fn is_in_backlog(&self) -> bool {
+        self.complete != self.paged
+    }
+
     /// Returns whether the origin has left out something of a scope.
     #[must_use]
     pub fn lacks(&self, scope: Scope) -> bool {

@@ -137,6 +137,19 @@ pub(super) fn in_doubt(journal: &Journal, entry: &Entry) -> Cursor {
     Cursor { filled: WHOLE, loss: last_ms.map(|_| inherited_loss(clock::now().0)) }
 }
 
+/// Returns whether a journal's writer may have backfilled more of a window than it has announced.
+fn may_have_begun(own: &Journal, journal: &Journal, window: WindowId, entry: &Entry) -> bool {
+    let writer = u64::from(journal.id().node());
+    if !entry.in_valkey {
+        return own.windows().cursor(writer).is_in_backlog();
+    }
+
+    // The steps of a backfill reach Valkey without any batch.
+    let offset = Note::Offset.id(journal.id().0, window);
+    let is_announced = coverage_of(own, Some(writer)).contains_key(&offset);
+    !is_announced && !matches!(journal.find_fill(window, Place::default()), Ok(None))
+}
+
 /// Returns the first cursor in a journal of an earlier release, by what this node's ledger has noted.
 fn unannounced_cursor(own: &Journal, journal: &Journal, window: WindowId, entry: &Entry) -> Cursor {
     let last_ms = entry.flow.as_deref().and_then(|flow| last_record_ms(journal, flow));
@@ -207,6 +220,11 @@ impl Book {
         let pass =
             Pass { journal: journal.clone(), selection, closed_ms: closed.filled.0.cast_signed() };
 
+        let writer = u64::from(journal.id().node());
+        let must_check_writer = is_first_plan
+            && selection != Selection::All
+            && self.ledger.writers.get(&writer) == Some(&id);
+
         for (&window, entry) in &self.ledger.windows {
             let first_cursor = || match (announced.cursor(journal, window, entry), selection) {
                 // A forwarded offset says nothing about counts that were lost since the restore.
@@ -220,6 +238,12 @@ impl Book {
                 _ => Cursor::default(),
             };
             let cursor = self.progress.entry(pass.cursor_id(window)).or_insert_with(first_cursor);
+            if must_check_writer
+                && cursor.filled != WHOLE
+                && may_have_begun(own, journal, window, entry)
+            {
+                *cursor = in_doubt(journal, entry);
+            }
 
             if entry.stopped.is_some() {
                 // The journal still gets outcomes, which a stopped window does not count.

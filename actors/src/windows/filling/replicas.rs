@@ -78,8 +78,10 @@ impl Filling {
     /// Returns the windows that a member did not count when it sent its last batch.
     pub(crate) fn windows_new_to(&self, state: &ServingState, peer: &WindowPeer) -> Vec<WindowId> {
         let coverage = coverage_of(&self.journal, Some(peer.node_id));
-        if coverage.is_empty() && self.journal.windows().origins().contains(&peer.node_id) {
-            // A transfer has brought an unknown share of its counts.
+        let store = self.journal.windows();
+        let is_in_transfer = coverage.is_empty() && store.origins().contains(&peer.node_id);
+        if is_in_transfer || store.cursor(peer.node_id).is_in_backlog() {
+            // The pages so far have brought an unknown share of its counts.
             return Vec::new();
         }
 

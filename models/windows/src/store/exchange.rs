@@ -123,7 +123,7 @@ impl WindowStore {
         let mut batch = self.next_page(state, from, allows, bytes_max);
 
         // A heartbeat leaves the offsets as they are, but the last page of a backlog may be empty too.
-        let ends_backlog = batch.is_end && from.complete != from.paged;
+        let ends_backlog = batch.is_end && from.is_in_backlog();
         if let Some(offset) = state.offset.filter(|_| !batch.is_empty() || ends_backlog) {
             SentOffsets { all_before: offset, none_from: offset }.add_to(&mut batch);
         }

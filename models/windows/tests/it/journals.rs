@@ -45,6 +45,7 @@ fn offsets_and_coverage_follow_batches_snapshots_and_relays() {
     heir.apply(1, &lost.batch(&heir.cursor(1), &|_| true, 1), NOW).unwrap();
     let heir = restored(&snapshot_bytes(&heir), 10_000, 4);
     assert_eq!(heir.sent_offsets(1), SentOffsets { all_before: 10, none_from: 30 });
+    assert!(heir.cursor(1).is_in_backlog());
 
     let mut next = Some(RelayCursor::default());
     while let Some(from) = next {
@@ -54,6 +55,7 @@ fn offsets_and_coverage_follow_batches_snapshots_and_relays() {
     }
     assert_eq!(heir.sent_offsets(1), SentOffsets { all_before: 30, none_from: 30 });
     assert_eq!(*heir.coverage_of(Origin::Member(1)).unwrap(), [2]);
+    assert!(!heir.cursor(1).is_in_backlog());
 }
 
 #[test]
