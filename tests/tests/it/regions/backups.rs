@@ -103,7 +103,9 @@ fn a_restore_names_what_it_takes_from_a_cluster_that_may_be_a_test() {
     let backup = made["id"].as_str().unwrap();
     production.stop(1);
 
-    let staging = Regions::restore_from_store(layout(&store, 1));
+    let steps = tempfile::NamedTempFile::new().unwrap();
+    let with_steps = layout(&store, 1).with("UNDER_TEST_STEPS", steps.path().to_str().unwrap());
+    let staging = Regions::restore_from_store(with_steps);
     let own: Json = serde_json::from_str(&staging.run(1, &["--json", "backup"])).unwrap();
     let staging_id = own["cluster_id"].as_str().unwrap();
     erase(&staging, ERASED);
@@ -125,6 +127,13 @@ fn a_restore_names_what_it_takes_from_a_cluster_that_may_be_a_test() {
 
     let ignoring = restore(&[backup, "--ignore-cluster", staging_id]);
     assert!(ignoring.contains("(0 erased)") && !ignoring.contains(&advice), "{ignoring}");
+
+    // An operator has an hour for the adoption.
+    staging.start_again(1);
+    let alerts = || staging.get(1, "/v1/alerts").body["alerts"].to_string();
+    assert!(!alerts().contains("adoption_waiting"));
+    steps.as_file().set_len(3_700).unwrap();
+    eventually(alerts, |firing| firing.contains("adoption_waiting"));
 }
 
 fn move_to_own_store(cluster: &Regions, node: u64) {

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::watch_step;
+use verdict_config::TimestampMs;
 use verdict_config::definition::{RollbackStrategy, RolloutAction, RolloutPhase, Transition};
 use verdict_consensus::Log;
 use verdict_consensus::rollouts::is_timely;
@@ -56,6 +57,12 @@ pub(super) async fn control(context: &Context, run: LiveRun, was_clear: &AtomicB
         () = controller.guard() => {}
         _ = join3(polls, controller.poll_experiment(), controller.confirm_steps()) => {}
     }
+}
+
+/// Returns the alert's summary for a failed rollback. An attempt that spans a sleep or a step of the
+/// clock has none, because the next attempt may succeed.
+fn describe_failure(error: &StepError, began: TimestampMs, now: TimestampMs) -> Option<String> {
+    is_timely(began, now).then(|| format!("the controller cannot roll back: {error}"))
 }
 
 fn member_ids(context: &Context) -> Vec<u64> {
@@ -112,11 +119,9 @@ impl Controller<'_> {
             let newest = reports.borrow_and_update().clone();
             let began = clock::now();
 
-            // The log rejects a plan from before a sleep or a step of the clock. The next plan is new.
             if let Err(error) = watch_step(self.guard_once(newest)).await
-                && is_timely(began, clock::now())
+                && let Some(summary) = describe_failure(&error, began, clock::now())
             {
-                let summary = format!("the controller cannot roll back: {error}");
                 self.set(Condition::HARM, Some(&summary));
             }
             sleep(PAUSE_MIN).await;
@@ -254,5 +259,21 @@ impl Controller<'_> {
             RolloutPhase::Distributed => Some("no model changes, so no suite runs".to_owned()),
             _ => None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use verdict_config::time::{DAY_MS, MINUTE_MS};
+
+    use super::*;
+
+    #[test]
+    fn a_rollback_that_fails_across_a_sleep_raises_no_alert() {
+        let error = StepError::Check("a test".to_owned());
+        let after = |elapsed_ms| describe_failure(&error, TimestampMs(0), TimestampMs(elapsed_ms));
+
+        assert!(after(MINUTE_MS).is_some());
+        assert_eq!(after(DAY_MS), None);
     }
 }
