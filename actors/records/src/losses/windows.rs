@@ -166,8 +166,8 @@ async fn follow_doubt(agent: &Agent, until: TimestampMs) -> Result<(), ClusterEr
     let Agent { cluster, runtime, .. } = agent;
     let journal = runtime.journals().current().id();
     let part = format!("{COUNTS} of inherited journals until {until}");
-    let cause = "a window may lack some of their records. `verdict status` names it, and another `over` or \
-                 `where` counts it anew";
+    let cause = "a window may lack some of their records, or count them twice. `verdict status` names it, \
+                 and another `over` or `where` counts it anew";
     let loss = Loss { is_certain: false, ..Loss::new(journal, part, cause) };
 
     if cluster.ledger().has_accepted(&loss) {

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use verdict_actors::has_counts_of;
 use verdict_actors::journals::INHERITED_FOLDER;
+use verdict_actors::{has_counts_of, note_recovered};
 use verdict_config::settings::Settings;
 use verdict_consensus::peers::StoredIdentity;
 use verdict_journal::{JournalId, JournalRole, files};
@@ -128,6 +128,9 @@ pub(super) fn restore_windows(
         // An earlier `recover` may have brought the counts, which outlast their journal.
         let mut flows = flows_of(journal, &manifest, &origin.regions);
         flows.retain(|flow| !has_counts_of(&own, journal, *flow));
+        if !flows.is_empty() {
+            note_recovered(&own, journal, &mut parts);
+        }
 
         Members::new(&manifest, &origin.regions).keep_share(&mut parts, &flows);
         parts.merge_into(own.windows(), now());

@@ -4,16 +4,16 @@
 //! announcement behind the buckets that it describes. A window that a member does not list is one
 //! that it does not count yet.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use verdict_compiler::{FlowWindows, ServingState};
 use verdict_config::TimestampMs;
 use verdict_config::definition::allows_region;
 use verdict_decisions::CompiledFlow;
-use verdict_journal::{Journal, JournalId, content_hash};
+use verdict_journal::{Journal, content_hash};
 use verdict_rules::window::WindowSpan;
-use verdict_windows::{Origin, Scope};
+use verdict_windows::Origin;
 
 use super::ledger::{Statement, WindowId};
 use super::plan::window_id;
@@ -23,6 +23,15 @@ use crate::windows::peers::WindowPeer;
 pub(super) const FILLING: i64 = i64::MAX;
 /// The same time for a window that lacks nothing.
 pub(super) const COMPLETE: i64 = i64::MIN;
+/// The time until which windows are partial while a journal may count twice. It shows no backfill.
+const IN_DOUBT: i64 = FILLING - 1;
+/// The bits that separate a forwarded entry from the entries of the forwarding node.
+const FORWARDED_BITS: WindowId = 0xffff << 48;
+
+/// Returns the id under which a node forwards an entry. A second restore keeps that id.
+pub(super) const fn forwarded_id(id: WindowId) -> WindowId {
+    id | FORWARDED_BITS
+}
 
 /// One node's part of a window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +72,12 @@ pub(super) enum Note {
     RestoreLost = 9,
     /// For a journal: its writer announced no offsets.
     Unannounced = 10,
+    /// For a position, from 0 on: the id of an inherited journal.
+    Inherits = 11,
+    /// For a journal and a node's own journal: `recover --journal` has added the counts to that node.
+    Recovered = 12,
+    /// For a journal: two nodes have recovered its counts, and its owner has marked the windows.
+    Doubled = 13,
 }
 
 impl Note {
@@ -93,14 +108,28 @@ pub(super) fn coverage_of(journal: &Journal, member: Option<u64>) -> Coverage {
     bytes.map(|bytes| decode(&bytes)).unwrap_or_default()
 }
 
-/// Returns whether a node's windows have a flow's counts from an owner of a journal.
-#[must_use]
-pub fn has_counts_of(own: &Journal, journal: JournalId, flow: Scope) -> bool {
-    let is_owner = |member| coverage_of(own, member).contains_key(&Note::Keeps.id(journal.0, 0));
-    let has_events = |origin: &u64| own.windows().newest_event(*origin, flow).is_some();
+/// Returns whether `recover --journal` has added the counts of a journal to the node with this coverage.
+pub(super) fn holds_recovered(coverage: &Coverage, journal: u64) -> bool {
+    coverage.get(&Note::Writes.id(0, 0)).is_some_and(|writes| {
+        let note = Note::Recovered.id(journal, writes.missing_until_ms.cast_unsigned());
+        coverage.contains_key(&forwarded_id(note))
+    })
+}
 
-    let senders = own.windows().origins().into_iter().filter(has_events);
-    senders.map(Some).chain([None]).any(is_owner)
+/// Returns whether two nodes own one journal, or have recovered its counts without a mark by its owner.
+pub(super) fn may_count_twice(coverages: &[&Coverage]) -> bool {
+    let mut owned = BTreeSet::new();
+    for owner in coverages {
+        let listed = (0_u64..).map_while(|position| owner.get(&Note::Inherits.id(position, 0)));
+        for journal in listed.map(|part| part.missing_until_ms.cast_unsigned()) {
+            let holders = coverages.iter().filter(|coverage| holds_recovered(coverage, journal));
+            let is_marked = owner.contains_key(&Note::Doubled.id(journal, 0));
+            if !owned.insert(journal) || (holders.count() > 1 && !is_marked) {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 /// Returns the first time at which a window no longer includes `missing_until_ms`.
@@ -132,10 +161,14 @@ impl<'a> Coverages<'a> {
 
     /// Returns the time until which each window of a flow is partial.
     pub fn of_flow(&self, state: &ServingState, flow: &CompiledFlow) -> FlowWindows {
+        let members = self.members.iter().map(|(_, coverage)| coverage);
+        let all: Vec<&Coverage> = members.chain([&self.own]).collect();
+        let doubted_ms = if may_count_twice(&all) { IN_DOUBT } else { COMPLETE };
+
         let times = flow.windows().iter().map(|read| {
             let regions = state.regions_of_flow(read.counted_flow(flow.name()));
             let missing = self.missing_until_ms(window_id(flow, read), regions.unwrap_or_default());
-            partial_until_ms(read.span(), missing)
+            partial_until_ms(read.span(), missing).max(doubted_ms)
         });
         let until_ms: Box<[i64]> = times.collect();
         FlowWindows { last_ms: until_ms.iter().copied().max().unwrap_or(COMPLETE), until_ms }

@@ -12,9 +12,8 @@ use verdict_supervision::clock;
 use verdict_windows::{Scope, SentOffsets};
 
 use super::book::{Book, last_record_ms};
-use super::coverage::{self, Coverage, FILLING, Note, Part, coverage_of};
+use super::coverage::{self, Coverage, FILLING, Note, Part, coverage_of, forwarded_id};
 use super::ledger::{Cause, Cursor, Entry, Loss, RestoredCounts, WindowId, oldest_needed_ms};
-use super::restored::forwarded_id;
 
 /// The offset of a window that has a whole journal, and counts its later frames as they come.
 pub(super) const WHOLE: Place = Place(u64::MAX);
@@ -257,7 +256,7 @@ impl Book {
     pub fn forget_cursors(&mut self, inherited: &[Journal]) {
         let mut kept: BTreeSet<WindowId> = self.ledger.windows.keys().copied().collect();
         for id in inherited.iter().map(|journal| journal.id().0) {
-            kept.extend([Note::Keeps.id(id, 0), Note::RestoreLost.id(id, 0)]);
+            kept.extend([Note::Keeps, Note::RestoreLost, Note::Doubled].map(|note| note.id(id, 0)));
             for &window in self.ledger.windows.keys() {
                 kept.extend([Note::Offset.id(id, window), Note::Unsent.id(id, window)]);
             }
@@ -274,7 +273,7 @@ impl Book {
 
     /// Returns what the next owner of this node's journals must know about them.
     pub fn offsets(&self, own: &Journal) -> Coverage {
-        let mut notes = Coverage::new();
+        let mut notes = self.list_inherited();
         let now_ms = clock::now().0;
 
         for (&window, entry) in &self.ledger.windows {

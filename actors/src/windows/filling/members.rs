@@ -86,7 +86,9 @@ impl Filling {
         if book.plan_inherited(&self.journal, &inherited) {
             self.needs_checkpoint.store(true, Ordering::Release);
         }
-        if book.follow_restored_counts(&self.journal) {
+
+        let is_doubled = book.follow_recovered_counts(&self.journal);
+        if book.follow_restored_counts(&self.journal) || is_doubled {
             self.journal.windows().set_note(coverage::encode(&book.progress));
             self.needs_checkpoint.store(true, Ordering::Release);
         }

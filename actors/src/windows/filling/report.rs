@@ -19,7 +19,7 @@ fn describe_cause(cause: &Cause) -> String {
         Cause::Age => "they were older than the window when it was filled".to_owned(),
         Cause::Retention => "the journal does not reach back so far".to_owned(),
         Cause::Valkey => "Valkey has lost them, and the journal cannot send them again".to_owned(),
-        Cause::Inherited => "it has only a part of the records from before a restore or a removal".into(),
+        Cause::Inherited => "it has only a part of the records from before a restore or a removal, or has some twice".into(),
         Cause::Doubled => "Valkey has the counts of lost records, and may have got the same events again".into(),
         Cause::Unreadable => "records cannot be read".to_owned(),
         Cause::Erased => "it needs sensitive fields of erased units".to_owned(),

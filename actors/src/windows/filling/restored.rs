@@ -6,21 +6,14 @@
 use verdict_journal::Journal;
 
 use super::book::Book;
-use super::coverage::{Coverage, Note, Part, coverage_of};
+use super::coverage::{Coverage, Note, Part, coverage_of, forwarded_id};
 use super::inherited::{Announced, Pass, Selection, in_doubt};
-use super::ledger::{Cursor, RestoredCounts, WindowId};
+use super::ledger::{Cursor, RestoredCounts};
 
 /// The id of a restored cluster's first node.
 pub(super) const FIRST_NODE: u16 = 1;
 /// The origins from here on have the coverages of a restored cluster.
 const FIRST_RESTORED_ORIGIN: u64 = 1 << 63;
-/// The bits that separate a forwarded entry from the entries of the forwarding node.
-const FORWARDED_BITS: WindowId = 0xffff << 48;
-
-/// Returns the id under which a node forwards an entry. A second restore keeps that id.
-pub(super) const fn forwarded_id(id: WindowId) -> WindowId {
-    id | FORWARDED_BITS
-}
 
 const fn is_restored(origin: u64) -> bool {
     origin >= FIRST_RESTORED_ORIGIN
@@ -43,7 +36,7 @@ pub(super) fn forwarded(own: &Journal, notes: &Coverage) -> Coverage {
 }
 
 /// Returns the coverages of this cluster's other nodes, also removed ones.
-fn of_members(own: &Journal) -> Announced {
+pub(super) fn of_members(own: &Journal) -> Announced {
     let origins = own.windows().origins().into_iter().filter(|origin| !is_restored(*origin));
     Announced(origins.map(|origin| coverage_of(own, Some(origin))).collect())
 }
@@ -103,7 +96,8 @@ impl Book {
         pass.selection != Selection::All && !is_of_member && !was_checked
     }
 
-    fn doubt(&mut self, pass: &Pass) {
+    /// Marks the windows that have events of a journal.
+    pub fn doubt(&mut self, pass: &Pass) {
         // Valkey keeps its counts when a node loses its own.
         for (&window, entry) in self.ledger.windows.iter().filter(|(_, entry)| !entry.in_valkey) {
             if let Some(loss) = in_doubt(&pass.journal, entry).loss {
@@ -139,7 +133,7 @@ pub(super) mod tests {
         journal
     }
 
-    fn book_of(journal: &Journal) -> Book {
+    pub fn book_of(journal: &Journal) -> Book {
         let ages = WindowAges::open(journal.folder(), journal.clone());
         let mut book = Book::open(journal, &KEY, &Plan::default(), &ages);
         book.ledger.follows_records = true;
@@ -152,7 +146,7 @@ pub(super) mod tests {
         parts.merge_into(first.windows(), clock::now());
     }
 
-    fn send(first: &Journal, to: &Journal) {
+    pub fn send(first: &Journal, to: &Journal) {
         let mut book = book_of(first);
         book.follow_restored_counts(first);
         assert!(first.windows().set_coverage(book.encode_coverage(first)));

@@ -54,6 +54,14 @@ impl RestoredParts {
         }
     }
 
+    /// Adds a coverage of no origin. A checkpoint then has it exactly if it has the parts.
+    pub fn add_coverage(&mut self, coverage: Vec<u8>) {
+        let free = (0..NodeId::MAX).find(|origin| !self.coverages.contains_key(origin));
+        if let Some(origin) = free {
+            self.coverages.insert(origin, coverage.into());
+        }
+    }
+
     /// Keeps the parts that `is_kept` accepts, by their flow and their origin.
     pub fn retain(&mut self, is_kept: impl Fn(Scope, NodeId) -> bool) {
         self.parts.retain(|(_, origin), (_, scope, _)| is_kept(*scope, *origin));

@@ -201,8 +201,11 @@ fn records_of_a_limited_flow_go_only_to_the_store_of_their_region() {
     let journal = journal.to_str().unwrap();
     for count in [1, 2] {
         cluster.stop(3);
-        let _ = std::fs::remove_dir_all(cluster.dir(3).join("data/inherited").join(journal));
-        cluster.run(1, &["recover", "--config", "node-3/node.toml", "--journal", journal]);
+        // An operator repeats a run that was killed at its end, before the node has started.
+        for _ in 0..2 {
+            let _ = std::fs::remove_dir_all(cluster.dir(3).join("data/inherited").join(journal));
+            cluster.run(1, &["recover", "--config", "node-3/node.toml", "--journal", journal]);
+        }
         cluster.start_again(3);
         let next = cluster.decide(3, "pay", &payment);
         assert_eq!(cluster.record(3, &next)["windows"][0]["value"], count);
