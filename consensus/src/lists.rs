@@ -6,6 +6,8 @@
 
 mod order;
 mod restore;
+#[cfg(test)]
+mod tests;
 
 use verdict_config::definition::{ListDefinition, Maintainer};
 use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind};

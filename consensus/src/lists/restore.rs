@@ -6,7 +6,7 @@ use std::sync::Arc;
 use verdict_config::ObjectId;
 use verdict_config::definition::{ListDefinition, ListEntry, ListPatch, Maintainer};
 
-use super::{ListNote, OLDER_EDITION, ROLLBACK_REASON};
+use super::{ListNote, OLDER_EDITION, ROLLBACK_REASON, is_import};
 use crate::catalogue::{Catalogue, Object};
 use crate::command::Restores;
 use crate::error::ChangeRejected;
@@ -38,8 +38,12 @@ pub(crate) fn restore_list(
     let has_editions = match present.managed_by {
         Some(maintainer) => maintainer == Maintainer::Publisher,
         None => {
+            // Before version 13, the history did not mark editions.
+            let mut later = catalogue.history.of_object_after(id, revision);
             wanted.is_older_than(&present)
-                || catalogue.history.of_object_after(id, revision).any(|entry| entry.is_edition())
+                || later.any(|entry| {
+                    entry.is_edition() || is_import(&entry.head.request_id, &entry.head.why)
+                })
         }
     };
     let may_go_back = is_named && !can_be_unmeant(catalogue, id, revision, why);

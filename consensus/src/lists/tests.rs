@@ -1,0 +1,50 @@
+//! Tests of two editions of one day, which only the history can order.
+
+use serde_json::json;
+use verdict_config::TimestampMs;
+
+use super::*;
+use crate::apply::apply;
+use crate::command::{Author, Command, Propose};
+use crate::rollback::plan_rollback;
+use crate::validate::DefinitionValidator;
+
+fn edition(name: &str) -> Change {
+    let entries = json!([{ "value": name, "qualifiers": { "id": name } }]);
+    let list = json!({ "entries": entries, "published": "2026-03-01" });
+    Change::put(ObjectKind::List, "l", list.to_string())
+}
+
+/// Returns an upgraded catalogue in which an import has replaced `old` under a version of the cluster.
+fn import_at(version: u16) -> Catalogue {
+    let mut catalogue = Catalogue::default().at_version(version);
+    for (name, why) in [("old", "a file"), ("new", IMPORT_REASON)] {
+        let change_set = ChangeSet::new(name, why, vec![edition(name)]).normalised().unwrap();
+        let propose = Propose { change_set, author: Author::named("ann"), at: TimestampMs(1_000) };
+        let applied = apply(&catalogue, &Command::Propose(propose), 0, &DefinitionValidator);
+        catalogue = applied.unwrap().catalogue;
+    }
+    catalogue.at_version(FATES_SINCE)
+}
+
+#[test]
+fn rollbacks_skip_an_import_from_before_the_upgrade() {
+    let catalogue = import_at(FATES_SINCE - 1);
+
+    let facts = catalogue.history_entries().map(|entry| is_fact(&catalogue, entry));
+    assert_eq!(facts.collect::<Vec<_>>(), [true, false]);
+
+    let refused = plan_rollback(&catalogue, "back", "w", 1, &[]).unwrap_err();
+    assert!(format!("{refused:?}").contains("the list l keeps"), "{refused:?}");
+}
+
+#[test]
+fn a_rollout_cannot_bring_back_a_replaced_edition() {
+    for version in [FATES_SINCE - 1, FATES_SINCE] {
+        let catalogue = import_at(version);
+
+        let refused = check_challenger(&catalogue, &edition("old")).unwrap_err();
+        assert!(refused.message.contains("take it out of the rollout"));
+        assert!(check_challenger(&catalogue, &edition("new")).is_ok());
+    }
+}
