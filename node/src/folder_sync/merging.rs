@@ -1,24 +1,29 @@
 //! The merge of a read-only folder with the changes that it could not get as files.
 
+use std::fs::File;
+
 use serde_json::Value as Json;
 use verdict_cli::catalogue_dir::has_foreign_entries;
 use verdict_cli::merge::{FolderSide, Merged, base_of, copy_facts};
-use verdict_config::catalogue::{CatalogueText, SourceObject};
+use verdict_config::catalogue::{CatalogueText, FOLDER_FILE, SourceObject};
 use verdict_config::{Code, Fault, Faults, ObjectId};
 use verdict_consensus::{Catalogue, Change};
 
 use super::FolderSync;
 
 impl FolderSync {
-    /// Returns the base of a file with this hash, if later saves need one.
-    pub(super) fn base_of(&self, file: &SourceObject, hash: &str) -> Option<Json> {
-        if !self.merges || !self.is_read_only {
-            return None;
-        }
+    /// Returns whether later saves need bases.
+    pub(super) fn needs_bases(&self) -> bool {
+        // A change and a new file can arrive together, before any write has failed.
+        let open_for_writing = || File::options().write(true).open(self.dir.join(FOLDER_FILE));
+        self.merges && (self.is_read_only || open_for_writing().is_err())
+    }
+
+    /// Returns the base of a file with this hash.
+    pub(super) fn base_of(&self, file: &SourceObject, hash: &str) -> Json {
         let agreed = self.agreed.get(&file.id.to_string()).filter(|agreed| agreed.folder == hash);
-        agreed
-            .and_then(|agreed| agreed.base.clone())
-            .or_else(|| Some(base_of(&file.id, &file.body)))
+        let stored = agreed.and_then(|agreed| agreed.base.clone());
+        stored.unwrap_or_else(|| base_of(&file.id, &file.body))
     }
 
     /// Adds to the changes of saved files what the catalogue has got since their bases.

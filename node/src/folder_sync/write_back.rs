@@ -124,10 +124,13 @@ impl FolderSync {
             reread = self.read().await?.with_writes(plan, written).parse().unwrap_or_default();
             &reread
         };
+
+        let needs_bases = self.needs_bases();
         let hashes = |source: &SourceObject, catalogue: String| {
             let folder = sha256_hex(source.body.to_string().as_bytes());
             let off = catalogue_dir::killed_variant(&source.id, &source.body).map(str::to_owned);
-            AgreedHashes { base: self.base_of(source, &folder), folder, catalogue, off }
+            let base = needs_bases.then(|| self.base_of(source, &folder));
+            AgreedHashes { base, folder, catalogue, off }
         };
         let mut agreed = super::texts::agreed_texts(catalogue, [text, after], written);
         if self.is_read_only {

@@ -139,6 +139,49 @@ fn a_read_only_folder_is_followed_after_a_change_by_the_api_and_keeps_a_kill() {
 
 #[test]
 #[ignore = "needs the right to mount in a namespace"]
+fn a_read_only_folder_merges_with_changes_by_the_api() {
+    let mut first = Node::start(&[]);
+    first.terminate();
+    let source = first.folder.join("source");
+    write_flag(&source, "a");
+    write_files(&source, &[("verdict-folder.yaml", "merge: true\n")]);
+
+    let script = "mount --bind source catalogue; mount -o remount,bind,ro catalogue";
+    let command = with_mounts(&first.folder, script);
+    let node = Node::spawn_by(command, &first.folder, first.address.clone());
+    let wait_for = |default: &str| {
+        eventually(|| stored_flag(&node), |stored| stored["defaultVariant"] == default)
+    };
+    let put = |kind: &str, name: &str, body: &Json| {
+        let change = json!({ "kind": kind, "name": name, "op": "put", "body": body });
+        let set = json!({ "request_id": kind, "why": "an edit", "changes": [change] });
+        assert_eq!(node.post("/v1/changes", &set).status, 200);
+    };
+
+    // The node tries no write while it refuses the folder.
+    let mut edited = wait_for("a");
+    write_files(&source, &[(FLAGS_FILE, "{")]);
+    edited["variants"]["d"] = json!("d");
+    put("flag", "f", &edited);
+    write_flag(&source, "b");
+    assert_eq!(wait_for("b")["variants"]["d"], "d");
+
+    let deploy_experiment = |default: &str| {
+        let arms = json!([{ "variant": "a", "weight": 1 }, { "variant": "b", "weight": 1 }]);
+        let mut body = flag(default);
+        body["experiment"] = json!({ "key": "e", "share": 10, "arms": arms });
+        write_files(&source, &[(FLAGS_FILE, &json!({ "flags": { "f": body } }).to_string())]);
+        wait_for(default);
+        node.get("/v1/objects/experiment/e").json()["body"].take()
+    };
+    let mut experiment = deploy_experiment("c");
+    experiment["allocation"] = json!(30);
+    put("experiment", "e", &experiment);
+    assert_eq!(deploy_experiment("a")["allocation"].as_f64(), Some(30.0));
+}
+
+#[test]
+#[ignore = "needs the right to mount in a namespace"]
 fn a_lower_retention_brings_back_a_node_whose_disk_is_full() {
     let mut first = Node::start(FILES);
     first.terminate();
