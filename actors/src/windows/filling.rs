@@ -30,6 +30,7 @@ mod restored;
 mod scan;
 mod step;
 mod valkey;
+mod witnesses;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

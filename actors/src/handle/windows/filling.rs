@@ -76,7 +76,7 @@ pub(crate) fn filling_child(core: &Arc<RuntimeCore>) -> ChildSpec {
 }
 
 async fn run(filling: Arc<Filling>, journal: Journal, core: Weak<RuntimeCore>) {
-    let (mut seen, mut kept, mut has_added) = ([0; 4], Instant::now(), false);
+    let (mut seen, mut kept, mut has_added) = ([0; 5], Instant::now(), false);
     loop {
         if let Some(core) = core.upgrade() {
             *filling.inherited.lock() = core.journals.owned().split_off(1);
@@ -87,6 +87,7 @@ async fn run(filling: Arc<Filling>, journal: Journal, core: Weak<RuntimeCore>) {
         let version = [
             journal.windows().coverage_version(),
             filling.peers.roster_version(),
+            filling.peers.departures().len() as u64,
             inherited as u64,
             filling.may_follow_records.load(Ordering::Acquire).into(),
         ];

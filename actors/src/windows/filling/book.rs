@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
@@ -11,6 +12,7 @@ use verdict_journal::{Journal, JournalError, Place, content_hash};
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 use verdict_windows::COVERAGE_BYTES_MAX;
+use verdict_windows::lag::Departure;
 
 use super::coverage::{self, COMPLETE, Coverage, FILLING, Note, Part};
 use super::first_events::{LONG_AGO_MS, coverage_id};
@@ -19,6 +21,7 @@ use super::inherited::{Pass, WHOLE};
 use super::ledger::{Cause, Entry, FlowStart, Ledger, Loss, Progress, Statement, WindowId};
 use super::plan::Plan;
 use super::restored::forwarded;
+use super::witnesses::list_ranges;
 use crate::windows::ages::WindowAges;
 
 /// Maximum flows in the ledger. A flow beyond them counts as one that was always there.
@@ -47,6 +50,8 @@ pub(super) struct Book {
     pub passes: Vec<Pass>,
     /// The removed members whose batches this process has fetched from all other members.
     pub fetched: Vec<u64>,
+    /// The removed members at the last announcement.
+    pub departures: Arc<Vec<Departure>>,
 }
 
 /// A part of a journal that a window lacks.
@@ -107,6 +112,7 @@ impl Book {
             inherited_seen: 0,
             passes: Vec::new(),
             fetched: Vec::new(),
+            departures: Arc::default(),
         }
     }
 
@@ -293,6 +299,10 @@ impl Book {
         if !self.ledger.follows_records {
             return coverage::encode(&parts);
         }
+
+        // Members rely on these ranges, so they must outlast a crash.
+        parts.extend(self.stored.iter().flat_map(list_ranges));
+        parts.extend(self.list_backlogs(own));
 
         let mut all = self.offsets(own);
         all.insert(Note::Writes.id(0, 0), Part::note(own.id().0.cast_signed()));

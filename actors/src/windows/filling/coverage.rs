@@ -78,6 +78,10 @@ pub(super) enum Note {
     Recovered = 12,
     /// For a journal: two nodes have recovered its counts, and its owner has marked the windows.
     Doubled = 13,
+    /// For a journal and a window in Valkey: the offset up to which a backfill may have sent counts.
+    Begun = 14,
+    /// For a removed member: 1 if the node has counts that came after the member's last coverage, or 0.
+    Backlog = 15,
 }
 
 impl Note {
@@ -116,12 +120,17 @@ pub(super) fn holds_recovered(coverage: &Coverage, journal: u64) -> bool {
     })
 }
 
+/// Returns the journals that the node with this coverage has inherited.
+pub(super) fn inherited_journals(coverage: &Coverage) -> impl Iterator<Item = u64> {
+    let listed = (0_u64..).map_while(move |position| coverage.get(&Note::Inherits.id(position, 0)));
+    listed.map(|part| part.missing_until_ms.cast_unsigned())
+}
+
 /// Returns whether two nodes own one journal, or have recovered its counts without a mark by its owner.
 pub(super) fn may_count_twice(coverages: &[&Coverage]) -> bool {
     let mut owned = BTreeSet::new();
     for owner in coverages {
-        let listed = (0_u64..).map_while(|position| owner.get(&Note::Inherits.id(position, 0)));
-        for journal in listed.map(|part| part.missing_until_ms.cast_unsigned()) {
+        for journal in inherited_journals(owner) {
             let holders = coverages.iter().filter(|coverage| holds_recovered(coverage, journal));
             let is_marked = owner.contains_key(&Note::Doubled.id(journal, 0));
             if !owned.insert(journal) || (holders.count() > 1 && !is_marked) {

@@ -14,6 +14,7 @@ use verdict_windows::{Scope, SentOffsets};
 use super::book::{Book, last_record_ms};
 use super::coverage::{self, Coverage, FILLING, Note, Part, coverage_of, forwarded_id};
 use super::ledger::{Cause, Cursor, Entry, Loss, RestoredCounts, WindowId, oldest_needed_ms};
+use super::witnesses::may_be_published;
 
 /// The offset of a window that has a whole journal, and counts its later frames as they come.
 pub(super) const WHOLE: Place = Place(u64::MAX);
@@ -136,19 +137,6 @@ pub(super) fn in_doubt(journal: &Journal, entry: &Entry) -> Cursor {
     Cursor { filled: WHOLE, loss: last_ms.map(|_| inherited_loss(clock::now().0)) }
 }
 
-/// Returns whether a journal's writer may have backfilled more of a window than it has announced.
-fn may_have_begun(own: &Journal, journal: &Journal, window: WindowId, entry: &Entry) -> bool {
-    let writer = u64::from(journal.id().node());
-    if !entry.in_valkey {
-        return own.windows().cursor(writer).is_in_backlog();
-    }
-
-    // The steps of a backfill reach Valkey without any batch.
-    let offset = Note::Offset.id(journal.id().0, window);
-    let is_announced = coverage_of(own, Some(writer)).contains_key(&offset);
-    !is_announced && !matches!(journal.find_fill(window, Place::default()), Ok(None))
-}
-
 /// Returns the first cursor in a journal of an earlier release, by what this node's ledger has noted.
 fn unannounced_cursor(own: &Journal, journal: &Journal, window: WindowId, entry: &Entry) -> Cursor {
     let last_ms = entry.flow.as_deref().and_then(|flow| last_record_ms(journal, flow));
@@ -219,10 +207,8 @@ impl Book {
         let pass =
             Pass { journal: journal.clone(), selection, closed_ms: closed.filled.0.cast_signed() };
 
-        let writer = u64::from(journal.id().node());
-        let must_check_writer = is_first_plan
-            && selection != Selection::All
-            && self.ledger.writers.get(&writer) == Some(&id);
+        // A window that starts after the first plan is newer than every lost owner's last batch.
+        let has_backlog = is_first_plan && self.has_backlog(own, announced, id);
 
         for (&window, entry) in &self.ledger.windows {
             let first_cursor = || match (announced.cursor(journal, window, entry), selection) {
@@ -236,10 +222,9 @@ impl Book {
                 }
                 _ => Cursor::default(),
             };
+            let is_new = !self.progress.contains_key(&pass.cursor_id(window));
             let cursor = self.progress.entry(pass.cursor_id(window)).or_insert_with(first_cursor);
-            if must_check_writer
-                && cursor.filled != WHOLE
-                && may_have_begun(own, journal, window, entry)
+            if is_new && may_be_published(announced, id, window, entry, cursor.filled, has_backlog)
             {
                 *cursor = in_doubt(journal, entry);
             }
@@ -327,7 +312,7 @@ impl Book {
     }
 }
 
-fn raise_note(notes: &mut Coverage, id: WindowId, value: i64) {
+pub(super) fn raise_note(notes: &mut Coverage, id: WindowId, value: i64) {
     let known = notes.entry(id).or_insert(Part::note(value));
     known.missing_until_ms = known.missing_until_ms.max(value);
 }

@@ -121,6 +121,12 @@ pub(super) struct Entry {
     /// Time of the newest record that the window lacks, and that an inherited journal has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inherited_ms: Option<i64>,
+    /// For each journal, the offset up to which this node has announced a backfill into Valkey.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub begun: BTreeMap<u64, Place>,
+    /// The same for the backfills of other members.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub witnessed: BTreeMap<u64, Place>,
 }
 
 impl Entry {

@@ -12,6 +12,7 @@ use super::Filling;
 use super::book::{Book, last_record_ms};
 use super::coverage::{self, Coverage, FILLING, Note, coverage_of};
 use super::ledger::{Entry, WindowId};
+use super::witnesses::witness_ranges;
 use crate::windows::peers::WindowPeer;
 
 /// The time after which the coverage of a new member counts, even if it lacks a window.
@@ -53,7 +54,7 @@ impl Filling {
         coverage_of(&self.journal, Some(node_id)).contains_key(&Note::Stopped.id(0, 0))
     }
 
-    /// Notes the journal that a member writes, and the end of its join.
+    /// Notes the journal that a member writes, its backfills, and the end of its join.
     pub(super) fn follow_member(&self, book: &mut Book, peer: &WindowPeer, coverage: &Coverage) {
         if let Some(part) = coverage.get(&Note::Writes.id(0, 0)) {
             let journal = part.missing_until_ms.cast_unsigned();
@@ -67,6 +68,8 @@ impl Filling {
             }
         }
 
+        witness_ranges(&mut book.ledger, coverage);
+
         if peer.quiet.is_new() {
             let has_all = self.plan.read().counters.keys().all(|id| is_filled(coverage, *id));
             let is_late = peer.quiet.until().unwrap_or_default() + JOINING_MAX < self.peers.now();
@@ -78,9 +81,17 @@ impl Filling {
 
     /// Plans the backfill from inherited journals, and marks the windows that wait for an heir.
     pub(super) fn follow_records(&self, book: &mut Book, mut inherited: Vec<Journal>) {
+        book.departures = self.peers.departures();
+
         let count = inherited.len();
         inherited.retain(|journal| !self.waits_for_batches(book, journal));
-        self.needs_batches.store(inherited.len() < count, Ordering::Release);
+
+        // A member passes on the batches of a removed one only after it has noted the removal.
+        let is_reported = |gone: &Departure| {
+            self.peers.is_settled(gone.node_id) || self.has_all_reports(gone.node_id)
+        };
+        let must_fetch = inherited.len() < count && book.departures.iter().all(is_reported);
+        self.needs_batches.store(must_fetch, Ordering::Release);
 
         inherited.retain(|journal| self.has_final_offsets(book, journal));
         if book.plan_inherited(&self.journal, &inherited) {

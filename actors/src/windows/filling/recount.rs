@@ -39,10 +39,14 @@ impl Filling {
     pub(super) fn waits_for_batches(&self, book: &Book, journal: &Journal) -> bool {
         let keeps = Note::Keeps.id(journal.id().0, 0);
         let was_silent_owner = |gone: &Departure| {
+            // A silent member may have inherited the journal after its last batch.
+            let was_silent = gone.flows.values().any(|holding| *holding == Holding::Partial);
+
             !self.peers.is_settled(gone.node_id)
                 && !book.fetched.contains(&gone.node_id)
                 && !gone.flows.values().any(|holding| *holding == Holding::Complete)
-                && coverage_of(&self.journal, Some(gone.node_id)).contains_key(&keeps)
+                && (was_silent
+                    || coverage_of(&self.journal, Some(gone.node_id)).contains_key(&keeps))
         };
 
         let is_planned = book.progress.contains_key(&keeps);

@@ -14,7 +14,7 @@ use super::scan::{Job, Scan, Sources};
 use super::{Filling, coverage, report};
 use crate::error::RuntimeError;
 
-/// The pause of a fill whose last frame has not reached Valkey.
+/// The pause of a fill whose last frame has not reached Valkey, or whose range lacks a witness.
 const SENDING_PAUSE: Duration = Duration::from_millis(10);
 
 impl Filling {
@@ -32,9 +32,18 @@ impl Filling {
         if self.follow_frames(job)? {
             return Ok(true);
         }
+        if self.waits_for_witnesses(job) {
+            std::thread::sleep(SENDING_PAUSE);
+            return Ok(false);
+        }
+
         let mut scanned = Scan::new(sources, job).run()?;
-        // An old copy of the journal may repeat a fill.
         if !scanned.for_valkey.is_empty() {
+            if self.announce_range(job) && self.waits_for_witnesses(job) {
+                return Ok(false);
+            }
+
+            // An old copy of the journal may repeat a fill.
             self.note_refill(&job.flow, i64::MIN);
         }
         for (counter, loss) in job.counters.iter().zip(scanned.losses) {

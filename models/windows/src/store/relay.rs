@@ -132,8 +132,10 @@ impl WindowStore {
         }
         // With an older coverage, an heir would backfill the buckets that have just arrived.
         if batch.coverage.is_some() && (peer.coverage.is_none() || (is_whole && is_ahead)) {
+            // The pages of a backlog may be newer than this coverage too.
+            let paged = if peer.cursor.is_in_backlog() { peer.cursor.paged } else { 0 };
             peer.cursor.complete = batch.to.paged;
-            peer.cursor.paged = batch.to.paged;
+            peer.cursor.paged = batch.to.paged.max(paged);
             self.replace_coverage(&mut peer, batch.coverage.clone());
         }
         // A relay from this node must not claim the scopes that it never got.

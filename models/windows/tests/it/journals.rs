@@ -59,6 +59,29 @@ fn offsets_and_coverage_follow_batches_snapshots_and_relays() {
 }
 
 #[test]
+fn a_relayed_coverage_does_not_hide_the_later_pages_of_a_backlog() {
+    let [lost, heir, other] = [1, 2, 3].map(store);
+    lost.start_offsets(10);
+    lost.set_coverage(vec![1]);
+    catch_up(&heir, 1, &lost, PAGE_BYTES);
+    lost.set_coverage(vec![2]);
+    catch_up(&other, 1, &lost, PAGE_BYTES);
+
+    count_one(&lost, 20, NOW);
+    count_one(&lost, 30, NOW);
+    heir.apply(1, &lost.batch(&heir.cursor(1), &|_| true, 1), NOW).unwrap();
+
+    let mut next = Some(RelayCursor::default());
+    while let Some(from) = next {
+        let page = other.relay(1, from, &|_| true, PAGE_BYTES).unwrap();
+        heir.apply_relay(1, &page, NOW).unwrap();
+        next = page.next;
+    }
+    assert_eq!(*heir.coverage_of(Origin::Member(1)).unwrap(), [2]);
+    assert!(heir.cursor(1).is_in_backlog());
+}
+
+#[test]
 fn the_events_of_a_replica_count_once_and_only_while_their_member_is_away() {
     let [away, reader, new_cluster] = [1, 2, 3].map(store);
     let events = [event(0, WindowMeasure::Events, NOW, 0)];
