@@ -82,6 +82,8 @@ pub(super) enum Note {
     Begun = 14,
     /// For a removed member: 1 if the node has counts that came after the member's last coverage, or 0.
     Backlog = 15,
+    /// For a position, from 0 on: the id of a journal from which the node backfills Valkey.
+    Backfills = 16,
 }
 
 impl Note {
@@ -120,9 +122,9 @@ pub(super) fn holds_recovered(coverage: &Coverage, journal: u64) -> bool {
     })
 }
 
-/// Returns the journals that the node with this coverage has inherited.
-pub(super) fn inherited_journals(coverage: &Coverage) -> impl Iterator<Item = u64> {
-    let listed = (0_u64..).map_while(move |position| coverage.get(&Note::Inherits.id(position, 0)));
+/// Returns the journals that a coverage lists by position in one kind of note.
+pub(super) fn listed_journals(coverage: &Coverage, note: Note) -> impl Iterator<Item = u64> {
+    let listed = (0_u64..).map_while(move |position| coverage.get(&note.id(position, 0)));
     listed.map(|part| part.missing_until_ms.cast_unsigned())
 }
 
@@ -130,7 +132,7 @@ pub(super) fn inherited_journals(coverage: &Coverage) -> impl Iterator<Item = u6
 pub(super) fn may_count_twice(coverages: &[&Coverage]) -> bool {
     let mut owned = BTreeSet::new();
     for owner in coverages {
-        for journal in inherited_journals(owner) {
+        for journal in listed_journals(owner, Note::Inherits) {
             let holders = coverages.iter().filter(|coverage| holds_recovered(coverage, journal));
             let is_marked = owner.contains_key(&Note::Doubled.id(journal, 0));
             if !owned.insert(journal) || (holders.count() > 1 && !is_marked) {

@@ -165,6 +165,7 @@ impl Book {
         for journal in inherited {
             let pass = self.plan_journal(own, journal, &announced);
             self.passes.push(pass.clone());
+            self.ledger.planned.insert(journal.id().0, None);
 
             if self.ledger.unsent.contains(&journal.id().0) && pass.selection != Selection::All {
                 let pass = Pass { selection: Selection::Unsent, ..pass };
@@ -237,17 +238,48 @@ impl Book {
         pass
     }
 
-    /// Drops the cursors of windows that the ledger has forgotten.
+    /// Drops the cursors of windows that the ledger has forgotten. Those of a deleted journal stay as
+    /// long as its counts, because `recover --journal` may bring it back.
     pub fn forget_cursors(&mut self, inherited: &[Journal]) {
+        let present: BTreeSet<u64> = inherited.iter().map(|journal| journal.id().0).collect();
+        let now_ms = clock::now().0;
+        let longest_ms = self.ledger.windows.values().map(|entry| entry.window_ms).max();
+        let oldest_ms = oldest_needed_ms(longest_ms.unwrap_or_default(), now_ms);
+        self.ledger.planned.retain(|id, gone_ms| {
+            present.contains(id) || *gone_ms.get_or_insert(now_ms) >= oldest_ms
+        });
+
         let mut kept: BTreeSet<WindowId> = self.ledger.windows.keys().copied().collect();
-        for id in inherited.iter().map(|journal| journal.id().0) {
+        for &id in present.iter().chain(self.ledger.planned.keys()) {
             kept.extend([Note::Keeps, Note::RestoreLost, Note::Doubled].map(|note| note.id(id, 0)));
             for &window in self.ledger.windows.keys() {
                 kept.extend([Note::Offset.id(id, window), Note::Unsent.id(id, window)]);
             }
         }
         self.progress.retain(|id, _| kept.contains(id));
-        self.ledger.uncounted.retain(|id, _| kept.contains(&Note::Keeps.id(*id, 0)));
+        self.ledger.uncounted.retain(|id, _| present.contains(id));
+    }
+
+    /// Returns the offsets in deleted journals, for another node that recovers them.
+    fn list_deleted(&self) -> Coverage {
+        let mut notes = Coverage::new();
+        for (&id, _) in self.ledger.planned.iter().filter(|(_, gone_ms)| gone_ms.is_some()) {
+            for &window in self.ledger.windows.keys() {
+                let offset = Note::Offset.id(id, window);
+                let Some(cursor) = self.progress.get(&offset) else { continue };
+                notes.insert(offset, Part::note(cursor.filled.0.cast_signed()));
+
+                let unsent = self.progress.get(&Note::Unsent.id(id, window));
+                for cursor in unsent.into_iter().chain([cursor]) {
+                    if cursor.filled != WHOLE {
+                        raise_note(&mut notes, Note::Loss.id(id, window), FILLING);
+                    } else if let Some(loss) = &cursor.loss {
+                        raise_note(&mut notes, Note::Loss.id(id, window), loss.until_ms);
+                    }
+                }
+            }
+        }
+        notes
     }
 
     /// Returns a window's cursor in each pass.
@@ -259,6 +291,7 @@ impl Book {
     /// Returns what the next owner of this node's journals must know about them.
     pub fn offsets(&self, own: &Journal) -> Coverage {
         let mut notes = self.list_inherited();
+        notes.extend(self.list_deleted());
         let now_ms = clock::now().0;
 
         for (&window, entry) in &self.ledger.windows {

@@ -236,6 +236,9 @@ pub(super) struct Ledger {
     /// The inherited journals whose cursors this node has lost with its checkpoint, each with the time.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub uncounted: BTreeMap<u64, i64>,
+    /// The inherited journals that have cursors, each with the time since which its folder is gone.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub planned: BTreeMap<u64, Option<i64>>,
     /// `None` in a cluster that no restore has created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_counts: Option<RestoredCounts>,

@@ -9,9 +9,9 @@ use verdict_journal::{Journal, JournalId};
 use verdict_windows::{RestoredParts, Scope};
 
 use super::book::Book;
-use super::coverage::{Coverage, Note, Part, coverage_of, encode, holds_recovered};
+use super::coverage::{Coverage, Note, Part, coverage_of, decode, encode, holds_recovered};
 use super::inherited::Announced;
-use super::ledger::Cursor;
+use super::ledger::{Cursor, Progress};
 use super::restored::of_members;
 
 /// Adds the note that a node gets the counts of a journal with these parts.
@@ -34,8 +34,12 @@ pub fn has_counts_of(own: &Journal, journal: JournalId, flow: Scope) -> bool {
             || holds_recovered(&coverage, journal.0)
     };
 
+    // The cursors outlast a deleted journal.
+    let progress: Progress = decode(&own.windows().note());
+
     let senders = own.windows().origins().into_iter().filter(has_events);
     senders.map(Some).chain([None]).any(has_counted)
+        || progress.contains_key(&Note::Keeps.id(journal.0, 0))
         || has_recovered(own, &Announced::read(own), journal.0)
 }
 
@@ -85,7 +89,9 @@ mod tests {
     use verdict_supervision::clock;
 
     use super::*;
-    use crate::windows::filling::coverage::{decode, may_count_twice};
+    use crate::windows::filling::coverage::may_count_twice;
+    use crate::windows::filling::inherited::{WHOLE, cursor_at};
+    use crate::windows::filling::ledger::Entry;
     use crate::windows::filling::restored::tests::{book_of, open, send};
 
     fn recover(old: &Journal, own: &Journal) {
@@ -102,6 +108,31 @@ mod tests {
 
     fn announce(book: &Book, own: &Journal) -> Coverage {
         decode(&book.encode_coverage(own))
+    }
+
+    #[test]
+    fn the_cursors_of_a_deleted_journal_stay_as_long_as_its_counts() {
+        let folder = tempfile::tempdir().unwrap();
+        let old = open(&folder, "old", 3);
+        let own = open(&folder, "own", 1);
+        let id = old.id().0;
+        let offset = Note::Offset.id(id, 7);
+
+        let mut book = inherit(&old, &own);
+        book.ledger.windows.insert(7, Entry { window_ms: 3_600_000, ..Entry::default() });
+        book.progress.insert(offset, cursor_at(WHOLE));
+
+        book.forget_cursors(&[]);
+        book.plan_inherited(&own, &[]);
+        assert!(has_counts_of(&own, old.id(), Scope::of_flow("pay")));
+        assert_eq!(Announced(vec![announce(&book, &own)]).offset(id, 7), Some(WHOLE));
+
+        book.plan_inherited(&own, &[old]);
+        assert_eq!(book.progress[&offset], cursor_at(WHOLE));
+
+        book.ledger.planned.insert(id, Some(0));
+        book.forget_cursors(&[]);
+        assert!(!book.progress.contains_key(&offset));
     }
 
     #[test]

@@ -4,12 +4,14 @@
 //! reports that. Valkey reports nothing, so the members store a backfill's range before Valkey gets any
 //! of it. An heir continues at an announced offset only if no member has witnessed anything beyond it.
 
+use std::collections::BTreeSet;
+
 use verdict_journal::{Journal, Place};
 use verdict_windows::lag::Departure;
 
 use super::Filling;
 use super::book::Book;
-use super::coverage::{Coverage, Note, Part, coverage_of, inherited_journals};
+use super::coverage::{Coverage, Note, Part, coverage_of, listed_journals};
 use super::inherited::{Announced, WHOLE, raise_note};
 use super::ledger::{Entry, Ledger, WindowId};
 use super::scan::Job;
@@ -43,6 +45,13 @@ pub(super) fn list_ranges(ledger: &Ledger) -> Coverage {
             raise_note(&mut notes, Note::Begun.id(journal, window), end.0.cast_signed());
         }
     }
+
+    // A coverage that is too large for its offsets names these journals nowhere else.
+    let journals: BTreeSet<u64> =
+        ledger.windows.values().flat_map(|entry| entry.begun.keys()).copied().collect();
+    for (position, journal) in (0_u64..).zip(journals) {
+        notes.insert(Note::Backfills.id(position, 0), Part::note(journal.cast_signed()));
+    }
     notes
 }
 
@@ -57,7 +66,7 @@ fn written_journal(coverage: &Coverage) -> Option<u64> {
 
 /// Adds the ranges that a member has announced for its journals.
 pub(super) fn witness_ranges(ledger: &mut Ledger, coverage: &Coverage) {
-    for journal in inherited_journals(coverage).chain(written_journal(coverage)) {
+    for journal in listed_journals(coverage, Note::Backfills) {
         for (&window, entry) in ledger.windows.iter_mut().filter(|(_, entry)| entry.in_valkey) {
             if let Some(end) = range_end(coverage, journal, window) {
                 let known = entry.witnessed.entry(journal).or_default();
@@ -144,8 +153,7 @@ impl Filling {
         let windows: Vec<WindowId> =
             job.counters.iter().map(|counter| counter.id).filter(is_announced).collect();
 
-        // A coverage that is too large names no journal, so no member could store the range.
-        if windows.is_empty() || written_journal(&coverage_of(&self.journal, None)).is_none() {
+        if windows.is_empty() {
             return false;
         }
 
@@ -198,19 +206,17 @@ mod tests {
         let owner = Entry { begun: BTreeMap::from([(JOURNAL, Place(50))]), ..in_valkey.clone() };
         assert!(!doubts(&[], &in_valkey, Place(0), true), "the owner was down");
 
-        for ownership in [Note::Writes, Note::Inherits] {
-            let mut coverage = list_ranges(&ledger_of(&owner));
-            coverage.insert(ownership.id(0, 0), Part::note(JOURNAL.cast_signed()));
-            let mut witness = ledger_of(&in_valkey);
-            witness_ranges(&mut witness, &coverage);
-            assert!(doubts(&[], &witness.windows[&WINDOW], Place(0), false));
+        // The ranges need no other note, so they also work in a coverage without offsets.
+        let coverage = list_ranges(&ledger_of(&owner));
+        let mut witness = ledger_of(&in_valkey);
+        witness_ranges(&mut witness, &coverage);
+        assert!(doubts(&[], &witness.windows[&WINDOW], Place(0), false));
 
-            let reports = [list_ranges(&witness)];
-            assert!(doubts(&reports, &in_valkey, Place(0), false));
-            assert!(doubts(&reports, &in_valkey, Place(20), false), "the window had returned");
-            assert!(!doubts(&reports, &in_valkey, Place(50), false), "it was removed afterwards");
-            assert!(!doubts(&reports, &in_valkey, WHOLE, false));
-            assert!(!doubts(&reports, &owner, Place(0), false), "the backfill is the heir's own");
-        }
+        let reports = [list_ranges(&witness)];
+        assert!(doubts(&reports, &in_valkey, Place(0), false));
+        assert!(doubts(&reports, &in_valkey, Place(20), false), "the window had returned");
+        assert!(!doubts(&reports, &in_valkey, Place(50), false), "it was removed afterwards");
+        assert!(!doubts(&reports, &in_valkey, WHOLE, false));
+        assert!(!doubts(&reports, &owner, Place(0), false), "the backfill is the heir's own");
     }
 }

@@ -16,6 +16,9 @@ use crate::series::{Kind, Stamp};
 use crate::shard::SHARDS;
 use crate::{Batch, BatchError, Cursor, NodeId, Scope};
 
+/// The epoch of a sequence number that compares with no other.
+const UNKNOWN_EPOCH: u64 = u64::MAX;
+
 /// A position in the parts of a removed origin. The default is the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RelayCursor {
@@ -66,7 +69,8 @@ impl WindowStore {
         let shard = self.shards.get(usize::from(from.shard))?.lock();
         // The sequence number shows which of two members has the newer coverage.
         let withheld = peer.cursor.withheld.clone();
-        let to = Cursor { epoch: 1, complete: 0, paged: peer.cursor.complete, withheld };
+        let epoch = if peer.cursor.epoch == 0 { UNKNOWN_EPOCH } else { peer.cursor.epoch };
+        let to = Cursor { epoch, complete: 0, paged: peer.cursor.complete, withheld };
         let mut page = Page { batch: Batch { to, ..Batch::empty() }, allows, bytes: 0 };
         peer.sent().add_to(&mut page.batch);
         // Any series that this node has evicted may have had a part of the origin.
@@ -118,6 +122,17 @@ impl WindowStore {
         let has_all_scopes = !was_whole
             || batch.to.withheld.iter().all(|scope| peer.cursor.withheld.contains(scope));
         let is_whole = next.is_none() && has_all_scopes;
+
+        // A crashed origin reuses sequence numbers, so those of two epochs show no order.
+        let is_other_epoch = peer.cursor.epoch != 0
+            && (peer.cursor.epoch != batch.to.epoch || batch.to.epoch == UNKNOWN_EPOCH);
+        let has_rival_coverage = sent != SentOffsets::UNKNOWN
+            && sent.all_before == peer.sent().all_before
+            && peer.coverage.is_some()
+            && batch.coverage.is_some()
+            && peer.coverage != batch.coverage;
+        let may_exceed_coverage =
+            is_other_epoch && (peer.cursor.is_in_backlog() || has_rival_coverage);
         peer.raise_sent(sent, is_whole);
 
         peer.transfers = peer.transfers.max(1);
@@ -137,7 +152,15 @@ impl WindowStore {
             peer.cursor.complete = batch.to.paged;
             peer.cursor.paged = batch.to.paged.max(paged);
             self.replace_coverage(&mut peer, batch.coverage.clone());
+            if is_other_epoch {
+                peer.cursor.epoch = UNKNOWN_EPOCH;
+            }
         }
+        if may_exceed_coverage && !peer.cursor.is_in_backlog() {
+            peer.cursor.epoch = UNKNOWN_EPOCH;
+            peer.cursor.paged = peer.cursor.complete.saturating_add(1);
+        }
+
         // A relay from this node must not claim the scopes that it never got.
         let withheld = &mut peer.cursor.withheld;
         withheld.extend(batch.to.withheld.iter().filter(|_| !was_whole));

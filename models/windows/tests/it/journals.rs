@@ -82,6 +82,38 @@ fn a_relayed_coverage_does_not_hide_the_later_pages_of_a_backlog() {
 }
 
 #[test]
+fn a_relay_from_before_a_crash_does_not_hide_later_counts() {
+    // The heir has one page of the counts after the crash, or all of them.
+    for bytes_max in [1, PAGE_BYTES] {
+        let [lost, heir, other] = [1, 2, 3].map(store);
+        lost.start_offsets(10);
+        lost.set_coverage(vec![1]);
+        catch_up(&heir, 1, &lost, PAGE_BYTES);
+        let checkpoint = snapshot_bytes(&lost);
+
+        for version in 2..20 {
+            lost.set_coverage(vec![version]);
+            catch_up(&other, 1, &lost, PAGE_BYTES);
+        }
+
+        let lost = restored(&checkpoint, 10_000, 4);
+        lost.start_offsets(10);
+        count_one(&lost, 20, NOW);
+        count_one(&lost, 30, NOW);
+        lost.set_coverage(vec![20]);
+        heir.apply(1, &lost.batch(&heir.cursor(1), &|_| true, bytes_max), NOW).unwrap();
+
+        let mut next = Some(RelayCursor::default());
+        while let Some(from) = next {
+            let page = other.relay(1, from, &|_| true, PAGE_BYTES).unwrap();
+            heir.apply_relay(1, &page, NOW).unwrap();
+            next = page.next;
+        }
+        assert!(heir.cursor(1).is_in_backlog());
+    }
+}
+
+#[test]
 fn the_events_of_a_replica_count_once_and_only_while_their_member_is_away() {
     let [away, reader, new_cluster] = [1, 2, 3].map(store);
     let events = [event(0, WindowMeasure::Events, NOW, 0)];
