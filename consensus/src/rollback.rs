@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use verdict_config::kinds::Restoration;
-use verdict_config::{Code, Fault, ObjectId, ObjectKind};
+use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectType};
 
 use crate::catalogue::Catalogue;
 use crate::command::{CHANGES_MAX, Change, ChangeSet, FATES_SINCE, Op, Restores};
@@ -61,6 +61,11 @@ pub fn plan_rollback_with_notes(
             catalogue.history_entries().take_while(|entry| entry.head.revision > to_revision);
         candidates = later.map(|entry| &entry.object).collect();
         candidates.retain(|id| restoration(id) == Restoration::Always);
+
+        // A working copy is unpublished work. A leader of an earlier version still restores it.
+        if catalogue.version() >= FATES_SINCE {
+            candidates.retain(|id| id.object_type() != ObjectType::Draft);
+        }
     }
     let mut changes = Vec::new();
     let mut faults = Vec::new();
@@ -131,7 +136,7 @@ fn describe_no_effect(to_revision: u64, notes: &[ListNote]) -> String {
     if notes.is_empty() {
         return format!(
             "there is nothing to roll back: no object differs from revision {to_revision} (a key \
-             is restored only if you name it)"
+             or a working copy is restored only if you name it)"
         );
     }
 

@@ -6,6 +6,7 @@ mod bases;
 mod editions;
 mod exporting;
 mod later_changes;
+pub(crate) mod overwrites;
 mod plan;
 mod promotion;
 mod reversals;

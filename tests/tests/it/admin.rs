@@ -127,6 +127,42 @@ impl Operator {
 }
 
 #[test]
+fn a_working_copy_outlasts_a_rollback_and_undoes_nothing_in_silence() {
+    let operator = Operator::new(1);
+    let bob = operator.enrol_operator("bob", &["--role", "editor"]);
+    let write = |ids: &[&str]| {
+        let rule =
+            |id: &&str| json!({ "id": id, "when": "false", "then": { "outcome": "review" } });
+        let mut body = json!({ "rule_set": "extra", "flow": "merchant_onboarding" });
+        body["rules"] = ids.iter().map(rule).collect();
+        std::fs::write(operator.path("extra.yaml"), format!("{body:#}")).unwrap();
+    };
+    let expect = |arguments: &[&str], message: &str| {
+        let result = operator.run_with(&operator.key, arguments);
+        assert!(result.code == Some(0) && result.stderr.contains(message), "{}", result.stderr);
+    };
+    let publish_file = ["rules", "publish", "extra.yaml"];
+
+    write(&["first"]);
+    let good = operator.run(&publish_file)["revision"].to_string();
+    write(&["first", "bad"]);
+    operator.run_with(&bob, &publish_file).json();
+    write(&["first", "bad", "mine"]);
+    operator.run_with(&bob, &["rules", "draft", "extra.yaml"]).json();
+
+    expect(&["rules", "draft", "extra.yaml", "--dry-run"], "replaces a working copy by bob");
+    expect(&["rollback", "--to", &good], "undoes a change by bob");
+    expect(&["rules", "publish", "extra"], "publishes a working copy by bob");
+
+    let shown = operator.run(&["rules", "show", "extra"]);
+    let rules = shown["body"]["rules"].as_array().unwrap();
+    let ids: Vec<&str> = rules.iter().filter_map(|rule| rule["id"].as_str()).collect();
+    assert_eq!(ids, ["first", "mine"]);
+
+    expect(&publish_file, "publishing replaces a change by operator");
+}
+
+#[test]
 fn publications_activations_and_rollbacks_are_in_every_nodes_log() {
     let operator = Operator::new(3);
     let first = operator.run(&["status"])["revision"].as_u64().expect("a revision");

@@ -15,11 +15,14 @@ use serde_json::{Value as Json, json};
 use verdict_admin::{ObjectName, Request, RollbackRequest};
 use verdict_api::{HISTORY, HistoryEntry, HistoryFilter, Operation, RevisionDifferences};
 use verdict_config::ObjectKind;
-use verdict_config::definition::{AUTOMATION_FREEZE_NAME, SESSION_PREFIX, is_cluster_author};
+use verdict_config::definition::{
+    AUTOMATION_FREEZE_NAME, DRAFT_PREFIX, SESSION_PREFIX, is_cluster_author,
+};
 use verdict_consensus::lists::ROLLBACK_REASON;
 
 use super::changes::{self, WriteArgs};
 use crate::client::{Client, Sent, call_route};
+use crate::objects::overwrites;
 use crate::output::{FAINT, GOOD, HEAD, Output, as_text};
 use crate::{CommandResult, EXIT_OK, Failure};
 
@@ -355,7 +358,13 @@ pub fn rollback(
         to_revision,
         objects,
     });
-    changes::show_applied(&client.call(&request)?, output)
+    let response = client.call(&request)?;
+    let status = changes::show_applied(&response, output)?;
+
+    if let Ok(done) = changes::read_change(&response) {
+        overwrites::name_undone(client, done, to_revision, output);
+    }
+    Ok(status)
 }
 
 /// Returns the objects of a person's last change set, and the revision before it.
@@ -430,7 +439,7 @@ fn choose_last_change(
     // The name of a list would ask for its older edition.
     let skipped = skipped_lists(found, last, only);
     let mut objects = Vec::new();
-    for entry in touched.filter(|entry| is_undoable(entry)) {
+    for entry in touched.filter(|entry| is_undoable(entry) && !is_skipped_copy(entry, only)) {
         let object = ObjectName { kind: entry.kind, name: entry.name.clone() };
         let is_skipped = entry.kind == ObjectKind::List && skipped.contains(entry.name.as_str());
         if (only.is_empty() && !is_skipped) || only.contains(&object) {
@@ -454,11 +463,25 @@ fn choose_last_change(
 
 /// Returns whether a change is the work of a publisher or a reviewer in a list that is not named.
 fn is_skipped_fact(entry: &HistoryEntry, only: &[ObjectName]) -> bool {
-    entry.is_fact && !only.iter().any(|named| named.kind == entry.kind && named.name == entry.name)
+    entry.is_fact && !is_named(entry, only)
+}
+
+/// Returns whether a change concerns a rule set's working copy that is not named.
+fn is_skipped_copy(entry: &HistoryEntry, only: &[ObjectName]) -> bool {
+    entry.kind == ObjectKind::Setting
+        && entry.name.starts_with(DRAFT_PREFIX)
+        && !is_named(entry, only)
+}
+
+fn is_named(entry: &HistoryEntry, only: &[ObjectName]) -> bool {
+    only.iter().any(|named| named.kind == entry.kind && named.name == entry.name)
 }
 
 fn is_candidate(entry: &HistoryEntry, only: &[ObjectName]) -> bool {
-    !is_cluster_author(&entry.author) && is_undoable(entry) && !is_skipped_fact(entry, only)
+    !is_cluster_author(&entry.author)
+        && is_undoable(entry)
+        && !is_skipped_fact(entry, only)
+        && !is_skipped_copy(entry, only)
 }
 
 /// Returns the lists that have such changes in a revision or after it.
@@ -528,6 +551,10 @@ mod tests {
 
         let frozen = [entry(8, "bob", "automation", "freeze"), entry(7, "alice", "flag", "a")];
         assert_eq!(choose_last_change(&frozen, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
+
+        let copied = [entry(8, "bob", "setting", "draft.pay"), entry(7, "alice", "flag", "a")];
+        assert_eq!(choose_last_change(&copied, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
+        assert_eq!(choose_last_change(&copied, &[name("setting/draft.pay")]).ok().unwrap().0, 7);
 
         let mut revocation = json!(entry(8, "bob", "key", "shop"));
         revocation["op"] = json!("delete");

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
+use verdict_admin::Request;
 use verdict_api::Object;
 use verdict_compiler::{CatalogueObjects, check_catalogue};
 use verdict_config::catalogue::{plan_files, read_files, read_yaml};
@@ -18,6 +19,8 @@ use verdict_rules::RuleLimits;
 
 use super::changes::{self, WriteArgs};
 use crate::client::{Client, Sent};
+use crate::merge::{FolderSide, base_of};
+use crate::objects::overwrites;
 use crate::output::{BAD, GOOD, Output, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, catalogue_dir, completion, data};
 
@@ -167,6 +170,8 @@ pub fn run(command: &RulesCommand, client: &mut dyn Client, output: &Output) -> 
         }
         RulesCommand::Draft { file, write } => {
             let (name, body) = read_rules(file)?;
+            overwrites::warn_of_foreign_copy(client, &draft_name(&name), "replaces", output);
+
             let why = format!("draft of rule set {name}");
             let change = changes::put(ObjectKind::Setting, &draft_name(&name), None, body);
             changes::propose(client, vec![change], write, &why, output)
@@ -183,18 +188,72 @@ fn publish(
     output: &Output,
 ) -> CommandResult {
     let path = Path::new(name);
-    let changes = if path.is_file() {
+    let (name, mut body, copy_revision) = if path.is_file() {
         let (name, body) = read_rules(path)?;
-        vec![changes::put(ObjectKind::RuleSet, &name, None, body)]
+        (name, body, None)
     } else {
         let draft = changes::read(client, ObjectKind::Setting, &draft_name(name))?;
-        vec![
-            changes::put(ObjectKind::RuleSet, name, None, draft.body),
-            changes::delete(ObjectKind::Setting, &draft_name(name), Some(draft.revision)),
-        ]
+        overwrites::warn_of_foreign_copy(client, &draft.name, "publishes", output);
+        (name.to_owned(), draft.body, Some(draft.revision))
     };
-    let why = format!("publish rule set {}", changes[0].name);
-    changes::propose(client, changes, write, &why, output)
+
+    let kind = ObjectKind::RuleSet;
+    let mut expected_revision = None;
+    if let Ok(object) = ObjectName::new(kind, name.as_str())
+        && let Ok(present) = changes::read(client, kind, &name)
+    {
+        let id = ObjectId { kind, name: object };
+        if let Some(revision) = copy_revision.filter(|revision| *revision < present.revision)
+            && let Some(merged) = merge_copy(client, &id, &body, revision, &present.body)
+        {
+            output.warn(format!("{id}: the merge keeps later changes: {}", merged.kept.join(", ")));
+            body = merged.value;
+            expected_revision = Some(present.revision);
+        }
+        overwrites::warn_of_replaced(client, &id, &body, &present.body, output);
+    }
+
+    let mut changes = vec![changes::put(kind, &name, expected_revision, body)];
+    if copy_revision.is_some() {
+        changes.push(changes::delete(ObjectKind::Setting, &draft_name(&name), copy_revision));
+    }
+    changes::propose(client, changes, write, &format!("publish rule set {name}"), output)
+}
+
+/// A working copy with the later changes of its rule set.
+struct MergedCopy {
+    value: Json,
+    /// The places of those changes.
+    kept: Vec<String>,
+}
+
+/// Adds what has changed since a working copy's revision, if possible. The working copy wins a
+/// conflict, because scripts rely on the command's success.
+fn merge_copy(
+    client: &mut dyn Client,
+    id: &ObjectId,
+    copy: &Json,
+    revision: u64,
+    present: &Json,
+) -> Option<MergedCopy> {
+    let request =
+        Request::Object { kind: id.kind, name: id.name.to_string(), revision: Some(revision) };
+    let earlier: Object = client.call(&request).ok()?.read().ok()?;
+    let base = base_of(id, &earlier.body);
+    let merged = FolderSide { id, base: Some(&base), value: Some(copy) }.merge(Some(present));
+
+    let kept = merged.edits.iter().filter(|edit| !edit.is_conflict);
+    let kept: Vec<String> = kept.map(|edit| edit.label().to_owned()).collect();
+    let value = merged.value.filter(|_| !kept.is_empty())?;
+
+    // One side's rule can fail the other side's test, which is a conflict too.
+    let mut is_valid = |body: &Json| {
+        let change = changes::put(id.kind, id.name.as_str(), None, body.clone());
+        let write = WriteArgs { why: None, dry_run: true };
+        changes::send(client, vec![change], &write, "check").is_ok()
+    };
+    let is_conflict = !is_valid(&value) && is_valid(copy);
+    (!is_conflict).then_some(MergedCopy { value, kept })
 }
 
 /// Reads the name and value of a rule set from a YAML file.

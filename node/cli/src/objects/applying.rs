@@ -4,6 +4,7 @@ use serde_json::{Value as Json, json};
 use verdict_api::{ChangeResponse, GET_SESSION, Role};
 use verdict_config::ObjectKind;
 use verdict_config::catalogue::{EXPORT_FILE, read_files};
+use verdict_config::definition::DRAFT_PREFIX;
 use verdict_consensus::{Change, Op};
 
 use super::bases::{Identity, hash_path};
@@ -203,7 +204,11 @@ pub(super) fn report_no_changes(
         output
             .print("The folder has nothing new. `verdict export` gives it the cluster's changes.");
     }
-    Ok(if arguments.exit_code && !plan.later.is_empty() { EXIT_FAULTS } else { EXIT_OK })
+
+    // A working copy serves no request, so it is no drift.
+    let working_copies = format!("{}/{DRAFT_PREFIX}", ObjectKind::Setting);
+    let has_drift = plan.later.iter().any(|change| !change.object.starts_with(&working_copies));
+    Ok(if arguments.exit_code && has_drift { EXIT_FAULTS } else { EXIT_OK })
 }
 
 /// Prints a plan without sending it, so that a viewer's key is enough and no refusal hides the drift.

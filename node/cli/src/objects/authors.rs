@@ -1,16 +1,17 @@
 //! The search of the history for the changes that made a cluster differ from a folder.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde_json::Value as Json;
-use verdict_api::{HISTORY, HistoryEntry, HistoryFilter, ObjectVersion};
+use verdict_api::{HISTORY, HistoryEntry, HistoryFilter, HistoryPage, ObjectVersion};
 use verdict_config::definition::ExperimentDefinition;
 use verdict_config::{ObjectId, ObjectKind};
 
 use super::APPLY_PREFIX;
 use crate::catalogue_dir::experiment_id;
-use crate::client::{HttpClient, call_with_retries};
+use crate::client::{Client, HttpClient, call_route, call_with_retries};
 use crate::merge::{Edit, FolderSide, WATCHED_REASON, entry_place, inline_form};
 
 /// The entries of the first page. They have values, and the search usually ends early.
@@ -21,6 +22,24 @@ const PAGE_ENTRIES_MAX: u64 = 1_000;
 const PAGES_MAX: u32 = 32;
 /// The most places that one message names.
 const SHOWN_PLACES_MAX: usize = 10;
+
+/// A reader of the history, over HTTP or the admin port.
+pub(super) trait History {
+    fn read_page(&self, filter: &HistoryFilter) -> Option<HistoryPage>;
+}
+
+impl History for HttpClient {
+    fn read_page(&self, filter: &HistoryFilter) -> Option<HistoryPage> {
+        call_with_retries(self, &HISTORY.call(filter)).ok()?.read().ok()
+    }
+}
+
+impl History for RefCell<&mut (dyn Client + '_)> {
+    fn read_page(&self, filter: &HistoryFilter) -> Option<HistoryPage> {
+        let mut client = self.borrow_mut();
+        call_route(&mut **client, HISTORY.call(filter)).ok()?.read().ok()
+    }
+}
 
 /// A change in the cluster that a folder lacks.
 #[derive(Clone, Default, Serialize)]
@@ -70,13 +89,16 @@ impl LaterChange {
     }
 
     pub fn describe(&self) -> String {
+        self.describe_as(if self.kept { "the merge keeps" } else { "the folder replaces" })
+    }
+
+    pub fn describe_as(&self, verb: &str) -> String {
         let shown = self.places.len().min(SHOWN_PLACES_MAX);
         let mut places = self.places[..shown].join(", ");
         if shown < self.places.len() {
             places = format!("{places} and {} more", self.places.len() - shown);
         }
 
-        let verb = if self.kept { "the merge keeps" } else { "the folder replaces" };
         format!("{}: {verb} a change {}: {places}", self.object, self.describe_author())
     }
 }
@@ -99,7 +121,7 @@ pub(super) enum WalkEnd {
 
 /// Visits the changes of an object, newest first, while `visit` returns true.
 pub(super) fn walk_history(
-    client: &HttpClient,
+    client: &dyn History,
     id: &ObjectId,
     with_values: bool,
     visit: &mut dyn FnMut(&HistoryEntry) -> bool,
@@ -114,8 +136,7 @@ pub(super) fn walk_history(
     for number in 0..PAGES_MAX {
         let limit = (FIRST_PAGE_ENTRIES << number).min(PAGE_ENTRIES_MAX);
         filter.limit = Some(limit);
-        let reply = call_with_retries(client, &HISTORY.call(&filter));
-        let Ok(page) = reply.and_then(|reply| reply.read()) else { return WalkEnd::Failed };
+        let Some(page) = client.read_page(&filter) else { return WalkEnd::Failed };
 
         if !page.entries.iter().all(&mut *visit) {
             return WalkEnd::Stopped;
@@ -133,7 +154,7 @@ pub(super) fn walk_history(
 
 /// Returns the last change of the experiment that an edit of a flag concerns.
 pub(super) fn find_in_experiment(
-    client: &HttpClient,
+    client: &dyn History,
     flag: &ObjectId,
     edit: &Edit,
 ) -> Option<LaterChange> {
@@ -222,7 +243,7 @@ pub(super) fn undo(
 }
 
 /// Returns the changes that made some edits, newest first.
-pub(super) fn find(client: &HttpClient, side: FolderSide<'_>, edits: &[Edit]) -> Vec<LaterChange> {
+pub(super) fn find(client: &dyn History, side: FolderSide<'_>, edits: &[Edit]) -> Vec<LaterChange> {
     let mut open = places_of(edits);
     let mut found: Vec<LaterChange> = Vec::new();
     for edit in edits {

@@ -5,11 +5,14 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::Value as Json;
 use verdict_api::{HistoryEntry, ObjectVersion};
-use verdict_config::ObjectKind;
+use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::Change;
 
-use super::authors::{self, LaterChange, WalkEnd, is_by_folder, places_of, undo, walk_history};
+use super::authors::{
+    self, History, LaterChange, WalkEnd, is_by_folder, places_of, undo, walk_history,
+};
 use super::later_changes::{Comparison, Reconciled, wanted_value};
 use crate::client::HttpClient;
 use crate::merge::{Edit, FolderSide, base_of};
@@ -54,13 +57,33 @@ fn examine(
     let of_experiment =
         edits.iter().find_map(|edit| authors::find_in_experiment(client, &id, edit));
     drop_named(&mut edits, of_experiment.iter());
-    let mut found = search(client, side, &edits, comparison.bases.lacks_export);
+    let mut found = search(client, side, &edits, comparison.bases.lacks_export, is_by_folder);
     found.extend(of_experiment.filter(|change| is_doubtful || !change.is_by_folder));
 
     // The files may not descend from the base, so any replaced part can be somebody else's.
     drop_named(&mut edits, found.iter());
     edits.retain(|edit| edit.theirs.is_some());
     if is_doubtful && !edits.is_empty() {
+        found.extend(authors::find(client, FolderSide { base: None, ..side }, &edits));
+    }
+    found
+}
+
+/// Returns the changes that a value of unknown age replaces, also those of folders.
+pub(super) fn find_replaced(
+    client: &dyn History,
+    id: &ObjectId,
+    value: &Json,
+    present: &Json,
+) -> Vec<LaterChange> {
+    let base = base_of(id, value);
+    let side = FolderSide { id, base: Some(&base), value: Some(value) };
+    let mut edits = side.merge(Some(present)).edits;
+    let mut found = search(client, side, &edits, false, |_| false);
+
+    drop_named(&mut edits, found.iter());
+    edits.retain(|edit| edit.theirs.is_some());
+    if !edits.is_empty() {
         found.extend(authors::find(client, FolderSide { base: None, ..side }, &edits));
     }
     found
@@ -74,10 +97,11 @@ fn drop_named<'a>(edits: &mut Vec<Edit>, named: impl Iterator<Item = &'a LaterCh
 
 /// Returns people's changes of the parts that the folder removes, or returns to an earlier value.
 fn search(
-    client: &HttpClient,
+    client: &dyn History,
     side: FolderSide<'_>,
     edits: &[Edit],
     is_old_checkout: bool,
+    is_own: fn(&HistoryEntry) -> bool,
 ) -> Vec<LaterChange> {
     if edits.is_empty() {
         return Vec::new();
@@ -102,7 +126,7 @@ fn search(
         if entry.before.is_some() {
             reversed.extend(places.iter().filter(|place| !open.contains_key(*place)).cloned());
         }
-        if !is_by_folder(entry) && (is_sure || !found.iter().any(|change| change.suspects(entry))) {
+        if !is_own(entry) && (is_sure || !found.iter().any(|change| change.suspects(entry))) {
             found.push(LaterChange::new(side.id, entry, places, is_sure));
         }
         !open.is_empty()
