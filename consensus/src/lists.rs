@@ -8,6 +8,7 @@ mod order;
 mod restore;
 #[cfg(test)]
 mod tests;
+mod withdrawn;
 
 use verdict_config::definition::{ListDefinition, Maintainer};
 use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind};
@@ -15,6 +16,8 @@ use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind};
 pub use self::order::EditionTime;
 pub(crate) use self::order::is_outdated;
 pub(crate) use self::restore::restore_list;
+pub(crate) use self::withdrawn::find_withdrawal;
+pub use self::withdrawn::note_withdrawn;
 use crate::catalogue::{Catalogue, HistoryEntry, Object};
 use crate::command::{Change, ChangeSet, FATES_SINCE, Op};
 
@@ -28,6 +31,8 @@ pub const OLDER_EDITION_PREFIX: &str = "older edition: ";
 pub const ENTRIES_KEPT: &str = "entries_kept";
 /// The kind of a finding about a rollback that takes an edition back.
 pub const OLDER_EDITION: &str = "older_edition";
+/// The kind of a finding about an import of entries that a person has withdrawn.
+pub const WITHDRAWN_EDITION: &str = "withdrawn_edition";
 /// The beginning of the reason that the command line gives a rollback by default. The revision follows.
 pub const ROLLBACK_REASON: &str = "rollback to revision ";
 
@@ -36,7 +41,7 @@ pub const ROLLBACK_REASON: &str = "rollback to revision ";
 pub struct ListNote {
     /// The list.
     pub object: ObjectId,
-    /// [`ENTRIES_KEPT`] or [`OLDER_EDITION`].
+    /// [`ENTRIES_KEPT`], [`OLDER_EDITION`] or [`WITHDRAWN_EDITION`].
     pub kind: &'static str,
     /// A sentence that names the list.
     pub message: String,

@@ -338,7 +338,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
     if let Some(state) = compilation.state.filter(|_| tested && report.faults.is_empty()) {
         add_switches_to_shadow(&mut report, &state, &serving, &change_set.changes);
         report.findings.extend(outside::dropped_duties(&state, &serving));
-        report.findings.extend(managed_lists::find(&change_set.changes, &state, &serving));
+        report.findings.extend(managed_lists::find(&catalogue, &change_set, &state, &serving));
         report.findings.extend(young_windows(core, &state, &serving));
         report.findings.extend(outside::undone_patches(
             &change_set.changes,

@@ -111,7 +111,7 @@ fn list_changes_to_last_import<'a>(
     forward.skip_while(|entry| !brings_edition(entry)).collect()
 }
 
-fn goes_back(entry: &HistoryEntry) -> bool {
+pub(super) fn goes_back(entry: &HistoryEntry) -> bool {
     let restores = entry.head.restores.as_ref();
     entry.after.is_none()
         || entry.head.why.starts_with(OLDER_EDITION_PREFIX)
@@ -124,6 +124,11 @@ fn choose_similar<'a>(changes: &[&'a HistoryEntry], wanted: &ListDefinition) -> 
 
     let mut versions: Vec<_> = changes.iter().filter_map(|entry| entry.before.as_ref()).collect();
     versions.sort_by_key(|version| version.bytes.abs_diff(bytes as u64));
-    versions.truncate((COMPARED_BYTES_MAX / bytes).clamp(2, COMPARED_VERSIONS_MAX));
+    versions.truncate(count_compared(bytes));
     versions
+}
+
+/// Returns the number of versions with which an edition of this length is compared.
+pub(super) fn count_compared(bytes: usize) -> usize {
+    (COMPARED_BYTES_MAX / bytes.max(1)).clamp(2, COMPARED_VERSIONS_MAX)
 }

@@ -7,7 +7,8 @@ use crate::catalogue::{Catalogue, Object};
 use crate::command::{ChangeSet, FATES_SINCE, Op};
 use crate::experiments::Replaced;
 use crate::lists::{
-    EditionTime, OLDER_EDITION_PREFIX, asks_for_older, check_declaration, is_outdated,
+    EditionTime, OLDER_EDITION_PREFIX, asks_for_older, check_declaration, find_withdrawal,
+    is_outdated,
 };
 use crate::rollouts::written_state;
 
@@ -69,6 +70,20 @@ fn check_step(
         Some(Maintainer::Publisher) | None => {
             if may_go_back {
                 return None;
+            }
+
+            // A list that declares nothing gets only a warning, because scripts rely on its imports.
+            if after.managed_by.is_some()
+                && let Some(wanted) = next.get(&stored.id)
+                && let Some(withdrawal) = find_withdrawal(next, set, stored, wanted)
+                && !withdrawal.is_reissued
+            {
+                let rest = format!(
+                    "would get back {}: import a corrected file. To ask for this edition again, \
+                     add --allow-older and --why, or begin the reason with {OLDER_EDITION_PREFIX:?}",
+                    withdrawal.description
+                );
+                return Some(refuse("entries", &rest));
             }
 
             let cause = if after.is_older_than(&before) {

@@ -5,6 +5,7 @@ use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::catalogue::{ListValues, decode_snapshot, encode_snapshot};
 use verdict_consensus::experiments::{Intent, PlanTime};
 use verdict_consensus::lists::EditionTime::{self, Downloaded, Stated};
+use verdict_consensus::lists::note_withdrawn;
 use verdict_consensus::{
     Catalogue, Change, ChangeSet, DefinitionValidator, Limits, Version, apply, plan_rollback,
     plan_rollback_with_notes,
@@ -71,6 +72,40 @@ fn an_edition_goes_back_only_on_request() {
         assert!(run(&second, "edition-3", vec![list(&old)]).is_err());
         let asked = ChangeSet::new("asked", "older edition: a cut file", vec![list(&old)]);
         assert_eq!(stored(&commit(&second, asked)), old);
+    }
+}
+
+#[test]
+fn a_withdrawn_edition_returns_only_on_request() {
+    for is_declared in [true, false] {
+        let file = |day: u32, name: &str| {
+            let mut value = edition(day, &[name]);
+            if is_declared {
+                value["managed_by"] = json!("publisher");
+            }
+            vec![list(&value)]
+        };
+        let patch = || vec![Change::patch("l", r#"{"add":[{"value":"x"}]}"#)];
+        let good = after(&Catalogue::default(), "edition-1", file(1, "good"));
+        let broken = after(&after(&good, "edition-2", file(2, "cut")), "patch", patch());
+
+        let older = ChangeSet::new("edition-3", "older edition: cut", file(1, "good"));
+        let rollback = plan_rollback(&broken, "back", "cut", 1, &[id(ObjectKind::List, "l")]);
+        for withdrawal in [older, rollback.unwrap()] {
+            let back = commit(&broken, withdrawal);
+            let notes = note_withdrawn(&back, &ChangeSet::new("edition-4", "w", file(2, "cut")));
+            assert!(notes[0].message.contains("ann withdrew in revision 4"), "{notes:?}");
+
+            let download = format!("edition-4{}", Downloaded(TimestampMs(1)).to_suffix());
+            assert_eq!(run(&back, "edition-4", file(2, "cut")).is_err(), is_declared);
+            assert_eq!(run(&back, &download, file(3, "cut")).is_err(), is_declared);
+            assert!(run(&back, "edition-4", file(2, "corrected")).is_ok());
+            assert!(run(&back, "edition-4", file(3, "cut")).is_ok());
+
+            let asked = ChangeSet::new("edition-4", "older edition: it is right", file(2, "cut"));
+            let patched = after(&commit(&back, asked), "again", patch());
+            assert!(run(&patched, "edition-5", file(2, "cut")).is_ok());
+        }
     }
 }
 

@@ -27,6 +27,7 @@ pub use kills::{hold_kill, killed_variant};
 pub use learning::{LearntNote, keep_learnt, keep_versions, shapes_learning};
 pub use listed::{
     describe_held_lists, drop_reviewed_entries, has_foreign_entries, hold_listed, is_kept_list,
+    lacks_facts,
 };
 pub(crate) use rollouts::exported_value;
 pub use sources::{accompanies, batches_with_sources, source_change, source_deletes};

@@ -3,16 +3,24 @@
 use verdict_compiler::{ObjectFinding, ServingState};
 use verdict_config::definition::{ListEntry, Maintainer};
 use verdict_config::{ObjectId, ObjectKind};
-use verdict_consensus::{Change, Op};
+use verdict_consensus::lists::note_withdrawn;
+use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
 
-/// Returns a finding for each such list that is deleted or loses its last reader, and for each patch of an edition.
+/// Returns a finding for each such list that is deleted or loses its last reader, for each patch of an
+/// edition, and for each withdrawn edition that returns.
 pub(super) fn find(
-    changes: &[Change],
+    catalogue: &Catalogue,
+    set: &ChangeSet,
     state: &ServingState,
     before: &ServingState,
 ) -> Vec<ObjectFinding> {
+    let changes = &set.changes;
     let mut findings: Vec<_> =
         changes.iter().filter_map(|change| find_deleted(change, before)).collect();
+
+    for note in note_withdrawn(catalogue, set) {
+        findings.push(ObjectFinding::new(note.object, note.kind, String::new(), note.message));
+    }
 
     for object in state.objects_of(ObjectKind::List) {
         let Ok(list) = object.list() else { continue };

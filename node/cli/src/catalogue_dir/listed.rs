@@ -43,6 +43,21 @@ pub fn has_foreign_entries(id: &ObjectId, wanted: &Json, present: &Json) -> bool
     keep_facts(id, wanted, present).is_some()
 }
 
+/// Returns whether a file has an edition or entries that the cluster lacks, and that no `apply` brings.
+/// After a restore, the file can be their only copy.
+#[must_use]
+pub fn lacks_facts(id: &ObjectId, file: &Json, present: &Json) -> bool {
+    let Some(kept) = keep_facts(id, file, present) else { return false };
+    let Some(file) = read_list(id, file) else { return false };
+    if file.published != kept.published {
+        return file.published > kept.published;
+    }
+
+    let ends: BTreeMap<_, _> =
+        kept.entries.iter().map(|entry| (entry.value, entry.expires)).collect();
+    file.entries.iter().any(|entry| ends.get(&entry.value) != Some(&entry.expires))
+}
+
 /// Returns whether an object is a list that `--prune` must not delete.
 #[must_use]
 pub fn is_kept_list(id: &ObjectId, present: &Json) -> bool {
@@ -102,8 +117,12 @@ fn describe_file(id: &ObjectId, wanted: &Json, present: &Json) -> Option<String>
     hold_hashes(id, wanted, present).map(|_| effect.to_owned())
 }
 
-/// Names the rows of a file that a list of reviewers lacks. People append rows, so the last come first.
+/// Names a file's newer edition, or its rows that a list of reviewers lacks. People append rows, so the
+/// last come first.
 fn describe_ignored(file: &ListDefinition, kept: &ListDefinition) -> String {
+    if let Some(date) = file.published.filter(|_| file.published > kept.published) {
+        return format!(", which is OLDER than the folder's edition of {date}");
+    }
     if kept.managed_by != Some(Maintainer::Reviewers) {
         return String::new();
     }
@@ -134,4 +153,25 @@ fn hold_hashes(id: &ObjectId, wanted: &Json, present: &Json) -> Option<Json> {
     let mut held = wanted.clone();
     held["entries"] = entries.iter().chain(listed).cloned().collect();
     Some(held)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use verdict_consensus::Change;
+
+    use super::*;
+
+    #[test]
+    fn only_a_file_that_is_ahead_has_facts_to_lose() {
+        let id = Change::delete(ObjectKind::List, "l").object().unwrap();
+        let edition = |day: &str| json!({ "entries": [{ "value": day }], "published": day, "managed_by": "publisher" });
+        assert!(lacks_facts(&id, &edition("2026-03-02"), &edition("2026-03-01")));
+        assert!(!lacks_facts(&id, &edition("2026-03-01"), &edition("2026-03-02")));
+
+        let empty = json!({ "entries": [], "managed_by": "reviewers" });
+        let blocked = json!({ "entries": [{ "value": "m3" }], "managed_by": "reviewers" });
+        assert!(lacks_facts(&id, &blocked, &empty));
+        assert!(!lacks_facts(&id, &empty, &blocked));
+    }
 }

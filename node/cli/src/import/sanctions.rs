@@ -20,7 +20,9 @@ use verdict_config::csv::decode_table;
 use verdict_config::definition::{ListDefinition, ListEntry, Maintainer};
 use verdict_config::time::DurationMs;
 use verdict_config::{Code, Date, ObjectId, ObjectKind, TimestampMs};
-use verdict_consensus::lists::{EDITION_PREFIX, EditionTime, IMPORT_REASON, OLDER_EDITION_PREFIX};
+use verdict_consensus::lists::{
+    EDITION_PREFIX, EditionTime, IMPORT_REASON, OLDER_EDITION_PREFIX, WITHDRAWN_EDITION,
+};
 use verdict_decisions::screening::changed_entries;
 use verdict_rules::names::NameList;
 use verdict_supervision::clock;
@@ -63,7 +65,7 @@ pub struct SanctionsArgs {
     /// Accept the loss of half of the entries, or of a tenth of the aliases.
     #[arg(long)]
     allow_shrink: bool,
-    /// Accept files that are older than the list. It needs --why.
+    /// Accept files that are older than the list, or were withdrawn. It needs --why.
     #[arg(long, requires = "why")]
     allow_older: bool,
     #[command(flatten)]
@@ -278,7 +280,7 @@ fn send_edition(
         ChangeResponse::Applied(done) => done.findings,
         ChangeResponse::DryRun(effect) => effect.findings,
     };
-    findings.retain(|found| found.finding == "tests_failing");
+    findings.retain(|found| found.finding == "tests_failing" || found.finding == WITHDRAWN_EDITION);
     Ok(findings.into_iter().map(|found| found.message).collect())
 }
 

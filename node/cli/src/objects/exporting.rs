@@ -166,7 +166,7 @@ fn fetch_bases(
     Bases::fetch(client, cluster, folder, &identity).unwrap_or_default()
 }
 
-/// Returns the files and model folders that a plan replaces, although a merge would apply their edits.
+/// Returns the files and model folders that a plan replaces, although the cluster lacks their edits.
 fn find_unapplied<'a>(
     folder: &'a CatalogueText,
     objects: &BTreeMap<ObjectId, Json>,
@@ -183,11 +183,19 @@ fn find_unapplied<'a>(
         };
         let files = object.ownership_file.iter().chain([&object.file]);
         let replaced: Vec<&String> = files.filter(is_replaced).collect();
+        if replaced.is_empty() {
+            continue;
+        }
+
+        // A base also has the entries that `apply` has left out, so a merge takes them for applied.
+        let present = objects.get(id);
+        let lacks_facts =
+            present.is_some_and(|present| catalogue_dir::lacks_facts(id, &object.body, present));
 
         let base = bases.current().and_then(|base| base.get(&id.to_string()));
         let side = FolderSide { id, base, value: Some(&object.body) };
         let stored = |id: &ObjectId| objects.get(id).cloned();
-        if !replaced.is_empty() && !side.merge_with(objects.get(id), stored).is_applied {
+        if lacks_facts || !side.merge_with(present, stored).is_applied {
             unapplied.extend(replaced);
         }
     }

@@ -275,7 +275,7 @@ const INDIRECT_FINDINGS: [&str; 6] = [
 ];
 
 /// Kinds of findings that also the response to an applied change has.
-const APPLIED_FINDINGS: [&str; 13] = [
+const APPLIED_FINDINGS: [&str; 14] = [
     "cannot_finish",
     "short_retention",
     "shadow_mode",
@@ -288,6 +288,7 @@ const APPLIED_FINDINGS: [&str; 13] = [
     "ends_watch",
     "list_unread",
     "edition_patched",
+    lists::WITHDRAWN_EDITION,
     "tests_failing",
 ];
 

@@ -264,6 +264,13 @@ fn an_edition_outlasts_a_failing_test_an_old_folder_and_a_rollback() {
     let done = team.ok("operator", "POST /v1/changes", &change);
     assert_eq!(each(&done["findings"], "finding"), json!(["list_unread", "edition_patched"]));
 
+    // The folder is ahead of the cluster, as after a restore.
+    team.text("operator", "export ahead");
+    let older = json!({ "request_id": "older", "why": "older edition: cut", "changes": [edition(2, "2026-03-01")] });
+    team.ok("operator", "POST /v1/changes", &older);
+    assert!(team.run("operator", &["apply", "ahead"]).stderr.contains("OLDER than the folder's"));
+    assert!(team.run("operator", &["export", "ahead"]).stderr.contains(".before-export"));
+
     let of_case =
         json!({ "value": "a", "expires": "2090-01-01", "comment": "case 7 by ann: fraud" });
     team.put(&[put("list", "blocks", &json!({ "entries": [of_case] }))]);
