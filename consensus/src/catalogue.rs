@@ -154,7 +154,8 @@ const fn evaluation_of(version: u16) -> EvaluationVersion {
         ..EVALUATION_V2_SINCE => EvaluationVersion::V1,
         EVALUATION_V2_SINCE..EVALUATION_V3_SINCE => EvaluationVersion::V2,
         EVALUATION_V3_SINCE..APPLICATIONS_SINCE => EvaluationVersion::V3,
-        APPLICATIONS_SINCE.. => EvaluationVersion::V4,
+        APPLICATIONS_SINCE..FATES_SINCE => EvaluationVersion::V4,
+        FATES_SINCE.. => EvaluationVersion::V5,
     }
 }
 

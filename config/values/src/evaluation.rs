@@ -23,13 +23,15 @@ pub enum EvaluationVersion {
     V3,
     /// Names are compared with types, births and weak aliases, and the evidence has every hit
     /// (cluster version 12).
-    #[default]
     V4,
+    /// The words of names count by their rarity, and numbers by their kind (cluster version 13).
+    #[default]
+    V5,
 }
 
 impl EvaluationVersion {
     /// The version that this program prefers.
-    pub const CURRENT: Self = Self::V4;
+    pub const CURRENT: Self = Self::V5;
 
     /// Returns the version number for records.
     #[must_use]
@@ -39,6 +41,7 @@ impl EvaluationVersion {
             Self::V2 => 2,
             Self::V3 => 3,
             Self::V4 => 4,
+            Self::V5 => 5,
         }
     }
 
@@ -50,6 +53,7 @@ impl EvaluationVersion {
             2 => Some(Self::V2),
             3 => Some(Self::V3),
             4 => Some(Self::V4),
+            5 => Some(Self::V5),
             _ => None,
         }
     }

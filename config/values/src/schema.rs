@@ -219,9 +219,10 @@ impl Schema {
     pub const fn evaluated_by(mut self, version: EvaluationVersion) -> Self {
         self.decimals = match version {
             EvaluationVersion::V1 => Decimals::Rounded,
-            EvaluationVersion::V2 | EvaluationVersion::V3 | EvaluationVersion::V4 => {
-                Decimals::Exact
-            }
+            EvaluationVersion::V2
+            | EvaluationVersion::V3
+            | EvaluationVersion::V4
+            | EvaluationVersion::V5 => Decimals::Exact,
         };
         self
     }

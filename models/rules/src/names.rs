@@ -207,9 +207,13 @@ impl NameList {
     ) -> Result<Self, Faults> {
         let matcher = match version {
             EvaluationVersion::V1 => Matcher::V1(Box::new(v1::NameList::build(definition)?)),
-            EvaluationVersion::V2 | EvaluationVersion::V3 | EvaluationVersion::V4 => Matcher::V2(
-                Box::new(list::NameList::build(definition, version >= EvaluationVersion::V4)?),
-            ),
+            EvaluationVersion::V2
+            | EvaluationVersion::V3
+            | EvaluationVersion::V4
+            | EvaluationVersion::V5 => Matcher::V2(Box::new(list::NameList::build(
+                definition,
+                version >= EvaluationVersion::V4,
+            )?)),
         };
         Ok(Self { matcher })
     }

@@ -178,9 +178,10 @@ impl<'a> Evaluator<'a, '_> {
                 Ok(Operand::Text(match evaluation {
                     _ if lower => text,
                     EvaluationVersion::V1 => Cow::Owned(text.to_lowercase()),
-                    EvaluationVersion::V2 | EvaluationVersion::V3 | EvaluationVersion::V4 => {
-                        Cow::Owned(folding::lower(&text))
-                    }
+                    EvaluationVersion::V2
+                    | EvaluationVersion::V3
+                    | EvaluationVersion::V4
+                    | EvaluationVersion::V5 => Cow::Owned(folding::lower(&text)),
                 }))
             }
             Term::EmailDomain(inner) => {
