@@ -11,6 +11,11 @@ const PARTIES_DEFAULT: u32 = 20;
 pub const PARTIES_MAX: u32 = 100;
 /// Maximum length of a party's texts in a field without `max_chars`.
 pub const PARTY_CHARS_DEFAULT: u32 = 300;
+/// Maximum number of `countries` of a party, and of its `identifiers`.
+pub const PARTY_VALUES_MAX: usize = 20;
+/// The error for a party that nodes of the previous release cannot read.
+pub const ARRAYS_TOO_EARLY: &str =
+    "`countries` and `identifiers` need cluster version 13: finish the upgrade";
 
 /// A person, company or vessel.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -27,9 +32,15 @@ pub struct Party {
     /// A country, as a code or a name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub country: Option<String>,
-    /// A passport, tax or registration number.
+    /// Further countries, at most 20.
+    #[serde(default, deserialize_with = "texts", skip_serializing_if = "Vec::is_empty")]
+    pub countries: Vec<String>,
+    /// A passport, tax or registration number, an IMO number, a BIC, an ISIN or a wallet.
     #[serde(default, deserialize_with = "text_or_number", skip_serializing_if = "Option::is_none")]
     pub identifier: Option<String>,
+    /// Further numbers, at most 20.
+    #[serde(default, deserialize_with = "texts", skip_serializing_if = "Vec::is_empty")]
+    pub identifiers: Vec<String>,
     /// The role, for people. It changes no score.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
@@ -40,8 +51,29 @@ fn text_or_number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<S
         Json::Null => Ok(None),
         Json::String(text) => Ok(Some(text).filter(|text| !text.trim().is_empty())),
         Json::Number(number) => Ok(Some(number.to_string())),
-        _ => Err(serde::de::Error::custom("`born` and `identifier` are texts")),
+        _ => Err(serde::de::Error::custom(
+            "`born` and `identifier` are texts; several numbers go into `identifiers`",
+        )),
     }
+}
+
+fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    let read = |item: Json| text_or_number(item).transpose();
+    let texts = match Json::deserialize(deserializer)? {
+        Json::Null => Some(Vec::new()),
+        Json::Array(items) => items.into_iter().filter_map(read).map(Result::ok).collect(),
+        _ => None,
+    };
+    texts.ok_or_else(|| {
+        serde::de::Error::custom("`countries` and `identifiers` are arrays of texts")
+    })
+}
+
+/// Returns whether a value has parties with the fields that came with evaluation version 5.
+#[must_use]
+pub fn has_party_arrays(value: &Json) -> bool {
+    let has_array = |party: &Json| party.get("countries").or(party.get("identifiers")).is_some();
+    value.as_array().is_some_and(|parties| parties.iter().any(has_array))
 }
 
 /// The type of a party or of an entry.
@@ -127,7 +159,14 @@ impl Party {
     /// # Errors
     /// What is wrong, without the value.
     pub fn check(&self, chars_max: u32) -> Result<(), String> {
+        if self.countries.len().max(self.identifiers.len()) > PARTY_VALUES_MAX {
+            return Err(format!(
+                "a party has at most {PARTY_VALUES_MAX} `countries` and as many `identifiers`"
+            ));
+        }
+
         let texts = [&self.country, &self.identifier, &self.role].into_iter().flatten();
+        let texts = texts.chain(&self.countries).chain(&self.identifiers);
         if texts.chain([&self.name]).any(|text| text.chars().count() > chars_max as usize) {
             return Err(format!("a text has at most {chars_max} characters"));
         }

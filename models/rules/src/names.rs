@@ -30,6 +30,7 @@ mod budget;
 mod folded_name;
 mod index;
 mod list;
+mod numbers;
 mod pairs;
 mod particulars;
 mod qualifiers;
@@ -38,6 +39,9 @@ mod score;
 mod script;
 mod v1;
 mod words;
+
+pub use numbers::{SHARED_CODES, is_bic, is_wallet};
+pub use particulars::link_dismissals;
 
 /// Minimum score of a match.
 pub const MATCH_FROM: f64 = 0.70;
@@ -72,6 +76,10 @@ pub struct NameQuery<'q> {
     pub country: Option<&'q str>,
     /// A registration, passport or tax number, if known.
     pub identifier: Option<&'q str>,
+    /// Further countries, from evaluation version 5 on.
+    pub countries: &'q [String],
+    /// Further numbers, from evaluation version 5 on.
+    pub identifiers: &'q [String],
     /// The type, if known.
     pub party_type: Option<PartyType>,
     /// The birth, if known.
@@ -88,6 +96,8 @@ impl<'q> From<&'q Party> for NameQuery<'q> {
             name: &party.name,
             country: party.country.as_deref(),
             identifier: party.identifier.as_deref(),
+            countries: &party.countries,
+            identifiers: &party.identifiers,
             party_type: party.party_type,
             born: party.born.as_deref(),
             ..Self::default()
@@ -210,10 +220,9 @@ impl NameList {
             EvaluationVersion::V2
             | EvaluationVersion::V3
             | EvaluationVersion::V4
-            | EvaluationVersion::V5 => Matcher::V2(Box::new(list::NameList::build(
-                definition,
-                version >= EvaluationVersion::V4,
-            )?)),
+            | EvaluationVersion::V5 => {
+                Matcher::V2(Box::new(list::NameList::build(definition, version)?))
+            }
         };
         Ok(Self { matcher })
     }

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use smallvec::SmallVec;
 use unicode_script::Script;
 use verdict_config::definition::{ListDefinition, ListEntry};
-use verdict_config::{Code, Fault, Faults, TimestampMs};
+use verdict_config::{Code, EvaluationVersion, Fault, Faults, TimestampMs};
 
 use super::budget::{self, WorkBudget};
 use super::folded_name::{FoldedName, READ_CHARS_MAX, TOKENS_MAX, fold};
@@ -44,6 +44,7 @@ pub struct NameList {
     births: Births,
     /// Whether the rules of evaluation version 4 apply.
     pub is_refined: bool,
+    version: EvaluationVersion,
 }
 
 #[derive(Debug, Clone)]
@@ -103,7 +104,8 @@ struct BestEntry {
 
 impl NameList {
     /// Compiles a list like [`super::NameList::build`].
-    pub fn build(definition: &ListDefinition, is_refined: bool) -> Result<Self, Faults> {
+    pub fn build(definition: &ListDefinition, version: EvaluationVersion) -> Result<Self, Faults> {
+        let is_refined = version >= EvaluationVersion::V4;
         let mut faults = Faults::new();
         if definition.entries.len() > NAMES_MAX {
             let count = definition.entries.len();
@@ -111,7 +113,7 @@ impl NameList {
             faults.push(Fault::new(Code::LimitExceeded, "entries", message));
             return Err(faults);
         }
-        let mut list = Self { is_refined, ..Self::default() };
+        let mut list = Self { is_refined, version, ..Self::default() };
         let mut words: Vec<Vec<Box<str>>> = Vec::new();
         let mut reads: Vec<(u32, Option<Script>)> = Vec::new();
         for (index, entry) in (0u32..).zip(definition.entries.iter()) {
@@ -151,20 +153,23 @@ impl NameList {
     }
 
     fn add_entry(&mut self, index: u32, entry: &ListEntry) {
-        let identifiers = split_qualifier(entry, "identifier", fold_identifier);
-        for identifier in &identifiers {
-            self.identifiers.entry(identifier.clone()).or_default().push(index);
-        }
-        let (mut qualifiers, mut particulars) = Default::default();
+        let mut qualifiers = EntryQualifiers::default();
+        let mut particulars = Particulars::default();
         if self.is_refined {
-            particulars = Particulars::of_entry(entry);
+            particulars = Particulars::of_entry(entry, self.version);
             self.births.add(&particulars);
             let unread =
                 particulars::find_unread(entry).filter(|_| self.findings.len() < FINDINGS_MAX);
             self.findings.extend(unread.map(|message| NameFinding { entry: index, message }));
         } else {
             let countries = split_qualifier(entry, "country", fold_country);
+            let identifiers = split_qualifier(entry, "identifier", fold_identifier);
             qualifiers = EntryQualifiers { countries, identifiers };
+        }
+
+        let numbers = particulars.identifiers.iter().map(|number| &number.text);
+        for identifier in numbers.chain(&qualifiers.identifiers) {
+            self.identifiers.entry(identifier.clone()).or_default().push(index);
         }
         self.entries.push(Entry {
             value: entry.value.trim().into(),

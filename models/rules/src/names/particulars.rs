@@ -3,13 +3,14 @@
 use std::collections::HashMap;
 
 use sha2::{Digest, Sha256};
-use verdict_config::TimestampMs;
 use verdict_config::countries::country_code;
 use verdict_config::definition::ListEntry;
-use verdict_config::party::{Birth, PartyType};
+use verdict_config::party::{Birth, PARTY_VALUES_MAX, PartyType};
+use verdict_config::{EvaluationVersion, TimestampMs};
 
 use super::NameQuery;
-use super::qualifiers::{fold_country, fold_identifier};
+use super::numbers::{Agreement, Number};
+use super::qualifiers::fold_country;
 
 /// The score from which a name is similar, so that equal particulars raise it.
 const SIMILAR_FROM: f64 = 0.5;
@@ -19,6 +20,10 @@ const WEAK_ALIAS: f64 = 0.62;
 const UNSETTLED_MAX: f64 = 0.9;
 /// The score of an equal number of which nothing else is sure.
 const NUMBER_ALONE: f64 = 0.75;
+/// The most numbers of a query that are compared.
+const NUMBERS_MAX: usize = 2 * PARTY_VALUES_MAX;
+/// The qualifier that [`link_dismissals`] writes.
+const LINK: &str = "dismissal_link";
 
 const YEAR_MS: i64 = 31_556_952_000;
 
@@ -28,9 +33,11 @@ pub struct Particulars {
     pub party_type: Option<PartyType>,
     births: Box<[Birth]>,
     countries: Box<[Box<str>]>,
-    pub identifiers: Box<[Box<str>]>,
+    pub identifiers: Box<[Number]>,
     /// A hash of all that a dismissal depends on.
     pub content: [u8; 16],
+    /// The bits in which `content` differs from that of an earlier form of the entry.
+    link: u128,
 }
 
 /// The match of the names alone.
@@ -77,8 +84,20 @@ pub fn find_unread(entry: &ListEntry) -> Option<String> {
         .or_else(|| find("country", &is_country, "its code"))
 }
 
+/// Lets the hits of an entry keep the keys that they had with its earlier form, and so their
+/// dismissals. The link is a difference of two hashes, so any later edit of the entry ends it.
+pub fn link_dismissals(entry: &mut ListEntry, earlier: &ListEntry) {
+    let old = Particulars::of_entry(earlier, EvaluationVersion::V5);
+    let new = Particulars::of_entry(entry, EvaluationVersion::V5);
+
+    let link = u128::from_be_bytes(old.content) ^ old.link ^ u128::from_be_bytes(new.content);
+    if link != 0 {
+        entry.qualifiers.insert(LINK.to_owned(), format!("{link:032x}"));
+    }
+}
+
 impl Particulars {
-    pub fn of_entry(entry: &ListEntry) -> Self {
+    pub fn of_entry(entry: &ListEntry, version: EvaluationVersion) -> Self {
         let mut content = vec![entry.value.trim()];
         for name in
             ["id", "type", "born", "country", "identifier", "aliases", "weak_aliases", "programme"]
@@ -91,29 +110,94 @@ impl Particulars {
         // The birth that cannot be read may be the right one.
         let births: Option<_> = values(entry, "born").map(Birth::parse).collect();
         let identifiers = values(entry, "identifier").flat_map(|text| text.split(','));
+        let party_type = entry.qualifiers.get("type").and_then(|text| PartyType::parse(text));
+        let has_kinds = version >= EvaluationVersion::V5;
+        let read_number = |text: &str| {
+            if has_kinds { Number::parse(text, party_type) } else { Number::plain(text) }
+        };
+        let link = entry.qualifiers.get(LINK).filter(|_| has_kinds);
         Self {
-            party_type: entry.qualifiers.get("type").and_then(|text| PartyType::parse(text)),
+            party_type,
+            link: link.and_then(|text| u128::from_str_radix(text, 16).ok()).unwrap_or_default(),
             births: births.unwrap_or_default(),
             countries: values(entry, "country").flat_map(countries).collect(),
-            identifiers: identifiers.filter_map(fold_identifier).collect(),
+            identifiers: identifiers.filter_map(read_number).collect(),
             content: hash(content.into_iter().map(str::as_bytes)),
         }
     }
 
-    pub fn of_query(query: &NameQuery<'_>, as_of: TimestampMs) -> Self {
+    pub fn of_query(query: &NameQuery<'_>, as_of: TimestampMs, version: EvaluationVersion) -> Self {
         // A placeholder or a slip of the century must not clear a listed person.
         let is_possible = |birth: &Birth| {
             birth.years.0 > 1900 && i64::from(birth.years.0) <= 1970 + as_of.0 / YEAR_MS
         };
         let NameQuery { name, party_type, born, country, identifier, .. } = *query;
         let content = [Some(name), party_type.map(PartyType::as_str), born, country, identifier];
-        Self {
+        let mut own = Self {
             party_type,
             births: born.and_then(Birth::parse).filter(is_possible).into_iter().collect(),
             countries: country.map(countries).unwrap_or_default().into(),
-            identifiers: identifier.and_then(fold_identifier).into_iter().collect(),
+            identifiers: identifier.and_then(Number::plain).into_iter().collect(),
             content: hash(content.map(|text| text.unwrap_or_default().trim().as_bytes())),
+            link: 0,
+        };
+        if version >= EvaluationVersion::V5 {
+            own.read_several(query);
         }
+        own
+    }
+
+    /// Reads all countries and numbers of a query. A single text may have several, as in a list.
+    fn read_several(&mut self, query: &NameQuery<'_>) {
+        let texts = query.countries.iter().map(String::as_str).chain(query.country);
+        let mut codes: Vec<_> =
+            texts.flat_map(|text| text.split([';', '|'])).flat_map(countries).collect();
+        codes.sort_unstable();
+        codes.dedup();
+        self.countries = codes.into();
+
+        // A comma may separate two numbers, or the thousands of one.
+        let texts = query.identifiers.iter().map(String::as_str).chain(query.identifier);
+        let texts = texts.flat_map(|text| text.split([';', '|']));
+        let parts =
+            texts.clone().filter(|text| text.contains(',')).flat_map(|text| text.split(','));
+        let texts = texts.chain(parts.filter(|part| part.len() > 3));
+        let numbers = texts.filter_map(|text| Number::parse(text, query.party_type));
+        self.identifiers = numbers.take(NUMBERS_MAX + 1).collect();
+
+        // A party without the arrays keeps its hash, and so its dismissals.
+        let further = query.countries.iter().chain(query.identifiers);
+        let mut further: Vec<&[u8]> = further.map(|text| text.trim().as_bytes()).collect();
+        if !further.is_empty() {
+            further.sort_unstable();
+            further.push(&self.content);
+            self.content = hash(further);
+        }
+    }
+
+    /// Returns whether a query has too many numbers to compare them all.
+    pub fn is_cut(&self) -> bool {
+        self.identifiers.len() > NUMBERS_MAX
+    }
+
+    /// Returns an entry's part of the key of a hit. An equal number may be one that the earlier
+    /// form lacked, so the link does not hold then.
+    pub fn content_for(&self, party: &Self) -> [u8; 16] {
+        if self.link == 0 || party.compare_numbers(self) > Some(Agreement::Different) {
+            return self.content;
+        }
+        (u128::from_be_bytes(self.content) ^ self.link).to_be_bytes()
+    }
+
+    /// Returns the strongest evidence of all pairs of numbers.
+    fn compare_numbers(&self, entry: &Self) -> Option<Agreement> {
+        let best =
+            |own: &Number| entry.identifiers.iter().filter_map(|listed| own.compare(listed)).max();
+        self.identifiers.iter().filter_map(best).max()
+    }
+
+    pub fn shares_unique_number(&self, entry: &Self) -> bool {
+        matches!(self.compare_numbers(entry), Some(Agreement::Unique(_)))
     }
 
     /// Returns whether the types allow a match.
@@ -166,7 +250,7 @@ impl Particulars {
         if names.is_weak_alias {
             score = step("alias", "the alias is weak", score * WEAK_ALIAS);
         }
-        if self.party_type.and(entry.party_type).is_some() {
+        if self.party_type.is_some() && self.party_type == entry.party_type {
             step("type", "the types are equal", score);
         }
         let shares_country = self.shares_country(entry);
@@ -181,22 +265,20 @@ impl Particulars {
         if names.is_partial && score > UNSETTLED_MAX {
             score = step("words", "a part of a name settles nothing", UNSETTLED_MAX);
         }
-        let Some(number) = self.identifiers.first().filter(|_| !entry.identifiers.is_empty())
-        else {
-            return score;
-        };
-        // Registers count from 1, so many of them give out the same few digits.
-        let is_long = number.len() >= if number.contains(char::is_alphabetic) { 7 } else { 9 };
-        let (detail, score) = match (is_long, shares_country) {
-            _ if !entry.identifiers.contains(number) => ("the identifiers differ", score * 0.9),
+        let Some(agreement) = self.compare_numbers(entry) else { return score };
+        let (detail, score) = match (agreement, shares_country) {
+            (Agreement::Different, _) => ("the identifiers differ", score * 0.9),
+            (Agreement::Unique(detail), _) => (detail, 1.0),
             _ if is_similar => ("the identifiers are equal", 1.0),
-            (true, None | Some(true)) if self.compare_births(entry).is_none_or(|it| it.0 > 0.0) => {
+            (Agreement::Long, None | Some(true))
+                if self.compare_births(entry).is_none_or(|it| it.0 > 0.0) =>
+            {
                 ("the identifiers are equal", 1.0)
             }
-            (true, _) | (false, Some(true)) => {
+            (Agreement::Long | Agreement::PossibleShip, _) | (Agreement::Short, Some(true)) => {
                 ("the identifiers are equal, and the names are not", NUMBER_ALONE)
             }
-            (false, _) => ("a short number alone says nothing", score),
+            (Agreement::Short, _) => ("a short number alone says nothing", score),
         };
         step("identifier", detail, score)
     }

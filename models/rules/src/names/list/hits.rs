@@ -1,7 +1,7 @@
 //! The look-up from evaluation version 4 on, which scores every entry that resembles a name.
 
 use unicode_script::Script;
-use verdict_config::TimestampMs;
+use verdict_config::{EvaluationVersion, TimestampMs};
 
 use super::{Entry, NameList, NameScratch, Words, words_of};
 use crate::names::budget::{self, WorkBudget};
@@ -23,7 +23,7 @@ struct Scored {
 }
 
 fn key_of(query: &NameQuery<'_>, own: &Particulars, entry: &Entry) -> String {
-    hex::encode(hash([query.list.as_bytes(), &own.content, &entry.particulars.content]))
+    hex::encode(hash([query.list.as_bytes(), &own.content, &entry.particulars.content_for(own)]))
 }
 
 fn has_same_letters(one: &str, other: &str) -> bool {
@@ -43,7 +43,8 @@ impl NameList {
         (from, as_of): (f64, TimestampMs),
         scratch: &mut NameScratch,
     ) -> (NameScore, Vec<NameMatch>) {
-        let (folded, own) = (refine(query.name), Particulars::of_query(query, as_of));
+        let folded = refine(query.name);
+        let own = Particulars::of_query(query, as_of, self.version);
         let mut words = words_of(&folded);
         let is_arabic = folded.read == Some(Script::Arabic);
         words.iter_mut().for_each(|word| word.skeleton = Skeleton::of(word.text, is_arabic));
@@ -54,8 +55,7 @@ impl NameList {
             as_of.0 < entry.expires_ms && own.may_be(&entry.particulars)
         };
         let is_whole = self.index.candidates(&words, candidates, &mut pairs.work, counts);
-        let mut numbered = self.find_by_identifier(own.identifiers.first().map(|it| &**it), as_of);
-        numbered.retain(|spelling| counts(*spelling));
+        let numbered = self.find_by_numbers(&own, as_of);
         let mut found = Vec::new();
         for &spelling in numbered.iter().chain(candidates.chosen()) {
             let entry = self.entry_of(spelling);
@@ -79,7 +79,7 @@ impl NameList {
         found.sort_by(|one, other| {
             other.score.total_cmp(&one.score).then(one.spelling.cmp(&other.spelling))
         });
-        let is_cut = !is_whole || pairs.work.is_cut() || folded.is_cut;
+        let is_cut = !is_whole || pairs.work.is_cut() || folded.is_cut || own.is_cut();
         scratch.spent = self.spent_units(&folded, scratch);
         let score = found.first().map_or(0.0, |best| best.score);
         let gap = self.find_gap(&folded, as_of);
@@ -94,6 +94,25 @@ impl NameList {
             }
         }
         (NameScore { score, gap }, hits)
+    }
+
+    /// Returns the first spelling of each entry that has one of the party's numbers.
+    fn find_by_numbers(&self, own: &Particulars, as_of: TimestampMs) -> Vec<u32> {
+        let mut found = Vec::new();
+        for number in &own.identifiers {
+            found.extend(self.find_by_identifier(Some(&*number.text), as_of));
+        }
+        if self.version >= EvaluationVersion::V5 {
+            found.sort_unstable();
+            found.dedup();
+        }
+
+        // A company may use the wallet of a listed person.
+        found.retain(|spelling| {
+            let listed = &self.entry_of(*spelling).particulars;
+            own.may_be(listed) || own.shares_unique_number(listed)
+        });
+        found
     }
 
     fn compare(
