@@ -34,7 +34,8 @@ pub(crate) use snapshot::Bytes;
 pub use snapshot::{SNAPSHOT_BYTES_MAX, decode_snapshot, encode_snapshot};
 
 use crate::command::{
-    APPLICATIONS_SINCE, COMMAND_VERSION, EVALUATION_V2_SINCE, EVALUATION_V3_SINCE, INLINE_BYTES_MAX,
+    APPLICATIONS_SINCE, COMMAND_VERSION, EVALUATION_V2_SINCE, EVALUATION_V3_SINCE, FATES_SINCE,
+    INLINE_BYTES_MAX,
 };
 use crate::digest::{ContentHash, PartsHasher};
 use crate::error::ShortHash;
