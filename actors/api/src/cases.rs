@@ -144,6 +144,9 @@ pub struct CaseContext {
     pub queue: QueueDefinition,
     /// Its newest decision that can be read, with the sensitive fields.
     pub decision: Option<ExplainedDecision>,
+    /// The hits for which monitoring has noted this case. Its decision may lack them.
+    #[serde(default)]
+    pub hits: Vec<crate::FileHit>,
     /// The newest records of its unit in its flow.
     pub history: Option<UnitView>,
     /// The notes, oldest first.

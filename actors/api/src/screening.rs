@@ -56,8 +56,14 @@ pub struct UnitHit {
     pub party: u32,
     /// The list.
     pub list: String,
-    /// The entry.
+    /// The entry; `name_script`, `name_cut` or `name_empty` for a name that cannot be compared.
     pub entry_id: String,
+    /// In a report, the unit; absent if this node has not read its record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit: Option<String>,
+    /// In a report, the alias of a sensitive unit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit_alias: Option<String>,
 }
 
 /// A step of a person.
@@ -91,6 +97,23 @@ pub struct FoundHit {
     pub hit: UnitHit,
 }
 
+/// A hit that a case or a refusal has carried, so that it is no longer new.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct CarriedHit {
+    /// The hit.
+    pub hit: UnitHit,
+    /// The decision of the case, or the refusal.
+    pub carrier: String,
+    /// The time at which the case or the refusal got the hit.
+    pub at: TimestampMs,
+    /// The case, if it had opened when the cluster noted the hit.
+    pub case: Option<u64>,
+    /// Whether the carrier is a refusal.
+    pub refused: bool,
+    /// Whether the case has a positive label, and did not dismiss the hit.
+    pub confirmed: bool,
+}
+
 /// What the cluster has noted about a unit in a flow. An erasure removes it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct UnitNotes {
@@ -98,6 +121,9 @@ pub struct UnitNotes {
     pub dismissals: Vec<Dismissal>,
     /// The new hits, oldest first.
     pub found: Vec<FoundHit>,
+    /// The hits that a case or a refusal has carried, oldest first; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub carried: Vec<CarriedHit>,
     /// The end of its monitoring. A later request of the unit begins it again.
     pub ended: Option<Signature>,
 }
@@ -106,7 +132,7 @@ pub struct UnitNotes {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UnitChoice {
-    /// The unit as requests have it.
+    /// The unit as requests have it, or its alias.
     pub unit: String,
 }
 
@@ -114,7 +140,7 @@ pub struct UnitChoice {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DismissalChoice {
-    /// The unit as requests have it.
+    /// The unit as requests have it, or its alias.
     pub unit: String,
     /// The id of the hit.
     pub id: String,
@@ -185,7 +211,7 @@ pub struct ScreeningParameters {
     pub before: Option<u64>,
 }
 
-const fn of_screening(route: Typed, role: Role) -> Typed {
+pub(crate) const fn of_screening(route: Typed, role: Role) -> Typed {
     route.area(Area::Reviewing).role(role).counted_as("/v1/cases").refuses(&[404, 409, 422])
 }
 
