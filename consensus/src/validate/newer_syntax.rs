@@ -9,7 +9,7 @@ use crate::catalogue::Catalogue;
 use crate::command::FATES_SINCE;
 
 /// The new YAML fields of each kind. A `*` stands for any name or position.
-const NEW_FIELDS: [(ObjectKind, &str); 15] = [
+const NEW_FIELDS: [(ObjectKind, &str); 16] = [
     (ObjectKind::Flow, "mode"),
     (ObjectKind::Flow, "raw_rows"),
     (ObjectKind::Flow, "fields.*.empty"),
@@ -19,6 +19,7 @@ const NEW_FIELDS: [(ObjectKind, &str); 15] = [
     (ObjectKind::Flow, "features.*.sensitive"),
     (ObjectKind::Flow, "record.reporting_currency"),
     (ObjectKind::Flow, "record.rates"),
+    (ObjectKind::Flow, "sources.*.fields.*.party"),
     (ObjectKind::Label, "stops"),
     (ObjectKind::Label, "outcomes.*.went_through"),
     (ObjectKind::Learning, "thresholds"),

@@ -2,12 +2,13 @@
 //!
 //! An answer becomes fields of the input. So records, replays and backtests have it like any other.
 
+mod parties;
+
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::fill_template;
-use verdict_config::schema::read_value;
 use verdict_config::{Facts, FieldType, TimestampMs, Value};
 
 use super::Session;
@@ -186,7 +187,13 @@ impl CompiledFlow {
                     }
                     found => found,
                 };
-            match field.zip(found).and_then(|((_, field), json)| read_value(field, &json).ok()) {
+            let found = match &written.party {
+                Some(mapping) => found.map(|items| parties::map_parties(&items, mapping)),
+                None => found,
+            };
+
+            let typed = field.zip(found);
+            match typed.and_then(|((_, field), json)| self.schema.read_field(field, &json).ok()) {
                 Some(value) => drop(fields.insert(name, value.to_json())),
                 None => state = INVALID,
             }

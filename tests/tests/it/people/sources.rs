@@ -9,7 +9,7 @@ use crate::outbound::Remote;
 #[test]
 fn a_source_is_asked_once_and_its_failures_are_marked() {
     let remote = Remote::start(&[
-        "200 OK\n\n{\"content\": \"```json\\n{\\\"age\\\": 1}```\"}",
+        "200 OK\n\n{\"content\": \"```json\\n{\\\"age\\\": 1}```\", \"staff\": [{\"n\": \"Bo\", \"id\": 1}]}",
         "200 OK\n\n{\"content\": {\"age\": \"old\"}}",
         "404 Not Found",
         "200 OK\n\n{\"error\": \"quota\"}",
@@ -22,7 +22,8 @@ fn a_source_is_asked_once_and_its_failures_are_marked() {
     let mut flow = json!({ "flow": "ask", "rules": ["ask"], "unit": "name",
         "fields": { "name": { "type": "string" }, "owner": { "type": "string", "sensitive": true } },
         "sources": { "registry": { "when": "name != \"known\"", "path": "/firms/{name}", "body": { "q": "is {name}" },
-            "cache": "1h", "fields": { "age": { "type": "int", "at": "/content/age" } } } },
+            "cache": "1h", "fields": { "age": { "type": "int", "at": "/content/age" },
+                "staff": { "type": "parties", "party": { "name": "/n", "role": "owner" } } } } },
         "tests": [{ "input": { "name": "x" }, "sources": { "registry": { "age": 0 } }, "expect": { "outcome": "decline" } },
             { "input": { "name": "known" }, "sources": { "registry": { "age": 0 } }, "expect": { "outcome": "review" } }] });
     let rule = json!({ "id": "young", "when": "sources.registry.age < 2", "unknown": "review", "then": { "outcome": "decline" } });
@@ -40,6 +41,11 @@ fn a_source_is_asked_once_and_its_failures_are_marked() {
 
     let [first, cached] = [decide("../\"{owner}?"), decide("../\"{owner}?")];
     assert_eq!([&first["outcome"], &cached["outcome"]], ["decline"; 2]);
+    let record = format!("GET /v1/decisions/{}", first["decision_id"].as_str().unwrap());
+    assert_eq!(
+        team.ok("operator", &record, &Json::Null)["input"]["sources.registry.staff"],
+        json!([{ "name": "Bo", "role": "owner" }])
+    );
     let replay = format!("POST /v1/decisions/{}:replay", first["decision_id"].as_str().unwrap());
     assert_eq!(team.ok("operator", &replay, &json!({}))["equal"], true);
     assert_eq!(decide("known")["degraded"], json!([]));

@@ -7,11 +7,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::{FlowDefinition, is_field_name};
+use crate::party::PartyType;
 use crate::time::{DAY_MS, DurationMs};
 use crate::{Code, Fault, Faults, Field, FieldType};
 
 const SOURCES_MAX: usize = 8;
 const SOURCE_FIELDS_MAX: usize = 32;
+const PARTY_FIELDS: [&str; 8] =
+    ["name", "type", "born", "country", "countries", "identifier", "identifiers", "role"];
+const POINTERS_BYTES_MAX: usize = 256;
 
 /// A call of the service that the settings have under the same name.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -52,6 +56,40 @@ pub struct SourceField {
     /// Maximum number of items of a set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_items: Option<u32>,
+    /// For parties: the JSON pointers of each field of a party within an item, such as
+    /// `name: /first /last`. `type` and `role` may be constants.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub party: Option<IndexMap<String, String>>,
+}
+
+impl SourceField {
+    /// Returns what is wrong with `party`.
+    fn party_error(&self) -> Option<String> {
+        let mapping = self.party.as_ref()?;
+        if self.field_type != FieldType::Parties {
+            return Some("this needs `type: parties`".to_owned());
+        }
+        if !mapping.contains_key("name") {
+            return Some("add the pointer of the name, such as `name: /full_name`".to_owned());
+        }
+
+        for (field, pointers) in mapping {
+            if !PARTY_FIELDS.contains(&field.as_str()) {
+                return Some(format!("a party has no `{field}`, only {}", PARTY_FIELDS.join(", ")));
+            }
+            if pointers.len() > POINTERS_BYTES_MAX {
+                return Some(format!("`{field}` has at most {POINTERS_BYTES_MAX} bytes"));
+            }
+
+            // A forgotten slash must not give every party the same name.
+            let is_constant =
+                field == "role" || (field == "type" && PartyType::parse(pointers).is_some());
+            if !is_constant && !pointers.starts_with('/') {
+                return Some(format!("write a JSON pointer for `{field}`, such as /{pointers}"));
+            }
+        }
+        None
+    }
 }
 
 /// Replaces each `{FIELD}` of a template. A value is never read as a template.
@@ -152,6 +190,10 @@ impl FlowDefinition {
                 let is_few = field.field_type != FieldType::Parties
                     || field.max_items <= Some(crate::party::PARTIES_MAX);
                 require(is_few, &format!(".fields.{part}.max_items"), "these are too many parties");
+
+                if let Some(message) = field.party_error() {
+                    require(false, &format!(".fields.{part}.party"), &message);
+                }
             }
         }
         faults
