@@ -6,8 +6,8 @@
 use serde_json::Value as Json;
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 
-use crate::APPLICATIONS_SINCE;
 use crate::catalogue::Catalogue;
+use crate::{APPLICATIONS_SINCE, FATES_SINCE};
 
 /// The first cluster version without this gate.
 const MODEL_FEATURES_SINCE: u16 = 6;
@@ -22,7 +22,7 @@ const DOCUMENTS: [&str; 4] = ["card.json", ".html", ".md", "LICENSE"];
 
 /// Rejects the objects that need a later version until the cluster has it.
 pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
-    if next.version() >= APPLICATIONS_SINCE {
+    if next.version() >= FATES_SINCE {
         return Faults::new();
     }
     let fault = |(position, id): (usize, &ObjectId)| {
@@ -49,6 +49,9 @@ pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
 fn version_of_format(model: &[u8]) -> u16 {
     let model = serde_json::from_slice::<Json>(model).unwrap_or_default();
     let manifest = &model["manifest"];
+    if manifest["format"] == 5 {
+        return FATES_SINCE;
+    }
     if manifest["format"] == 4 {
         return APPLICATIONS_SINCE;
     }
@@ -132,6 +135,7 @@ mod tests {
             (r#""format":1"#, r#""format":3"#, 11),
             ("classification", "regression", 11),
             (r#""format":1"#, r#""format":4"#, 12),
+            (r#""format":1"#, r#""format":5"#, 13),
         ] {
             let change = Change::put(ObjectKind::Model, "x", model.replace(old, new));
             let change_set = ChangeSet::new("r", "w", vec![change]);
