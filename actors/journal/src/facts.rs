@@ -115,9 +115,9 @@ impl JournalCore {
                     Some(Json::Array(items)) => {
                         let texts = items.iter().filter_map(Json::as_str);
                         let texts: std::collections::BTreeSet<_> = texts.collect();
-                        facts
-                            .terms
-                            .extend(texts.iter().map(|text| self.value_term(field, text, kind)));
+                        facts.terms.extend(
+                            texts.iter().flat_map(|text| self.value_terms(field, text, kind)),
+                        );
                         continue;
                     }
                     // An int may arrive as `5.0`.
@@ -126,10 +126,22 @@ impl JournalCore {
                     }
                     Some(other) => other.to_string(),
                 };
-                facts.terms.push(self.value_term(field, &text, kind));
+                facts.terms.extend(self.value_terms(field, &text, kind));
             }
         }
         facts
+    }
+
+    /// Returns the terms of a value. A web address with a query is also found by its page.
+    fn value_terms(
+        &self,
+        field: &str,
+        text: &str,
+        kind: TermKind,
+    ) -> impl Iterator<Item = u64> + use<> {
+        let page = text.contains('?').then(|| verdict_config::any_query_term(text));
+        let page = page.map(|page| self.value_term(field, &page, kind));
+        page.into_iter().chain([self.value_term(field, text, kind)])
     }
 
     /// Reads the facts of the rows at some offsets.

@@ -57,6 +57,9 @@ pub struct SearchQuery {
     /// Whether the caller reads the [`crate::Traits`] of each match.
     #[serde(skip)]
     pub reads_traits: bool,
+    /// For each of `values`, other texts that match in its place. The journal's node adds them.
+    #[serde(skip)]
+    pub spellings: Vec<Vec<String>>,
 }
 
 impl SearchQuery {

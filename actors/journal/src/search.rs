@@ -34,8 +34,8 @@ pub struct Filter<'a> {
     core: &'a JournalCore,
     pub query: &'a SearchQuery,
     pub retention: Arc<Retention>,
-    /// The terms of the unit and of fields. A row must have all.
-    terms: Vec<u64>,
+    /// The terms of the unit and of fields. A row must have one of each group.
+    terms: Vec<Vec<u64>>,
     /// The units whose rows the caller must recognise, by their terms.
     units: HashMap<u64, UnitId>,
     /// Whether the rows must have their facts.
@@ -49,12 +49,14 @@ impl<'a> Filter<'a> {
         units: &[UnitId],
     ) -> Result<Self, JournalError> {
         let retention = core.retention();
-        let values = query.values.iter();
-        let mut terms: Vec<u64> =
-            values.map(|(field, text)| core.value_term(field, text, TermKind::Open)).collect();
+        let mut terms: Vec<Vec<u64>> = Vec::new();
+        for (position, (field, text)) in query.values.iter().enumerate() {
+            let texts = query.spellings.get(position).into_iter().flatten().chain([text]);
+            terms.push(texts.map(|text| core.value_term(field, text, TermKind::Open)).collect());
+        }
         if let Some(unit) = &query.unit {
             let key = retention.policy.unit_key.ok_or(JournalError::NoUnitKey)?;
-            terms.push(core.unit_term(UnitId::new(&key, unit)));
+            terms.push(vec![core.unit_term(UnitId::new(&key, unit))]);
         }
         let units: HashMap<_, _> = units.iter().map(|it| (core.unit_term(*it), *it)).collect();
         let needs_facts = !terms.is_empty()
@@ -206,8 +208,11 @@ impl<'a> Filter<'a> {
                 found.extend(offsets_of(term(request_hash(flow, id), TermKind::Request))?);
             }
         }
-        for &term in &self.terms {
-            let offsets: BTreeSet<u32> = offsets_of(term)?.into_iter().collect();
+        for group in &self.terms {
+            let mut offsets = BTreeSet::<u32>::new();
+            for &term in group {
+                offsets.extend(offsets_of(term)?);
+            }
             found = Some(found.map_or_else(|| offsets.clone(), |found| &found & &offsets));
         }
         let Some(offsets) = found else { return Ok(None) };

@@ -7,4 +7,5 @@ pub(crate) mod replay;
 pub mod reviews;
 pub mod screening;
 pub mod search;
+mod spellings;
 pub(crate) mod units;

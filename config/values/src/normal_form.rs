@@ -1,8 +1,13 @@
 //! Normal forms of the values that link units, so that two spellings of one value are equal.
 
+mod spellings;
+
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
+
+pub use self::spellings::{any_query_term, without_query};
+use crate::EvaluationVersion;
 
 /// The kind of value that a field is normalised as.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -14,11 +19,15 @@ pub enum NormalForm {
     Phone,
     /// Small letters, without a `+tag`, and at Gmail without dots.
     Email,
-    /// Host and path, without scheme, `www.`, port and query.
+    /// Host, path and query, without scheme, `www.`, port and tracking parameters.
     #[serde(alias = "web", alias = "website")]
     Url,
     /// Small words without marks and punctuation, the usual ones abbreviated.
     Address,
+    /// The meaning of `url` from evaluation version 5 on. Earlier versions drop the whole query.
+    #[serde(rename = "url", skip_deserializing)]
+    #[schemars(skip)]
+    UrlWithQuery,
 }
 
 const ADDRESS_WORDS: &str = "street:st saint:st road:rd avenue:ave av:ave boulevard:blvd lane:ln \
@@ -26,6 +35,31 @@ const ADDRESS_WORDS: &str = "street:st saint:st road:rd avenue:ave av:ave boulev
     apartment:apt floor:fl building:bldg north:n south:s east:e west:w";
 
 impl NormalForm {
+    /// Returns the form that a flow's word means in an evaluation version.
+    #[must_use]
+    pub fn evaluated_by(self, version: EvaluationVersion) -> Self {
+        match self {
+            Self::Url | Self::UrlWithQuery if version >= EvaluationVersion::V5 => {
+                Self::UrlWithQuery
+            }
+            Self::UrlWithQuery => Self::Url,
+            other => other,
+        }
+    }
+
+    /// Returns the other normal texts that a normal text links to. A hash in a list or an index cannot
+    /// be rewritten, so a look-up tries each of them.
+    #[must_use]
+    pub fn other_spellings(self, normal: &str) -> Vec<String> {
+        let mut all = match self {
+            Self::Phone => spellings::of_phone(normal),
+            Self::UrlWithQuery => spellings::of_url(normal),
+            Self::Iban | Self::Email | Self::Url | Self::Address => Vec::new(),
+        };
+        all.retain(|spelling| spelling != normal);
+        all
+    }
+
     /// Returns the normal form of a text. A second application changes nothing.
     #[must_use]
     pub fn apply(self, text: &str) -> String {
@@ -39,6 +73,7 @@ impl NormalForm {
             Self::Phone => phone(&text),
             Self::Email => email(&text),
             Self::Url => url(&text),
+            Self::UrlWithQuery => spellings::with_query(url(&text), &text),
             Self::Address => address(&text),
         }
     }
@@ -126,6 +161,10 @@ mod tests {
             (Email, "Ann <A.Nn+shop@GoogleMail.com>", "ann@gmail.com"),
             (Email, "a.nn@example.com", "a.nn@example.com"),
             (Url, "HTTPS://www.Example.com:443/shop/?a=1", "example.com/shop"),
+            (UrlWithQuery, "a.example/p/?utm_source=x&id=1&fbclid=2#top", "a.example/p?id=1"),
+            (UrlWithQuery, "a.example?b=2&amp;A=1&c=", "a.example?a=1&b=2"),
+            (UrlWithQuery, "a.example/?gclid=1", "a.example"),
+            (UrlWithQuery, "?id=1", ""),
             (Address, "12, High Street\nZürich", "12 high st zurich"),
         ] {
             assert_eq!([form.apply(text), form.apply(normal)], [normal; 2]);

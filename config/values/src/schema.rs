@@ -216,7 +216,11 @@ impl Schema {
 
     /// Returns the schema with the input rules of an evaluation version.
     #[must_use]
-    pub const fn evaluated_by(mut self, version: EvaluationVersion) -> Self {
+    pub fn evaluated_by(mut self, version: EvaluationVersion) -> Self {
+        for (_, field) in &mut self.fields {
+            field.normalise = field.normalise.map(|form| form.evaluated_by(version));
+        }
+
         self.decimals = match version {
             EvaluationVersion::V1 => Decimals::Rounded,
             EvaluationVersion::V2
@@ -225,6 +229,19 @@ impl Schema {
             | EvaluationVersion::V5 => Decimals::Exact,
         };
         self
+    }
+
+    /// Returns a value as the key of a window. A web address loses its query, as in evaluation version 4,
+    /// so that its series goes on.
+    #[must_use]
+    pub fn window_key(&self, slot: u32, value: Value) -> Value {
+        let form = self.field(slot).and_then(|(_, field)| field.normalise);
+        match value {
+            Value::Text(text) if form == Some(crate::NormalForm::UrlWithQuery) => {
+                Value::Text(crate::without_query(&text).into())
+            }
+            other => other,
+        }
     }
 
     /// Returns the treatment of long decimals.

@@ -116,7 +116,7 @@ fn without_cleared(
     let patches = later.filter_map(|entry| ListPatch::read(&entry.patch.as_ref()?.body).ok());
     let removed: BTreeSet<String> = patches.flat_map(|patch| patch.remove).collect();
 
-    let is_cleared = |entry: &ListEntry| entry.case().is_some() && removed.contains(&entry.value);
+    let is_cleared = |entry: &ListEntry| entry.is_of_review() && removed.contains(&entry.value);
     earlier.entries_of_cases().find(is_cleared)?;
     let entries = earlier.entries.iter().filter(|entry| !is_cleared(entry)).collect();
     Some(ListDefinition { entries, ..earlier.clone() })

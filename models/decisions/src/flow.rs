@@ -11,6 +11,7 @@ mod compile;
 mod crosswalk;
 mod ensembles;
 mod hierarchy;
+pub mod links;
 mod models;
 mod raw_rows;
 mod reads;

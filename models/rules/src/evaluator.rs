@@ -181,7 +181,7 @@ impl<'a, 's> Evaluator<'a, 's> {
                 _ => Err(UnknownCause::WrongType(*field)),
             },
             AtomKind::Listed { list, field } => match self.value(*field)? {
-                value @ (Value::Text(_) | Value::Set(_)) => {
+                value @ (Value::Text(_) | Value::Set(_) | Value::Parties(_)) => {
                     Ok(self.find_listed(*list, value).is_some())
                 }
                 _ => Err(UnknownCause::WrongType(*field)),
@@ -212,6 +212,15 @@ impl<'a, 's> Evaluator<'a, 's> {
     /// Returns the text of a field (for a set, its first item) that is in a code list.
     pub(crate) fn find_listed<'v>(&mut self, list: u32, value: &'v Value) -> Option<&'v str> {
         let (_, codes) = self.resources.code_lists.get(list as usize)?;
+        if let Value::Parties(parties) = value {
+            // As in `name_match`, all parties cost as much as one.
+            self.charge(cost::LOOKUP);
+            let found = parties.iter().find(|party| {
+                party.sought_texts().iter().any(|text| codes.contains(text, self.as_of))
+            });
+            return found.map(|party| party.name.as_str());
+        }
+
         texts(value).iter().map(AsRef::as_ref).find(|text| {
             self.charge(cost::LOOKUP + cost::text(text.len() as u64));
             codes.contains(text, self.as_of)

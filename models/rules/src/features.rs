@@ -113,6 +113,11 @@ impl FeatureSet {
         self.features.iter().flat_map(|feature| feature.resources.screens())
     }
 
+    /// Returns the list and the field of each call of `listed`.
+    pub fn listed_fields(&self) -> impl Iterator<Item = (&str, crate::Slot)> {
+        self.features.iter().flat_map(|feature| feature.resources.listed_fields())
+    }
+
     /// Returns the names that rules use, with the types.
     pub fn facts(&self) -> impl Iterator<Item = (String, FieldType)> {
         self.features.iter().map(|it| (format!("{FEATURE_PREFIX}{}", it.name), it.field_type))

@@ -139,9 +139,17 @@ impl CodeList {
     }
 
     /// Checks whether a text is an entry that has not expired at `as_of`. Does not allocate for
-    /// ASCII texts of at most 64 bytes with single spaces.
+    /// ASCII texts of at most 64 bytes with single spaces, unless they have other spellings.
     #[must_use]
     pub fn contains(&self, text: &str, as_of: TimestampMs) -> bool {
+        let has_other_spelling = |form: NormalForm| {
+            self.evaluation >= EvaluationVersion::V5
+                && form.other_spellings(text).iter().any(|other| self.has_entry(other, as_of))
+        };
+        self.has_entry(text, as_of) || self.form.is_some_and(has_other_spelling)
+    }
+
+    fn has_entry(&self, text: &str, as_of: TimestampMs) -> bool {
         let is_valid = |text: &str| self.entries.expires_ms(text).is_some_and(|end| as_of.0 < end);
         let mut small = [0u8; 64];
         let is_listed = match fold_short_ascii(text.trim(), &mut small) {
@@ -386,6 +394,30 @@ mod tests {
                 .any(|entry| fold_code(&entry.value).split_whitespace().eq(fold_code(&text).split_whitespace()));
             let codes = CodeList::build(&definition).unwrap();
             prop_assert_eq!(codes.contains(&text, TimestampMs(0)), naive);
+        }
+    }
+
+    #[test]
+    fn hashes_of_the_earlier_normal_form_match_and_earlier_versions_stay() {
+        use verdict_config::NormalForm::{Phone, Url};
+
+        for (form, listed, sent, expected) in [
+            (Url, "a.example/p", "a.example/p?id=1", [true, true]),
+            (Url, "a.example/p?id=1", "a.example/p?tab=2&id=1", [false, true]),
+            (Url, "a.example/p?id=1", "a.example/p?id=2", [false, false]),
+            (Phone, "+4402079460100", "+44 020 7946 0100", [true, true]),
+            (Phone, "442079460100", "+44 20 7946 0100", [false, true]),
+        ] {
+            let value = CodeList::hashed_entry(&"a".repeat(32), listed);
+            let list = serde_json::json!({ "entries": [{ "value": value }] });
+            let list: ListDefinition = serde_json::from_value(list).unwrap();
+
+            let found = [EvaluationVersion::V4, EvaluationVersion::V5].map(|version| {
+                let form = form.evaluated_by(version);
+                let codes = CodeList::build_in_form(&list, Some(form), version).unwrap();
+                codes.contains(&form.apply(sent), TimestampMs(0))
+            });
+            assert_eq!(found, expected, "{listed} {sent}");
         }
     }
 }

@@ -57,6 +57,18 @@ pub(crate) struct Resources {
     pub(crate) lookup_tables: Vec<(Arc<str>, LookupTable)>,
 }
 
+impl Resources {
+    /// Returns the list and the field of each call of `listed`.
+    pub(crate) fn listed_fields(&self) -> impl Iterator<Item = (&str, Slot)> {
+        self.atoms.iter().filter_map(|atom| {
+            let crate::expression::AtomKind::Listed { list, field } = &atom.kind else {
+                return None;
+            };
+            Some((&*self.code_lists.get(*list as usize)?.0, *field))
+        })
+    }
+}
+
 /// Resources during the compilation of a set, with maps from names.
 pub(crate) struct ResourcesBuilder<'e> {
     pub(crate) environment: &'e Environment<'e>,

@@ -36,6 +36,11 @@ impl CompiledRuleSet {
         self.resources.screens()
     }
 
+    /// Returns the list and the field of each call of `listed`.
+    pub fn listed_fields(&self) -> impl Iterator<Item = (&str, crate::Slot)> {
+        self.resources.listed_fields()
+    }
+
     /// Returns the name of the set.
     #[must_use]
     pub fn name(&self) -> &Arc<str> {

@@ -170,6 +170,15 @@ impl WindowCounter {
         Facts { slots: (0..).zip(self.schema.fields()).map(read).collect() }
     }
 
+    /// Returns the value of an event as the window keeps it. Distinct values are compared like keys.
+    #[must_use]
+    pub fn kept_value(&self, value: &Value) -> Value {
+        match self.value.filter(|_| self.read.function == WindowFunction::Distinct) {
+            Some(slot) => self.schema.window_key(slot, value.clone()),
+            None => value.clone(),
+        }
+    }
+
     /// Returns the key and the value of the event that a decision or its label adds. There is none
     /// without a key, or if the condition is false or unknown. `facts` have the counted flow's slots.
     #[must_use]
@@ -181,8 +190,8 @@ impl WindowCounter {
     ) -> Option<(Value, Option<&'f Value>)> {
         let counts = decision.label.is_some() == self.read.counts_labels()
             && self.condition.as_ref().is_none_or(|it| it.holds(facts, decision, scratch));
-        let key =
-            counts.then(|| key_of(self.key.iter().map(|slot| facts.get(*slot).cloned())))??;
+        let part = |slot: &Slot| Some(self.schema.window_key(*slot, facts.get(*slot)?.clone()));
+        let key = counts.then(|| key_of(self.key.iter().map(part)))??;
         Some((key, self.read.event_value(self.value.and_then(|slot| facts.get(slot)))))
     }
 }

@@ -158,7 +158,9 @@ fn read_key(
     let key = window.key(|slot| {
         let (text, field) = (texts.next()?, flow.schema().field(slot)?.1);
         let read = |json: Json| read_value_as(field, &json, flow.schema().decimals()).ok();
-        read(text.as_str().into()).or_else(|| read(serde_json::from_str(text).ok()?))
+        let value =
+            read(text.as_str().into()).or_else(|| read(serde_json::from_str(text).ok()?))?;
+        Some(flow.schema().window_key(slot, value))
     });
     Some((name, key?))
 }

@@ -7,7 +7,7 @@ use verdict_actors::aliases::UNIT;
 use verdict_api::{EntryRequest, FoundEntry};
 use verdict_cluster::ClusterError;
 use verdict_config::definition::{ListEntries, ListEntry};
-use verdict_config::{Code, ObjectKind};
+use verdict_config::{Code, EvaluationVersion, ObjectKind};
 use verdict_consensus::Log;
 use verdict_rules::lists::CodeList;
 
@@ -54,7 +54,8 @@ impl People {
         asked: EntryRequest,
     ) -> Result<FoundEntry, ClusterError> {
         let state = runtime.serving();
-        let flow = state.flows.get(&asked.flow).ok_or_else(|| absent("flow"))?.flow.definition();
+        let compiled = &state.flows.get(&asked.flow).ok_or_else(|| absent("flow"))?.flow;
+        let flow = compiled.definition();
         let field = flow.fields.get(&asked.field).ok_or_else(|| absent("field"))?;
         let aliases = runtime.records().aliases();
         let mut text = aliases.resolve(&asked.field, &asked.value);
@@ -63,7 +64,10 @@ impl People {
         }
         let text = text.map_err(|cause| ClusterError::new(Code::RequestInvalid, cause, false))?;
         let is_hidden = field.sensitive || text != asked.value;
-        let text = field.normalise.map(|form| form.apply(&text)).unwrap_or(text);
+        let form = field.normalise.map(|form| form.evaluated_by(compiled.evaluation()));
+        let text = form.map(|form| form.apply(&text)).unwrap_or(text);
+        let form = form.filter(|_| compiled.evaluation() >= EvaluationVersion::V5);
+        let others = form.map(|form| form.other_spellings(&text)).unwrap_or_default();
         let catalogue = self.log().catalogue();
         let finding = compute(move || {
             let object = catalogue.find(ObjectKind::List, &asked.list)?;
@@ -71,7 +75,11 @@ impl People {
             let (key, is_new) = hash_key_of(&list.entries);
             let hashed = CodeList::hashed_entry(&key, &text);
             Some(FoundEntry {
-                present: find_matching(&list.entries, &text),
+                present: others
+                    .iter()
+                    .chain([&text])
+                    .flat_map(|text| find_matching(&list.entries, text))
+                    .collect(),
                 expected_revision: (is_hidden && is_new).then_some(object.revision),
                 value: if is_hidden { hashed } else { text },
             })

@@ -187,7 +187,9 @@ impl Records<'_> {
             }
             *text = resolve(name, text)?;
             let served = flows.keys().filter_map(|flow| state.flows.get(flow));
-            let fields = served.filter_map(|it| it.flow.definition().fields.get(name.as_str()));
+            let fields = served
+                .map(|it| it.flow.schema())
+                .filter_map(|schema| Some(schema.field(schema.slot(name)?)?.1));
             let fields: Vec<_> = fields.filter(|field| field.indexed).collect();
             if let Some(form) = fields.iter().find_map(|field| field.normalise) {
                 *text = form.apply(text);
@@ -246,6 +248,7 @@ fn restrict(core: &RuntimeCore, query: &mut SearchQuery, reader: &Reader) -> Lef
     crate::handle::apply_policy(core);
     query.flows.clone_from(&reader.flows);
     query.exposures = false;
+    super::spellings::add_spellings(core, query);
     let (policy, mut left_out) = (core.recording.journal.policy(), BTreeMap::new());
     let mut covered = Vec::new();
     for (name, flow) in policy.flows.iter().filter(|(name, _)| query.has_flow(name)) {

@@ -65,7 +65,8 @@ impl Records<'_> {
         query: SearchQuery,
     ) -> Result<(Vec<(Hit, DecisionRecord)>, bool), RuntimeError> {
         let _admitted = self.handle.admit()?;
-        let query = SearchQuery { limit: SHARING_HITS_MAX, ..query };
+        let mut query = SearchQuery { limit: SHARING_HITS_MAX, ..query };
+        super::spellings::add_spellings(self.core, &mut query);
         let read = move |core: &RuntimeCore| {
             let journal = &core.recording.journal;
             let all = find(journal, SearchQuery { unit: None, ..query.clone() })?;

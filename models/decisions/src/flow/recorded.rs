@@ -42,7 +42,8 @@ impl CompiledFlow {
     pub fn recorded_key(&self, read: &WindowRead, input: &Map<String, Json>) -> Option<Value> {
         read.key(|slot| {
             let (name, field) = self.schema.field(slot)?;
-            read_value_as(field, input.get(name)?, Decimals::Rounded).ok()
+            let value = read_value_as(field, input.get(name)?, Decimals::Rounded).ok()?;
+            Some(self.schema.window_key(slot, value))
         })
     }
 

@@ -186,7 +186,12 @@ impl CompiledFlow {
         at: TimestampMs,
     ) -> impl Iterator<Item = WindowEvent> {
         self.windows.iter().skip(self.counters.len()).filter_map(move |read| {
-            let (key, value) = (value_of(read.key_field)?, read.value_field.and_then(&value_of));
+            let key_of = |slot| Some(self.schema.window_key(slot, value_of(slot)?));
+            let key = key_of(read.key_field)?;
+            let value = match read.function == WindowFunction::Distinct {
+                true => read.value_field.and_then(key_of),
+                false => read.value_field.and_then(&value_of),
+            };
             let value = read.event_value(value.as_ref()).cloned();
             Some(WindowEvent { read: Arc::clone(read), key, value, at })
         })
@@ -204,6 +209,7 @@ fn named_event(
     let read = Arc::clone(counter.read());
     let at = if read.delay_ms() > 0 { decision.as_of } else { at };
     let is_time = read.function == WindowFunction::FirstSeen;
-    let value = if is_time { Some(Value::Int(at.0)) } else { value.cloned() };
+    let value =
+        if is_time { Some(Value::Int(at.0)) } else { value.map(|value| counter.kept_value(value)) };
     Some(WindowEvent { read, key, value, at })
 }

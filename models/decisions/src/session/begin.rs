@@ -299,7 +299,8 @@ impl CompiledFlow {
         }
         let request = &*self.plain_request(request);
         let input = self.exact_input(request);
-        let value_of = |slot| self.read_slot(request, &input, slot);
+        let value_of =
+            |slot| Some(self.schema.window_key(slot, self.read_slot(request, &input, slot)?));
         for read in &self.windows {
             if keys.iter().any(|(known, _)| known.key_field == read.key_field) {
                 continue;
@@ -436,7 +437,9 @@ fn window_queries(inputs: &DecisionInputs) -> Vec<WindowQuery> {
     let windows = inputs.flow.windows.iter().enumerate();
     windows
         .filter_map(|(position, read)| {
-            let key = read.key(|slot| inputs.facts.get(slot).cloned())?;
+            let key = read.key(|slot| {
+                Some(inputs.flow.schema.window_key(slot, inputs.facts.get(slot)?.clone()))
+            })?;
             Some(WindowQuery { read: Arc::clone(read), key, position })
         })
         .collect()

@@ -304,7 +304,9 @@ impl Checker<'_, '_> {
     fn listed(&mut self, node: &Node, list: &Node, field: &Node) -> Option<Typed> {
         let mark = self.reads.len();
         let is_field = matches!(&field.kind, NodeKind::Name(it) if !it.starts_with(WINDOW_PREFIX));
-        let subject = if is_field || !self.evaluates_by(EvaluationVersion::V2) {
+        let subject = if self.is_parties(field) && self.evaluates_by(EvaluationVersion::V5) {
+            self.fact(field).map(|(slot, _)| Ok(slot))
+        } else if is_field || !self.evaluates_by(EvaluationVersion::V2) {
             self.texts_fact(field).map(Ok)
         } else {
             self.text(field).map(Err)

@@ -74,7 +74,7 @@ impl<'a> PhaseRun<'a, '_> {
                     return None;
                 }
                 let item = match self.evaluator.facts.get(*field)? {
-                    value @ Value::Set(_) => {
+                    value @ (Value::Set(_) | Value::Parties(_)) => {
                         self.evaluator.find_listed(*list, value).map(Arc::from)
                     }
                     _ => None,

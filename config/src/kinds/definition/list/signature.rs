@@ -8,6 +8,8 @@ use crate::definition::is_cluster_author;
 
 const AUTHOR: &str = "author";
 const CASE: &str = "case";
+/// The qualifier that names the unit whose value an entry is. So two units with one account have two entries.
+const LISTED_UNIT: &str = "listed_unit";
 /// The qualifiers that say where an entry came from, and not whom it means.
 pub const SIGNATURE_COLUMNS: [&str; 2] = [AUTHOR, CASE];
 /// The most characters of a change set's reason that each of its entries repeats.
@@ -46,6 +48,29 @@ impl ListEntry {
         Some((number.parse().ok()?, rest.split(':').next()?))
     }
 
+    /// Returns the flow and the hash of the unit whose value this is.
+    #[must_use]
+    pub fn listed_unit(&self) -> Option<(&str, &str)> {
+        self.qualifiers.get(LISTED_UNIT)?.split_once('/')
+    }
+
+    /// Marks the entry as a value of a unit, which its reinstatement removes.
+    pub fn set_listed_unit(&mut self, flow: &str, unit_hash: &str) {
+        self.qualifiers.insert(LISTED_UNIT.to_owned(), format!("{flow}/{unit_hash}"));
+    }
+
+    /// Names the reviewer and the case in an entry that the cluster adds.
+    pub fn set_reviewer(&mut self, reviewer: &str, case: Option<u64>) {
+        self.qualifiers.insert(AUTHOR.to_owned(), reviewer.to_owned());
+        self.qualifiers.extend(case.map(|case| (CASE.to_owned(), case.to_string())));
+    }
+
+    /// Returns whether a resolved case or a termination has added the entry.
+    #[must_use]
+    pub fn is_of_review(&self) -> bool {
+        self.case().is_some() || self.listed_unit().is_some()
+    }
+
     /// Returns whether a person has added the entry in a cluster.
     #[must_use]
     pub fn is_signed(&self) -> bool {
@@ -54,8 +79,13 @@ impl ListEntry {
 
     /// Replaces the case of an updated entry by that of the update.
     pub(super) fn take_case_of(&mut self, update: &Self) {
-        if let Some(case) = update.qualifiers.get(CASE) {
-            self.qualifiers.insert(CASE.to_owned(), case.clone());
+        // A termination also names its reviewer.
+        let columns: &[&str] =
+            if update.listed_unit().is_some() { &SIGNATURE_COLUMNS } else { &[CASE] };
+        for column in columns {
+            if let Some(text) = update.qualifiers.get(*column) {
+                self.qualifiers.insert((*column).to_owned(), text.clone());
+            }
         }
     }
 }
@@ -74,6 +104,8 @@ impl ListDefinition {
             if let Some((case, reviewer)) = entry.case().filter(|_| is_cluster_author(&author)) {
                 author = reviewer.to_owned();
                 entry.qualifiers.insert(CASE.to_owned(), case.to_string());
+            } else if is_cluster_author(&author) && entry.qualifiers.contains_key(AUTHOR) {
+                continue;
             }
             entry.qualifiers.insert(AUTHOR.to_owned(), author);
             if entry.comment.is_none() {
