@@ -44,7 +44,7 @@ pub enum ImportCommand {
     /// Report outcomes from a table, such as chargebacks, by your own ids.
     #[command(after_help = outcomes::HELP)]
     Outcomes(outcomes::OutcomesArgs),
-    /// Make a list of names from the files of OFAC, the UN, the EU, the UK or OpenSanctions.
+    /// Make a list of names from the files of OFAC, the UN, the EU, the UK, trade.gov or OpenSanctions.
     #[command(after_help = sanctions::HELP)]
     Sanctions(sanctions::SanctionsArgs),
 }

@@ -1,10 +1,14 @@
 //! The command `verdict import sanctions`: publishers' files become a list in a folder or a cluster.
 
 mod csv_files;
+mod dismissals;
+mod download;
 mod entries;
+mod numbers;
 mod open_sanctions;
 #[cfg(test)]
 mod tests;
+mod us_screening_list;
 mod xml_files;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,7 +44,6 @@ The files replace the whole list. Each is known by its content.
 Example: verdict import sanctions sdn.csv alt.csv add.csv sdn_comments.csv --out catalogue/lists/ofac.csv
          verdict import sanctions consolidated.xml --list un --max-age 7d";
 
-const FILE_BYTES_MAX: u64 = 1 << 30;
 /// The most entries of each kind of change that the table shows.
 const SHOWN_MAX: usize = 200;
 
@@ -80,7 +83,7 @@ struct Named {
     name: String,
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Report {
     entries: usize,
     published: Option<Date>,
@@ -88,6 +91,8 @@ struct Report {
     went: Vec<Named>,
     changed: Vec<Named>,
     notes: Vec<String>,
+    /// The number of values in each field that screening does not compare.
+    unread: BTreeMap<String, u64>,
     dry_run: bool,
 }
 
@@ -129,10 +134,7 @@ fn read_file(path: &Path, reading: &mut Reading) -> Result<FileTime, Failure> {
     let failure =
         |code, cause: &str| Failure::new(format!("{}: {cause}", path.display())).with_code(code);
     let metadata = path.metadata().map_err(|error| Failure::new(data::unreadable(path, &error)))?;
-    if metadata.len() > FILE_BYTES_MAX {
-        return Err(failure(Code::LimitExceeded, "a file has at most 1 GiB"));
-    }
-    let bytes = data::read_bytes(path)?;
+    let bytes = download::read(path)?;
     if bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(b"\x1f\x8b") {
         return Err(failure(
             Code::InvalidSyntax,
@@ -148,6 +150,9 @@ fn read_file(path: &Path, reading: &mut Reading) -> Result<FileTime, Failure> {
     let stated = text
         .and_then(|text| read_text(text, reading))
         .map_err(|it| failure(Code::InvalidSyntax, &it))?;
+    if let Some(cause) = &reading.oversized {
+        return Err(failure(Code::LimitExceeded, cause));
+    }
     let modified = metadata.modified().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
     let written = modified.map(|since| TimestampMs(since.as_millis() as i64));
     Ok(FileTime { stated, written })
@@ -180,7 +185,10 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
     }
     progress.finish_and_clear();
     let time = find_time(&dates, reading.generated_at);
-    let (entries, mut notes) = reading.finish().map_err(invalid)?;
+    let (mut entries, mut notes) = reading.finish().map_err(invalid)?;
+    if let Some(cause) = reading.oversized.take() {
+        return Err(Failure::new(cause).with_code(Code::LimitExceeded));
+    }
     if arguments.published.is_none() && dates.iter().any(|file| file.stated.is_none()) {
         notes.push("a file states no date that can be read, so its own time counts".to_owned());
     }
@@ -188,6 +196,7 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
         return Err(invalid("the files have no entry: check the download".to_owned()));
     }
     let update = |before: &ListDefinition| {
+        dismissals::link(&mut entries, before, &reading.documents);
         let list = ListDefinition {
             shrinks_to: arguments.allow_shrink.then_some(entries.len() as u64),
             published: arguments.published.or(dates.iter().filter_map(FileTime::date).min()),
@@ -245,7 +254,8 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
     if list.stale_from().is_some_and(|from| from <= clock::now()) {
         notes.push("the list is already older than its max_age".to_owned());
     }
-    show(&Report { notes, dry_run: arguments.write.dry_run, ..compare(&before, &list) }, output);
+    let dry_run = arguments.write.dry_run;
+    show(&Report { notes, unread: reading.unread, dry_run, ..compare(&before, &list) }, output);
     Ok(EXIT_OK)
 }
 
@@ -320,8 +330,11 @@ fn find_loss(list: &ListDefinition, before: &ListDefinition) -> Option<String> {
             list.entries.len()
         ));
     }
-    let aliases =
-        |entry: &ListEntry| entry.qualifiers.get("aliases").map_or(0, |it| it.split(';').count());
+    // An alias that turns weak is not lost.
+    let aliases = |entry: &ListEntry| {
+        let cells = ["aliases", "weak_aliases"].map(|column| entry.qualifiers.get(column));
+        cells.into_iter().flatten().map(|cell| cell.split(';').count()).sum::<usize>()
+    };
     let [old, new] = [before, list].map(|list| {
         let counts = list
             .entries
@@ -350,7 +363,7 @@ fn compare(before: &ListDefinition, list: &ListDefinition) -> Report {
         changed_entries(list, before).into_iter().map(named).partition(|it| old.contains(&it.id));
     let went = before.entries.iter().map(named).filter(|it| !new.contains(&it.id)).collect();
     let (entries, published) = (list.entries.len(), list.published);
-    Report { entries, published, came, went, changed, notes: Vec::new(), dry_run: false }
+    Report { entries, published, came, went, changed, ..Report::default() }
 }
 
 fn show(report: &Report, output: &Output) {
@@ -377,6 +390,10 @@ fn show(report: &Report, output: &Output) {
         output.table(&["change", "id", "name"], rows);
     }
     report.notes.iter().for_each(|note| output.warn(note));
+    if !report.unread.is_empty() {
+        let values: u64 = report.unread.values().sum();
+        output.print(format!("Left out {values} values of fields that screening does not compare: --json counts them by field."));
+    }
     let date = report.published.map(|date| format!(" of {date}")).unwrap_or_default();
     let end = if report.dry_run { " Nothing was written." } else { "" };
     let [came, went, changed] = [came, went, changed].map(Vec::len);

@@ -1,11 +1,13 @@
-//! The CSV files of OFAC, the EU and the UK.
+//! The CSV files of OFAC, the EU, the UK and the US Consolidated Screening List.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use csv::StringRecord;
 use verdict_config::Date;
 
-use super::entries::{Part, Reading, UNKNOWN_FORMAT, date, eu_id, is_document};
+use super::entries::{Part, Reading, UNKNOWN_FORMAT, date, eu_id, find_number_part};
+use super::us_screening_list;
 
 /// OFAC's files have no header, so their numbers of columns tell them apart.
 const OFAC_FILES: [(usize, &str); 4] = [
@@ -13,6 +15,16 @@ const OFAC_FILES: [(usize, &str); 4] = [
     (5, "alt.csv, which has the aliases"),
     (6, "add.csv, which has the countries of companies"),
     (2, "sdn_comments.csv, which has the ends of long remarks"),
+];
+
+/// The columns of `sdn.csv` that screening does not compare.
+const UNREAD_COLUMNS: [(usize, &str); 6] = [
+    (4, "Title"),
+    (5, "Call_Sign"),
+    (6, "Vess_type"),
+    (7, "Tonnage"),
+    (8, "GRT"),
+    (10, "Vess_owner"),
 ];
 
 /// The cell of a row in a column, whatever the case of its name.
@@ -37,12 +49,22 @@ fn rows(text: &str, separator: u8) -> impl Iterator<Item = Result<StringRecord, 
     })
 }
 
+/// Returns the separator of a header. OFAC's files have none, and semicolons in their remarks.
+fn find_separator(text: &str) -> u8 {
+    if text.trim_start_matches('"').starts_with(|sign: char| sign.is_ascii_digit()) {
+        return b',';
+    }
+    let header = text.trim_start().split(['\n', '\r']).next().unwrap_or_default();
+    let count = |sign: &u8| header.matches(char::from(*sign)).count();
+    b"\t;,".iter().copied().max_by_key(count).unwrap_or(b',')
+}
+
 pub fn read(text: &str, reading: &mut Reading) -> Result<Option<Date>, String> {
     let (first, rest) = text.split_once(['\n', '\r']).unwrap_or((text, ""));
     let is_dated = first.contains("Report Date");
     let (text, mut published) = if is_dated { (rest, date(first)) } else { (text, None) };
     let is_eu = first.contains("Entity_LogicalId");
-    let mut rows = rows(text, if is_eu && first.contains(';') { b';' } else { b',' });
+    let mut rows = rows(text, find_separator(text));
     let header = rows.next().ok_or(UNKNOWN_FORMAT)??;
     let is_numbered = |row: &StringRecord| row[0].trim().parse::<u32>().is_ok();
     let has_blanks = header.len() == 2 || text.contains("-0-");
@@ -66,14 +88,33 @@ pub fn read(text: &str, reading: &mut Reading) -> Result<Option<Date>, String> {
     let columns: HashMap<String, usize> = names.into_iter().rev().collect();
     let needed: &[&str] =
         if is_eu { &["namealias_wholename"] } else { &["unique id", "name 1", "name 6"] };
-    if !needed.iter().all(|name| columns.contains_key(*name)) {
+    let is_us = us_screening_list::COLUMNS.iter().all(|name| columns.contains_key(*name));
+    if !is_us && !needed.iter().all(|name| columns.contains_key(*name)) {
         return Err(UNKNOWN_FORMAT.to_owned());
     }
+
+    let is_read = vec![Cell::new(false); header.len()];
     for row in rows {
         let row = row?;
-        let cell = |name: &str| columns.get(&name.to_lowercase()).map_or("", |at| row[*at].trim());
+        let cell = |name: &str| {
+            let Some(&at) = columns.get(&name.to_lowercase()) else { return "" };
+            is_read[at].set(true);
+            row[at].trim()
+        };
         published = published.or_else(|| date(cell("fileGenerationDate")));
-        if is_eu { read_eu(&cell, reading) } else { read_uk(&cell, reading) }
+        if is_us {
+            us_screening_list::read_row(&cell, reading);
+        } else if is_eu {
+            read_eu(&cell, reading);
+        } else {
+            read_uk(&cell, reading);
+        }
+
+        for (at, text) in row.iter().enumerate() {
+            if !text.is_empty() && !is_read[at].get() {
+                reading.skip(header[at].trim());
+            }
+        }
     }
     Ok(published)
 }
@@ -93,14 +134,17 @@ fn read_eu(cell: Cells<'_>, reading: &mut Reading) {
         );
     }
     for (part, column) in [
-        (Part::Alias, "NameAlias_WholeName"),
         (Part::Programme, "Entity_Regulation_Programme"),
         (Part::Country, "Citizenship_CountryIso2Code"),
         (Part::Country, "Address_CountryIso2Code"),
-        (Part::Number, "Identification_Number"),
     ] {
         reading.add(id, part, cell(column));
     }
+    let kind = cell("Identification_TypeCode");
+    reading.add_of_kind(id, Part::Number, kind, cell("Identification_Number"));
+    reading.add_of_kind(id, Part::FurtherNumber, kind, cell("Identification_LatinNumber"));
+    reading.add_remark(id, cell("Entity_Remark"));
+    reading.add_eu_name(id, cell("NameAlias_Remark"), |name| cell(&format!("NameAlias_{name}")));
     reading.add_eu_birth(id, |name| cell(&format!("BirthDate_{name}")));
 }
 
@@ -124,11 +168,13 @@ fn read_uk(cell: Cells<'_>, reading: &mut Reading) {
         (Part::Number, "Passport number"),
         (Part::Number, "Business registration number (s)"),
         (Part::Number, "IMO number"),
+        (Part::FurtherNumber, "Hull identification number (HIN)"),
     ] {
         let text =
             (1..10).fold(cell(column).to_owned(), |text, at| text.replace(&format!("({at})"), ";"));
         reading.add(id, part, &text);
     }
+    reading.add_remark(id, cell("Other Information"));
 }
 
 impl OfacFiles {
@@ -145,6 +191,9 @@ impl OfacFiles {
                     reading.add(id, Part::Type, if has_type { &row[2] } else { "company" });
                     reading.add(id, Part::Programme, &row[3].replace(['[', ']'], ";"));
                     reading.add(id, Part::Country, &row[9]);
+                    for (at, name) in UNREAD_COLUMNS {
+                        skip_cell(&row[at], name, reading);
+                    }
                     remarks.insert(id, row[11].to_owned());
                 }
                 (_, None) => {
@@ -152,8 +201,16 @@ impl OfacFiles {
                         "OFAC's files name the entry {id}, which sdn.csv lacks: it is absent, cut, or of another day"
                     ));
                 }
-                (5, _) => reading.add(id, Part::Alias, &row[3]),
-                (6, _) => reading.add(id, Part::Country, &row[4]),
+                (5, _) => {
+                    reading.add(id, Part::Alias, &row[3]);
+                    skip_cell(&row[4], "remarks", reading);
+                }
+                (6, _) => {
+                    reading.add(id, Part::Country, &row[4]);
+                    for (at, name) in [(2, "Address"), (3, "City"), (5, "remarks")] {
+                        skip_cell(&row[at], name, reading);
+                    }
+                }
                 // A remark is cut at 1,000 characters, also within a word.
                 (_, Some(start)) => start.push_str(&row[1]),
             }
@@ -170,6 +227,12 @@ impl OfacFiles {
     }
 }
 
+fn skip_cell(text: &str, field: &str, reading: &mut Reading) {
+    if !["", "-0-"].contains(&text.trim()) {
+        reading.skip(field);
+    }
+}
+
 fn read_remark(id: &str, remark: &str, reading: &mut Reading) {
     let remark = remark.trim().trim_start_matches("alt. ");
     let (word, rest) = remark.split_once(' ').unwrap_or_default();
@@ -177,10 +240,19 @@ fn read_remark(id: &str, remark: &str, reading: &mut Reading) {
         "DOB" => reading.add(id, Part::Born, rest),
         "nationality" | "citizen" => reading.add(id, Part::Country, rest),
         "a.k.a." | "f.k.a." | "n.k.a." => reading.add(id, Part::WeakAlias, rest.trim_matches('\'')),
+        "SWIFT/BIC" => reading.add_labelled(id, word, rest),
+        "Digital" if rest.starts_with("Currency Address") => {
+            reading.add(id, Part::FurtherNumber, rest.rsplit(' ').next().unwrap_or_default());
+        }
         _ => {
-            let label = remark.split_once(|it: char| it.is_ascii_digit());
-            if label.is_some_and(|(label, _)| is_document(label) && !label.contains("issued")) {
-                reading.add(id, Part::Number, remark);
+            let label =
+                remark.split_once(|sign: char| sign.is_ascii_digit()).map(|(label, _)| label);
+            match label.filter(|label| !label.contains("issued")).and_then(find_number_part) {
+                Some(part) => reading.add(id, part, remark),
+                None if label.is_some() && remark != "-0-" => {
+                    reading.ignore("details that are no known kind of number", remark)
+                }
+                None => skip_cell(remark, "remarks", reading),
             }
         }
     }

@@ -1,20 +1,26 @@
 //! The entries of an import, which the readers of all publishers fill part by part.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use indexmap::{IndexMap, IndexSet};
 use verdict_config::Date;
 use verdict_config::countries::country_code;
 use verdict_config::definition::ListEntry;
 use verdict_config::party::{Birth, PartyType};
-use verdict_rules::names::NAME_BYTES_MAX;
+use verdict_rules::names::{NAME_BYTES_MAX, is_bic, is_wallet};
+
+use super::numbers::Numbers;
 
 pub const UNKNOWN_FORMAT: &str = "this is no CSV or SDN.XML of OFAC, XML of the UN, XML or CSV of the EU, CSV \
-    of the UK Sanctions List, or entities.ftm.json of OpenSanctions: check the download";
+    of the UK Sanctions List or the US Consolidated Screening List, or entities.ftm.json of OpenSanctions: check the download";
 const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 /// The years before and after a birth that is only about right.
 const CIRCA_YEARS: i16 = 2;
+/// The length of a value from which the file is no publisher's.
+const VALUE_BYTES_MAX: usize = 64 << 10;
+/// The most unread fields that are counted by their names.
+const FIELDS_MAX: usize = 200;
 
 /// The parts of an entry, in the order of the list's columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,10 +33,22 @@ pub enum Part {
     Programme,
     Alias,
     WeakAlias,
+    /// A number whose addition ends no dismissal, such as a BIC. It joins the other numbers.
+    FurtherNumber,
 }
 
 const COLUMNS: [&str; 8] =
     ["value", "type", "born", "country", "identifier", "programme", "aliases", "weak_aliases"];
+
+/// How badly a name suits as the main name of an entry of the EU, which marks none.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct NameRank {
+    is_other_script: bool,
+    is_translation: bool,
+    is_called_alias: bool,
+    /// The EU numbers names as it enters them, and the legal act has the main name first.
+    number: u64,
+}
 
 /// All that the files have given so far.
 #[derive(Default)]
@@ -42,6 +60,13 @@ pub struct Reading {
     entries: IndexMap<String, BTreeMap<Part, IndexSet<String>>>,
     /// What is left out, each with its count and its first example.
     ignored: BTreeMap<&'static str, (u64, String)>,
+    /// The number of values in each field that screening does not compare.
+    pub unread: BTreeMap<String, u64>,
+    /// The first number of each document, by the id of its entry.
+    pub documents: HashMap<String, Vec<String>>,
+    /// The error about the first value that is absurdly long.
+    pub oversized: Option<String>,
+    main_names: HashMap<String, (NameRank, String)>,
     pub ofac: super::csv_files::OfacFiles,
 }
 
@@ -78,34 +103,108 @@ fn birth(text: &str) -> Option<String> {
     Birth::parse(&written).map(|_| written)
 }
 
-/// Returns the number in a text such as "Passport RL 0123 (Lebanon) issued 2001".
-fn number(text: &str) -> Option<String> {
-    let words: Vec<&str> = text.split_whitespace().collect();
-    let has_digit = |word: &str| word.contains(|it: char| it.is_ascii_digit());
-    let is_series = |word: &str| {
-        let is_label =
-            ["ID", "NO", "SSN", "RFC", "RTN", "INN", "TIN", "VAT", "NIT", "RUC"].contains(&word);
-        word.len() <= 3 && word.bytes().all(|it| it.is_ascii_uppercase()) && !is_label
-    };
-    let first = words.iter().position(|word| has_digit(word))?;
-    let start = first - usize::from(first > 0 && is_series(words[first - 1]));
-    let parts = words[start..]
-        .iter()
-        .take_while(|it| (has_digit(it) || is_series(it)) && !it.starts_with('('));
-    let joined = parts.copied().collect::<Vec<_>>().join(" ");
-    Some(joined.trim_matches(|it: char| !it.is_alphanumeric()).to_owned())
-        .filter(|it| it.len() >= 3)
-}
-
 impl Reading {
     pub fn ignore(&mut self, what: &'static str, example: &str) {
         self.ignored.entry(what).or_insert_with(|| (0, example.chars().take(60).collect())).0 += 1;
     }
 
+    /// Counts a value of a field that screening does not compare.
+    pub fn skip(&mut self, field: &str) {
+        if let Some(count) = self.unread.get_mut(field) {
+            *count += 1;
+            return;
+        }
+        let field = if self.unread.len() < FIELDS_MAX { field } else { "others" };
+        *self.unread.entry(format!("{field:.100}")).or_default() += 1;
+    }
+
+    fn insert(&mut self, id: &str, part: Part, value: String) {
+        self.entries.entry(id.to_owned()).or_default().entry(part).or_default().insert(value);
+    }
+
+    fn add_numbers(&mut self, id: &str, part: Part, text: &str) {
+        let Numbers { kept, dropped } = Numbers::find(text);
+        let Some(first) = kept.first() else {
+            return self.ignore("documents without a number", text);
+        };
+        if !dropped.is_empty() {
+            self.ignore("dates or short figures beside a number", text);
+        }
+        if part == Part::Number && !is_bic(first) {
+            self.documents.entry(id.to_owned()).or_default().push(first.clone());
+        }
+
+        for number in kept {
+            // Evaluation version 4 takes the prefix for a part of the number.
+            if let Some(digits) = number.strip_prefix("IMO").filter(|_| !is_bic(&number)) {
+                self.insert(id, Part::Number, digits.trim().to_owned());
+            }
+            self.insert(id, Part::Number, number);
+        }
+    }
+
+    /// Adds a value if OFAC's label names a number, and counts it otherwise.
+    pub fn add_labelled(&mut self, id: &str, label: &str, text: &str) {
+        match find_number_part(label) {
+            Some(part) => self.add_of_kind(id, part, label, text),
+            None => {
+                self.ignore("details that are no known kind of number", &format!("{label} {text}"))
+            }
+        }
+    }
+
+    /// Adds a number with its publisher's word for its kind, which a BIC and an IMO number need.
+    pub fn add_of_kind(&mut self, id: &str, part: Part, kind: &str, text: &str) {
+        let kind = kind.to_lowercase();
+        let label = match text.trim() {
+            "" => return,
+            _ if kind.contains("swift") => "BIC ",
+            digits if kind.starts_with("imo") && digits.parse::<u32>().is_ok() => "IMO ",
+            _ if kind.starts_with("kpp") => "KPP ",
+            _ => "",
+        };
+        for text in text.split(';') {
+            self.add(id, part, &[label, text].concat());
+        }
+    }
+
+    /// Adds the IMO numbers, BICs and wallets of a remark. Those of a person's remark may be an employer's.
+    pub fn add_remark(&mut self, id: &str, text: &str) {
+        if text.is_empty() {
+            return;
+        }
+        self.skip("remarks");
+        let has_sign =
+            ["IMO", "SWIFT", "BIC", "allet", "urrency"].iter().any(|sign| text.contains(sign));
+        if !has_sign || text.len() > VALUE_BYTES_MAX {
+            return;
+        }
+
+        let types = self.entries.get(id).and_then(|parts| parts.get(&Part::Type));
+        let is_person = types.is_none_or(|types| types.contains("person"));
+        for number in Numbers::find(&text.replace(';', ",")).kept {
+            let is_of_company = number.starts_with("IMO") || is_bic(&number);
+            if is_wallet(&number) || (is_of_company && !is_person) {
+                self.insert(id, Part::Number, number);
+            }
+        }
+    }
+
     /// Adds a value as its publisher writes it. Several may be separated by `;`.
     pub fn add(&mut self, id: &str, part: Part, text: &str) {
+        if text.len().max(id.len()) > VALUE_BYTES_MAX {
+            let describe = || {
+                format!(
+                    "the entry {id:.40} has a name or another value of more than 64 KiB: check the download"
+                )
+            };
+            self.oversized.get_or_insert_with(describe);
+            return;
+        }
+
+        let is_number = matches!(part, Part::Number | Part::FurtherNumber);
         for text in text.split(|it| part != Part::Name && [';', '|'].contains(&it)) {
-            if text.contains("???") || (part == Part::Number && text.contains("E+")) {
+            if text.contains("???") || (is_number && text.contains("E+")) {
                 self.ignore(
                     "values that a spreadsheet has spoilt (it may also have turned dates)",
                     text,
@@ -130,7 +229,10 @@ impl Reading {
                 Part::Country => {
                     (country_code(&text).map(str::to_owned), "places that are no country")
                 }
-                Part::Number => (number(&text), "documents without a number"),
+                _ if is_number => {
+                    self.add_numbers(id, part, &text);
+                    continue;
+                }
                 _ => (
                     (text.len() <= NAME_BYTES_MAX).then(|| text.clone()),
                     "names that are too long",
@@ -140,21 +242,17 @@ impl Reading {
                 self.ignore(what, &text);
                 continue;
             };
-            let values = self.entries.entry(id.to_owned()).or_default().entry(part).or_default();
-            // People give the number of a ship with its prefix and without it.
-            values.extend(
-                value
-                    .strip_prefix("IMO")
-                    .filter(|_| part == Part::Number)
-                    .map(|it| it.trim().to_owned()),
-            );
-            values.insert(value);
+            self.insert(id, part, value);
         }
     }
 
     /// Returns the entries, and notes on what is left out.
-    pub fn finish(mut self) -> Result<(Vec<ListEntry>, Vec<String>), String> {
-        let mut notes = std::mem::take(&mut self.ofac).finish(&mut self)?;
+    pub fn finish(&mut self) -> Result<(Vec<ListEntry>, Vec<String>), String> {
+        let mut notes = std::mem::take(&mut self.ofac).finish(self)?;
+        for (id, (_, name)) in std::mem::take(&mut self.main_names) {
+            self.add(&id, Part::Name, &name);
+        }
+
         let mut entries = Vec::new();
         for (id, mut parts) in std::mem::take(&mut self.entries) {
             let mut take = |part| parts.remove(&part).unwrap_or_default();
@@ -179,8 +277,37 @@ impl Reading {
             |(what, (count, example))| format!("left out: {count} {what}, such as {example:?}");
         let warn = |file| format!("{file} ends inside a line, so it may be cut: download it again");
         notes.extend(self.unfinished.iter().map(warn));
-        notes.extend(self.ignored.into_iter().map(describe));
+        notes.extend(std::mem::take(&mut self.ignored).into_iter().map(describe));
         Ok((entries, notes))
+    }
+
+    /// Adds a name of the EU. `get` gives its parts by their names in the XML.
+    pub fn add_eu_name<'t>(&mut self, id: &str, remark: &str, get: impl Fn(&str) -> &'t str) {
+        let parts = ["firstName", "middleName", "lastName"].map(&get).join(" ");
+        let name = Some(get("wholeName")).filter(|name| !name.is_empty()).unwrap_or(&parts);
+
+        // The EU calls every name strong, and copies the UN's mark into the remark.
+        let remark = remark.to_lowercase().replace('-', " ");
+        let is_low = remark.contains("low quality") && !remark.contains("good quality");
+        if is_low || get("strong") == "false" {
+            return self.add(id, Part::WeakAlias, name);
+        }
+        self.add(id, Part::Alias, name);
+
+        let name = name.split([';', '|']).next().unwrap_or_default();
+        if name.len() > NAME_BYTES_MAX || !name.contains(char::is_alphanumeric) {
+            return;
+        }
+        let latin = name.chars().filter(char::is_ascii_alphabetic).count();
+        let rank = NameRank {
+            is_other_script: 2 * latin < name.chars().filter(|sign| sign.is_alphabetic()).count(),
+            is_translation: !["", "EN", "en"].contains(&get("nameLanguage")),
+            is_called_alias: remark.contains("quality") || remark.contains("former"),
+            number: get("logicalId").parse().unwrap_or(u64::MAX),
+        };
+        if self.main_names.get(id).is_none_or(|(best, _)| rank < *best) {
+            self.main_names.insert(id.to_owned(), (rank, name.to_owned()));
+        }
     }
 
     /// Adds a birth of the EU. `get` gives its parts by their names in the XML.
@@ -198,8 +325,25 @@ pub fn eu_id(reference: &str, logical: &str) -> String {
     if reference.is_empty() { format!("EU.{logical}") } else { reference.to_owned() }
 }
 
-/// Returns whether OFAC's label of a value names a number that identifies.
-pub fn is_document(label: &str) -> bool {
+/// Returns the part for a value if OFAC's label names a number that identifies.
+pub fn find_number_part(label: &str) -> Option<Part> {
+    const FURTHER: &str =
+        "swift bic isin bik rsin imo inn ogrn okpo cartilla tarjeta registration resident";
+    let lower = label.to_lowercase();
+    let is_further = |word: &str| FURTHER.split(' ').any(|known| known == word);
+
+    if lower.starts_with("digital currency address") {
+        Some(Part::FurtherNumber)
+    } else if is_document(label) {
+        Some(Part::Number)
+    } else {
+        let is_label =
+            lower.split(' ').count() <= 6 && !lower.contains("date") && !lower.contains("linked");
+        (is_label && lower.split([' ', '/', ':']).any(is_further)).then_some(Part::FurtherNumber)
+    }
+}
+
+fn is_document(label: &str) -> bool {
     const OTHERS: &str =
         "phone fax date model sanction order email website linked pob address prohibited";
     const SIGNS: &str = "passport number numero no. # id cedula licen code mmsi ssn fein rfc rtn credencial matricula";

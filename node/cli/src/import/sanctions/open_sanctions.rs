@@ -4,7 +4,7 @@ use serde_json::Value as Json;
 
 use super::entries::{Part, Reading, UNKNOWN_FORMAT};
 
-const PROPERTIES: [(Part, &str); 7] = [
+const PROPERTIES: [(Part, &str); 8] = [
     (Part::Name, "name"),
     (Part::Alias, "alias previousName"),
     (Part::WeakAlias, "weakAlias abbreviation"),
@@ -14,6 +14,10 @@ const PROPERTIES: [(Part, &str); 7] = [
         Part::Number,
         "idNumber passportNumber registrationNumber taxNumber innCode ogrnCode vatCode leiCode imoNumber mmsi",
     ),
+    (
+        Part::FurtherNumber,
+        "swiftBic isinCode bikCode okpoCode dunsCode uscCode uniqueEntityId socialSecurityNumber serialNumber",
+    ),
     (Part::Programme, "programId program"),
 ];
 
@@ -21,11 +25,43 @@ fn texts<'e>(entity: &'e Json, property: &str) -> impl Iterator<Item = &'e str> 
     entity["properties"][property].as_array().into_iter().flatten().filter_map(Json::as_str)
 }
 
+/// Gives a wallet or a security to its owners. A listed one without an owner becomes an entry.
+fn read_asset(entity: &Json, id: &str, owner: &str, property: &str, reading: &mut Reading) {
+    let mut owners: Vec<&str> = texts(entity, owner).collect();
+    let Some(first) = texts(entity, property).next() else {
+        return reading.ignore("wallets and securities without a number", id);
+    };
+    if owners.is_empty() {
+        if entity["target"] == false {
+            return reading.ignore("parties that are only related to a target", id);
+        }
+        reading.add(id, Part::Name, first);
+        owners.push(id);
+    }
+
+    for owner in owners {
+        texts(entity, property).for_each(|text| reading.add(owner, Part::FurtherNumber, text));
+    }
+}
+
+fn count_unread(entity: &Json, reading: &mut Reading) {
+    for (property, _) in entity["properties"].as_object().into_iter().flatten() {
+        let mut read = PROPERTIES.iter().flat_map(|(_, names)| names.split(' '));
+        if !read.any(|name| name == property) {
+            texts(entity, property).for_each(|_| reading.skip(property));
+        }
+    }
+}
+
 pub fn read(text: &str, reading: &mut Reading) -> Result<(), String> {
     for entity in serde_json::Deserializer::from_str(text).into_iter::<Json>() {
         let entity = entity.map_err(|error| format!("the JSON is cut or invalid: {error}"))?;
         if entity.get("op").is_some() {
             return Err("this is a delta, which cannot replace a list: download entities.ftm.json"
+                .to_owned());
+        }
+        if entity.get("results").is_some() {
+            return Err("this is the JSON of the US Consolidated Screening List: download its CSV"
                 .to_owned());
         }
         let (id, schema) =
@@ -38,6 +74,8 @@ pub fn read(text: &str, reading: &mut Reading) -> Result<(), String> {
         match schema {
             "Sanction" => attach("entity", Part::Programme, "program"),
             "Passport" | "Identification" => attach("holder", Part::Number, "number"),
+            "CryptoWallet" => read_asset(&entity, id, "holder", "publicKey", reading),
+            "Security" => read_asset(&entity, id, "issuer", "isin", reading),
             "Person" | "Company" | "Organization" | "PublicBody" | "LegalEntity" | "Vessel"
             | "Airplane" => {
                 if entity["target"] == false {
@@ -54,15 +92,20 @@ pub fn read(text: &str, reading: &mut Reading) -> Result<(), String> {
                 let caption = texts(&entity, "name").find(|name| entity["caption"] == *name);
                 reading.add(id, Part::Name, caption.unwrap_or_default());
                 for (part, properties) in PROPERTIES {
-                    for text in properties.split(' ').flat_map(|it| texts(&entity, it)) {
-                        // In small letters, Namibia would be taken for "not available".
-                        reading.add(
-                            id,
-                            part,
-                            if (part, text) == (Part::Country, "na") { "NA" } else { text },
-                        );
+                    for property in properties.split(' ') {
+                        for text in texts(&entity, property) {
+                            match (part, text) {
+                                // In small letters, Namibia would be taken for "not available".
+                                (Part::Country, "na") => reading.add(id, part, "NA"),
+                                (Part::Number | Part::FurtherNumber, _) => {
+                                    reading.add_of_kind(id, part, property, text)
+                                }
+                                _ => reading.add(id, part, text),
+                            }
+                        }
                     }
                 }
+                count_unread(&entity, reading);
             }
             other => reading.ignore("entities that are no party", other),
         }

@@ -1,5 +1,9 @@
 //! One invented person in the format of each publisher, and the real files.
 
+use serde_json::{Value as Json, json};
+use verdict_config::party::Party;
+use verdict_rules::names::{MATCH_FROM, NameScratch};
+
 use super::*;
 
 fn read(texts: &[&str]) -> Result<Vec<ListEntry>, String> {
@@ -63,6 +67,107 @@ fn all_publishers_give_the_same_entry() {
         [&entry.value, &entry.qualifiers["id"], &entry.qualifiers["born"]],
         ["Ora \"O\" Vest", "EU.7", "1968..1972"]
     );
+}
+
+fn key_of(entry: &ListEntry, party: Json) -> Option<String> {
+    let party: Party = serde_json::from_value(party).unwrap();
+    let list = ListDefinition { entries: vec![entry.clone()].into(), ..ListDefinition::default() };
+    let names = NameList::build(&list).unwrap();
+    let found = names.find(&(&party).into(), TimestampMs(0), &mut NameScratch::default());
+    found.filter(|found| found.score >= MATCH_FROM).map(|found| found.key)
+}
+
+#[test]
+fn numbers_find_an_entry_by_their_kind() {
+    let wallet = "1DemoDemoDemo9x8y7z6w5v4u3t2s1rQp";
+    let file = format!(
+        "7,TALVIRA,vessel,P,,,,,,Gabon,-0-,Vessel Registration Identification IMO 1234567; \
+        SWIFT/BIC VLKBXXMM; ISIN XS0000000009; Digital Currency Address - XBT {wallet}; Tax ID KPP 770001001."
+    );
+    let entry = read(&[&file]).unwrap().remove(0);
+
+    for (party_type, number, is_found) in [
+        (Some("vessel"), "1234567", true),
+        (None, "1234567", true),
+        (Some("company"), "1234567", false),
+        (Some("company"), "imo no. 1234567", true),
+        (Some("company"), "SWIFT: vlkb xx mm 001", true),
+        (Some("company"), "XS0000000009", true),
+        (Some("person"), wallet, true),
+        (None, "770001001", false),
+        (None, "KPP 770001001", false),
+    ] {
+        let party = json!({ "name": "Quiet Heron", "type": party_type, "countries": ["CM", "PA"], "identifiers": [555, number] });
+        assert_eq!(key_of(&entry, party).is_some(), is_found, "{party_type:?} {number}");
+    }
+}
+
+#[test]
+fn a_fuller_reading_keeps_the_keys_of_hits() {
+    let import = |remarks: &str, present: &[ListEntry]| {
+        let mut reading = Reading::default();
+        read_text(&format!("7,Volkra Torvamash,,P,,,,,,,-0-,{remarks}"), &mut reading).unwrap();
+        let mut entries = reading.finish().unwrap().0;
+        let before =
+            ListDefinition { entries: present.to_vec().into(), ..ListDefinition::default() };
+        dismissals::link(&mut entries, &before, &reading.documents);
+        entries
+    };
+    let key = |entries: &[ListEntry], number: &str| {
+        key_of(&entries[0], json!({ "name": "Volkra Torvamash", "identifier": number })).unwrap()
+    };
+
+    let old = import("", &[]);
+    let mut fuller = import("SWIFT/BIC VLKBXXMM", &old);
+    assert_eq!(key(&fuller, ""), key(&old, ""));
+    assert_eq!(import("SWIFT/BIC VLKBXXMM", &fuller), fuller);
+    assert_ne!(key(&fuller, "VLKBXXMM"), key(&old, "VLKBXXMM"));
+    assert_ne!(key(&import("Tax ID No. 12345", &old), ""), key(&old, ""));
+
+    fuller[0].qualifiers.insert("country".to_owned(), "CU".to_owned());
+    assert_ne!(key(&fuller, ""), key(&old, ""));
+}
+
+#[test]
+fn the_eu_has_a_main_name_and_weak_aliases() {
+    let xml = "<export><sanctionEntity logicalId='7'><nameAlias wholeName='Baza' nameLanguage='RO' logicalId='1'/>\
+        <nameAlias wholeName='Fox' strong='true' logicalId='2'><remark>Low quality a.k.a.</remark></nameAlias>\
+        <nameAlias wholeName='Vest' logicalId='10'/><nameAlias wholeName='Ora' logicalId='9'/></sanctionEntity></export>";
+    let csv = "Entity_LogicalId;NameAlias_WholeName;NameAlias_NameLanguage;NameAlias_LogicalId;NameAlias_Remark\n\
+        7;Baza;RO;1;\n7;Fox;;2;low quality alias\n7;Vest;;10;\n7;Ora;;9;";
+    for text in [xml, csv] {
+        let entry = read(&[text]).unwrap().remove(0);
+        assert_eq!(entry.value, "Ora");
+        assert_eq!(Vec::from_iter(entry.qualifiers.values()), ["EU.7", "Baza;Vest", "Fox"]);
+    }
+}
+
+#[test]
+fn the_us_screening_list_is_read_and_the_rest_is_counted() {
+    let text = "_id,source,entity_number,name,title,addresses,alt_names,ids\n\
+        a1,EL,,Ora,Dr,\"1 Road, BY\",Vest; and Fox,\"ID, 2030-01-31, X123, Passport; VLKBXXMM, SWIFT/BIC; Male, Gender\"";
+    let mut reading = Reading::default();
+    read_text(text, &mut reading).unwrap();
+    let (entries, notes) = reading.finish().unwrap();
+
+    assert_eq!(
+        Vec::from_iter(entries[0].qualifiers.values()),
+        ["a1", "BY", "VLKBXXMM;X123", "EL", "Fox;Vest"]
+    );
+    assert!(notes[0].contains("Gender Male"), "{notes:?}");
+    assert_eq!(reading.unread["title"], 1);
+}
+
+#[test]
+fn an_absurd_name_is_refused() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for text in [UN, SDN] {
+        std::fs::write(&file, text.replace("Vest", &"Ve, st".repeat(400_000))).unwrap();
+        assert!(download::read(file.path()).is_err());
+    }
+
+    std::fs::write(&file, UN.replace("Vest", &"Vest".repeat(20_000))).unwrap();
+    assert!(read_file(file.path(), &mut Reading::default()).is_err());
 }
 
 #[test]

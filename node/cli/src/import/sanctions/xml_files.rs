@@ -1,12 +1,48 @@
 //! The XML files of the UN, the EU and OFAC.
 
+use std::collections::HashSet;
+
 use roxmltree::{Document, Node};
 use verdict_config::{Date, TimestampMs};
 
-use super::entries::{Part, Reading, UNKNOWN_FORMAT, date, eu_id, is_document};
+use super::entries::{Part, Reading, UNKNOWN_FORMAT, date, eu_id};
 
 /// The deepest nesting of a file. The parser takes stack for each level.
 const DEPTH_MAX: i32 = 32;
+
+/// The elements and attributes that the readers below use. All others are counted as unread.
+const READ_FIELDS: &str = "REFERENCE_NUMBER FIRST_NAME SECOND_NAME THIRD_NAME FOURTH_NAME UN_LIST_TYPE \
+    NAME_ORIGINAL_SCRIPT QUALITY ALIAS_NAME DATE_OF_BIRTH NUMBER TYPE_OF_DATE DATE YEAR FROM_YEAR TO_YEAR \
+    COMMENTS1 NATIONALITY/VALUE INDIVIDUAL_ADDRESS/COUNTRY ENTITY_ADDRESS/COUNTRY \
+    euReferenceNumber logicalId code programme strong wholeName middleName nameLanguage number latinNumber \
+    identificationTypeCode birthdate year yearRangeFrom yearRangeTo circa sanctionEntity/remark \
+    nameAlias/remark citizenship/countryIso2Code address/countryIso2Code \
+    uid firstName lastName category sdnType program dateOfBirth country vesselFlag idType idNumber \
+    Publish_Date";
+
+fn count_unread(root: Node<'_, '_>, reading: &mut Reading) {
+    let read: HashSet<&str> = READ_FIELDS.split(' ').collect();
+    let mut count = |owner: Node<'_, '_>, name: &str, text: &str| {
+        if text.trim().is_empty() || read.contains(name) {
+            return;
+        }
+        let path = [owner.tag_name().name(), name].join("/");
+        if !read.contains(path.as_str()) {
+            reading.skip(&path);
+        }
+    };
+
+    for node in root.descendants().skip(1).filter(Node::is_element) {
+        count(
+            node.parent().unwrap_or(root),
+            node.tag_name().name(),
+            node.text().unwrap_or_default(),
+        );
+        for attribute in node.attributes() {
+            count(node, attribute.name(), attribute.value());
+        }
+    }
+}
 
 fn text_of<'a>(node: Node<'a, '_>, child: &str) -> &'a str {
     let child = node.children().find(|it| it.tag_name().name() == child);
@@ -51,6 +87,7 @@ pub fn read(text: &str, reading: &mut Reading) -> Result<Option<Date>, String> {
         }
         entries += 1;
     }
+    count_unread(root, reading);
     if entries == 0 {
         Err(format!("the file has no entry, or {UNKNOWN_FORMAT}"))
     } else {
@@ -93,6 +130,7 @@ fn read_un(entry: Node<'_, '_>, reading: &mut Reading) {
             _ => {}
         }
     }
+    reading.add_remark(text_of(entry, "REFERENCE_NUMBER"), text_of(entry, "COMMENTS1"));
 }
 
 fn read_eu(entry: Node<'_, '_>, reading: &mut Reading) {
@@ -104,21 +142,26 @@ fn read_eu(entry: Node<'_, '_>, reading: &mut Reading) {
         match node.tag_name().name() {
             "subjectType" => reading.add(id, Part::Type, get("code")),
             "regulation" => reading.add(id, Part::Programme, get("programme")),
-            "nameAlias" if get("strong") == "false" => {
-                reading.add(id, Part::WeakAlias, get("wholeName"))
-            }
-            "nameAlias" => reading.add(id, Part::Alias, get("wholeName")),
+            "nameAlias" => reading.add_eu_name(id, text_of(node, "remark"), get),
             "citizenship" | "address" => reading.add(id, Part::Country, get("countryIso2Code")),
-            "identification" => reading.add(id, Part::Number, get("number")),
+            "identification" => {
+                let kind = get("identificationTypeCode");
+                reading.add_of_kind(id, Part::Number, kind, get("number"));
+                reading.add_of_kind(id, Part::FurtherNumber, kind, get("latinNumber"));
+            }
             "birthdate" => reading.add_eu_birth(id, get),
             _ => {}
         }
     }
+    for remark in entry.children().filter(|node| node.tag_name().name() == "remark") {
+        reading.add_remark(id, remark.text().unwrap_or_default());
+    }
 }
 
 fn read_ofac(entry: Node<'_, '_>, reading: &mut Reading) {
-    let mut add = |part, text: &str| reading.add(text_of(entry, "uid"), part, text);
+    let id = text_of(entry, "uid");
     for node in entry.descendants() {
+        let mut add = |part, text: &str| reading.add(id, part, text);
         let name = || {
             [text_of(node, "lastName"), text_of(node, "firstName")]
                 .join(", ")
@@ -134,9 +177,7 @@ fn read_ofac(entry: Node<'_, '_>, reading: &mut Reading) {
             "program" => add(Part::Programme, text),
             "dateOfBirth" => add(Part::Born, text),
             "country" | "vesselFlag" => add(Part::Country, text),
-            "id" if is_document(text_of(node, "idType")) => {
-                add(Part::Number, text_of(node, "idNumber"))
-            }
+            "id" => reading.add_labelled(id, text_of(node, "idType"), text_of(node, "idNumber")),
             _ => {}
         }
     }
