@@ -259,6 +259,7 @@ impl<'a> Decision<'a> {
         {
             session.draw_control_group(&secret);
         }
+        crate::accuracy::supply(self.core, &mut session);
         Ok(session)
     }
 

@@ -11,6 +11,7 @@
 //! part for each other subject, such as [`Windows`]. Actors handle changes, restarts and compute;
 //! pure functions of the lower crates decide. The crate exposes no actor, channel or session.
 
+mod accuracy;
 pub mod aliases;
 pub mod backtests;
 mod core;
@@ -52,7 +53,7 @@ pub use handle::{
     ReplayReport, Rollback, Rollouts, RowError, RowResult, RuntimeStatus, Snapshot, WindowParts,
     Windows, apply_offline, job_access, search, too_many_outcomes,
 };
-pub use handle::{NOTE_CHARS_MAX, UnitPage, UnitRecord, events, reviews, screening};
+pub use handle::{NOTE_CHARS_MAX, UnitPage, UnitRecord, events, reviews, samples, screening};
 pub use monitoring::descriptions::describe_metrics;
 pub use recording::DecisionResponse;
 pub use rollouts::copy_progress::CopyProgress;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{QueueDefinition, ReviewLabel};
 use verdict_config::time::DurationMs;
+use verdict_decisions::accuracy::FlowAccuracy;
 
 use crate::{Area, ExplainedDecision, Role, Route, Typed, UnitView};
 
@@ -55,6 +56,9 @@ pub struct Case {
     pub reviews: Vec<Review>,
     /// The place of its resolution in the stream. It only grows.
     pub sequence: Option<u64>,
+    /// Whether it is in the random sample for a target accuracy, so that a review needs a `code`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sampled: bool,
 }
 
 /// The state of a case.
@@ -210,6 +214,9 @@ pub struct QueueReport {
     /// The oldest 1,000 decisions that should have a case in the queue, and were skipped.
     #[serde(default)]
     pub skipped: Vec<String>,
+    /// The queue's flows that have a target accuracy; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accuracy: Vec<FlowAccuracy>,
 }
 
 /// The work of one reviewer.

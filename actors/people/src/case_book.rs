@@ -3,6 +3,7 @@
 pub(crate) mod aside;
 pub(crate) mod feeds;
 pub(crate) mod notes;
+mod samples;
 pub(crate) mod work;
 
 use std::collections::BTreeMap;
@@ -133,6 +134,9 @@ pub(crate) enum Index {
     Opened,
     /// Cases by the high half of each decision's id, in one group.
     Holding,
+    /// The cases of the random sample by flow, with and without a resolution.
+    SampleResolved,
+    SampleWaiting,
 }
 
 pub(crate) type Key = (Index, Arc<str>, i64, u64);
@@ -186,6 +190,10 @@ fn keys_of(case: &Case) -> Vec<Key> {
             .iter()
             .map(|name| key(Index::Assigned, &assigned_group(&lane, name), case.due_at.0)),
     );
+    if case.sampled {
+        let index = case.sequence.map_or(Index::SampleWaiting, |_| Index::SampleResolved);
+        keys.push(key(index, flow, 0));
+    }
     keys.extend(case.lease.iter().map(|lease| key(Index::Lease, &lease.id, 0)));
     match case.sequence.map(u64::cast_signed) {
         Some(sequence) => keys.extend([

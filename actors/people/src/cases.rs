@@ -7,6 +7,7 @@
 //!
 //! The book has ids and hashes only. A node in the flow's regions joins it with the records.
 
+pub(crate) mod accuracy;
 mod context;
 pub(crate) mod delivery;
 mod entries;

@@ -22,6 +22,7 @@ pub use identity_provider::Provider;
 pub const TABLES: Tables<People> = Tables {
     duties: &[
         leading::<cases::intake::KeepCases>(),
+        leading::<cases::accuracy::ChooseThresholds>().lasting_hours(1),
         leading::<cases::upkeep::TidyCases>(),
         leading::<cases::delivery::DeliverResolutions>().endless(),
         leading::<cases::screening::monitoring::MonitorUnits>().lasting_hours(1),
@@ -30,8 +31,10 @@ pub const TABLES: Tables<People> = Tables {
         leading::<drafts::publication::PublishDrafts>().lasting_hours(1),
     ],
     topics: &[
+        row::<cases::accuracy::SampleRequest>(),
         row::<cases::events::facts::FactsRequest>(),
         row::<cases::intake::FollowRequest>(),
+        row::<cases::intake::FollowWithSample>(),
         row::<cases::intake::SelectRequest>(),
         row::<cases::screening::Question>(),
         row::<leader_calls::LeaderRequest>(),

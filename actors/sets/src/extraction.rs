@@ -266,6 +266,10 @@ impl Reader<'_> {
         let subject = Subject { id: listed.id, at_ms: stored.at.0, unit: *unit };
         let origin = stored.imported_at.map_or(Origin::Live, |_| Origin::Imported(None));
         let mut row = self.label_row(subject, stored.outcome, origin, record.control_weight())?;
+        // A model that has learnt the sample would look too good on it.
+        if !self.naming.is_risk && record.open.is_sampled() {
+            return Err(LeftOut::AccuracySample.into());
+        }
         row.context.outcome = record.open.live_outcome();
         if !self.cutoffs.admits(self.query, &row) {
             return Err(LeftOut::NotSampled.into());

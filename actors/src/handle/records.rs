@@ -5,6 +5,7 @@ pub(crate) mod export;
 pub(crate) mod recorded_flow;
 pub(crate) mod replay;
 pub mod reviews;
+pub mod samples;
 pub mod screening;
 pub mod search;
 mod spellings;

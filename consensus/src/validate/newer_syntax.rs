@@ -9,9 +9,10 @@ use crate::catalogue::Catalogue;
 use crate::command::FATES_SINCE;
 
 /// The new YAML fields of each kind. A `*` stands for any name or position.
-const NEW_FIELDS: [(ObjectKind, &str); 16] = [
+const NEW_FIELDS: [(ObjectKind, &str); 17] = [
     (ObjectKind::Flow, "mode"),
     (ObjectKind::Flow, "raw_rows"),
+    (ObjectKind::Flow, "classify.accuracy"),
     (ObjectKind::Flow, "fields.*.empty"),
     (ObjectKind::Flow, "fields.*.absent"),
     (ObjectKind::Flow, "fields.*.column"),

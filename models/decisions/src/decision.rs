@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{Category, Level, Outcome};
 
+use crate::accuracy::AccuracyReport;
 use crate::stage::{ModelFailure, ModelRole};
 
 pub use evidence::{Evidence, NameHit, REDACTED, SHOWN_CHARS_MAX, ShownValue};
@@ -186,6 +187,9 @@ pub struct Classification {
     pub level: Option<Arc<str>>,
     /// The label and the coarser codes that contain it, coarsest first; `null` without a hierarchy.
     pub levels: Option<Vec<LevelCode>>,
+    /// Whether the label has the flow's target accuracy; absent without a target or a model.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accuracy: Option<Box<AccuracyReport>>,
 }
 
 /// The code of a classification at one level of a hierarchy.

@@ -9,6 +9,7 @@
 //! All combinations are commutative: points are summed, outcomes and floors are maxima, caps are
 //! minima. The order of rules, rule sets and models therefore cannot change a decision.
 
+pub mod accuracy;
 pub mod canonical;
 pub mod decision;
 pub mod dependencies;

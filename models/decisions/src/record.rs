@@ -28,6 +28,7 @@ pub use compact::RecordTemplate;
 pub(crate) use enforcement::unsealed_response;
 pub use stored::{StoredCall, StoredFlag, StoredScores, StoredValue};
 
+use crate::accuracy::AccuracyReport;
 use crate::decision::{ControlGroup, Exposure, ExposureKind};
 use crate::stage::RulesFailure;
 
@@ -349,6 +350,12 @@ impl OpenRecord {
         }
         let group = serde_json::from_slice::<Response>(&self.answer).ok()?.control_group?;
         Some(100.0 / group.percent)
+    }
+
+    /// Returns whether the decision is in the random sample for its flow's target accuracy.
+    #[must_use]
+    pub fn is_sampled(&self) -> bool {
+        AccuracyReport::read(&self.answer).is_some_and(|report| report.sampled)
     }
 
     /// Returns the evaluation version for a replay: that of the record if this program knows it,

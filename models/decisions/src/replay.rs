@@ -321,6 +321,7 @@ pub(crate) fn apply_recorded_outputs<'r>(
     // The draw needs the cluster's secret, so it comes from the record.
     let has_control_group = session.inputs.flow.definition.control_percent().is_some();
     session.is_drawn = has_control_group && record.control_weight().is_some();
+    session.restore_accuracy(&record.open.answer);
     if session.inputs.stages.flow {
         match record.open.rules_failure {
             Some(failure) => session.rules = Some(Err(failure)),

@@ -11,6 +11,7 @@
 //! node, a replay, a backtest or a test) supplies it. Every step may fail or be left out, and the
 //! flow's policy then determines the result. No step panics or blocks.
 
+mod accuracy;
 mod assess;
 mod begin;
 mod brief;
@@ -28,6 +29,7 @@ mod hits;
 mod marks;
 mod outputs;
 mod principal_reasons;
+mod reclassification;
 mod report;
 mod rollout;
 mod rule_results;
@@ -168,6 +170,7 @@ pub struct Session {
     pub(crate) budget_spent: bool,
     /// Whether the unit was drawn for the control group. It matters only if the score declines.
     pub(crate) is_drawn: bool,
+    pub(crate) accuracy: Option<Arc<accuracy::AccuracyInput>>,
     pub(crate) origin: enforcement::Origin,
     /// Whether the record is of a program before cluster version 6, in which any fallback model
     /// replaced a failed anomaly model.

@@ -2,9 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Minimum number of decided rows for a recommended threshold. A few rows reach any accuracy by
-/// chance.
-pub const DECIDED_ROWS_MIN: usize = 20;
+use crate::testing::distribution::ln_beta_tail;
+
+/// The highest probability that a chosen threshold misses its accuracy.
+const RISK: f64 = 0.05;
+/// The number of points from which the search for a threshold starts. They share the risk.
+const STARTS: usize = 10;
+/// The most labels that an estimate asks for.
+const LABELS_MAX: usize = 100_000;
 /// The 95th percentile of the standard normal distribution.
 const NORMAL_95: f64 = 1.644_853_626_951_472_2;
 
@@ -25,7 +30,10 @@ pub struct AbstentionPoint {
 
 /// Effects of all thresholds, from the highest to the lowest (El-Yaniv and Wiener 2010).
 #[derive(Debug, Clone, PartialEq)]
-pub struct AbstentionCurve(Vec<AbstentionPoint>);
+pub struct AbstentionCurve {
+    points: Vec<AbstentionPoint>,
+    rows: usize,
+}
 
 impl AbstentionCurve {
     /// Computes one point per distinct confidence. NaN confidences are ignored.
@@ -47,14 +55,72 @@ impl AbstentionCurve {
                 accuracy_low: lower_bound(accuracy, rows as f64),
             }
         });
-        Self(points.collect())
+        Self { points: points.collect(), rows: pairs.len() }
     }
 
-    /// Returns the lowest threshold that reaches an accuracy on at least [`DECIDED_ROWS_MIN`] rows.
+    /// Leaves out the thresholds up to a confidence. Their rows count as never decided.
+    #[must_use]
+    pub fn above(mut self, confidence: f64) -> Self {
+        self.points.retain(|point| point.threshold > confidence);
+        self
+    }
+
+    /// Returns the lowest threshold for which a random sample proves an accuracy.
+    ///
+    /// The best-looking threshold owes much to luck. So the search goes downwards with an exact
+    /// binomial test at each point. Each start adds its share of the risk to the level of the tests,
+    /// and a failed test spends all of it. This fallback procedure bounds the risk of the whole search.
     #[must_use]
     pub fn threshold_for(&self, accuracy: f64) -> Option<AbstentionPoint> {
-        let mut points = self.0.iter().copied();
-        points.rfind(|point| point.accuracy >= accuracy && point.rows >= DECIDED_ROWS_MIN)
+        self.search(accuracy, self.rows)
+    }
+
+    /// Estimates how many more labels a threshold needs. Returns `None` if the sample is large, and
+    /// shows that more would not help.
+    #[must_use]
+    pub fn labels_missing(&self, accuracy: f64) -> Option<usize> {
+        if self.threshold_for(accuracy).is_some() {
+            return Some(0);
+        }
+        let fewest = Some(labels_min(accuracy)).filter(|fewest| *fewest <= LABELS_MAX)?;
+        if self.rows == 0 {
+            return Some(fewest);
+        }
+
+        let grow = |rows: &usize| Some(rows + rows.div_ceil(20)).filter(|it| *it <= LABELS_MAX);
+        let mut sizes = std::iter::successors(Some(fewest.max(self.rows + 1)), grow);
+        let enough = sizes.find(|rows| self.search(accuracy, *rows).is_some());
+
+        // Below this size, the sample says little about its most confident rows.
+        let telling = Some(fewest * STARTS).filter(|rows| *rows > self.rows);
+        enough.or(telling).map(|rows| rows - self.rows)
+    }
+
+    /// Searches as if the sample had `size` rows with the same shares.
+    fn search(&self, accuracy: f64, size: usize) -> Option<AbstentionPoint> {
+        let fewest = labels_min(accuracy);
+        let scale = size as f64 / self.rows as f64;
+        let decidable = (self.points.last()?.rows as f64 * scale).round() as usize;
+
+        // The starts depend only on the confidences, and never on which rows are right.
+        let first = fewest.max(decidable / STARTS);
+        let span = decidable.checked_sub(first)?;
+        let mut starts = (0..STARTS).map(|start| first + span * start / (STARTS - 1)).peekable();
+
+        let mut level = 0.0;
+        let mut chosen = None;
+        for point in &self.points {
+            let rows = (point.rows as f64 * scale).round();
+            while starts.next_if(|start| *start as f64 <= rows).is_some() {
+                level += RISK / STARTS as f64;
+            }
+            if level > 0.0 && chance_of_luck(point.accuracy, rows, accuracy) <= level {
+                chosen = Some(*point);
+            } else {
+                level = 0.0;
+            }
+        }
+        chosen
     }
 
     /// Returns at most `count` points at even steps of coverage. The last one decides every row.
@@ -62,12 +128,30 @@ impl AbstentionCurve {
     pub fn sample(&self, count: usize) -> Vec<AbstentionPoint> {
         let reach = |step: usize| {
             let coverage = step as f64 / count as f64;
-            self.0.get(self.0.partition_point(|point| point.coverage < coverage)).copied()
+            self.points.get(self.points.partition_point(|point| point.coverage < coverage)).copied()
         };
         let mut points: Vec<AbstentionPoint> = (1..=count).filter_map(reach).collect();
         points.dedup();
         points
     }
+}
+
+/// Returns the fewest decided rows that can prove an accuracy. All of them must be right.
+#[must_use]
+pub fn labels_min(accuracy: f64) -> usize {
+    if accuracy >= 1.0 {
+        return usize::MAX;
+    }
+    (RISK / STARTS as f64).log(accuracy).ceil() as usize
+}
+
+/// Returns the probability of at least the observed share of right rows at a true accuracy.
+fn chance_of_luck(observed: f64, rows: f64, accuracy: f64) -> f64 {
+    if observed <= accuracy {
+        return 1.0;
+    }
+    let right = observed * rows;
+    ln_beta_tail(right, rows - right + 1.0, accuracy, 1.0 - accuracy).exp()
 }
 
 fn lower_bound(share: f64, rows: f64) -> f64 {

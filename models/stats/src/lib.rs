@@ -20,5 +20,6 @@ pub mod forest;
 pub mod metrics;
 pub mod random;
 pub mod ranking;
+pub mod short_lists;
 pub mod sketch;
 pub mod testing;

@@ -24,7 +24,7 @@ mod always_valid;
 mod bayes;
 mod correction;
 mod counts;
-mod distribution;
+pub(crate) mod distribution;
 mod dunnett;
 mod estimate;
 mod fixed;

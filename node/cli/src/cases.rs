@@ -1,5 +1,6 @@
 //! The commands `cases` and `stream`.
 
+mod accuracy;
 mod opening;
 mod tables;
 
@@ -46,7 +47,7 @@ enum CaseCommand {
     /// Show the queues with their backlogs.
     #[command(after_help = "Example: verdict cases queues")]
     Queues,
-    /// Show a queue's backlog and times, and how often each reviewer agrees with others and with outcomes.
+    /// Show a queue's backlog and times, how often each reviewer agrees with others and with outcomes, and the share that each classifier answers at its target accuracy.
     #[command(after_help = "Example: verdict cases report payments --since 2026-12-01")]
     Report {
         #[command(flatten)]

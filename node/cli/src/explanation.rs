@@ -95,6 +95,7 @@ struct Classification {
     label: String,
     confidence: Json,
     levels: Option<Vec<LevelCode>>,
+    accuracy: Option<verdict_decisions::accuracy::AccuracyReport>,
     source: Option<String>,
 }
 
@@ -241,11 +242,15 @@ fn show(explained: &Explained, output: &Output) {
         let cause = output.styled(WARN, cause);
         output.print(format!("{cause}: live, the outcome would have been {live}"));
     }
-    if let Some(Classification { label, confidence, levels, source }) =
+    if let Some(Classification { label, confidence, levels, accuracy, source }) =
         &explained.decision.classification
     {
         let (confidence, source) = (as_text(confidence), as_text(source));
         output.print(format!("class {label} ({confidence}) by {source}"));
+        if let Some(report) = accuracy.as_ref().filter(|report| !report.answered) {
+            let list = report.short_list.join(", ");
+            output.print(format!("  no answer at accuracy {}; short list: {list}", report.target));
+        }
         for LevelCode { level, label, confidence } in levels.iter().flatten() {
             output.print(format!("  {level} {label} ({confidence})"));
         }

@@ -7,7 +7,7 @@ mod rights;
 use verdict_actors::reviews::{RequestMark, Reviewable};
 use verdict_api::{Case, CaseState, Lease, OpenedCases, ResolveRequest, Review};
 use verdict_cluster::ClusterError;
-use verdict_config::definition::{QueueDefinition, QueueOrder};
+use verdict_config::definition::{QueueDefinition, QueueOrder, ReviewLabel};
 use verdict_config::{Code, TimestampMs};
 use verdict_journal::DecisionId;
 
@@ -49,7 +49,15 @@ impl Book {
     ) -> OpenedCases {
         let mut result = OpenedCases::default();
         for Reviewable {
-            id, flow, unit_hash, expected_loss, pattern, request, is_new_hit, ..
+            id,
+            flow,
+            unit_hash,
+            expected_loss,
+            pattern,
+            request,
+            is_new_hit,
+            is_sampled,
+            ..
         } in decisions
         {
             let id = DecisionId(id);
@@ -83,6 +91,7 @@ impl Book {
                     }
                 });
             case.decisions.push(id.to_string());
+            case.sampled |= is_sampled;
             case.request_hashes.extend(request.map(|request| (id.to_string(), request.hash)));
             case.expected_loss = case.expected_loss.saturating_add(expected_loss);
             self.put(&case);
@@ -280,6 +289,14 @@ fn check_request(
     if !queue.reasons.contains_key(&request.reason) {
         let known: Vec<&str> = queue.reasons.keys().map(String::as_str).collect();
         return Err(invalid(format!("The reasons of {} are {}.", queue.queue, known.join(", "))));
+    }
+    // If reviewers gave a code only to correct one, the sample would have only errors.
+    if case.sampled
+        && request.code.is_none()
+        && queue.reasons[&request.reason] != ReviewLabel::Unknown
+    {
+        let advice = "give the right class as `code`, also if the model is right";
+        return Err(invalid(format!("Case {} is in the random sample: {advice}.", case.id)));
     }
     match &request.list {
         Some(list) if !queue.lists.contains(&list.name) => {

@@ -20,7 +20,7 @@ use verdict_config::definition::{FlowDefinition, QueueDefinition};
 use verdict_config::time::HOUR_MS;
 use verdict_config::{Code, ObjectId, ObjectKind};
 use verdict_consensus::guards::PEOPLE_SINCE;
-use verdict_consensus::{CHECKPOINTS_BYTES_MAX, Catalogue, NAMED_LOSSES_SINCE};
+use verdict_consensus::{CHECKPOINTS_BYTES_MAX, Catalogue, FATES_SINCE, Log, NAMED_LOSSES_SINCE};
 use verdict_journal::{Cursor, DecisionId, Progress};
 use verdict_records::followers::{CASES, Readable};
 use verdict_supervision::clock;
@@ -81,6 +81,31 @@ impl Topic for FollowRequest {
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
         check_started(incoming.cluster)?;
         Ok(incoming.runtime.records().follow_wanted(self.0, self.1).await?)
+    }
+}
+
+/// The same question. Its response also says which of the decisions are in the random sample.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct FollowWithSample(FollowRequest);
+
+impl OlderForm for FollowWithSample {}
+
+impl Topic for FollowWithSample {
+    type Feature = People;
+    const NAME: &'static str = "cases";
+    const VERSION: u16 = 3;
+    const SINCE: u16 = FATES_SINCE;
+    const FOR_ANY_JOURNAL: bool = true;
+    type Response = (WantedPage, Progress, Vec<bool>);
+
+    fn senders(&self) -> Senders {
+        Senders::Voters
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let (page, progress) = self.0.handle(incoming).await?;
+        let are_sampled = page.found.iter().map(|decision| decision.is_sampled).collect();
+        Ok((page, progress, are_sampled))
     }
 }
 
@@ -275,6 +300,14 @@ impl Reading<'_> {
         request: FollowRequest,
     ) -> Result<(WantedPage, Progress), ClusterError> {
         let (cluster, part) = (self.cluster, Part::Other(source));
+        if self.journals.has_cursors && cluster.log().command_version() >= FATES_SINCE {
+            let (mut page, progress, are_sampled) =
+                cluster.ask_part(self.runtime, part, FollowWithSample(request)).await?;
+            for (decision, is_sampled) in page.found.iter_mut().zip(are_sampled) {
+                decision.is_sampled = is_sampled;
+            }
+            return Ok((page, progress));
+        }
         if self.journals.has_cursors {
             return cluster.ask_part(self.runtime, part, request).await;
         }

@@ -102,6 +102,7 @@ impl Asked<'_> {
             [Index::Due, Index::Resolved].map(|it| self.lanes(&book, it, &queue.queue));
         let own = book.skipped().filter(|it| it.queue == queue.queue && self.may_read(&it.flow));
         let skipped = own.take(IDS_MAX).map(|it| it.id.to_string()).collect();
+        let accuracy = self.list_accuracies(&book, &queue.queue);
         let reading = compute(move || {
             // A sequence is the time of its resolution.
             let (since, until) = (since.map_or(0, |it| it.0), until.map_or(i64::MAX, |it| it.0));
@@ -119,6 +120,12 @@ impl Asked<'_> {
         let intake::Found { decisions, silent } =
             intake::look_up(self.cluster, self.runtime, ids, None).await;
         let reported = decisions.iter().filter_map(|it| Some((it.id, it.is_reported_positive?)));
-        reply(&QueueReport { backlog, silent, skipped, ..count_work(&cases, &reported.collect()) })
+        reply(&QueueReport {
+            backlog,
+            silent,
+            skipped,
+            accuracy,
+            ..count_work(&cases, &reported.collect())
+        })
     }
 }

@@ -96,6 +96,9 @@ pub struct Reviewable {
     /// Whether it needs a case of its own. It travels in [`WantedPage::new_hits`].
     #[serde(skip)]
     pub is_new_hit: bool,
+    /// Whether it is in the sample for a target accuracy. It travels beside its page.
+    #[serde(skip)]
+    pub is_sampled: bool,
 }
 
 /// The response to a [`Selection`].
@@ -168,10 +171,14 @@ fn read_wanted(
         .flows
         .get(&wanted.flow)
         .is_some_and(|it| it.flow.schema().slot(CAUSE_FIELD).is_some());
+    // So does a decision of the random sample.
+    let challenger = state.rollouts.of_flow(&wanted.flow).and_then(|rollout| rollout.other_flow());
+    let mut versions = state.flows.get(&wanted.flow).into_iter().chain(&challenger);
+    let has_sample = versions.any(|served| served.flow.definition().accuracy().is_some());
     let mut take = |item: FollowedItem| -> Result<bool, RuntimeError> {
         let outcome = Outcome::ALL.get(usize::from(item.outcome));
         let is_wanted = outcome.is_some_and(|it| wanted.outcomes.contains(it));
-        if !is_wanted && !may_have_hits {
+        if !is_wanted && !may_have_hits && !has_sample {
             return Ok(true);
         }
         if page.found.len() + page.unreadable.len() >= FOUND_MAX {
@@ -185,12 +192,13 @@ fn read_wanted(
                     && record
                         .input()
                         .is_ok_and(|it| it.get(CAUSE_FIELD).is_some_and(|it| it == NEW_HIT));
-                if !is_wanted && !is_new_hit {
+                let is_sampled = has_sample && needs_check(&record);
+                if !is_wanted && !is_sampled && !is_new_hit {
                     return Ok(true);
                 }
                 page.new_hits.extend(is_new_hit.then_some(item.id));
                 page.requests.push(request_mark(core, &record, &found));
-                page.found.push(found);
+                page.found.push(Reviewable { is_sampled, ..found });
             }
             Ok(_) => {}
             Err(error) if is_unreadable(&error) => page.unreadable.push(item.id),
@@ -202,6 +210,12 @@ fn read_wanted(
     let flows = [wanted.flow.as_str()];
     let progress = journal.follow(Items::Records(&flows), (from, end), &mut take)?;
     Ok((page, progress))
+}
+
+/// Returns whether a request of a sampled unit made the decision. Monitoring only repeats the input.
+fn needs_check(record: &DecisionRecord) -> bool {
+    record.open.is_sampled()
+        && record.input().is_ok_and(|input| !input.get(CAUSE_FIELD).is_some_and(Json::is_string))
 }
 
 fn request_mark(

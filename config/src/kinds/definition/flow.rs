@@ -1,5 +1,6 @@
 //! Flow definitions in their written form.
 
+mod accuracy;
 mod currencies;
 mod features;
 mod raw_rows;
@@ -27,6 +28,7 @@ use crate::kinds::{
 };
 use crate::{Code, Date, Fault, Faults, Field, ObjectKind};
 
+pub use accuracy::AccuracyDefinition;
 pub use currencies::{Currencies, Money, currency_code};
 pub use features::{FEATURES_MAX, FeatureDefinition};
 pub use raw_rows::{ABSENT_TEXTS_MAX, RawRows};
@@ -187,6 +189,9 @@ pub struct ClassifyDefinition {
     /// responds at the finest level that has enough confidence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub levels: Vec<CodeLevel>,
+    /// The accuracy that the model's answers must keep.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accuracy: Option<AccuracyDefinition>,
 }
 
 impl ClassifyDefinition {
@@ -531,6 +536,7 @@ impl FlowDefinition {
                 faults.push(Fault::new(Code::UnknownReference, "classify.codes.models", message));
             }
         }
+        faults.extend(self.accuracy_faults());
         faults.extend(self.raw_row_faults());
         faults.extend(self.region_faults());
         faults.extend(self.source_faults());

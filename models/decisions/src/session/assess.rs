@@ -16,6 +16,7 @@ use super::hits::{EffectiveHit, has_allow};
 use super::outputs::{ClassOutput, RiskOutput};
 use super::rules::{self, RulesResult};
 use super::{MODEL_CALL_COST_UNITS, Session};
+use crate::accuracy::AccuracyReport;
 use crate::decision::Abstention;
 use crate::score::{self, Tally};
 use crate::stage::Stage;
@@ -31,6 +32,7 @@ pub(crate) struct StageOutputs {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Assessment {
     pub class: Option<ClassificationResult>,
+    pub accuracy: Option<Box<AccuracyReport>>,
     /// Derived facts, in the order of their slots.
     pub derived: SmallVec<[Option<Value>; 8]>,
     pub late: RulesResult,
@@ -81,6 +83,7 @@ impl Session {
             }
         };
         let mut assessment = Assessment {
+            accuracy: self.judge_accuracy(class.as_ref(), outputs.class.as_ref()).map(Box::new),
             class,
             derived,
             allowed: has_allow(self.hits(&late)),
@@ -240,7 +243,9 @@ impl Session {
         if let Some(stage) = inputs.flow.classify.as_ref().filter(|_| classifies) {
             let class = assessment.class.as_ref();
             when(class.is_some_and(|class| self.is_ambiguous(stage, class)), Abstention::Ambiguous);
-            when(self.lacks_confidence(stage, class), Abstention::LowConfidence);
+            let is_unanswered = assessment.accuracy.as_ref().is_some_and(|report| !report.answered)
+                && inputs.flow.definition.accuracy().is_some_and(|wanted| wanted.abstain);
+            when(is_unanswered || self.lacks_confidence(stage, class), Abstention::LowConfidence);
         }
         let class_ood =
             outputs.class.as_ref().is_some_and(|stage_output| stage_output.out_of_distribution);

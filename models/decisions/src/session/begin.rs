@@ -427,6 +427,7 @@ impl Session {
             calls: Vec::new(),
             budget_spent: false,
             is_drawn: false,
+            accuracy: None,
             origin: Origin::Request,
             replays_older_program: false,
         }

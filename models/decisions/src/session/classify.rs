@@ -57,20 +57,11 @@ impl LevelLabels {
                 candidates.push(Candidate { label: code.into(), ..rule.clone() });
             }
         }
-        let output = output.map(|output| {
-            let mut sums: BTreeMap<&str, f64> = BTreeMap::new();
-            for (label, share) in &output.distribution.entries {
-                if let Some(code) = level.code(label) {
-                    *sums.entry(code).or_default() += share;
-                }
-            }
-            let entries = sums.into_iter().map(|(code, sum)| (code.into(), sum.min(1.0))).collect();
-            ClassOutput {
-                distribution: Distribution { entries },
-                rule_sets: Vec::new(),
-                source: Arc::clone(&output.source),
-                out_of_distribution: output.out_of_distribution,
-            }
+        let output = output.map(|output| ClassOutput {
+            distribution: sum_by_level(hierarchy, position, output),
+            rule_sets: Vec::new(),
+            source: Arc::clone(&output.source),
+            out_of_distribution: output.out_of_distribution,
         });
         Self { candidates, output }
     }
@@ -81,6 +72,22 @@ impl LevelLabels {
         let rules = self.candidates.iter().filter(|rule| *rule.label == *code);
         rules.map(|rule| rule.confidence).fold(of_model, f64::max)
     }
+}
+
+/// Adds up the probabilities of each code's labels at one level.
+pub(super) fn sum_by_level(
+    hierarchy: &Hierarchy,
+    position: usize,
+    output: &ClassOutput,
+) -> Distribution {
+    let mut sums: BTreeMap<&str, f64> = BTreeMap::new();
+    for (label, share) in &output.distribution.entries {
+        if let Some(code) = hierarchy.levels[position].code(label) {
+            *sums.entry(code).or_default() += share;
+        }
+    }
+    let entries = sums.into_iter().map(|(code, sum)| (code.into(), sum.min(1.0))).collect();
+    Distribution { entries }
 }
 
 impl Session {

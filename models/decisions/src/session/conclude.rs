@@ -150,6 +150,7 @@ impl Session {
             codes: self.with_model_codes(codes.cloned()),
             level: class.path.last().map(|code| Arc::clone(&code.level)),
             levels: class.level.map(|_| class.path.clone()),
+            accuracy: assessment.accuracy.clone(),
         })
     }
 

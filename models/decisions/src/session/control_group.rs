@@ -61,7 +61,7 @@ impl Session {
 }
 
 /// Returns a uniform position from 0 to below 100. A larger share keeps the units of a smaller one.
-fn position(secret: &[u8; 16], flow: &str, subject: &str) -> f64 {
+pub(super) fn position(secret: &[u8; 16], flow: &str, subject: &str) -> f64 {
     let mut hasher = Sha256::new();
     hasher.update(b"verdict control group 1");
     hasher.update(secret);

@@ -26,6 +26,7 @@ pub enum LeftOut {
     /// Nodes send it from version 13 of the cluster on.
     UnenforcedDecline,
     NotSampled,
+    AccuracySample,
 }
 
 impl LeftOut {
@@ -58,6 +59,7 @@ impl LeftOut {
             Self::ColdWindow => "cold_window",
             Self::UnenforcedDecline => "unenforced_decline",
             Self::NotSampled => "not_sampled",
+            Self::AccuracySample => "accuracy_sample",
         }
     }
 }

@@ -77,16 +77,50 @@ fn a_map_of_many_labels_keeps_the_prediction_and_the_sum() {
 }
 
 #[test]
-fn a_threshold_is_the_lowest_that_reaches_the_accuracy_on_enough_rows() {
+fn a_threshold_is_the_lowest_for_which_the_rows_prove_the_accuracy() {
     let groups = [(0.6, false, 50), (0.99, true, 10), (0.8, true, 35), (0.8, false, 5)];
     let rows =
         groups.into_iter().flat_map(|(confidence, right, rows)| vec![(confidence, right); rows]);
     let (confidence, right): (Vec<f64>, Vec<bool>) = rows.unzip();
     let curve = AbstentionCurve::new(&confidence, &right);
-    let point = curve.threshold_for(0.9).unwrap();
+    let point = curve.threshold_for(0.7).unwrap();
     assert_eq!((point.threshold, point.coverage, point.accuracy), (0.8, 0.5, 0.9));
     assert!((point.accuracy_low - reference().wilson_45_of_50).abs() < 1e-12);
-    assert_eq!(curve.threshold_for(0.4).unwrap().coverage, 1.0);
+    assert_eq!(curve.threshold_for(0.3).unwrap().coverage, 1.0);
     assert_eq!(curve.threshold_for(0.95), None);
+    assert_eq!(curve.threshold_for(0.9), None, "45 of 50 may be luck");
     assert_eq!(curve.sample(10).len(), 3);
+}
+
+#[test]
+fn a_small_sample_says_how_many_labels_are_missing() {
+    let missing = |rows: usize, is_right: bool, accuracy: f64| {
+        AbstentionCurve::new(&vec![0.9; rows], &vec![is_right; rows]).labels_missing(accuracy)
+    };
+    assert_eq!(missing(0, true, 0.9), Some(51));
+    assert_eq!(missing(20, true, 0.9), Some(31));
+    assert_eq!(missing(51, true, 0.9), Some(0));
+    assert_eq!(missing(1_000, false, 0.9), None);
+    assert_eq!(missing(1_000, true, 1.0), None);
+}
+
+#[test]
+fn a_threshold_keeps_its_accuracy_on_new_rows() {
+    let mut state = 1_u64;
+    let mut uniform = || {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (state >> 32) as f64 / f64::from(u32::MAX)
+    };
+
+    let mut thresholds = Vec::new();
+    for _ in 0..200 {
+        // A row is right as often as its confidence says, so 0.8 is the lowest threshold for 90 %.
+        let confidence: Vec<f64> = (0..1_000).map(|_| 0.5 + uniform() / 2.0).collect();
+        let right: Vec<bool> = confidence.iter().map(|share| uniform() < *share).collect();
+        let point = AbstentionCurve::new(&confidence, &right).threshold_for(0.9);
+        thresholds.extend(point.map(|point| point.threshold));
+    }
+
+    let missed = thresholds.iter().filter(|threshold| **threshold < 0.8).count();
+    assert!(missed <= 10 && thresholds.len() >= 150, "{missed} of {}", thresholds.len());
 }

@@ -22,8 +22,17 @@ pub(super) fn backlogs(queues: &[Backlog], output: &Output) {
 }
 
 pub(super) fn report(report: QueueReport, output: &Output) {
-    let QueueReport { backlog, resolved, late, waited_ms, handled_ms, reviewers, silent, skipped } =
-        report;
+    let QueueReport {
+        backlog,
+        resolved,
+        late,
+        waited_ms,
+        handled_ms,
+        reviewers,
+        silent,
+        skipped,
+        accuracy,
+    } = report;
     if !skipped.is_empty() {
         let queue = &backlog.definition.queue;
         output.warn(format!(
@@ -50,6 +59,9 @@ pub(super) fn report(report: QueueReport, output: &Output) {
     if !reviewers.is_empty() {
         let head = ["reviewer", "reviews", "agrees with others", "agrees with outcomes"];
         output.table(&head, reviewers.into_iter().map(row).collect());
+    }
+    for flow in &accuracy {
+        super::accuracy::print(flow, output);
     }
     silent.iter().for_each(|node| output.warn(format!("the outcomes of node {node} are missing")));
 }
@@ -115,8 +127,9 @@ pub(super) fn context(context: &CaseContext, output: &Output) {
     missing.iter().for_each(|what| output.warn(format!("missing: {what}")));
     let reasons: Vec<&str> = queue.reasons.keys().map(String::as_str).collect();
     if case.sequence.is_none() {
+        let code = if case.sampled { " --code CODE" } else { "" };
         output.print(format!(
-            "\nResolve it with: verdict cases resolve {} {}",
+            "\nResolve it with: verdict cases resolve {} {}{code}",
             case.id,
             reasons.join("|")
         ));

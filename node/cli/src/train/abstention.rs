@@ -2,8 +2,10 @@
 
 use serde::Serialize;
 use verdict_config::model::{ModelScores, ModelTask};
+use verdict_engines::model::label_positions;
 use verdict_engines::{Dataset, Model};
-use verdict_stats::abstention::{AbstentionCurve, AbstentionPoint, DECIDED_ROWS_MIN};
+use verdict_stats::abstention::{AbstentionCurve, AbstentionPoint};
+use verdict_stats::short_lists::{RankedRow, ShortLists};
 
 use crate::Failure;
 use crate::output::Output;
@@ -15,8 +17,12 @@ const POINTS: usize = 10;
 pub(super) struct AbstentionReport {
     curve: Vec<AbstentionPoint>,
     target_accuracy: Option<f64>,
-    /// The lowest threshold that reaches the target.
+    /// The lowest threshold for which the rows prove the target.
     target: Option<AbstentionPoint>,
+    /// An estimate of the further rows that a threshold needs, if more would help.
+    labels_missing: Option<usize>,
+    /// The lists that hold the right label as often as the target says.
+    short_lists: Option<ShortLists>,
 }
 
 pub(super) fn parse_accuracy(text: &str) -> Result<f64, String> {
@@ -32,6 +38,21 @@ pub(super) fn check_target(task: ModelTask, target: Option<f64>) -> Result<(), F
     Ok(())
 }
 
+fn fit_lists(
+    model: &Model,
+    dataset: &Dataset,
+    outputs: &[ModelScores],
+    coverage: f64,
+) -> Option<ShortLists> {
+    let rank = |(output, truth): (&ModelScores, u32)| {
+        let scores = (0..).zip(&output.scores);
+        RankedRow::new(scores.map(|(label, score)| (f64::from(*score), truth == label)))
+    };
+    let truths = label_positions(model.manifest(), dataset);
+    let rows: Vec<RankedRow> = outputs.iter().zip(truths).map(rank).collect();
+    ShortLists::fit(&rows.iter().collect::<Vec<_>>(), coverage)
+}
+
 impl AbstentionReport {
     /// Returns the report of a classification model.
     pub fn new(
@@ -44,7 +65,14 @@ impl AbstentionReport {
             let (confidence, right) = model.confidences(dataset, outputs);
             let curve = AbstentionCurve::new(&confidence, &right);
             let target = target_accuracy.and_then(|accuracy| curve.threshold_for(accuracy));
-            Self { curve: curve.sample(POINTS), target_accuracy, target }
+            Self {
+                curve: curve.sample(POINTS),
+                target_accuracy,
+                target,
+                labels_missing: target_accuracy.and_then(|accuracy| curve.labels_missing(accuracy)),
+                short_lists: target_accuracy
+                    .and_then(|accuracy| fit_lists(model, dataset, outputs, accuracy)),
+            }
         })
     }
 
@@ -61,8 +89,8 @@ impl AbstentionReport {
             &["confidence from", "share decided", "accuracy"],
             self.curve.iter().map(row).collect(),
         );
-        match self.target {
-            Some(point) => output.print(format!(
+        match (self.target, self.labels_missing) {
+            (Some(point), _) => output.print(format!(
                 "For an accuracy of {wanted}, set `classify.min_confidence: {}` in the flow. That \
                  decides {:.1} % of these rows, with accuracy {:.4} (95 % lower bound {:.4}).",
                 point.threshold as f32,
@@ -70,10 +98,21 @@ impl AbstentionReport {
                 point.accuracy,
                 point.accuracy_low
             )),
-            None => output.warn(format!(
-                "no threshold reaches an accuracy of {wanted} on at least {DECIDED_ROWS_MIN} rows: \
-                 lower --target-accuracy, or measure on more rows."
+            (None, Some(missing)) => output.warn(format!(
+                "these rows prove an accuracy of {wanted} at no threshold: about {missing} labels \
+                 are missing. Label more random rows, or lower --target-accuracy."
             )),
+            (None, None) => output.warn(format!(
+                "no threshold reaches an accuracy of {wanted}, and more labels would not help: \
+                 lower --target-accuracy, or improve the model."
+            )),
+        }
+
+        if let Some(ShortLists { threshold, mean_length }) = self.short_lists {
+            output.print(format!(
+                "A short list for {wanted} has the best label and all others from the probability \
+                 {threshold:.4}: {mean_length:.1} labels on average."
+            ));
         }
     }
 }

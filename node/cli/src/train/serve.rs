@@ -423,6 +423,7 @@ fn put_model(definition: &mut FlowDefinition, manifest: &ModelManifest) {
                 alternatives: 3,
                 codes: None,
                 levels: Vec::new(),
+                accuracy: None,
             });
         }
         ModelTask::Embedding | ModelTask::Regression => {}
@@ -504,6 +505,7 @@ mod tests {
                 alternatives: 3,
                 codes: None,
                 levels: Vec::new(),
+                accuracy: None,
             };
             definition.classify = Some(classify);
             let body = serde_json::to_value(&definition).unwrap();
