@@ -17,7 +17,8 @@ use crate::{Code, Fault, Faults, TimestampMs};
 pub(crate) const QUALIFIERS: [&str; 4] = ["country", "identifier", "aliases", "rule"];
 
 /// Further qualifiers. Lists of earlier releases may have similar columns, so none is taken for a typo.
-const PARTY_QUALIFIERS: [&str; 5] = ["id", "type", "born", "weak_aliases", "programme"];
+const PARTY_QUALIFIERS: [&str; 6] =
+    ["id", "type", "born", "weak_aliases", "programme", "dismissal_link"];
 
 /// Common other names for the columns of a list.
 const SYNONYMS: [(&str, &str); 22] = [

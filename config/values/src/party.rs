@@ -199,3 +199,23 @@ pub(crate) fn read_parties(
     let invalid = |at, cause: String| (Code::InvalidValue, format!("party {at}: {cause:.200}"));
     items.iter().enumerate().map(|(at, item)| read(item).map_err(|it| invalid(at, it))).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::{EvaluationVersion, Field, FieldType, Schema};
+
+    #[test]
+    fn arrays_are_bounded_and_wait_for_the_upgrade() {
+        let fields = [("parties".to_owned(), Field::plain(FieldType::Parties))].into();
+        let is_read = |version, count: usize| {
+            let input = json!({ "parties": [{ "name": "Ora", "identifiers": vec![7; count] }] });
+            Schema::new(&fields).evaluated_by(version).read(input.as_object().unwrap()).is_ok()
+        };
+
+        assert!(is_read(EvaluationVersion::V5, 20));
+        assert!(!is_read(EvaluationVersion::V5, 21));
+        assert!(!is_read(EvaluationVersion::V4, 0));
+    }
+}

@@ -23,12 +23,12 @@ pub struct ScreenArgs {
     /// The birth, such as 1970-01-31 or 1970.
     #[arg(long, value_name = "DATE")]
     born: Option<String>,
-    /// A country, as a code or a name.
+    /// A country, as a code or a name. Repeat the option for several.
     #[arg(long)]
-    country: Option<String>,
-    /// A passport, tax or registration number.
+    country: Vec<String>,
+    /// A passport, tax or registration number, an IMO number, a BIC, an ISIN or a wallet. Repeat the option for several.
     #[arg(long, value_name = "NUMBER")]
-    identifier: Option<String>,
+    identifier: Vec<String>,
     /// The least score of a candidate [default: 0.5].
     #[arg(long, value_name = "SCORE")]
     min_score: Option<f64>,
@@ -86,8 +86,10 @@ pub fn screen(arguments: &ScreenArgs, client: &mut HttpClient, output: &Output) 
         name: arguments.name.clone(),
         party_type: arguments.party_type,
         born: arguments.born.clone(),
-        country: arguments.country.clone(),
-        identifier: arguments.identifier.clone(),
+        country: arguments.country.first().cloned(),
+        countries: arguments.country.iter().skip(1).cloned().collect(),
+        identifier: arguments.identifier.first().cloned(),
+        identifiers: arguments.identifier.iter().skip(1).cloned().collect(),
         role: None,
     };
     let request =

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 
 use serde_json::{Map, Value as Json};
+use verdict_config::party::has_party_arrays;
 use verdict_config::schema::{Decimals, is_supplied, read_value_as};
 use verdict_config::{Facts, Field, Presence};
 
@@ -138,6 +139,10 @@ impl SlotReader {
             let converted = field.unit.and_then(|unit| unit.read(json.as_str()?, field.field_type));
             if is_twice || converted.is_some() || (self.has_raw_fields && may_be_raw(field, &json))
             {
+                return None;
+            }
+            // Only the schema knows whether the evaluation version allows these.
+            if has_party_arrays(&json) {
                 return None;
             }
             if json.is_null() {

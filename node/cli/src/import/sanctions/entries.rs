@@ -19,6 +19,8 @@ const MONTHS: [&str; 12] =
 const CIRCA_YEARS: i16 = 2;
 /// The length of a value from which the file is no publisher's.
 const VALUE_BYTES_MAX: usize = 64 << 10;
+/// The longest remark of the EU that is only a mark of its name.
+const MARK_BYTES_MAX: usize = 50;
 /// The most unread fields that are counted by their names.
 const FIELDS_MAX: usize = 200;
 
@@ -288,7 +290,9 @@ impl Reading {
 
         // The EU calls every name strong, and copies the UN's mark into the remark.
         let remark = remark.to_lowercase().replace('-', " ");
-        let is_low = remark.contains("low quality") && !remark.contains("good quality");
+        // A long remark may speak of other names.
+        let is_mark = remark.len() <= MARK_BYTES_MAX || remark.starts_with("low");
+        let is_low = is_mark && remark.contains("low quality") && !remark.contains("good quality");
         if is_low || get("strong") == "false" {
             return self.add(id, Part::WeakAlias, name);
         }
