@@ -53,7 +53,9 @@ pub use handle::{
     ReplayReport, Rollback, Rollouts, RowError, RowResult, RuntimeStatus, Snapshot, WindowParts,
     Windows, apply_offline, job_access, search, too_many_outcomes,
 };
-pub use handle::{NOTE_CHARS_MAX, UnitPage, UnitRecord, events, reviews, samples, screening};
+pub use handle::{
+    NOTE_CHARS_MAX, UnitPage, UnitRecord, events, links, reviews, samples, screening,
+};
 pub use monitoring::descriptions::describe_metrics;
 pub use recording::DecisionResponse;
 pub use rollouts::copy_progress::CopyProgress;

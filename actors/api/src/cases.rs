@@ -39,6 +39,9 @@ pub struct Case {
     pub due_at: TimestampMs,
     /// The person who opened it; `null` if its flow did.
     pub opened_by: Option<String>,
+    /// Its link to a terminated unit, in a sentence; absent if none was found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// Its state.
     pub state: CaseState,
     /// The reviewer who escalated it last.
@@ -321,6 +324,9 @@ pub struct OpenCases {
     /// The ids of the decisions.
     #[schemars(length(min = 1, max = 1000))]
     pub decision_ids: Vec<String>,
+    /// Whether a decision whose case is resolved gets another one. It needs version 13 of the cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub again: bool,
 }
 
 /// What became of decisions for which cases were opened.

@@ -4,6 +4,7 @@ pub(crate) mod aside;
 pub(crate) mod feeds;
 pub(crate) mod notes;
 mod samples;
+pub(crate) mod terminations;
 pub(crate) mod work;
 
 use std::collections::BTreeMap;
@@ -30,6 +31,8 @@ pub(crate) struct Cases {
     pub book: Arc<Mutex<Book>>,
     /// Held during a change, so that changes do not conflict with each other.
     pub writing: tokio::sync::Mutex<()>,
+    /// Held during a termination or a reinstatement, so that list and book get them in one order.
+    pub terminating: tokio::sync::Mutex<()>,
     /// For each flow, the time before which a journal may have dropped its records.
     pub expired_before: Mutex<BTreeMap<String, i64>>,
 }
@@ -122,7 +125,7 @@ pub(crate) enum Index {
     Lease,
     /// Cases by their unit, and the time of their first decision.
     Unit,
-    /// The decisions in any case. Rank and id are the halves of the decision's id.
+    /// Cases by the id of each decision, which can have several. Resolved ones rank lower.
     Decision,
     /// The same by the hash of their request, with the high half of the decision's id.
     Request,
@@ -132,8 +135,6 @@ pub(crate) enum Index {
     Pattern,
     /// All cases by number, in one group.
     Opened,
-    /// Cases by the high half of each decision's id, in one group.
-    Holding,
     /// The cases of the random sample by flow, with and without a resolution.
     SampleResolved,
     SampleWaiting,
@@ -160,10 +161,6 @@ fn parse<T: DeserializeOwned>(value: Option<&Arc<[u8]>>) -> Option<T> {
     serde_json::from_slice(value?).ok()
 }
 
-pub(crate) fn decision_key(id: DecisionId) -> Key {
-    (Index::Decision, Arc::default(), (id.0 >> 64) as i64, id.0 as u64)
-}
-
 fn assigned_group(lane: &str, name: &str) -> String {
     format!("{lane}/{}", name.to_ascii_lowercase())
 }
@@ -171,11 +168,14 @@ fn assigned_group(lane: &str, name: &str) -> String {
 fn keys_of(case: &Case) -> Vec<Key> {
     let key = |index, group: &str, rank: i64| (index, Arc::from(group), rank, case.id);
     let decisions: Vec<DecisionId> = case.decisions.iter().flat_map(|id| id.parse()).collect();
-    let mut keys: Vec<Key> = decisions.iter().copied().map(decision_key).collect();
-    keys.extend(decisions.iter().map(|id| key(Index::Holding, "", decision_key(*id).2)));
+    let mut keys: Vec<Key> = case
+        .decisions
+        .iter()
+        .map(|id| key(Index::Decision, id, -i64::from(case.sequence.is_some())))
+        .collect();
     keys.push(key(Index::Opened, "", case.id.cast_signed()));
     for (decision, request) in &case.request_hashes {
-        let rank = decision.parse::<DecisionId>().map(|id| decision_key(id).2);
+        let rank = decision.parse::<DecisionId>().map(|id| (id.0 >> 64) as i64);
         keys.extend(rank.map(|rank| key(Index::Request, request, rank)));
     }
     let (flow, lane) = (&case.flow, format!("{}/{}", case.queue, case.flow));
@@ -242,11 +242,14 @@ impl Book {
         parse(self.stored.get(&name_of(id)))
     }
 
-    /// Returns the case that has a decision.
+    /// Returns the unresolved case that has a decision, or else its newest one.
     pub fn case_of(&self, id: DecisionId) -> Option<Case> {
-        let rank = decision_key(id).2;
-        let near = self.ascending((Index::Holding, ""), rank).take_while(|it| it.0 == rank);
-        near.filter_map(|it| self.case(it.1)).find(|case| case.decisions.contains(&id.to_string()))
+        let (_, number) = self.descending((Index::Decision, &id.to_string()), 1).next()?;
+        self.case(number)
+    }
+
+    pub fn has_case(&self, id: DecisionId) -> bool {
+        self.descending((Index::Decision, &id.to_string()), 1).next().is_some()
     }
 
     fn write(&mut self, name: String, value: &impl Serialize) {
@@ -290,10 +293,6 @@ impl Book {
         self.head.writes += 1;
         let head = (HEAD.to_owned(), Some(serde_json::to_vec(&self.head).ok()?.into()));
         Some(std::iter::once(head).chain(self.writes).collect())
-    }
-
-    pub fn contains(&self, key: &Key) -> bool {
-        self.index.contains(key)
     }
 
     /// Iterates over a whole index.

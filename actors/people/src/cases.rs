@@ -17,6 +17,7 @@ mod listing;
 mod reports;
 pub(crate) mod requests;
 pub(crate) mod screening;
+pub(crate) mod terminations;
 pub(crate) mod upkeep;
 
 use std::sync::Arc;

@@ -28,6 +28,7 @@ pub const TABLES: Tables<People> = Tables {
         leading::<cases::screening::monitoring::MonitorUnits>().lasting_hours(1),
         leading::<cases::screening::alerts::WatchLists>(),
         leading::<cases::screening::failing_tests::WatchTests>(),
+        leading::<cases::terminations::linked::FindLinked>().lasting_hours(1),
         leading::<drafts::publication::PublishDrafts>().lasting_hours(1),
     ],
     topics: &[
@@ -37,6 +38,7 @@ pub const TABLES: Tables<People> = Tables {
         row::<cases::intake::FollowWithSample>(),
         row::<cases::intake::SelectRequest>(),
         row::<cases::screening::Question>(),
+        row::<cases::terminations::LinkRequest>(),
         row::<leader_calls::LeaderRequest>(),
     ],
     older: None,

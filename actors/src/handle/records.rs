@@ -2,6 +2,7 @@
 
 pub mod events;
 pub(crate) mod export;
+pub mod links;
 pub(crate) mod recorded_flow;
 pub(crate) mod replay;
 pub mod reviews;

@@ -28,11 +28,11 @@ pub mod testing;
 pub use decision::Decision;
 pub use dependencies::{FlowDependencies, ModelInterface, RuleSetDependency};
 pub use explain::{ExplainOptions, Explanation, explain};
-pub use flow::screening;
 pub use flow::{
     ColumnSource, CompiledFlow, CountedDecision, FlowColumn, FlowError, FlowFinding,
     IncompatibleModel,
 };
+pub use flow::{links, screening};
 pub use record::{DecisionRecord, OpenRecord, RecordError, RecordTemplate, SensitiveRecord};
 pub use replay::{ReplayError, ReplayOptions, Replayed, replay};
 pub use request::{DecideRequest, JSON_DEPTH_MAX, RequestRejected};

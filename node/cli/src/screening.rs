@@ -1,5 +1,7 @@
 //! The commands `screen` and `screening`.
 
+mod terminations;
+
 use clap::{Args, Subcommand};
 use verdict_api::{self as api, Screening, Signature, UnitHit, UnitNotes};
 use verdict_config::party::{Party, PartyType};
@@ -78,6 +80,14 @@ enum ScreeningCommand {
     /// End the monitoring of a unit. Its next request begins it again.
     #[command(after_help = "Example: verdict screening end onboarding m-17")]
     End(UnitArgs),
+    /// Terminate a unit: list its parties and links, and open cases for the units that share one.
+    #[command(
+        after_help = "Example: verdict screening terminate onboarding m-17 --reason laundering"
+    )]
+    Terminate(terminations::TerminateArgs),
+    /// End a termination: remove the unit's entries, and monitor it again.
+    #[command(after_help = "Example: verdict screening reinstate onboarding m-17 --reason appeal")]
+    Reinstate(terminations::StatusChangeArgs),
 }
 
 /// Lists the entries that resemble a name.
@@ -129,6 +139,8 @@ pub fn run(arguments: &ScreeningArgs, client: &mut HttpClient, output: &Output) 
             });
         }
         ScreeningCommand::Unit(of) => api::UNIT_NOTES.call(&flow(of)).body(&unit(of)),
+        ScreeningCommand::Terminate(of) => return terminations::terminate(of, client, output),
+        ScreeningCommand::Reinstate(of) => return terminations::reinstate(of, client, output),
         ScreeningCommand::End(of) => api::END_MONITORING.call(&flow(of)).body(&unit(of)),
         ScreeningCommand::TakeBack { of, id } => api::TAKE_BACK
             .call(&flow(of))

@@ -3,7 +3,7 @@
 use verdict_config::TimestampMs;
 use verdict_journal::DecisionId;
 
-use super::{Book, decision_key, parse};
+use super::{Book, parse};
 
 /// The kinds of items that are set aside.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl Book {
     /// Sets a decision aside, unless it has a case or may have had one that is dropped.
     pub fn skip(&mut self, id: DecisionId, queue: &str, flow: &str) {
         let dropped_until = TimestampMs(self.head.dropped.cast_signed());
-        if id.at() > dropped_until && !self.contains(&decision_key(id)) {
+        if id.at() > dropped_until && !self.has_case(id) {
             self.set_aside(Aside::Decisions, &id.to_string(), &format!("{queue}/{flow}"));
         }
     }

@@ -13,7 +13,7 @@ use verdict_journal::DecisionId;
 
 pub(crate) use self::rights::{Claim, Reviewer};
 use super::aside::Aside;
-use super::{Book, Index, assigned_group, decision_key};
+use super::{Book, Index, assigned_group};
 
 /// The most decisions of a case. Further ones of the unit open another.
 const DECISIONS_MAX: usize = 100;
@@ -45,7 +45,30 @@ impl Book {
         &mut self,
         queue: &QueueDefinition,
         decisions: Vec<Reviewable>,
+        opener: (Option<&str>, TimestampMs),
+    ) -> OpenedCases {
+        self.open_with(queue, decisions, opener, false)
+    }
+
+    /// Returns an unresolved case with a decision, which may have had a resolved one.
+    pub fn open_again(
+        &mut self,
+        queue: &QueueDefinition,
+        decision: Reviewable,
+        opener: (Option<&str>, TimestampMs),
+    ) -> Option<u64> {
+        let id = DecisionId(decision.id);
+        self.open_with(queue, vec![decision], opener, true);
+        self.case_of(id).map(|case| case.id)
+    }
+
+    /// Opens cases like [`Self::open`]. With `again`, resolved cases do not count.
+    pub fn open_with(
+        &mut self,
+        queue: &QueueDefinition,
+        decisions: Vec<Reviewable>,
         (by, now): (Option<&str>, TimestampMs),
+        again: bool,
     ) -> OpenedCases {
         let mut result = OpenedCases::default();
         for Reviewable {
@@ -62,7 +85,11 @@ impl Book {
         {
             let id = DecisionId(id);
             self.clear_aside(Aside::Decisions, &id.to_string());
-            if self.contains(&decision_key(id)) || self.has_request(id, request.as_ref()) {
+            let is_known = match again {
+                true => self.case_of(id).is_some_and(|case| case.state != CaseState::Resolved),
+                false => self.has_case(id) || self.has_request(id, request.as_ref()),
+            };
+            if is_known {
                 result.known.push(id.to_string());
                 continue;
             }

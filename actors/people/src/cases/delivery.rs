@@ -20,7 +20,7 @@ use verdict_config::definition::{
 use verdict_config::settings::WebhookEvent;
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, ObjectKind, TimestampMs};
-use verdict_consensus::{Author, Change, ChangeSet, ContentHash, Log, PATCHES_SINCE};
+use verdict_consensus::{Author, Change, ChangeSet, ContentHash, FATES_SINCE, Log, PATCHES_SINCE};
 use verdict_journal::DecisionId;
 use verdict_outbound::RetryPauses;
 use verdict_records::outcomes::is_refusal;
@@ -415,25 +415,35 @@ async fn extend_list(
             return Err(ClusterError::new(Code::DecisionNotFound, detail, false));
         };
         if fields.is_empty() {
-            values.push((value, case, until));
+            values.push((value, case, until, None));
             continue;
         }
         let question = |id| Question::ListEntries(id, fields.to_vec(), key.clone());
         let entries: Vec<Vec<String>> = ask_about(cluster, runtime, ids, question).await?;
-        values.extend(entries.into_iter().flatten().map(|value| (value, case, until)));
+        // Units can share these values, so each entry names its own.
+        let unit = case.unit_hash.as_deref().filter(|_| catalogue.version() >= FATES_SINCE);
+        let unit = unit.map(|unit| (case.flow.as_str(), unit));
+        values.extend(entries.into_iter().flatten().map(|value| (value, case, until, unit)));
     }
     let present = list.entries.with_values(&values.iter().map(|it| it.0.as_str()).collect());
     let mut patch = ListPatch::default();
     let mut causes = Vec::new();
-    for (value, case, until) in values {
-        let lasts =
-            |entry: &ListEntry| entry.value == value && entry.expires.is_none_or(|it| it >= *until);
+    for (value, case, until, unit) in values {
+        let lasts = |entry: &ListEntry| {
+            entry.value == value
+                && (unit.is_none() || entry.listed_unit() == unit)
+                && entry.expires.is_none_or(|it| it >= *until)
+        };
         if !present.iter().map(|(_, entry)| entry).chain(&patch.add).any(lasts) {
             let comment = case.reviews.last().map(|review| {
                 ListEntry::comment_of_case(case.id, &review.lease.reviewer, &review.reason)
             });
             let expires = Some(*until);
-            patch.add.push(ListEntry { value, expires, comment, qualifiers: Default::default() });
+            let mut entry = ListEntry { value, expires, comment, qualifiers: Default::default() };
+            if let Some((flow, unit_hash)) = unit {
+                entry.set_listed_unit(flow, unit_hash);
+            }
+            patch.add.push(entry);
             causes.push(case.id.to_string());
         }
     }
@@ -452,11 +462,22 @@ async fn extend_list(
         // Another change may bring a key, or renew an expired entry.
         change = change.expecting(revision);
     }
+    let why = format!("resolved cases {}", causes.join(", "));
+    change_list(cluster, runtime, change, revision, why).await.map(drop)
+}
+
+/// Proposes the change of a list at a revision for its reviewers. Returns the catalogue's new revision.
+pub(super) async fn change_list(
+    cluster: &People,
+    runtime: &Handle,
+    change: Change,
+    revision: u64,
+    why: String,
+) -> Result<u64, ClusterError> {
     let hash = ContentHash::of(change.body.as_deref().unwrap_or_default());
     let request_id = format!("cases-{revision}-{hash}");
-    let change_set =
-        ChangeSet::new(request_id, format!("resolved cases {}", causes.join(", ")), vec![change]);
+    let change_set = ChangeSet::new(request_id, why, vec![change]);
     let proposal = Proposal { change_set, author: Author::named(AUTHOR) };
     let (Proposal { change_set, author }, _) = runtime.changes().prepare_proposal(proposal).await?;
-    Ok(cluster.propose(change_set, author).await.map(drop)?)
+    Ok(cluster.propose(change_set, author).await?.revision)
 }

@@ -210,7 +210,10 @@ impl Asked<'_> {
     }
 
     pub(crate) async fn open_cases(&self) -> Answer {
-        let api::OpenCases { decision_ids } = self.body()?;
+        let api::OpenCases { decision_ids, again } = self.body()?;
+        if again {
+            self.require_terminations()?;
+        }
         if !(1..=IDS_MAX).contains(&decision_ids.len()) {
             let detail = format!("Send 1 to {IDS_MAX} decisions at once.");
             return Err(ClusterError::new(Code::LimitExceeded, detail, false));
@@ -231,7 +234,7 @@ impl Asked<'_> {
                     book.clear_aside(Aside::Decisions, id);
                 }
             }
-            Ok(book.open(&queue, found, (Some(&self.caller.name), clock::now())))
+            Ok(book.open_with(&queue, found, (Some(&self.caller.name), clock::now()), again))
         });
         let opened = opening.await?;
         let not_found = decision_ids.into_iter().filter(|id| !known.contains(id)).collect();

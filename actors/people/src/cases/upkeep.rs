@@ -120,6 +120,26 @@ pub(super) fn drop_erased(runtime: &Handle, decisions: &mut Vec<Reviewable>) {
     });
 }
 
+/// Removes some terminations of erased units. Returns their number.
+async fn erase_terminations(cluster: &People, journals: &[Journal]) -> Result<usize, ClusterError> {
+    let erasing = cluster.change_book(|book| {
+        let is_gone = |(unit, flow): &(&str, &str)| {
+            is_erased(journals, unit, TimestampMs(0))
+                && book
+                    .termination(unit, flow)
+                    .is_some_and(|last| is_erased(journals, unit, last.at))
+        };
+        let gone = book.terminated_units().filter(is_gone).take(REMOVED_MAX);
+        let gone: Vec<_> = gone.map(|(unit, flow)| (unit.to_owned(), flow.to_owned())).collect();
+
+        for (unit, flow) in &gone {
+            book.erase_termination(unit, flow);
+        }
+        Ok(gone.len())
+    });
+    erasing.await
+}
+
 /// An unresolved case or a skipped decision, whose records may have expired.
 struct Expiring {
     case: Option<u64>,
@@ -164,7 +184,9 @@ impl TidyCases {
             Ok(())
         });
         erasing.await?;
-        self.erased = state.filter(|_| erased.len().max(noted.len()) < REMOVED_MAX);
+        let terminations = erase_terminations(cluster, &journals).await?;
+        self.erased =
+            state.filter(|_| erased.len().max(noted.len()).max(terminations) < REMOVED_MAX);
         Ok(())
     }
 

@@ -1,5 +1,7 @@
 //! The command `verdict admin list`.
 
+mod removal;
+
 use std::collections::BTreeSet;
 
 use clap::Subcommand;
@@ -64,7 +66,7 @@ pub enum ListCommand {
         #[command(flatten)]
         write: WriteArgs,
     },
-    /// Remove values from a list.
+    /// Remove values from a list. A value such as an IBAN also finds its hashed entries.
     #[command(after_help = "Example: verdict admin list remove gambling \"fruit machine\"")]
     Remove {
         /// Name of the list.
@@ -106,7 +108,11 @@ pub fn run(command: &ListCommand, client: &mut dyn Client, output: &Output) -> C
             send_patch(client, name, json!({ "add": entries }), &Edit { write, why }, output)
         }
         ListCommand::Remove { name, values, write } => {
-            let why = format!("remove {} from list {name}", describe(values));
+            let list: ListDefinition =
+                changes::value(&changes::read(client, ObjectKind::List, name)?)?;
+            // The history then gets the hashes, and not the sensitive values.
+            let values = removal::find_stored(&list.entries, values);
+            let why = format!("remove {} from list {name}", describe(&values));
             send_patch(client, name, json!({ "remove": values }), &Edit { write, why }, output)
         }
     }

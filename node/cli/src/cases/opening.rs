@@ -1,19 +1,22 @@
 //! The command `cases open`.
 
 use clap::Args;
+use verdict_admin::Request;
 use verdict_api::{
     BacktestRequest, GET_QUEUE, OPEN_CASES, OpenCases, OpenedCases, QueueParameters,
     ReportParameters, SearchParameters,
 };
+use verdict_consensus::FATES_SINCE;
 
 use super::QueueName;
 use crate::backtest::records::{read_rows, run_job};
-use crate::client::{HttpClient, call_route};
+use crate::client::{Client, HttpClient, call_route};
 use crate::decisions::filters::{FilterArgs, report_coverage};
 use crate::output::Output;
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, decisions};
 
 pub(super) const HELP: &str = "It ends with status 3 if decisions are missing.
+With --unit, the unit also gets a case after a resolved one.
 
 Examples:
   verdict cases open payments --flow payment --field device_id=dev-4
@@ -83,7 +86,8 @@ fn open(
     client: &mut HttpClient,
 ) -> Result<(), Failure> {
     let call = OPEN_CASES.call(&QueueParameters { key: queue.to_owned() });
-    let opened = call_route(client, call.body(&OpenCases { decision_ids }))?.read()?;
+    let opened =
+        call_route(client, call.body(&OpenCases { decision_ids, again: false }))?.read()?;
     all.cases.extend(opened.cases);
     all.known.extend(opened.known);
     all.not_found.extend(opened.not_found);
@@ -135,7 +139,38 @@ fn open_found(
         bar.inc(part.len() as u64);
     }
     bar.finish_and_clear();
+
+    if all.cases.is_empty() && arguments.filters.to_filter(true)?.unit.is_some() {
+        open_again(&arguments.name.queue, all, client, output)?;
+    }
     Ok((ids.len(), is_whole))
+}
+
+/// Gives a unit's newest decision another case, if its last one is resolved.
+fn open_again(
+    queue: &str,
+    all: &mut OpenedCases,
+    client: &mut HttpClient,
+    output: &Output,
+) -> Result<(), Failure> {
+    // Ids sort by their time.
+    let Some(newest) = all.known.iter().max().cloned() else { return Ok(()) };
+    let status = client.call(&Request::Status {});
+    let version = status.ok().and_then(|status| status.json["cluster"]["version"].as_u64());
+    if version.is_some_and(|version| version < u64::from(FATES_SINCE)) {
+        output.warn(format!(
+            "a case after a resolved one needs version {FATES_SINCE} of the cluster"
+        ));
+        return Ok(());
+    }
+
+    let request = OpenCases { decision_ids: vec![newest.clone()], again: true };
+    let call = OPEN_CASES.call(&QueueParameters { key: queue.to_owned() });
+    all.cases = call_route(client, call.body(&request))?.read()?.cases;
+    if !all.cases.is_empty() {
+        all.known.retain(|id| *id != newest);
+    }
+    Ok(())
 }
 
 pub(super) fn run(arguments: &OpenArgs, client: &mut HttpClient, output: &Output) -> CommandResult {

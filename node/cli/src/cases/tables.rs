@@ -103,6 +103,9 @@ pub(super) fn context(context: &CaseContext, output: &Output) {
     let CaseContext { case, queue, decision, history, notes, similar, missing } = context;
     let heading = |text| output.print(format!("\n{}", output.styled(HEAD, text)));
     cases(std::slice::from_ref(case), output);
+    if let Some(cause) = &case.cause {
+        output.print(format!("\n{cause}"));
+    }
     if let Some(decision) = decision {
         heading("Decision");
         explanation::show_decision(decision, output);

@@ -61,6 +61,8 @@ pub fn table() -> RouteTable {
         .add(&api::UNIT_NOTES, leader::post)
         .add(&api::TAKE_BACK, leader::post)
         .add(&api::END_MONITORING, leader::post)
+        .add(&api::TERMINATE_UNIT, leader::post)
+        .add(&api::REINSTATE_UNIT, leader::post)
         .add(&api::ADD_NOTE, cases::post_note)
         .add(&api::STREAM_RESOLUTIONS, cases::stream)
         .add(&api::STREAM_DECISIONS, cases::stream)

@@ -1,0 +1,158 @@
+//! The duty that opens cases for the units which share a value with a terminated one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use verdict_actors::Handle;
+use verdict_actors::links::LinkValue;
+use verdict_api::LinkedCases;
+use verdict_cluster::ClusterError;
+use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
+use verdict_cluster::reading::{AskPart, Part};
+use verdict_config::ObjectKind;
+use verdict_config::definition::FlowDefinition;
+use verdict_journal::{DecisionId, Place};
+use verdict_supervision::clock;
+
+use super::{LinkRequest, all_journals};
+use crate::People;
+use crate::case_book::terminations::LinkSearch;
+use crate::cases::intake::{check_room, look_up};
+use crate::cases::queue_of;
+use crate::cases::upkeep::drop_erased;
+use crate::handle::{Agent, Leader};
+
+/// The most cases of one search. More units share a value such as the address of an agent.
+const LINKED_MAX: usize = 1_000;
+
+pub(crate) struct FindLinked(Handle);
+
+/// The newest record of a unit with a shared value, and the fields of all such values.
+#[derive(Default)]
+struct Link {
+    id: u128,
+    fields: BTreeSet<String>,
+}
+
+/// The linked units by their hashes.
+#[derive(Default)]
+struct Links {
+    units: BTreeMap<String, Link>,
+    is_complete: bool,
+}
+
+impl Links {
+    fn add(&mut self, unit_hash: String, value: LinkValue) {
+        if self.units.len() == LINKED_MAX && !self.units.contains_key(&unit_hash) {
+            self.is_complete = false;
+            return;
+        }
+
+        let link = self.units.entry(unit_hash).or_default();
+        link.id = link.id.max(value.id);
+        link.fields.insert(value.field);
+    }
+}
+
+impl LeaderDuty for FindLinked {
+    type Feature = People;
+    const NAME: &'static str = "links";
+    const PERIOD: Duration = Duration::from_millis(250);
+
+    fn new(agent: &Agent) -> Self {
+        Self(agent.runtime.clone())
+    }
+
+    async fn run(&mut self, leader: &Leader) -> DutyResult {
+        let mut result = Ok(Next::Change);
+        if leader.cluster.log().checkpoints().cases().0.is_empty() {
+            return result;
+        }
+
+        // A search that fails must not hold up the others.
+        let searches = leader.cluster.book().await?.link_searches();
+        for search in &searches {
+            let opened = self.open_cases(leader, search).await;
+            result = result.and(opened.map(|()| Next::Period));
+        }
+        result
+    }
+}
+
+impl FindLinked {
+    async fn find(&self, cluster: &People, search: &LinkSearch) -> Result<Links, ClusterError> {
+        let flow = &search.fields.flow;
+        let book = cluster.book().await?;
+        let known: BTreeSet<String> =
+            search.cases.iter().filter_map(|id| book.case(*id)?.unit_hash).collect();
+        check_room(&book)?;
+
+        let mut links = Links { is_complete: true, ..Links::default() };
+        for source in all_journals(cluster, &self.0).await? {
+            let mut next = Some(Place::default());
+            while let Some(from) = next {
+                let request = LinkRequest::Scan {
+                    fields: search.fields.clone(),
+                    entries: search.entries.clone(),
+                    from,
+                };
+                let page = cluster.ask_part(&self.0, Part::Other(source), request).await?;
+                links.is_complete &= !page.has_gap;
+                next = page.next;
+
+                for value in page.values {
+                    let unit_hash = hex::encode(value.unit.0);
+                    if !known.contains(&unit_hash) && !book.is_terminated(&unit_hash, flow) {
+                        links.add(unit_hash, value);
+                    }
+                }
+            }
+        }
+        Ok(links)
+    }
+
+    async fn open_cases(&self, leader: &Leader, search: &LinkSearch) -> Result<(), ClusterError> {
+        let cluster = &leader.cluster;
+        let flow = &search.fields.flow;
+        let object = leader.catalogue.find(ObjectKind::Flow, flow);
+        let review = object.and_then(|object| object.parse::<FlowDefinition>().ok()?.review);
+        let queue = review.map(|review| queue_of(&leader.catalogue, &review.queue));
+
+        let links = match queue {
+            Some(_) => self.find(cluster, search).await?,
+            None => Links::default(),
+        };
+        let ids = links.units.values().map(|link| DecisionId(link.id)).collect();
+        let mut decisions = look_up(cluster, &self.0, ids, None).await.complete()?;
+
+        let opening = cluster.change_book(|book| {
+            // The unit may have been reinstated, erased or terminated again meanwhile.
+            let is_wanted = book.link_search(&search.unit_hash, flow).as_ref() == Some(search);
+            let termination = book.termination(&search.unit_hash, flow).filter(|_| is_wanted);
+            let Some(mut termination) = termination else { return Ok(()) };
+
+            let mut cases = search.cases.clone();
+            drop_erased(&self.0, &mut decisions);
+            for decision in decisions {
+                let link = decision.unit_hash.as_ref().and_then(|unit| links.units.get(unit));
+                let Some((queue, link)) = queue.as_ref().zip(link) else { continue };
+                let id = book.open_again(queue, decision, (Some(&termination.by), clock::now()));
+                let Some(mut case) = id.and_then(|id| book.case(id)) else { continue };
+
+                let fields = Vec::from_iter(link.fields.iter().map(String::as_str)).join(", ");
+                let other = &search.decision_id;
+                case.cause = Some(format!(
+                    "It shares {fields} with the terminated unit of the decision {other}."
+                ));
+                book.put(&case);
+                cases.push(case.id);
+            }
+
+            cases.sort_unstable();
+            termination.linked = Some(LinkedCases { cases, is_complete: links.is_complete });
+            book.settle_termination(&search.unit_hash, flow, termination);
+            Ok(())
+        });
+        opening.await
+    }
+}
