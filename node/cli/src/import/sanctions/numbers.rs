@@ -3,8 +3,8 @@
 use verdict_rules::names::{SHARED_CODES, is_bic, is_wallet};
 
 /// Words that announce a number, and are no part of it.
-const LABELS: &str = "BIC BIK BIN ID IMO INN ISIN KPP LEI LICENCE LICENSE MMSI NIT NO NUMBER OGRN OKATO \
-    OKPO OKTMO PASSPORT PPC RFC RTN RUC SRN SSN SWIFT TIN USCC VAT";
+const LABELS: &str = "BIC BIK BIN FEIN ID IMO INN ISIN KPP LEI LICENCE LICENSE MMSI NIT NO NUMBER OGRN OKATO \
+    OKPO OKTMO PASSPORT PPC RFC RSIN RTN RUC SRN SSN SWIFT TIN USCC VAT";
 /// Labels that may also be a passport's series, and so count only before a further word.
 const SHORT_LABELS: [&str; 2] = ["CR ", "IP "];
 const DATE_WORDS: &str = "DATE DATED EXPIRATION EXPIRED EXPIRES EXPIRY ISSUE ISSUED VALID";
@@ -12,6 +12,8 @@ const DATE_WORDS: &str = "DATE DATED EXPIRATION EXPIRED EXPIRES EXPIRY ISSUE ISS
 const BREAK: &str = ",";
 /// The length from which a word is a number by itself, and no group of digits.
 const WHOLE_CHARS: usize = 7;
+/// The longest number that a label may touch. A wallet is longer, and may end like a word.
+const GLUED_CHARS_MAX: usize = 20;
 /// The least length of a first number, or of one with a label.
 const CHARS_MIN: usize = 3;
 /// The least length of any other number. Shorter ones are mostly years.
@@ -82,7 +84,18 @@ fn mark_breaks(text: &str) -> String {
             ')' => marked.push_str(" ) "),
             ',' | ':' | '(' | '#' => marked.extend([" ", BREAK, " "]),
             _ => {
-                if follows_digit && begins_with_label(&text[at..]) {
+                let word_length = || {
+                    marked
+                        .bytes()
+                        .rev()
+                        .take(GLUED_CHARS_MAX + 1)
+                        .take_while(u8::is_ascii_alphanumeric)
+                        .count()
+                };
+                if follows_digit
+                    && begins_with_label(&text[at..])
+                    && word_length() <= GLUED_CHARS_MAX
+                {
                     marked.extend([" ", BREAK, " "]);
                 }
                 marked.push(sign);
@@ -166,7 +179,20 @@ impl Numbers {
             }
             rest = &rest[used..];
         }
+        found.label_tax_office(text);
         found
+    }
+
+    /// Labels the second number of the Russian pair "INN/KPP", which has ten and nine digits.
+    fn label_tax_office(&mut self, text: &str) {
+        let compact = text.replace(' ', "");
+        for at in 1..self.kept.len() {
+            let pair = &self.kept[at - 1..=at];
+            let has_lengths = pair.iter().map(|number| longest_digits(number).len()).eq([10, 9]);
+            if has_lengths && compact.contains(&pair.join("/")) {
+                self.kept[at].insert_str(0, "KPP ");
+            }
+        }
     }
 
     fn add(&mut self, words: &[&str], label: &str, is_date: bool) {
@@ -220,6 +246,8 @@ mod tests {
             ("Passport AB 123 (Cuba) issued 01 Feb 2001 expires 01/02/2011", "AB 123"),
             ("'0123456 1234567 2345678", "0123456;1234567;2345678"),
             ("1 000 012 345 678, 7,123,456", "1 000 012 345 678;7123456"),
+            ("0012345678 / 770001001", "0012345678;KPP 770001001"),
+            ("US FEIN 12-3456789", "12-3456789"),
             ("1234 No. 567890", "1234 567890"),
             ("12/ABCDEF(N)012345", "12/ABCDEF(N)012345"),
             ("AB1234567/AB7654321", "AB1234567/AB7654321;AB1234567;AB7654321"),
