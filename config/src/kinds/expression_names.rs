@@ -15,15 +15,15 @@ pub struct ExpressionNames {
     pub names: BTreeSet<String>,
     /// The names after `features.`.
     pub features: BTreeSet<String>,
-    /// Lists in calls of `keywords`, `listed` and `name_match`.
+    /// Lists in calls of `keywords`, `known_share`, `listed` and `name_match`.
     pub lists: BTreeSet<String>,
     /// Tables and columns in calls of `lookup`.
     pub lookups: BTreeSet<(String, String)>,
     /// Whether the expression calls `window_last`, or asks for an exact window. Programs before
     /// cluster version 10 compile neither.
     pub has_last_or_exact: bool,
-    /// Whether the expression calls `email_domain`, which needs cluster version 13.
-    pub has_email_domain: bool,
+    /// A function in the expression that needs cluster version 13.
+    pub newer_function: Option<&'static str>,
     /// Durations in calls of `duration` and of windows, as written.
     pub durations: BTreeSet<String>,
 }
@@ -63,7 +63,11 @@ impl ExpressionNames {
                         found.lookups.insert((table.clone(), column.clone()));
                     }
                 }
-                "email_domain" if is_call => found.has_email_domain = true,
+                "email_domain" if is_call => found.newer_function = Some("email_domain"),
+                "known_share" if is_call => {
+                    found.lists.extend(text_arguments(&tokens, at).into_iter().next());
+                    found.newer_function = Some("known_share");
+                }
                 "window_last" if is_call => found.has_last_or_exact = true,
                 name if is_call && name.starts_with("window_") => {
                     // A receiver is the first argument.
@@ -191,7 +195,7 @@ mod tests {
                 lists: owned(lists),
                 lookups,
                 has_last_or_exact: false,
-                has_email_domain: false,
+                newer_function: None,
                 durations: found.durations.clone(),
             };
             assert_eq!(found, expected, "{text}");

@@ -1,5 +1,6 @@
 //! Normal forms of the values that link units, so that two spellings of one value are equal.
 
+mod html;
 mod spellings;
 
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,8 @@ pub enum NormalForm {
     Url,
     /// Small words without marks and punctuation, the usual ones abbreviated.
     Address,
+    /// The text of a web page, without tags, scripts and styles. `max_chars` limits that text.
+    Html,
     /// The meaning of `url` from evaluation version 5 on. Earlier versions drop the whole query.
     #[serde(rename = "url", skip_deserializing)]
     #[schemars(skip)]
@@ -54,7 +57,7 @@ impl NormalForm {
         let mut all = match self {
             Self::Phone => spellings::of_phone(normal),
             Self::UrlWithQuery => spellings::of_url(normal),
-            Self::Iban | Self::Email | Self::Url | Self::Address => Vec::new(),
+            Self::Iban | Self::Email | Self::Url | Self::Address | Self::Html => Vec::new(),
         };
         all.retain(|spelling| spelling != normal);
         all
@@ -63,8 +66,12 @@ impl NormalForm {
     /// Returns the normal form of a text. A second application changes nothing.
     #[must_use]
     pub fn apply(self, text: &str) -> String {
-        let visible: String = text.nfkc().filter(|it| !crate::is_invisible(*it)).collect();
-        let text = visible.trim().to_lowercase();
+        let text = if self == Self::Html {
+            html::to_text(text)
+        } else {
+            let visible: String = text.nfkc().filter(|it| !crate::is_invisible(*it)).collect();
+            visible.trim().to_lowercase()
+        };
         match self {
             Self::Iban => {
                 let plain = text.replace(|it: char| !it.is_ascii_alphanumeric(), "");
@@ -75,6 +82,7 @@ impl NormalForm {
             Self::Url => url(&text),
             Self::UrlWithQuery => spellings::with_query(url(&text), &text),
             Self::Address => address(&text),
+            Self::Html => text,
         }
     }
 }

@@ -444,6 +444,11 @@ pub fn read_value_as(
 }
 
 fn read_text(field: &Field, text: &str) -> Result<Box<str>, InvalidValue> {
+    // Most of a page is markup, which no rule reads and no record stores.
+    let html = field.normalise.filter(|form| *form == crate::NormalForm::Html);
+    let stripped = html.map(|form| form.apply(text));
+    let text = stripped.as_deref().unwrap_or(text);
+
     let limit = field.max_chars.unwrap_or(CHARS_MAX) as usize;
     // A text of at most `limit` bytes has at most `limit` characters, so only longer text is
     // counted.

@@ -83,8 +83,12 @@ fn find_new_syntax(kind: ObjectKind, value: &Json) -> Option<&'static str> {
         return Some(field);
     }
 
+    if children(&value["fields"]).any(|field| field["normalise"] == "html") {
+        return Some("normalise: html");
+    }
+
     let field = NEW_FIELDS.iter().find(|(known, path)| *known == kind && has_path(value, path));
-    field.map(|(_, path)| *path).or_else(|| calls_email_domain(value).then_some("email_domain"))
+    field.map(|(_, path)| *path).or_else(|| find_newer_function(value))
 }
 
 /// Returns a field of a learning object whose value older programs reject.
@@ -120,10 +124,10 @@ fn has_path(value: &Json, path: &str) -> bool {
 }
 
 /// Looks at every text, because expressions stand in many places.
-fn calls_email_domain(value: &Json) -> bool {
+fn find_newer_function(value: &Json) -> Option<&'static str> {
     match value {
-        Json::String(text) => ExpressionNames::parse(text).has_email_domain,
-        other => children(other).any(calls_email_domain),
+        Json::String(text) => ExpressionNames::parse(text).newer_function,
+        other => children(other).find_map(find_newer_function),
     }
 }
 
@@ -158,6 +162,7 @@ mod tests {
             ("raw_rows", json!({})),
             ("fields", json!({ "a": { "type": "symbol", "empty": "absent" } })),
             ("fields", json!({ "a": { "type": "symbol", "column": "A" } })),
+            ("fields", json!({ "a": { "type": "string", "normalise": "html" } })),
             ("features", json!({ "domain": "mode.email_domain()" })),
         ] {
             let mut flow = plain.clone();
@@ -168,6 +173,9 @@ mod tests {
             let rollout = json!({ "changes": [{ "kind": "flow", "name": "x", "body": flow }] });
             assert!(find_new_syntax(ObjectKind::Rollout, &rollout).is_some(), "{rollout}");
         }
+
+        let rules = json!({ "rules": [{ "when": "known_share('words', text) < 0.5" }] });
+        assert_eq!(find_new_syntax(ObjectKind::RuleSet, &rules), Some("known_share"));
 
         let label = json!({ "outcomes": [{}, { "went_through": true }] });
         assert_eq!(find_new_syntax(ObjectKind::Label, &label), Some("outcomes.*.went_through"));

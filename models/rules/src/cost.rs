@@ -72,6 +72,7 @@ fn term_bytes_max(term: &Term, resources: &Resources) -> u64 {
         | Term::Convert(..)
         | Term::TextSize(_)
         | Term::SetSize(_)
+        | Term::KnownShare { .. }
         | Term::NameScore(_)
         | Term::CalendarPart { .. } => 0,
         Term::CalendarDate { .. } => DATE_BYTES_MAX,
@@ -102,6 +103,9 @@ pub(crate) fn term_max(term: &Term, resources: &Resources) -> u64 {
         Term::CalendarDate { time, .. } => CALENDAR + term_max(time, resources),
         Term::TextSize(inner) | Term::Lower(inner, _) | Term::EmailDomain(inner) => {
             term_max(inner, resources) + text(term_bytes_max(inner, resources))
+        }
+        Term::KnownShare { text: inner, .. } => {
+            term_max(inner, resources) + scan(term_bytes_max(inner, resources))
         }
         Term::NameScore(call) => name_call(*call, resources),
         Term::Lookup { key, .. } => {

@@ -176,6 +176,11 @@ pub(crate) enum Term {
     Lower(Box<Term>, EvaluationVersion),
     /// The domain of an e-mail address in lower case.
     EmailDomain(Box<Term>),
+    /// The share of a text that a vocabulary has.
+    KnownShare {
+        vocabulary: u32,
+        text: Box<Term>,
+    },
     /// Position of a name look-up in the set.
     NameScore(u32),
     Lookup {

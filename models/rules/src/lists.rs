@@ -8,7 +8,9 @@
 //! Keyword lists find texts inside other texts, and name lists find names with several spellings;
 //! both have their own matchers.
 
+mod passages;
 mod table;
+mod vocabulary;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +20,7 @@ use verdict_config::definition::{ENTRIES_MAX, ListDefinition, ListDelta, ListEnt
 use verdict_config::{Code, EvaluationVersion, Fault, Faults, NormalForm, TimestampMs};
 
 use self::table::Table;
+pub(crate) use self::vocabulary::Vocabulary;
 use crate::folding::{fold_code, has_single_spaces, single_spaces};
 
 /// Maximum length of a code list's entry in bytes.

@@ -9,7 +9,7 @@ use verdict_config::{Fault, Faults, Field, FieldType};
 
 use crate::expression::{Atom, NameCall, Type};
 use crate::keywords::KeywordMatcher;
-use crate::lists::CodeList;
+use crate::lists::{CodeList, Vocabulary};
 use crate::names::NameList;
 use crate::tables::LookupTable;
 use crate::window::LAST_TEXT_BYTES_MAX;
@@ -52,6 +52,7 @@ pub(crate) struct Resources {
     pub(crate) keyword_lists: Vec<Arc<str>>,
     pub(crate) scans: Vec<Scan>,
     pub(crate) code_lists: Vec<(Arc<str>, Arc<CodeList>)>,
+    pub(crate) vocabularies: Vec<(Arc<str>, Arc<Vocabulary>)>,
     pub(crate) name_lists: Vec<(Arc<str>, NameList)>,
     pub(crate) name_calls: Vec<NameCall>,
     pub(crate) lookup_tables: Vec<(Arc<str>, LookupTable)>,
@@ -210,6 +211,13 @@ impl<'e> ResourcesBuilder<'e> {
         });
         self.code_lists.insert(key, id);
         Some(id)
+    }
+
+    /// Returns the position of a list's vocabulary, if the list exists.
+    pub(crate) fn vocabulary(&mut self, name: &str) -> Option<u32> {
+        let list = self.environment.lists.get(name)?;
+        self.built.vocabularies.push((name.into(), Vocabulary::shared(list)));
+        Some(position(self.built.vocabularies.len() - 1))
     }
 
     /// Returns the position of a name list: outer `None` if it does not exist, inner `None` if it

@@ -10,7 +10,7 @@ use crate::unknown_names::unknown_name;
 use crate::{FactNames, Slot, WINDOW_PREFIX, WindowFunction};
 
 /// Names of all functions, for messages.
-const FUNCTIONS: [&str; 42] = [
+const FUNCTIONS: [&str; 43] = [
     "contains",
     "startsWith",
     "endsWith",
@@ -20,6 +20,7 @@ const FUNCTIONS: [&str; 42] = [
     "size",
     "has",
     "keywords",
+    "known_share",
     "listed",
     "name_match",
     "lookup",
@@ -76,6 +77,7 @@ impl Checker<'_, '_> {
             }
             ("size", [of]) => self.size(of),
             ("keywords", [list, field]) => self.keywords(node, list, field),
+            ("known_share", [list, text]) => self.known_share(list, text),
             ("listed", [list, field]) => self.listed(node, list, field),
             ("name_match", [list, fields @ ..]) if (1..=3).contains(&fields.len()) => {
                 self.name_match(list, fields)
@@ -301,6 +303,15 @@ impl Checker<'_, '_> {
         Some(Typed::Condition(self.create_atom(node, kind, mark)))
     }
 
+    fn known_share(&mut self, list: &Node, text: &Node) -> Option<Typed> {
+        let text = self.text(text);
+        let name = self.literal(list, "a list's name")?;
+        let Some(vocabulary) = self.builder.vocabulary(name) else {
+            return self.add_unknown_list(list, name);
+        };
+        Some(Typed::Term(Term::KnownShare { vocabulary, text: Box::new(text?) }, Type::Float))
+    }
+
     fn listed(&mut self, node: &Node, list: &Node, field: &Node) -> Option<Typed> {
         let mark = self.reads.len();
         let is_field = matches!(&field.kind, NodeKind::Name(it) if !it.starts_with(WINDOW_PREFIX));
@@ -435,6 +446,7 @@ fn usage(name: &str) -> Option<&'static str> {
         "email_domain" => "email_domain(address)",
         "size" => "size(text or set)",
         "keywords" => "keywords(\"list\", field)",
+        "known_share" => "known_share(\"list\", text)",
         "listed" => "listed(\"list\", field) or listed(\"list\", as_of.date(\"Europe/Berlin\"))",
         "name_match" => "name_match(\"list\", field, country_field, identifier_field)",
         "lookup" => "lookup(\"table\", \"column\", key)",

@@ -190,6 +190,13 @@ impl<'a> Evaluator<'a, '_> {
                 let domain = email_domain(&address).ok_or(UnknownCause::NotAnAddress)?;
                 Ok(Operand::Text(Cow::Owned(domain)))
             }
+            Term::KnownShare { vocabulary, text } => {
+                let text = self.text(text)?;
+                self.charge(cost::scan(text.len() as u64));
+                let found = self.resources.vocabularies.get(*vocabulary as usize);
+                let (_, words) = found.ok_or(UnknownCause::NoRow)?;
+                Ok(Operand::Float(words.known_share(&text, self.as_of)))
+            }
             Term::NameScore(call) => self.exact_name_score(*call).map(Operand::Float),
             Term::Lookup { table, column, key } => {
                 let key = self.text(key)?;
