@@ -57,7 +57,7 @@ pub use parts::{
 };
 pub use records::replay::{Explained, ModelContributions, ReplayReport, Snapshot};
 pub use records::units::{UnitPage, UnitRecord};
-pub use records::{events, links, reviews, samples, screening, search};
+pub use records::{events, links, reviews, samples, screening, search, unit_files};
 pub use regions::HomesOfDecisions;
 pub use windows::exact::WindowParts;
 pub(crate) use windows::filling::filling_child;

@@ -54,7 +54,7 @@ pub use handle::{
     Windows, apply_offline, job_access, search, too_many_outcomes,
 };
 pub use handle::{
-    NOTE_CHARS_MAX, UnitPage, UnitRecord, events, links, reviews, samples, screening,
+    NOTE_CHARS_MAX, UnitPage, UnitRecord, events, links, reviews, samples, screening, unit_files,
 };
 pub use monitoring::descriptions::describe_metrics;
 pub use recording::DecisionResponse;

@@ -7,7 +7,7 @@ use verdict_config::TimestampMs;
 use verdict_decisions::decision::NameHit;
 
 use crate::screening::{ScreenedFlow, UnitChoice, UnitHit, UnitNotes, of_screening};
-use crate::{Role, Route, SharedValue, Typed};
+use crate::{Role, Route, SharedValue, Termination, Typed};
 
 /// The status of a unit in a flow. The first one that applies counts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -98,6 +98,8 @@ pub struct UnitFile {
     pub cases: Vec<u64>,
     /// The stored notes, with who did what and when.
     pub notes: UnitNotes,
+    /// Its newest termination, also after a reinstatement.
+    pub termination: Option<Termination>,
     /// What could not be read, each in a sentence.
     pub missing: Vec<String>,
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod aside;
 pub(crate) mod feeds;
+pub(crate) mod hits;
 pub(crate) mod notes;
 mod samples;
 pub(crate) mod terminations;

@@ -10,4 +10,5 @@ pub mod samples;
 pub mod screening;
 pub mod search;
 mod spellings;
+pub mod unit_files;
 pub(crate) mod units;

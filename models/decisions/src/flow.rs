@@ -17,6 +17,7 @@ mod raw_rows;
 mod reads;
 mod recorded;
 pub mod screening;
+mod screening_reasons;
 mod selection;
 mod sets;
 mod shadow_mode;

@@ -15,7 +15,8 @@
 //!
 //! Scores follow explainable rules, not a trained model. A score from [`MATCH_FROM`] on is a match,
 //! and a flow decides on a hit alone only far above it. Equal qualifiers raise a score, different
-//! ones lower it, and unknown ones change nothing (`names/particulars.rs`).
+//! ones lower it, and unknown ones change nothing (`names/particulars.rs`). Rare words count
+//! more than common ones (`names/rarity.rs`).
 //!
 //! A name that cannot be compared with every entry has a score that is only a lower bound
 //! ([`NameScore::gap`]). A rule is then unknown unless the bound decides it.
@@ -26,6 +27,7 @@ use verdict_config::definition::ListDefinition;
 use verdict_config::party::{Party, PartyType};
 use verdict_config::{EvaluationVersion, Faults, TimestampMs};
 
+mod affixes;
 mod budget;
 mod folded_name;
 mod index;
@@ -34,10 +36,12 @@ mod numbers;
 mod pairs;
 mod particulars;
 mod qualifiers;
+mod rarity;
 mod refinement;
 mod score;
 mod script;
 mod v1;
+mod vocabulary;
 mod words;
 
 pub use numbers::{SHARED_CODES, is_bic, is_wallet};
@@ -272,6 +276,21 @@ impl NameList {
                 list.search(query, (from, as_of), &mut scratch.v2)
             }
             _ => (self.score(query, as_of, scratch), Vec::new()),
+        }
+    }
+
+    /// Returns the hits of a name that cannot be compared: the entries with its birth and no other
+    /// country, or else one hit that is named after the gap and has no entry. Their score is 0.
+    #[must_use]
+    pub fn uncompared(
+        &self,
+        query: &NameQuery<'_>,
+        gap: NameGap,
+        as_of: TimestampMs,
+    ) -> Vec<NameMatch> {
+        match &self.matcher {
+            Matcher::V1(_) => Vec::new(),
+            Matcher::V2(list) => list.uncompared(query, gap, as_of),
         }
     }
 

@@ -24,6 +24,12 @@ impl PartyHit {
         self.entry.qualifiers.get("id").unwrap_or(&self.entry.value)
     }
 
+    /// Returns whether the hit is that of a name which cannot be compared.
+    #[must_use]
+    pub fn is_uncompared(&self) -> bool {
+        self.found.score <= 0.0
+    }
+
     /// Returns the steps of the score as one text.
     #[must_use]
     pub fn explanation(&self) -> String {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use verdict_config::definition::ListDefinition;
+use verdict_config::definition::{ListDefinition, ListEntry};
 use verdict_config::{TimestampMs, Value};
 
 use crate::Slot;
@@ -93,6 +93,35 @@ impl<'r> Screen<'r> {
             }
         }
         hits.sort_by(|one, other| other.found.score.total_cmp(&one.found.score));
+        hits
+    }
+
+    /// Returns the hits of the names that cannot be compared, beyond those of [`Self::hits`].
+    pub fn gaps(
+        &self,
+        queries: &[NameQuery<'_>],
+        as_of: TimestampMs,
+        scratch: &mut NameScratch,
+    ) -> Vec<PartyHit> {
+        let mut hits = Vec::new();
+        for (party, query) in (0..).zip(queries) {
+            let (best, similar) = self.names.search(query, (self.threshold(), as_of), scratch);
+            let Some(gap) = best.gap else { continue };
+
+            for found in self.names.uncompared(query, gap, as_of) {
+                let entry = self.definition.entries.get(found.entry as usize);
+                if similar.iter().any(|known| entry.is_none() || known.key == found.key) {
+                    continue;
+                }
+                let entry = entry.unwrap_or_else(|| ListEntry {
+                    value: gap.as_str().to_owned(),
+                    expires: None,
+                    comment: None,
+                    qualifiers: Default::default(),
+                });
+                hits.push(PartyHit { party, name: query.name.to_owned(), entry, found });
+            }
+        }
         hits
     }
 }

@@ -2,6 +2,8 @@
 
 mod terminations;
 
+pub(crate) mod file;
+
 use clap::{Args, Subcommand};
 use verdict_api::{self as api, Screening, Signature, UnitHit, UnitNotes};
 use verdict_config::party::{Party, PartyType};
@@ -66,6 +68,9 @@ enum ScreeningCommand {
         #[arg(long, value_name = "NUMBER")]
         before: Option<u64>,
     },
+    /// Show the file of a merchant: its status, last known parties and links, and each hit.
+    #[command(after_help = "Example: verdict screening file onboarding m-17")]
+    File(UnitArgs),
     /// Show the dismissals and the new hits of a unit.
     #[command(after_help = "Example: verdict screening unit onboarding m-17")]
     Unit(UnitArgs),
@@ -138,6 +143,10 @@ pub fn run(arguments: &ScreeningArgs, client: &mut HttpClient, output: &Output) 
                 output.print(format!("{} screening(s)", list.screenings.len()));
             });
         }
+        ScreeningCommand::File(of) => {
+            let call = api::UNIT_FILE.call(&flow(of)).body(&unit(of));
+            return call_route(client, call)?.show(output, |found| file::show_file(&found, output));
+        }
         ScreeningCommand::Unit(of) => api::UNIT_NOTES.call(&flow(of)).body(&unit(of)),
         ScreeningCommand::Terminate(of) => return terminations::terminate(of, client, output),
         ScreeningCommand::Reinstate(of) => return terminations::reinstate(of, client, output),
@@ -170,7 +179,10 @@ fn show_screening(screening: &Screening, output: &Output) {
     output.print(format!(
         "  {units} units, {new_hits} new hits, {reviewed} due for review, {unclear} not comparable"
     ));
-    screening.hits.iter().for_each(|hit| output.print(format!("  hit: {}", describe(hit))));
+    for hit in &screening.hits {
+        let unit = hit.unit.as_ref().map(|unit| format!(", unit {unit:?}")).unwrap_or_default();
+        output.print(format!("  hit: {}{unit}", describe(hit)));
+    }
     screening.problems.iter().for_each(|problem| output.print(format!("  problem: {problem}")));
 }
 

@@ -67,6 +67,7 @@ impl Book {
         let mut notes = before.clone();
         notes.dismissals.retain(|it| stays(&it.hit));
         notes.found.retain(|it| stays(&it.hit));
+        notes.carried.retain(|carried| stays(&carried.hit));
         notes.ended.take_if(|end| is_erased(end.at));
         (notes != before).then_some(notes)
     }

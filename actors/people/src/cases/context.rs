@@ -109,10 +109,11 @@ impl People {
         let linked = history.iter().flat_map(|view| &view.linked).flat_map(|value| &value.units);
         let linked: Vec<&String> = linked.map(|unit| &unit.unit_hash).collect();
         let call = LeaderCall::new(&CASE_CONTEXT, key, &linked);
-        let SimilarCases { case, similar } =
+        let SimilarCases { case, similar, hits } =
             parse(&self.ask_leader(runtime, Some(caller), call).await?)?;
         let queue = queue_of(&self.log().catalogue(), &case.queue);
-        Ok(CaseContext { case, queue, decision, history, notes, similar, missing })
+        let hits = self.name_hits(runtime, caller, &case.flow, hits).await?;
+        Ok(CaseContext { case, queue, decision, hits, history, notes, similar, missing })
     }
 
     /// Adds the newest decision of each case that this node can read.

@@ -28,6 +28,9 @@ const SCANNED_MAX: usize = 2_000;
 pub(crate) struct SimilarCases {
     pub case: Case,
     pub similar: Vec<Case>,
+    /// The hits on file that the case shows.
+    #[serde(default)]
+    pub hits: Vec<api::FileHit>,
 }
 
 /// Returns a case as people see it: the second reviewer must not know the first review.
@@ -172,6 +175,7 @@ impl Asked<'_> {
         let seen = self.case(&self.cluster.book().await?)?;
         self.check_findings(&seen, &request).await?;
         let hits = self.chosen_hits(&seen, &request.dismiss).await?;
+        let confirmed = self.confirmed_keys(&seen, &request.reason).await?;
         let (count, mut is_new) = (Some(hits.len() as u32).filter(|count| *count > 0), false);
         let resolving = self.step(|book, queue, case, reviewer| {
             let revision =
@@ -199,6 +203,7 @@ impl Asked<'_> {
             }
             if is_new {
                 book.dismiss(&case, hits)?;
+                book.note_resolution(&case, &confirmed);
             }
             Ok(case)
         });
@@ -261,7 +266,8 @@ impl Asked<'_> {
             let room = SIMILAR_MAX - similar.len();
             similar.extend(cases.take(room));
         }
-        reply(&SimilarCases { case: shown(case), similar })
+        let hits = book.hits_of_case(&case);
+        reply(&SimilarCases { case: shown(case), similar, hits })
     }
 
     pub(crate) async fn list_cases(&self) -> Answer {

@@ -1,30 +1,39 @@
 //! Screening: dismissals, and the monitoring of units after their onboarding.
 //!
 //! ```text
-//! a list changes ──> the leader scans all journals ──> each unit's newest record ──> new hits
-//!                                                                                       │
-//!                       a case <── intake <── a new decision at the record's node <─────┘
+//! a list changes ──> the leader scans all journals ──> each unit's last known names ──> hits
+//!                                                                                        │
+//!         a case, and the hits on file <── a new decision <── those that nothing carried ┘
 //! ```
 //!
-//! A hit is new if the unit's newest record lacks it. So the records are the job's only progress,
-//! and a new leader simply scans again.
+//! A unit's file is its notes in the log, which have only hashes, and its records. A hit is new until
+//! a case or a refusal has carried it. A new leader simply scans again.
 
 pub(crate) mod alerts;
+mod assessment;
 pub(crate) mod failing_tests;
+mod file;
+mod filing;
+pub(crate) mod known;
 pub(crate) mod monitoring;
+mod naming;
 mod requests;
 pub(crate) mod search;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
-use verdict_actors::screening::{KeyedHit, Scan, Sightings};
-use verdict_api::UnitHit;
+use verdict_actors::screening::{KeyedHit, Scan, Sighting, Sightings};
+use verdict_api::{UnitHit, UnitNotes};
 use verdict_cluster::ClusterError;
 use verdict_cluster::journals::Source;
 use verdict_cluster::reading::{AskPart, Part};
 use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_config::TimestampMs;
+use verdict_config::definition::FlowReview;
+use verdict_config::schema::NEW_HIT;
 use verdict_consensus::APPLICATIONS_SINCE;
+use verdict_experiments::event::UnitId;
 use verdict_journal::DecisionId;
 
 use crate::People;
@@ -44,6 +53,15 @@ pub(crate) enum Question {
     /// The cause.
     DecideAgain(u128, String),
     LetGo(Vec<u128>),
+    /// A scan for files. This and the later questions need cluster version 13.
+    ScanFiles(Scan),
+    /// The flow and the unit.
+    UnitRecords(String, UnitId),
+    CurrentHits(u128),
+    /// Whether to compute the hits that the decision showed.
+    Carrier(u128, bool),
+    /// A new decision for a new hit. The response is its id.
+    DecideForHit(u128),
 }
 
 impl OlderForm for Question {}
@@ -65,14 +83,27 @@ impl Topic for Question {
         check_started(incoming.cluster)?;
         let records = incoming.runtime.records();
         let json = match self {
-            Self::Scan(scan) => return Ok((records.scan_units(scan).await?, String::new())),
+            Self::Scan(scan) => return Ok((records.scan_units(scan, false).await?, String::new())),
+            Self::ScanFiles(scan) => return with_fields(records.scan_units(scan, true).await?),
+            Self::UnitRecords(flow, unit) => {
+                return with_fields(records.unit_sightings(flow, unit).await?);
+            }
+            Self::CurrentHits(id) => reply(&records.current_hits(DecisionId(id)).await?),
+            Self::Carrier(id, with_hits) => {
+                reply(&records.carrier(DecisionId(id), with_hits).await?)
+            }
+            Self::DecideForHit(id) => {
+                let decided = records.decide_again(DecisionId(id), NEW_HIT).await?;
+                reply(&decided.map(|id| id.0))
+            }
             Self::RecordedHits(id) => reply(&records.recorded_hits(DecisionId(id)).await?),
             Self::NewHits(id, keys) => reply(&records.new_hits(DecisionId(id), keys).await?),
             Self::ListEntries(id, fields, key) => {
                 reply(&records.list_entries(DecisionId(id), fields, key).await?)
             }
             Self::DecideAgain(id, cause) => {
-                reply(&records.decide_again(DecisionId(id), &cause).await?)
+                records.decide_again(DecisionId(id), &cause).await?;
+                reply(&())
             }
             Self::LetGo(ids) => reply(&records.let_go(ids).await?),
         };
@@ -87,6 +118,40 @@ async fn ask<T: DeserializeOwned>(
     question: Question,
 ) -> Result<T, ClusterError> {
     parse(&cluster.ask_part(runtime, Part::Other(source), question).await?.1)
+}
+
+fn with_fields(page: Sightings) -> Result<(Sightings, String), ClusterError> {
+    let fields: Vec<u64> = page.records.iter().map(|record| record.fields).collect();
+    Ok((page, reply(&fields)?))
+}
+
+/// Asks for a page of records, and puts their fields back.
+async fn ask_page(
+    cluster: &People,
+    runtime: &Handle,
+    source: Source,
+    question: Question,
+) -> Result<Sightings, ClusterError> {
+    let (mut page, json) = cluster.ask_part(runtime, Part::Other(source), question).await?;
+    let fields: Vec<u64> = if json.is_empty() { Vec::new() } else { parse(&json)? };
+
+    for (position, record) in page.records.iter_mut().enumerate() {
+        record.fields = fields.get(position).copied().unwrap_or(0);
+    }
+    Ok(page)
+}
+
+/// Returns whether a reviewer or `review.idle` has ended the monitoring of a unit.
+fn has_ended(
+    notes: &UnitNotes,
+    review: Option<&FlowReview>,
+    newest: Sighting,
+    now: TimestampMs,
+) -> bool {
+    let asked_at = DecisionId(newest.origin).at();
+    let idle = review.and_then(|review| review.idle);
+    notes.ended.as_ref().is_some_and(|end| asked_at <= end.at)
+        || idle.is_some_and(|idle| now.0 - asked_at.0 > idle.0)
 }
 
 /// Asks about each of some decisions, wherever it is. Those that are gone give nothing.
@@ -111,5 +176,13 @@ pub(crate) async fn ask_about<T: DeserializeOwned>(
 
 fn unit_hit(decision: DecisionId, hit: KeyedHit) -> UnitHit {
     let KeyedHit { key, field, party, list, entry_id } = hit;
-    UnitHit { id: key, decision_id: decision.to_string(), field, party, list, entry_id }
+    UnitHit {
+        id: key,
+        decision_id: decision.to_string(),
+        field,
+        party,
+        list,
+        entry_id,
+        ..UnitHit::default()
+    }
 }

@@ -5,13 +5,12 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
-use verdict_config::schema::{CAUSE_FIELD, DISMISSED_FIELD, ORIGIN_FIELD, is_supplied, read_value};
+use verdict_config::schema::{CAUSE_FIELD, DISMISSED_FIELD, ORIGIN_FIELD, is_supplied};
 use verdict_config::{ObjectKind, TimestampMs};
-use verdict_decisions::screening::{ChangedEntries, FlowHit, Glance};
+use verdict_decisions::screening::{ChangedEntries, FlowHit, Glance, present_fields};
 use verdict_decisions::{CompiledFlow, DecideRequest, DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_journal::{DecisionId, Place, StoredRecord};
-use verdict_rules::lists::CodeList;
 use verdict_rules::names::NameScratch;
 use verdict_supervision::clock;
 use verdict_supervision::pace::Pace;
@@ -30,9 +29,9 @@ use crate::recording::{Recording, record_error};
 pub const OTHER_VERSION: &str = "the node serves another version of the flow";
 
 /// The time after which a page ends.
-const PAGE_TIME: Duration = Duration::from_millis(500);
+pub(super) const PAGE_TIME: Duration = Duration::from_millis(500);
 /// The pauses of a scan beside decisions, in multiples of its work.
-const PAUSE_FACTOR: u32 = 3;
+pub(super) const PAUSE_FACTOR: u32 = 3;
 const DECISION_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A screening that has reached every unit.
@@ -60,7 +59,7 @@ pub struct Scan {
 }
 
 /// A record as monitoring knows it.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Sighting {
     /// Its id.
     pub id: u128,
@@ -76,6 +75,10 @@ pub struct Sighting {
     pub is_outgrown: bool,
     /// Whether it is past the flow's days.
     pub is_old: bool,
+    /// The [`present_fields`] among those that the flow keeps. Older programs cannot read them, so
+    /// they travel beside the page.
+    #[serde(skip)]
+    pub fields: u64,
 }
 
 /// The response to a [`Scan`].
@@ -113,15 +116,18 @@ impl From<FlowHit<'_>> for KeyedHit {
 }
 
 /// A live record of a unit that is not erased.
-struct Kept {
-    stored: StoredRecord,
-    record: DecisionRecord,
-    input: Map<String, Json>,
-    unit: Arc<str>,
+pub(super) struct Kept {
+    pub stored: StoredRecord,
+    pub record: DecisionRecord,
+    pub input: Map<String, Json>,
+    pub unit: Arc<str>,
 }
 
 impl Kept {
-    fn of(core: &RuntimeCore, stored: Option<StoredRecord>) -> Result<Option<Self>, RuntimeError> {
+    pub fn of(
+        core: &RuntimeCore,
+        stored: Option<StoredRecord>,
+    ) -> Result<Option<Self>, RuntimeError> {
         let Some(stored) = stored.filter(|stored| stored.imported_at.is_none()) else {
             return Ok(None);
         };
@@ -138,11 +144,11 @@ impl Kept {
 
     /// Returns whether the flow was in shadow mode. Nobody has seen the hits of such a decision, so
     /// they are new when the flow goes live.
-    fn is_shadow(&self) -> bool {
+    pub fn is_shadow(&self) -> bool {
         self.record.open.shadow_outcome().is_some() && !self.record.open.is_imported()
     }
 
-    fn origin(&self) -> DecisionId {
+    pub fn origin(&self) -> DecisionId {
         let origin = self.input.get(ORIGIN_FIELD).and_then(|it| it.as_str()?.parse().ok());
         origin.unwrap_or(self.stored.id)
     }
@@ -187,12 +193,12 @@ impl Kept {
     fn hits(&self, core: &RuntimeCore) -> Result<Vec<KeyedHit>, RuntimeError> {
         let open = &self.record.open;
         let flow = flow_of(core, open, OpenRecord::stored_flow(&self.stored.open))?;
-        let hits = flow.hits(&self.input, open.as_of, &mut NameScratch::default());
+        let hits = flow.hits_and_gaps(&self.input, open.as_of, &mut NameScratch::default());
         Ok(hits.into_iter().map(Into::into).collect())
     }
 }
 
-fn served(core: &RuntimeCore, flow: &str) -> Result<Arc<CompiledFlow>, RuntimeError> {
+pub(super) fn served(core: &RuntimeCore, flow: &str) -> Result<Arc<CompiledFlow>, RuntimeError> {
     let found = core.serving.state().flows.get(flow).map(|served| Arc::clone(&served.flow));
     found.ok_or_else(|| RuntimeError::FlowNotFound(flow.to_owned()))
 }
@@ -211,14 +217,15 @@ fn changes_since(
     cache.get_or_insert_with(|| (key, compile())).1.clone()
 }
 
-fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
+fn scan(core: &RuntimeCore, scan: &Scan, has_files: bool) -> Result<Sightings, RuntimeError> {
     let (journal, flow) = (&core.recording.journal, served(core, &scan.flow)?);
-    let Some(unit_key) = core.log.unit_key().filter(|_| *flow.content_hash() == scan.flow_hash)
-    else {
+    let is_same = *flow.content_hash() == scan.flow_hash && flow.has_files() == has_files;
+    let Some(unit_key) = core.log.unit_key().filter(|_| is_same) else {
         return Err(RuntimeError::Invalid(OTHER_VERSION.to_owned()));
     };
     let rescreens = flow.definition().monitoring().is_some_and(|review| review.rescreen);
     let changed = scan.baseline.and_then(|it| changes_since(core, &flow, it.revision));
+    let fields = flow.kept_fields();
     let (end, old_before_ms) = (journal.places().end, journal.expired_before(&scan.flow));
     let page = journal.decisions_in(&scan.flow, &(scan.from..end))?;
     let mut found =
@@ -242,9 +249,12 @@ fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
             };
         let outdated =
             kept.as_ref().filter(|it| rescreens && it.record.open.flow_hash != scan.flow_hash);
-        let glance = outdated.map(|kept| {
+        // The same flow may have approved a listed party, so a file needs every record screened.
+        let screened = if has_files { kept.as_ref().filter(|_| rescreens) } else { outdated };
+        let glance = screened.map(|kept| {
             let has_seen = |it: Baseline| {
-                kept.stored.at < it.seen_before || kept.record.open.flow_hash == it.flow_hash
+                kept.stored.at < it.seen_before
+                    || (!has_files && kept.record.open.flow_hash == it.flow_hash)
             };
             let changed = changed.as_deref().filter(|_| scan.baseline.is_some_and(has_seen));
             let changed = changed.filter(|_| !kept.is_shadow());
@@ -256,9 +266,10 @@ fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
             id: row.id,
             is_outgrown: outdated.is_some_and(|kept| kept.is_outgrown(core, &flow)),
             origin: kept.as_ref().map_or(row.id, |kept| kept.origin().0),
+            fields: kept.as_ref().map_or(0, |kept| present_fields(&fields, &kept.input)),
             unit: kept.map(|kept| UnitId::new(&unit_key, &kept.unit)),
-            may_hit: glance == Some(Glance::Hit),
-            is_unclear: glance == Some(Glance::Unclear),
+            may_hit: glance == Some(Glance::Hit) || (has_files && glance == Some(Glance::Unclear)),
+            is_unclear: matches!(glance, Some(Glance::Unclear | Glance::Nameless)),
             is_old: written_ms < old_before_ms,
         });
     }
@@ -268,12 +279,16 @@ fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
 #[expect(clippy::missing_errors_doc, reason = "all have the errors of the journal")]
 impl Records<'_> {
     /// Reads a page of a monitored flow, and compares its names with the lists.
-    pub async fn scan_units(self, question: Scan) -> Result<Sightings, RuntimeError> {
-        self.handle.blocking("screening", move |core| scan(core, &question)).await
+    pub async fn scan_units(
+        self,
+        question: Scan,
+        has_files: bool,
+    ) -> Result<Sightings, RuntimeError> {
+        self.handle.blocking("screening", move |core| scan(core, &question, has_files)).await
     }
 
     /// Reads something of a record; `None` if it is gone or erased.
-    async fn with_kept<T: Send + 'static>(
+    pub(super) async fn with_kept<T: Send + 'static>(
         self,
         id: DecisionId,
         read: impl FnOnce(&RuntimeCore, Kept) -> Result<T, RuntimeError> + Send + 'static,
@@ -295,7 +310,7 @@ impl Records<'_> {
     }
 
     /// Returns the hits that a decision's input has now, did not have then, and nobody has dismissed.
-    /// Those with the keys `reopened` are new in any case.
+    /// Those with the keys `reopened` are new in any case. Only clusters below version 13 ask for this.
     pub async fn new_hits(
         self,
         id: DecisionId,
@@ -316,30 +331,13 @@ impl Records<'_> {
         self.with_kept(id, find).await
     }
 
-    /// Returns the hashed entries of a list for the values of some fields of a decision.
-    pub async fn list_entries(
+    /// Decides the input of a record again, durably, in this node's own journal. A repetition adds nothing.
+    /// Returns the new decision, unless the record is gone.
+    pub async fn decide_again(
         self,
         id: DecisionId,
-        fields: Vec<String>,
-        key: String,
-    ) -> Result<Option<Vec<String>>, RuntimeError> {
-        let hash = move |core: &RuntimeCore, kept: Kept| {
-            let flow = served(core, &kept.stored.flow)?;
-            let read = |name: &String| {
-                read_value(flow.definition().fields.get(name)?, kept.input.get(name)?).ok()
-            };
-            let values = fields.iter().filter_map(read).map(|value| value.to_json());
-            let items: Vec<Json> =
-                values.flat_map(|it| it.as_array().cloned().unwrap_or(vec![it])).collect();
-            let texts =
-                items.iter().filter_map(Json::as_str).filter(|text| !text.trim().is_empty());
-            Ok(texts.map(|text| CodeList::hashed_entry(&key, text)).collect())
-        };
-        self.with_kept(id, hash).await
-    }
-
-    /// Decides the input of a record again, durably, in this node's own journal. A repetition adds nothing.
-    pub async fn decide_again(self, id: DecisionId, cause: &str) -> Result<(), RuntimeError> {
+        cause: &str,
+    ) -> Result<Option<DecisionId>, RuntimeError> {
         let _admitted = self.handle.admit()?;
         // An erasure that follows the read also covers the new record.
         let timing = Timing { is_patient: true, ..Timing::starting_now(DECISION_TIMEOUT) };
@@ -350,7 +348,7 @@ impl Records<'_> {
             let flow = Arc::clone(&flows.get(&kept.stored.flow).ok_or_else(absent)?.flow);
             kept.check_copy(core, &flow).map(|()| (kept, flow))
         };
-        let Some((kept, flow)) = self.with_kept(id, check).await? else { return Ok(()) };
+        let Some((kept, flow)) = self.with_kept(id, check).await? else { return Ok(None) };
         let given = [(CAUSE_FIELD, cause.to_owned()), (ORIGIN_FIELD, kept.origin().to_string())];
         let given = given.into_iter().map(|(name, text)| (name.to_owned(), text.into()));
         let own =
@@ -364,8 +362,10 @@ impl Records<'_> {
         };
         let recording = Recording { journal: self.core.journals.own.clone() };
         let core = RuntimeCore { recording, shared: Arc::clone(&self.core.shared) };
-        catch_panic(Box::pin(decide(&core, &state, flow.name(), request, timing))).await?;
-        Ok(core.recording.journal.sync_all_written().await?)
+        let decided =
+            catch_panic(Box::pin(decide(&core, &state, flow.name(), request, timing))).await?;
+        core.recording.journal.sync_all_written().await?;
+        Ok(decided.decision_id.parse().ok())
     }
 
     /// Drops old records that no monitoring needs.

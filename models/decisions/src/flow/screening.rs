@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::{ListDefinition, ListEntry};
 use verdict_config::schema::{DISMISSED_FIELD, read_value};
-use verdict_config::{Facts, Field, TimestampMs};
+use verdict_config::{EvaluationVersion, Facts, Field, FieldType, NormalForm, TimestampMs};
 use verdict_rules::names::{NameList, NameScratch};
 use verdict_rules::screens::{PartyHit, Screen};
 
@@ -25,9 +25,11 @@ pub struct FlowHit<'f> {
 /// What a quick look at an input has found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Glance {
+    /// There is no name.
+    Nameless,
     /// No name resembles an entry.
     Clear,
-    /// There is no name, or one that cannot be compared.
+    /// A name cannot be compared.
     Unclear,
     /// A name resembles an entry.
     Hit,
@@ -45,7 +47,45 @@ pub fn changed_entries(list: &ListDefinition, before: &ListDefinition) -> Vec<Li
     list.entries.iter().filter(|entry| known.get(&key(entry)) != Some(entry)).collect()
 }
 
+/// Returns a bit for each of the first 64 `fields` that has a value in an input. An empty one is none.
+#[must_use]
+pub fn present_fields(fields: &[&str], input: &Map<String, Json>) -> u64 {
+    let has_value = |name: &str| match input.get(name) {
+        None | Some(Json::Null) => false,
+        Some(Json::String(text)) => !text.trim().is_empty(),
+        Some(Json::Array(items)) => !items.is_empty(),
+        Some(_) => true,
+    };
+    (0..u64::BITS).zip(fields).map(|(bit, name)| u64::from(has_value(name)) << bit).sum()
+}
+
 impl CompiledFlow {
+    /// Returns whether a field has parties, or other names that the flow screens.
+    #[must_use]
+    pub fn has_names_in(&self, name: &str) -> bool {
+        let Some(slot) = self.schema.slot(name) else { return false };
+        self.schema.field(slot).is_some_and(|(_, field)| field.field_type == FieldType::Parties)
+            || self.screens().any(|screen| screen.slots().0 == slot)
+    }
+
+    /// Returns the fields whose last known values a unit's file has: names first, then links.
+    #[must_use]
+    pub fn kept_fields(&self) -> Vec<&str> {
+        let mut names = Vec::new();
+        let mut links = Vec::new();
+        for (name, field) in self.schema.fields() {
+            if self.has_names_in(name) {
+                names.push(name);
+            } else if field.indexed || field.normalise.is_some_and(|form| form != NormalForm::Html)
+            {
+                links.push(name);
+            }
+        }
+
+        names.extend(links);
+        names
+    }
+
     /// Returns the calls of `name_match` in rules and features.
     pub fn screens(&self) -> impl Iterator<Item = Screen<'_>> {
         self.sets.iter().flat_map(|set| set.compiled.screens()).chain(self.features.screens())
@@ -59,7 +99,21 @@ impl CompiledFlow {
             let name = |slot: Option<u32>| Some(self.schema.field(slot?)?.0);
             format!("{:?}", (screen.list, name(Some(names)), others.map(name), screen.threshold()))
         };
-        self.screens().map(describe).chain([self.evaluation.number().to_string()]).collect()
+        let mut method: String =
+            self.screens().map(describe).chain([self.evaluation.number().to_string()]).collect();
+
+        if self.has_files() {
+            let mark =
+                |screen: Screen<'_>| if self.acts_on_gaps(screen.slots().0) { '+' } else { '-' };
+            method.extend(self.screens().map(mark));
+        }
+        method
+    }
+
+    /// Returns whether monitoring keeps the files of units, which every member must know.
+    #[must_use]
+    pub fn has_files(&self) -> bool {
+        self.evaluation >= EvaluationVersion::V5
     }
 
     /// Returns the lists that are stale at a time.
@@ -75,7 +129,8 @@ impl CompiledFlow {
         let compile = |screen: Screen<'_>| {
             let changed = changed_entries(screen.definition, &before(screen.list)?);
             let entries = changed.into();
-            NameList::build(&ListDefinition { entries, ..ListDefinition::default() }).ok()
+            let list = ListDefinition { entries, ..ListDefinition::default() };
+            NameList::build_for(&list, self.evaluation).ok()
         };
         self.screens().map(compile).collect::<Option<_>>().map(ChangedEntries)
     }
@@ -113,7 +168,7 @@ impl CompiledFlow {
                 }));
             }
         }
-        found.unwrap_or(Glance::Unclear)
+        found.unwrap_or(Glance::Nameless)
     }
 
     /// Returns the hits of an input that are not dismissed in it.
@@ -128,6 +183,28 @@ impl CompiledFlow {
             let Some((field, _)) = self.schema.field(screen.slots().0) else { continue };
             let queries = screen.queries(|slot| facts.get(slot)).unwrap_or_default();
             for hit in screen.hits(&queries, as_of, scratch) {
+                if !all.iter().any(|known| known.field == field && known.hit == hit) {
+                    all.push(FlowHit { field, list: screen.list, hit });
+                }
+            }
+        }
+        all
+    }
+
+    /// Returns the same hits, and those of names that cannot be compared if a rule acts on that.
+    pub fn hits_and_gaps(
+        &self,
+        input: &Map<String, Json>,
+        as_of: TimestampMs,
+        scratch: &mut NameScratch,
+    ) -> Vec<FlowHit<'_>> {
+        let mut all = self.hits(input, as_of, scratch);
+
+        let facts = self.screened_facts(input);
+        for screen in self.screens().filter(|screen| self.acts_on_gaps(screen.slots().0)) {
+            let Some((field, _)) = self.schema.field(screen.slots().0) else { continue };
+            let queries = screen.queries(|slot| facts.get(slot)).unwrap_or_default();
+            for hit in screen.gaps(&queries, as_of, scratch) {
                 if !all.iter().any(|known| known.field == field && known.hit == hit) {
                     all.push(FlowHit { field, list: screen.list, hit });
                 }

@@ -1,6 +1,7 @@
 //! A list of names compiled for look-ups: entries, their spellings and their scripts.
 
 mod hits;
+mod uncompared;
 
 use std::collections::HashMap;
 
@@ -118,14 +119,14 @@ impl NameList {
         let mut reads: Vec<(u32, Option<Script>)> = Vec::new();
         for (index, entry) in (0u32..).zip(definition.entries.iter()) {
             let entry = &entry;
-            match spellings_of(entry, index, is_refined) {
+            match spellings_of(entry, index, version) {
                 Err(of_entry) => faults.extend(of_entry),
                 Ok(spellings) => {
                     list.add_findings(index, &spellings);
                     let strong = spellings.len();
                     let weak = particulars::values(entry, "weak_aliases");
                     let weak = weak.filter(|text| is_refined && text.len() <= NAME_BYTES_MAX);
-                    let weak = weak.map(|text| (text.into(), refine_entry(text)));
+                    let weak = weak.map(|text| (text.into(), refine_entry(text, version)));
                     for (at, (text, folded)) in spellings.into_iter().chain(weak).enumerate() {
                         let is_weak = at >= strong;
                         list.spellings.push(Spelling {
@@ -144,7 +145,7 @@ impl NameList {
         if !faults.is_empty() {
             return Err(faults);
         }
-        list.index = SpellingIndex::build(&words);
+        list.index = SpellingIndex::build(&words, version);
         for (spelling, words) in list.spellings.iter_mut().zip(&words) {
             spelling.words = words.iter().filter_map(|word| list.index.number(word)).collect();
         }
@@ -323,7 +324,7 @@ impl NameList {
             entry.and_then(|entry| self.entries.get(entry as usize))
         };
         let mut whole = self.index.candidates(words, candidates, &mut pairs.work, |spelling| {
-            known(spelling).is_some_and(|entry| as_of.0 < entry.expires_ms)
+            known(spelling).is_some_and(|entry| as_of.0 < entry.expires_ms).then_some(1.0)
         });
         let qualifiers = QueryQualifiers::new(query);
         let by_identifier = self.find_by_identifier(qualifiers.identifier.as_deref(), as_of);
@@ -419,7 +420,7 @@ fn words_of(folded: &FoldedName) -> Words<'_> {
 fn spellings_of(
     entry: &ListEntry,
     index: u32,
-    is_refined: bool,
+    version: EvaluationVersion,
 ) -> Result<Vec<(Box<str>, FoldedName)>, Faults> {
     let mut faults = Faults::new();
     let mut spellings = Vec::new();
@@ -434,7 +435,8 @@ fn spellings_of(
             faults.push(Fault::new(Code::LimitExceeded, path(), message));
             continue;
         }
-        let folded = if is_refined { refine_entry(name) } else { fold(name) };
+        let folded =
+            if version >= EvaluationVersion::V4 { refine_entry(name, version) } else { fold(name) };
         // Letters of unsupported scripts stay valid, because the previous version accepted them.
         if folded.tokens.is_empty() && !name.chars().any(char::is_alphanumeric) {
             let message = format!("{name:?} is no name: write letters or digits");

@@ -11,6 +11,7 @@ use verdict_config::{EvaluationVersion, TimestampMs};
 use super::NameQuery;
 use super::numbers::{Agreement, Number};
 use super::qualifiers::fold_country;
+use super::rarity::{DOUBTFUL, REVIEW, Rarity};
 
 /// The score from which a name is similar, so that equal particulars raise it.
 const SIMILAR_FROM: f64 = 0.5;
@@ -20,6 +21,8 @@ const WEAK_ALIAS: f64 = 0.62;
 const UNSETTLED_MAX: f64 = 0.9;
 /// The score of an equal number of which nothing else is sure.
 const NUMBER_ALONE: f64 = 0.75;
+/// The points of evidence from which a common name matches.
+const COMMON_POINTS_MIN: i32 = 2;
 /// The most numbers of a query that are compared.
 const NUMBERS_MAX: usize = 2 * PARTY_VALUES_MAX;
 /// The qualifier that [`link_dismissals`] writes.
@@ -47,6 +50,7 @@ pub struct Likeness {
     pub is_weak_alias: bool,
     /// Whether two different names share only one distinctive word, or the entry's last name is absent.
     pub is_partial: bool,
+    pub rarity: Rarity,
 }
 
 pub fn hash<'t>(parts: impl IntoIterator<Item = &'t [u8]>) -> [u8; 16] {
@@ -210,7 +214,7 @@ impl Particulars {
     }
 
     /// Returns `None` if a country is absent, or is no known one and so may be the other.
-    fn shares_country(&self, entry: &Self) -> Option<bool> {
+    pub fn shares_country(&self, entry: &Self) -> Option<bool> {
         let is_known =
             |of: &Self| !of.countries.is_empty() && of.countries.iter().all(|it| it.len() == 2);
         let is_shared = self.countries.iter().any(|own| entry.countries.contains(own));
@@ -232,6 +236,76 @@ impl Particulars {
         })
     }
 
+    /// Returns the type. If neither side states one, a birth marks a person.
+    pub fn likely_type(&self, other: &Self) -> Option<PartyType> {
+        let born = (!self.births.is_empty()).then_some(PartyType::Person);
+        self.party_type.or(other.party_type).or(born)
+    }
+
+    fn has_birthday_of(&self, entry: &Self) -> bool {
+        self.births.iter().any(|own| own.day.is_some() && entry.births.contains(own))
+    }
+
+    /// Returns the factor by which an entry's birth raises its rank as a candidate.
+    pub fn rank_birth(&self, entry: &Self) -> f32 {
+        let may_be = |own: &Birth| entry.births.iter().any(|listed| own.may_be(*listed));
+        if self.has_birthday_of(entry) {
+            3.0
+        } else if self.births.iter().any(may_be) {
+            1.4
+        } else {
+            1.0
+        }
+    }
+
+    /// Returns the points of evidence that births and countries add to a common name.
+    fn count_points(&self, entry: &Self) -> i32 {
+        let country = i32::from(self.shares_country(entry) == Some(true));
+        let Some(own) = self.births.first() else {
+            // Leaving out the birth must not clear a listed person.
+            return country + i32::from(self.party_type != Some(PartyType::Company));
+        };
+
+        let points = |listed: &Birth| {
+            let swapped = Birth { day: listed.day.map(|(month, day)| (day, month)), ..*listed };
+            let years = own.years_from(*listed);
+            // Registers write 1 January for an unknown day.
+            let is_placeholder = years == 0 && [own.day, listed.day].contains(&Some((1, 1)));
+            let is_slip = years <= 1 && own.day.is_some() && own.day == listed.day;
+
+            if own.may_be(*listed) || own.may_be(swapped) {
+                1
+            } else if is_placeholder || is_slip {
+                0
+            } else {
+                -1
+            }
+        };
+        country + entry.births.iter().map(points).max().unwrap_or(0)
+    }
+
+    /// Returns the score that the rarity of a person's name sets in place of `score`, with the reason.
+    fn weigh_person(
+        &self,
+        entry: &Self,
+        names: Likeness,
+        score: f64,
+    ) -> Option<(f64, &'static str)> {
+        if self.has_birthday_of(entry) {
+            let is_raised =
+                names.rarity.suffices_with_birthday && !names.is_weak_alias && score < REVIEW;
+            return is_raised.then_some((REVIEW, "the birthday and a part of the name are equal"));
+        }
+
+        let points = names.rarity.common_points? + self.count_points(entry);
+        let (most, detail) = if points < COMMON_POINTS_MIN {
+            (DOUBTFUL, "a common name needs more evidence")
+        } else {
+            (UNSETTLED_MAX, "a common name settles nothing without the birthday")
+        };
+        (score > most).then_some((most, detail))
+    }
+
     /// Returns the score of a query against an entry. `note` gets each step with the score after it.
     pub fn qualify(
         &self,
@@ -243,10 +317,15 @@ impl Particulars {
             note(kind, detail, score);
             score
         };
-        let is_similar = names.score >= SIMILAR_FROM;
+        let mut score = names.score;
+        if let Some((corrected, detail)) = names.rarity.correction {
+            score = step("rarity", detail, corrected);
+        }
+
+        let is_similar = score >= SIMILAR_FROM;
         let raised =
             |score: f64, share: f64| score + (1.0 - score) * if is_similar { share } else { 0.0 };
-        let mut score = names.score;
+
         if names.is_weak_alias {
             score = step("alias", "the alias is weak", score * WEAK_ALIAS);
         }
@@ -262,7 +341,10 @@ impl Particulars {
         if let Some((share, factor, detail)) = self.compare_births(entry) {
             score = step("born", detail, raised(score, share) * factor);
         }
-        if names.is_partial && score > UNSETTLED_MAX {
+        if let Some((weighed, detail)) = self.weigh_person(entry, names, score) {
+            score = step("rarity", detail, weighed);
+        }
+        if (names.is_partial || names.rarity.correction.is_some()) && score > UNSETTLED_MAX {
             score = step("words", "a part of a name settles nothing", UNSETTLED_MAX);
         }
         let Some(agreement) = self.compare_numbers(entry) else { return score };

@@ -100,7 +100,7 @@ pub(super) fn cases(cases: &[Case], output: &Output) {
 }
 
 pub(super) fn context(context: &CaseContext, output: &Output) {
-    let CaseContext { case, queue, decision, history, notes, similar, missing } = context;
+    let CaseContext { case, queue, decision, hits, history, notes, similar, missing } = context;
     let heading = |text| output.print(format!("\n{}", output.styled(HEAD, text)));
     cases(std::slice::from_ref(case), output);
     if let Some(cause) = &case.cause {
@@ -109,6 +109,10 @@ pub(super) fn context(context: &CaseContext, output: &Output) {
     if let Some(decision) = decision {
         heading("Decision");
         explanation::show_decision(decision, output);
+    }
+    if !hits.is_empty() {
+        heading("Hits on file");
+        crate::screening::file::show_file_hits(hits, output);
     }
     if let Some(history) = history {
         heading("The unit's history");

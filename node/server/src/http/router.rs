@@ -59,6 +59,7 @@ pub fn table() -> RouteTable {
         .add(&api::SCREEN, screening::screen)
         .add(&api::LIST_SCREENINGS, screening::list)
         .add(&api::UNIT_NOTES, leader::post)
+        .add(&api::UNIT_FILE, screening::file)
         .add(&api::TAKE_BACK, leader::post)
         .add(&api::END_MONITORING, leader::post)
         .add(&api::TERMINATE_UNIT, leader::post)

@@ -1,11 +1,12 @@
-//! The search of a list of names, and the reports of monitoring.
+//! The search of a list of names, the reports of monitoring, and the files of units.
 
 use axum::extract::State;
 use verdict_api as api;
+use verdict_cluster::ClusterError;
 
-use super::admin::BODY_BYTES_MAX;
+use super::admin::{BODY_BYTES_MAX, features};
 use super::leader::Target;
-use super::{Handled, Incoming, Reply, SharedServices, body, json};
+use super::{Handled, Incoming, SharedServices, body, json};
 
 pub(super) async fn screen(
     State(services): SharedServices,
@@ -22,5 +23,19 @@ pub(super) async fn list(
 ) -> Handled<api::ScreeningList> {
     let target = Target::read(&request)?;
     let parameters = request.parameters()?;
-    Ok(Reply::written(target.ask(&services, &parameters).await?.into()))
+    let page = target.ask(&services, &parameters).await?;
+
+    let mut list = serde_json::from_str(&page).map_err(|_| ClusterError::unexpected_response())?;
+    let people = &features(&services)?.people;
+    people.name_units(&services.runtime, &target.caller, &target.key, &mut list).await?;
+    json(&list)
+}
+
+pub(super) async fn file(
+    State(services): SharedServices,
+    request: Incoming<api::ScreenedFlow, api::UnitChoice>,
+) -> Handled<api::UnitFile> {
+    let Target { caller, key, .. } = Target::without_query(&request)?;
+    let choice: api::UnitChoice = body::json(request, BODY_BYTES_MAX, &services.http).await?;
+    json(&features(&services)?.people.unit_file(&services.runtime, &caller, &key, &choice).await?)
 }

@@ -1,19 +1,18 @@
 //! The duty that screens all units again, and decides those that are due.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use verdict_actors::Handle;
 use verdict_actors::limits::Limit;
 use verdict_actors::screening::{Baseline, KeyedHit, OTHER_VERSION, Scan, Sighting};
-use verdict_api::{FoundHit, ScreenedList, Screening, UnitNotes};
+use verdict_api::{FoundHit, ScreenedList, Screening, UnitHit, UnitNotes};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_cluster::journals::{Source, sources};
-use verdict_cluster::reading::{AskPart, Part};
 use verdict_config::definition::FlowReview;
 use verdict_config::schema::NEW_HIT;
-use verdict_config::time::{DAY_MS, MINUTE_MS, SECOND_MS};
+use verdict_config::time::{HOUR_MS, MINUTE_MS, SECOND_MS};
 use verdict_config::{Code, ObjectKind, TimestampMs};
 use verdict_consensus::{Catalogue, ContentHash, Log};
 use verdict_decisions::CompiledFlow;
@@ -21,14 +20,18 @@ use verdict_experiments::event::UnitId;
 use verdict_journal::{DecisionId, JournalRole, Place};
 use verdict_supervision::clock;
 
-use super::{Question, ask, unit_hit};
+use super::assessment::Assessor;
+use super::filing::Subject;
+use super::known::{Known, Seen};
+use super::{Question, ask, ask_page, has_ended, unit_hit};
 use crate::People;
+use crate::case_book::Book;
 use crate::case_book::notes::Watch;
 use crate::cases::intake::check_room;
 use crate::cases::upkeep::is_erased;
 use crate::handle::{Agent, Leader};
 
-/// The most units of a flow. Each takes about 150 bytes on the leader during a pass.
+/// The most units of a flow. Each takes about 200 bytes on the leader during a pass.
 const UNITS_MAX: usize = 10_000_000;
 const PROBLEMS_MAX: usize = 20;
 /// The most hits that the notes on a unit keep.
@@ -39,6 +42,11 @@ const UNNEEDED_MAX: usize = 100_000;
 const IN_FLIGHT_MS: i64 = MINUTE_MS;
 /// The least pause between two passes without a change, in multiples of the first one's time.
 const PAUSE_FACTOR: i64 = 5;
+/// The pause of a quiet flow in multiples of a pass's time. Such a pass finds the hits of approved
+/// units, which must be on file by the next day.
+const QUIET_PAUSE_FACTOR: i64 = 100;
+/// The time for which a screening tries a new decision again, before the hit gets its case without one.
+const DECISION_RETRY_MS: i64 = MINUTE_MS;
 /// The tries of a page, because a member may still compile the new list.
 const TRIES_MAX: u32 = 10;
 /// The time for which changes may interrupt every pass of a flow, before that is a problem.
@@ -52,8 +60,9 @@ pub(crate) struct MonitorUnits {
 /// The last pass over a flow.
 #[derive(Clone)]
 struct Passed {
-    /// The term, the flow's hash, the state of the records, and the dismissals taken back.
-    key: (u64, [u8; 32], String, u64),
+    /// The term, the flow's hash, the state of the records, the dismissals taken back, and whether
+    /// the flow has files.
+    key: (u64, [u8; 32], String, u64, bool),
     /// The time of the next pass by both clocks, because the wall clock may jump.
     next: (i64, Instant),
     /// The time since which a change has interrupted each pass.
@@ -111,7 +120,13 @@ impl LeaderDuty for MonitorUnits {
                 continue;
             }
             let changes = cluster.book().await?.watch(name).changes;
-            let key = (leader.term, *flow.content_hash(), state_of_records(cluster), changes);
+            let key = (
+                leader.term,
+                *flow.content_hash(),
+                state_of_records(cluster),
+                changes,
+                flow.has_files(),
+            );
             let mut interrupted_since =
                 self.passed.get(name).and_then(|last| last.interrupted_since);
             let next = match self.passed.get(name).filter(|last| last.key == key) {
@@ -180,28 +195,42 @@ fn reopened(notes: &UnitNotes, record: Sighting) -> Vec<String> {
 /// The records of a flow in all journals.
 #[derive(Default)]
 struct Census {
-    /// Each unit's newest record, with the position of its journal.
-    newest: HashMap<UnitId, (Sighting, usize)>,
+    /// The records with each unit's last known values.
+    newest: HashMap<UnitId, Known>,
     /// The old records that no monitoring needs, by the position of their journal.
     unneeded: BTreeMap<usize, Vec<u128>>,
+    /// The records that the hits of unresolved cases need.
+    in_review: BTreeSet<DecisionId>,
+}
+
+/// A unit whose hits or review a pass looks at.
+struct Visit {
+    unit: String,
+    known: Known,
+    may_hit: bool,
+    is_due: bool,
 }
 
 impl Census {
-    fn add(&mut self, mut seen: (Sighting, usize)) {
-        if let Some(unit) = seen.0.unit {
-            let known = self.newest.entry(unit).or_insert(seen);
-            if known.0.id == seen.0.id {
-                return;
-            }
-            // A client's newer input goes before a later decision of its older one.
-            if (known.0.origin, known.0.id) < (seen.0.origin, seen.0.id) {
-                std::mem::swap(known, &mut seen);
-            }
-        }
-        self.let_go(seen);
+    fn add(&mut self, seen: Seen) {
+        let unneeded = match seen.0.unit {
+            Some(unit) => self.newest.entry(unit).or_insert_with(|| Known::new(seen)).add(seen),
+            None => vec![seen],
+        };
+        unneeded.into_iter().for_each(|seen| self.let_go(seen));
     }
 
-    fn let_go(&mut self, (record, journal): (Sighting, usize)) {
+    /// Keeps the records of a unit's unresolved hits. Their case would expire with them.
+    fn keep_in_review(&mut self, book: &Book, notes: &UnitNotes) {
+        for carried in &notes.carried {
+            if book.case_of_hit(carried).is_some_and(|case| case.sequence.is_none()) {
+                let ids = [&carried.carrier, &carried.hit.decision_id];
+                self.in_review.extend(ids.into_iter().flat_map(|id| id.parse::<DecisionId>()));
+            }
+        }
+    }
+
+    fn let_go(&mut self, (record, journal): Seen) {
         if record.is_old {
             let ids = self.unneeded.entry(journal).or_default();
             ids.extend((ids.len() < UNNEEDED_MAX).then_some(record.id));
@@ -231,7 +260,10 @@ impl Pass<'_> {
     async fn run(&mut self, records: &str) -> Result<i64, ClusterError> {
         let (name, flow_hash) = (&**self.flow.name(), *self.flow.content_hash());
         let (book, began, began_at) = (self.cluster.book().await?, Instant::now(), clock::now());
-        let method = format!("{records} {} {}", self.review.rescreen, self.flow.screening_method());
+        let mut method =
+            format!("{records} {} {}", self.review.rescreen, self.flow.screening_method());
+        // With another `idle`, units return that have missed screenings.
+        method.extend(self.review.idle.map(|idle| format!(" {}", idle.0)));
         let Watch { baseline, number, .. } = book.watch(name);
         let baseline = baseline.filter(|(_, known)| *known == method).map(|(baseline, _)| baseline);
         let last = book.screening(name, number).unwrap_or_default();
@@ -255,14 +287,15 @@ impl Pass<'_> {
         self.save(is_change || goes_on || has_news, (!self.is_open).then_some((baseline, method)))
             .await?;
         let is_recent = is_change || began_at.0 - last.started_at.0 < IN_FLIGHT_MS;
+        let spent_ms = began.elapsed().as_millis() as i64;
         let wait_ms = match self.is_open {
             true => {
                 ((began_at.0 - self.report.started_at.0) / 20).clamp(5 * SECOND_MS, 10 * MINUTE_MS)
             }
             false if is_recent => IN_FLIGHT_MS,
-            false => DAY_MS,
+            false => (QUIET_PAUSE_FACTOR * spent_ms).clamp(HOUR_MS, 12 * HOUR_MS),
         };
-        let (now_ms, spent_ms) = (clock::now().0, began.elapsed().as_millis() as i64);
+        let now_ms = clock::now().0;
         // The wait for a silent member was no work: a unit takes a millisecond at most.
         Ok(due_ms
             .min(now_ms + wait_ms)
@@ -291,12 +324,7 @@ impl Pass<'_> {
     async fn visit_all(&mut self, scan: Scan) -> Result<i64, ClusterError> {
         let (sources, mut census) =
             (sources(Some(self.cluster), self.runtime).await, Census::default());
-        for node in sources
-            .silent
-            .iter()
-            .chain(&sources.uncovered)
-            .collect::<std::collections::BTreeSet<_>>()
-        {
+        for node in sources.silent.iter().chain(&sources.uncovered).collect::<BTreeSet<_>>() {
             self.add_problem(format!("Node {node} may have further units, and cannot be read."));
         }
         for (position, source) in sources.found.iter().enumerate() {
@@ -315,45 +343,26 @@ impl Pass<'_> {
                 }
             }
         }
-        let (book, now_ms) = (self.cluster.book().await?, clock::now().0);
-        let every_ms = self.review.every.map_or(i64::MAX, |every| every.0);
-        let (mut next_ms, mut visits) = (now_ms.saturating_add(every_ms), Vec::new());
-        for (unit, (record, journal)) in std::mem::take(&mut census.newest) {
-            tokio::task::coop::consume_budget().await;
-            let (unit, asked_at) = (hex::encode(unit.0), DecisionId(record.origin).at());
-            let notes = book.notes(&unit, &scan.flow);
-            let has_ended = notes.ended.as_ref().is_some_and(|end| asked_at <= end.at);
-            if has_ended || self.review.idle.is_some_and(|idle| now_ms - asked_at.0 > idle.0) {
-                census.let_go((record, journal));
-                continue;
+
+        let (visits, next_ms) = self.choose_visits(&scan, &mut census).await?;
+        let assessor = Assessor {
+            cluster: self.cluster,
+            runtime: self.runtime,
+            sources: &sources,
+            flow: self.flow,
+        };
+        for visit in visits {
+            if let Err(error) = self.visit(&assessor, &visit).await {
+                let id = DecisionId(visit.known.newest().id);
+                self.add_problem(format!("The unit of {id} is not decided again: {error}"));
             }
-            self.report.units += 1;
-            self.report.unclear += u64::from(record.is_unclear);
-            let due_ms = DecisionId(record.id).at().0.saturating_add(every_ms);
-            next_ms = if due_ms > now_ms { next_ms.min(due_ms) } else { next_ms };
-            if record.is_outgrown {
-                let id = DecisionId(record.id);
-                self.add_problem(format!(
-                    "The flow has lost a field with names of {id}: declare it again."
-                ));
-            }
-            if record.may_hit || due_ms <= now_ms || !reopened(&notes, record).is_empty() {
-                visits.push((unit, record, journal, due_ms <= now_ms));
-            }
+
+            let book = self.cluster.book().await?;
+            census.keep_in_review(&book, &book.notes(&visit.unit, &scan.flow));
         }
-        // Hits come first, and neighbours share their compiled flow.
-        visits.sort_unstable_by_key(|(_, record, ..)| (!record.may_hit, record.id));
-        for (unit, record, journal, is_due) in visits {
-            if let Err(error) = self.visit(sources.found[journal], &unit, record, is_due).await {
-                self.add_problem(format!(
-                    "The unit of {} is not decided again: {error}",
-                    DecisionId(record.id)
-                ));
-            }
-        }
-        // Reviews are gathered, so that a yearly one gives one report a day.
-        next_ms = next_ms.max(now_ms + every_ms / 365);
-        for (journal, ids) in census.unneeded {
+
+        for (journal, mut ids) in census.unneeded {
+            ids.retain(|id| !census.in_review.contains(&DecisionId(*id)));
             let source = sources.found[journal];
             if source.role != JournalRole::Copy
                 && let Err(error) =
@@ -365,6 +374,66 @@ impl Pass<'_> {
         Ok(next_ms)
     }
 
+    /// Counts the monitored units. Returns those to visit, and the time at which reviews are due next.
+    async fn choose_visits(
+        &mut self,
+        scan: &Scan,
+        census: &mut Census,
+    ) -> Result<(Vec<Visit>, i64), ClusterError> {
+        let book = self.cluster.book().await?;
+        let now = clock::now();
+        let every_ms = self.review.every.map_or(i64::MAX, |every| every.0);
+        let mut next_ms = now.0.saturating_add(every_ms);
+
+        let mut visits = Vec::new();
+        for (unit, known) in std::mem::take(&mut census.newest) {
+            tokio::task::coop::consume_budget().await;
+            let unit = hex::encode(unit.0);
+            let record = known.newest();
+            let notes = book.notes(&unit, &scan.flow);
+            if has_ended(&notes, Some(self.review), record, now) {
+                known.records().for_each(|seen| census.let_go(seen));
+                continue;
+            }
+            census.keep_in_review(&book, &notes);
+            if book.is_terminated(&unit, &scan.flow) {
+                continue;
+            }
+
+            self.report.units += 1;
+            self.report.unclear += u64::from(known.records().all(|(seen, _)| seen.is_unclear));
+            let id = DecisionId(record.id);
+            if record.is_outgrown {
+                self.add_problem(format!(
+                    "The flow has lost a field with names of {id}: declare it again."
+                ));
+            }
+
+            let due_ms = id.at().0.saturating_add(every_ms);
+            let is_due = due_ms <= now.0;
+            if !is_due {
+                next_ms = next_ms.min(due_ms);
+            }
+
+            // The scan compares older records only with changed entries. That misses hits after a
+            // new request has ended a refusal or a pause of monitoring, and after a reinstatement.
+            let is_recent = scan.baseline.is_some_and(|baseline| id.at() >= baseline.seen_before);
+            let has_returned = (is_recent && !known.older.is_empty())
+                || book.termination(&unit, &scan.flow).is_some();
+            let may_hit = known.records().any(|(seen, _)| seen.may_hit)
+                || (self.review.rescreen && has_returned)
+                || notes.dismissals.iter().any(|dismissal| dismissal.taken_back.is_some());
+            if may_hit || is_due {
+                visits.push(Visit { unit, known, may_hit, is_due });
+            }
+        }
+
+        // Hits come first, and neighbours share their compiled flow.
+        visits.sort_unstable_by_key(|visit| (!visit.may_hit, visit.known.newest().id));
+        // Reviews are gathered, so that a yearly one gives one report a day.
+        Ok((visits, next_ms.max(now.0 + every_ms / 365)))
+    }
+
     async fn scan(
         &mut self,
         (source, position): (Source, usize),
@@ -373,18 +442,18 @@ impl Pass<'_> {
     ) -> Result<(), ClusterError> {
         let mut tries = 0;
         while census.newest.len() < UNITS_MAX {
-            let asking = self.cluster.ask_part(
-                self.runtime,
-                Part::Other(source),
-                Question::Scan(scan.clone()),
-            );
+            let question = match self.flow.has_files() {
+                true => Question::ScanFiles(scan.clone()),
+                false => Question::Scan(scan.clone()),
+            };
+            let asking = ask_page(self.cluster, self.runtime, source, question);
             let page = match asking.await {
                 Err(_) if tries < TRIES_MAX && self.is_served() => {
                     tries += 1;
                     tokio::time::sleep(MonitorUnits::PERIOD).await;
                     continue;
                 }
-                response => response?.0,
+                response => response?,
             };
             page.records.into_iter().for_each(|record| census.add((record, position)));
             for id in page.unreadable {
@@ -408,7 +477,68 @@ impl Pass<'_> {
         served.is_some_and(|served| served.flow.content_hash() == self.flow.content_hash())
     }
 
-    async fn visit(
+    async fn visit(&mut self, assessor: &Assessor<'_>, visit: &Visit) -> Result<(), ClusterError> {
+        let Visit { unit, known, is_due, .. } = visit;
+        let (record, journal) = known.newest;
+        let source = assessor.sources.found[journal];
+        if !self.flow.has_files() {
+            return self.visit_without_file(source, unit, record, *is_due).await;
+        }
+
+        let book = self.cluster.book().await?;
+        let notes = book.notes(unit, self.flow.name());
+        let found = assessor.assess(&book, unit, known, &notes).await?;
+
+        if found.new.is_empty() {
+            assessor.file(unit, found, None).await?;
+            if *is_due {
+                let question = Question::DecideAgain(record.id, "review".to_owned());
+                ask::<()>(self.cluster, self.runtime, source, question).await?;
+            }
+        } else {
+            // The report has a hit before its decision, which a later pass takes for its carrier.
+            let newest = DecisionId(record.id);
+            self.note(unit, newest, found.new.clone()).await?;
+            let subject = self.decide_for_hit(assessor, source, newest).await?;
+            self.is_open |= subject.is_none();
+            assessor.file(unit, found, subject).await?;
+        }
+        self.report.reviewed += u64::from(*is_due);
+        Ok(())
+    }
+
+    /// Returns the decision for the case of a new hit: a new one, or else the unit's newest.
+    async fn decide_for_hit(
+        &mut self,
+        assessor: &Assessor<'_>,
+        source: Source,
+        newest: DecisionId,
+    ) -> Result<Option<Subject>, ClusterError> {
+        let may_retry = clock::now().0 - self.report.started_at.0 < DECISION_RETRY_MS;
+        let question = Question::DecideForHit(newest.0);
+        let decided = match ask::<Option<u128>>(self.cluster, self.runtime, source, question).await
+        {
+            Ok(decided) => decided.map(DecisionId),
+            Err(error) if error.retryable && may_retry => return Err(error),
+            Err(error) => {
+                tracing::warn!(%newest, code = %error.code, "a new hit gets its case without a new decision");
+                self.add_problem(format!(
+                    "The unit of {newest} gets its case without a new decision: {error}"
+                ));
+                None
+            }
+        };
+
+        for id in decided.into_iter().chain([newest]) {
+            if let Some(carrier) = assessor.carrier(id, false).await? {
+                return Ok(Some(Subject { decision: carrier.decision, is_fresh: id != newest }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Visits a unit below cluster version 13, where a hit is new if the newest record lacks it.
+    async fn visit_without_file(
         &mut self,
         source: Source,
         unit: &str,
@@ -422,7 +552,9 @@ impl Pass<'_> {
         let cause = if hits.is_empty() { "review" } else { NEW_HIT };
         // The report has a hit before its decision, after which no pass would find it again.
         if !hits.is_empty() {
-            self.note(unit, DecisionId(record.id), hits).await?;
+            let id = DecisionId(record.id);
+            let hits = hits.into_iter().map(|hit| unit_hit(id, hit)).collect();
+            self.note(unit, id, hits).await?;
         }
         let question = Question::DecideAgain(record.id, cause.to_owned());
         ask::<()>(self.cluster, self.runtime, source, question).await?;
@@ -434,15 +566,18 @@ impl Pass<'_> {
         &mut self,
         unit: &str,
         id: DecisionId,
-        hits: Vec<KeyedHit>,
+        hits: Vec<UnitHit>,
     ) -> Result<(), ClusterError> {
         let (name, mut report) = (self.flow.name(), self.report.clone());
         let noting = self.cluster.change_book(|book| {
             check_room(book)?;
             let mut notes = book.notes(unit, name);
             for hit in hits {
-                let found = FoundHit { screening: report.number, hit: unit_hit(id, hit) };
-                if !notes.found.contains(&found) {
+                let found = FoundHit { screening: report.number, hit };
+                let is_same = |known: &FoundHit| {
+                    known.screening == found.screening && known.hit.id == found.hit.id
+                };
+                if !notes.found.iter().any(is_same) {
                     notes.found.push(found);
                     report.new_hits += 1;
                 }

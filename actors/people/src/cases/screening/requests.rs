@@ -1,11 +1,13 @@
 //! The leader's handlers for dismissals, reports and the end of monitoring.
 
+use verdict_actors::Handle;
+use verdict_actors::aliases::UNIT;
 use verdict_actors::screening::KeyedHit;
 use verdict_api::{self as api, Case, HitChoice, Signature, UnitHit, UnitNotes};
 use verdict_cluster::ClusterError;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::holds::unit_hash;
-use verdict_config::schema::DISMISSED_FIELD;
+use verdict_config::schema::{DISMISSED_FIELD, is_supplied};
 use verdict_config::{Code, FieldType, ObjectKind};
 use verdict_consensus::{APPLICATIONS_SINCE, Log};
 use verdict_supervision::clock;
@@ -19,21 +21,30 @@ const PAGE_MAX: usize = 20;
 const HITS_MAX: usize = 10_000;
 const CODE_BYTES_MAX: usize = 64;
 
-fn invalid(detail: impl Into<String>) -> ClusterError {
+pub(crate) fn invalid(detail: impl Into<String>) -> ClusterError {
     ClusterError::new(Code::InvalidValue, detail, false)
 }
 
-fn absent(detail: &str) -> ClusterError {
+pub(crate) fn absent(detail: &str) -> ClusterError {
     ClusterError::new(Code::ObjectNotFound, detail, false)
 }
 
+/// Returns the unit that a text names by itself or by its alias.
+pub(super) fn resolve_unit(runtime: &Handle, text: &str) -> Result<String, ClusterError> {
+    runtime.records().aliases().resolve(UNIT, text).map_err(invalid)
+}
+
 impl Asked<'_> {
+    pub(crate) fn chosen_unit(&self, text: &str) -> Result<String, ClusterError> {
+        resolve_unit(self.runtime, text)
+    }
+
     pub(crate) async fn audit(&self, subject: String) -> Result<(), ClusterError> {
         record_access(Some(self.cluster), self.runtime, self.caller, Access::Screening { subject })
             .await
     }
 
-    fn signature(&self) -> Signature {
+    pub(crate) fn signature(&self) -> Signature {
         Signature { by: self.caller.name.to_string(), at: clock::now() }
     }
 
@@ -55,11 +66,16 @@ impl Asked<'_> {
         let state = self.runtime.serving();
         let flow = &state.flows.get(&case.flow).ok_or_else(|| absent("The flow is deleted."))?.flow;
         let is_text = |name: &String| {
-            let of = flow.definition().fields.get(name).map(|field| field.field_type);
+            let slot = flow.schema().slot(name).filter(|_| flow.has_files() || !is_supplied(name));
+            let of =
+                slot.and_then(|slot| flow.schema().field(slot)).map(|(_, field)| field.field_type);
             matches!(of, Some(FieldType::String | FieldType::Symbol | FieldType::Set))
+                || (flow.has_files() && of == Some(FieldType::Parties))
         };
         if let Some(name) = fields.iter().find(|name| !is_text(name)) {
-            return Err(invalid(format!("The flow has no string, symbol or set {name:.64}.")));
+            return Err(invalid(format!(
+                "The flow has no string, symbol, set or parties {name:.64}."
+            )));
         }
         if request.code.as_ref().is_some_and(|it| it.trim().is_empty() || it.len() > CODE_BYTES_MAX)
         {
@@ -85,7 +101,7 @@ impl Asked<'_> {
         Ok(())
     }
 
-    /// Finds hits in the newest decision of a case.
+    /// Finds hits in the newest decision of a case, and among its hits on file.
     pub(crate) async fn chosen_hits(
         &self,
         case: &Case,
@@ -93,16 +109,21 @@ impl Asked<'_> {
     ) -> Result<Vec<UnitHit>, ClusterError> {
         let newest = case.decisions.last().and_then(|id| id.parse().ok());
         let Some(id) = newest.filter(|_| !choices.is_empty()) else { return Ok(Vec::new()) };
-        let hits: Vec<Vec<KeyedHit>> =
+        let recorded: Vec<Vec<KeyedHit>> =
             ask_about(self.cluster, self.runtime, vec![id], Question::RecordedHits).await?;
+        let mut hits: Vec<UnitHit> =
+            recorded.into_iter().flatten().map(|hit| unit_hit(id, hit)).collect();
+        let on_file = self.cluster.book().await?.hits_of_case(case);
+        hits.extend(on_file.into_iter().map(|filed| filed.hit));
+
         let mut chosen = Vec::<UnitHit>::new();
         for HitChoice { party, entry_id, list, field } in choices {
-            let fits = |hit: &&KeyedHit| {
+            let fits = |hit: &&UnitHit| {
                 (hit.party, &hit.entry_id) == (*party, entry_id)
                     && list.iter().all(|list| *list == hit.list)
                     && field.iter().all(|field| *field == hit.field)
             };
-            let found: Vec<_> = hits.iter().flatten().filter(fits).collect();
+            let found: Vec<_> = hits.iter().filter(fits).collect();
             let subject = format!("Party {party} and the entry {entry_id:.64}");
             let first = found
                 .first()
@@ -112,14 +133,17 @@ impl Asked<'_> {
                     "{subject} are several hits: add `list` and `field`."
                 )));
             }
-            chosen.retain(|known| found.iter().all(|hit| hit.key != known.id));
-            chosen.extend(found.into_iter().map(|hit| unit_hit(id, hit.clone())));
+            for hit in found {
+                if chosen.iter().all(|known| known.id != hit.id) {
+                    chosen.push(hit.clone());
+                }
+            }
         }
         Ok(chosen)
     }
 
     /// Returns the flow of the path, for a reviewer. A deleted one exists while it has reports.
-    async fn screened_flow(&self) -> Result<&str, ClusterError> {
+    pub(crate) async fn screened_flow(&self) -> Result<&str, ClusterError> {
         let flow = &self.call.key;
         self.caller.require_reviews()?;
         self.caller.require_flow(flow)?;
@@ -153,6 +177,7 @@ impl Asked<'_> {
 
     pub(crate) async fn unit_notes(&self) -> Answer {
         let (api::UnitChoice { unit }, flow) = (self.body()?, self.screened_flow().await?);
+        let unit = self.chosen_unit(&unit)?;
         reply(&self.cluster.book().await?.notes(&unit_hash(self.runtime, &unit)?, flow))
     }
 
@@ -181,6 +206,7 @@ impl Asked<'_> {
 
     pub(crate) async fn take_back(&self) -> Answer {
         let api::DismissalChoice { unit, id } = self.body()?;
+        let unit = self.chosen_unit(&unit)?;
         let change = |notes: &mut UnitNotes| {
             let found = notes.dismissals.iter_mut().rfind(|it| it.hit.id == id);
             let found = found.ok_or_else(|| absent("The unit has no dismissal with this id."))?;
@@ -192,6 +218,7 @@ impl Asked<'_> {
 
     pub(crate) async fn end_monitoring(&self) -> Answer {
         let (api::UnitChoice { unit }, flow) = (self.body()?, self.screened_flow().await?);
+        let unit = self.chosen_unit(&unit)?;
         crate::cases::intake::check_room(&self.cluster.book().await?)?;
         let last = self.cluster.records.last_decided(self.runtime, flow, &unit).await?;
         let last = last.ok_or_else(|| absent("The flow has no record of this unit."))?;

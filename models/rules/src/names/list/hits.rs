@@ -1,18 +1,23 @@
 //! The look-up from evaluation version 4 on, which scores every entry that resembles a name.
 
 use unicode_script::Script;
+use verdict_config::party::PartyType;
 use verdict_config::{EvaluationVersion, TimestampMs};
 
 use super::{Entry, NameList, NameScratch, Words, words_of};
 use crate::names::budget::{self, WorkBudget};
 use crate::names::pairs::{PairScratch, REFINED};
 use crate::names::particulars::{Likeness, Particulars, hash};
-use crate::names::refinement::{Skeleton, refine};
+use crate::names::rarity::{Overlap, Rarity};
+use crate::names::refinement::refine;
+use crate::names::vocabulary::look_up;
 use crate::names::words::WordKind;
 use crate::names::{NameGap, NameMatch, NamePart, NameQuery, NameScore, score};
 
 /// Factor on an inexact match of a name in Han signs, where another letter makes another syllable.
 const OTHER_SYLLABLE: f64 = 0.8;
+/// The share of its rank that a candidate loses for each of its words.
+const RANK_PER_WORD: f32 = 0.01;
 
 /// A spelling with its score.
 #[derive(Clone, Copy)]
@@ -22,7 +27,7 @@ struct Scored {
     score: f64,
 }
 
-fn key_of(query: &NameQuery<'_>, own: &Particulars, entry: &Entry) -> String {
+pub(super) fn key_of(query: &NameQuery<'_>, own: &Particulars, entry: &Entry) -> String {
     hex::encode(hash([query.list.as_bytes(), &own.content, &entry.particulars.content_for(own)]))
 }
 
@@ -43,18 +48,17 @@ impl NameList {
         (from, as_of): (f64, TimestampMs),
         scratch: &mut NameScratch,
     ) -> (NameScore, Vec<NameMatch>) {
-        let folded = refine(query.name);
+        let folded = refine(query.name, self.version);
         let own = Particulars::of_query(query, as_of, self.version);
         let mut words = words_of(&folded);
         let is_arabic = folded.read == Some(Script::Arabic);
-        words.iter_mut().for_each(|word| word.skeleton = Skeleton::of(word.text, is_arabic));
+        for word in &mut words {
+            (word.skeleton, word.usage) = look_up(word.text, is_arabic, self.version);
+        }
         let NameScratch { candidates, pairs, .. } = scratch;
         pairs.work = WorkBudget::new(self.work_max());
-        let counts = |spelling: u32| {
-            let entry = self.entry_of(spelling);
-            as_of.0 < entry.expires_ms && own.may_be(&entry.particulars)
-        };
-        let is_whole = self.index.candidates(&words, candidates, &mut pairs.work, counts);
+        let priority = |spelling: u32| self.prioritise(spelling, &own, as_of);
+        let is_whole = self.index.candidates(&words, candidates, &mut pairs.work, priority);
         let numbered = self.find_by_numbers(&own, as_of);
         let mut found = Vec::new();
         for &spelling in numbered.iter().chain(candidates.chosen()) {
@@ -64,7 +68,7 @@ impl NameList {
             if is_dismissed {
                 continue;
             }
-            let mut likeness = self.compare((query.name, &words), spelling, pairs);
+            let mut likeness = self.compare((query.name, &words), &own, spelling, pairs);
             if folded.read == Some(Script::Han)
                 && pairs.chosen.iter().any(|it| it.loss > REFINED.join)
             {
@@ -72,6 +76,13 @@ impl NameList {
             }
             if pairs.work.is_cut() {
                 break;
+            }
+            // Of all people, a company matches only the one whose name or number it bears.
+            let is_other_type = !own.may_be(&entry.particulars)
+                && likeness.rarity.correction.is_none()
+                && !own.shares_unique_number(&entry.particulars);
+            if is_other_type {
+                continue;
             }
             let score = own.qualify(&entry.particulars, likeness, &mut |_, _, _| {});
             found.push(Scored { spelling, likeness, score });
@@ -96,6 +107,29 @@ impl NameList {
         (NameScore { score, gap }, hits)
     }
 
+    /// Returns the factor on a spelling's rank as a candidate, or `None` if it cannot match.
+    fn prioritise(&self, spelling: u32, own: &Particulars, as_of: TimestampMs) -> Option<f32> {
+        let entry = self.entry_of(spelling);
+        if as_of.0 >= entry.expires_ms {
+            return None;
+        }
+
+        let listed = &entry.particulars;
+        if self.version < EvaluationVersion::V5 {
+            return own.may_be(listed).then_some(1.0);
+        }
+
+        // Hundreds of spellings may share a common name. The right birth and few other words go first.
+        let spelling = &self.spellings[spelling as usize];
+        let words = u8::try_from(spelling.words.len()).unwrap_or(u8::MAX);
+        let factor = own.rank_birth(listed) * (1.0 - RANK_PER_WORD * f32::from(words));
+
+        let is_trader = own.party_type == Some(PartyType::Company)
+            && listed.party_type == Some(PartyType::Person)
+            && !spelling.is_weak;
+        (own.may_be(listed) || is_trader).then_some(factor)
+    }
+
     /// Returns the first spelling of each entry that has one of the party's numbers.
     fn find_by_numbers(&self, own: &Particulars, as_of: TimestampMs) -> Vec<u32> {
         let mut found = Vec::new();
@@ -118,6 +152,7 @@ impl NameList {
     fn compare(
         &self,
         (name, words): (&str, &Words<'_>),
+        own: &Particulars,
         spelling: u32,
         pairs: &mut PairScratch,
     ) -> Likeness {
@@ -132,7 +167,19 @@ impl NameList {
             && !has_same_letters(name, &spelling.text);
         let lacks_last = other.last().is_some_and(|word| word.kind == WordKind::Distinctive)
             && pairs.chosen.iter().all(|pair| pair.right >> (other.len() - 1) == 0);
-        Likeness { score, is_weak_alias: spelling.is_weak, is_partial: is_one_word || lacks_last }
+
+        let mut rarity = Rarity::default();
+        if self.version >= EvaluationVersion::V5 {
+            let listed = &self.entries[spelling.entry as usize].particulars;
+            let types = [own.likely_type(listed), listed.likely_type(own)];
+            rarity = Overlap::new(words, &other, &pairs.chosen).judge(score, types);
+        }
+        Likeness {
+            score,
+            is_weak_alias: spelling.is_weak,
+            rarity,
+            is_partial: is_one_word || lacks_last,
+        }
     }
 
     fn explain(
@@ -143,7 +190,7 @@ impl NameList {
         pairs: &mut PairScratch,
     ) -> NameMatch {
         pairs.work = WorkBudget::new(self.work_max());
-        self.compare((query.name, words), spelling, pairs);
+        self.compare((query.name, words), own, spelling, pairs);
         let (entry, spelling) = (self.entry_of(spelling), &self.spellings[spelling as usize]);
         let mut parts = Vec::new();
         let mut note = |kind, detail: &str, score| {

@@ -1,0 +1,135 @@
+//! The leader's part of a unit's file: all but the names and values, which stay in their regions.
+
+use verdict_actors::unit_files::Carrier;
+use verdict_api::{self as api, Case, KnownValue, UnitFile, UnitStatus};
+use verdict_cluster::ClusterError;
+use verdict_cluster::holds::unit_hash;
+use verdict_cluster::journals::sources;
+use verdict_config::definition::{Outcome, ReviewLabel};
+use verdict_consensus::Log;
+use verdict_journal::DecisionId;
+use verdict_supervision::clock;
+
+use super::assessment::Assessor;
+use super::known::{Known, read_known};
+use super::requests::absent;
+use super::{Question, ask_about, has_ended};
+use crate::case_book::Book;
+use crate::case_book::hits::{is_positive, shows};
+use crate::cases::queue_of;
+use crate::cases::upkeep::is_erased;
+use crate::leader_calls::{Answer, Asked, reply};
+
+/// Adds to a file what the unit's records say.
+async fn add_records(
+    file: &mut UnitFile,
+    assessor: &Assessor<'_>,
+    book: &Book,
+    known: &Known,
+) -> Result<(), ClusterError> {
+    let flow = assessor.flow;
+    let newest = known.newest();
+    file.decision_id = Some(DecisionId(newest.id).to_string());
+    for (field, id) in known.fields(flow) {
+        let values = if flow.has_names_in(&field) { &mut file.parties } else { &mut file.links };
+        let decision_id = id.to_string();
+        values.push(KnownValue { field, decision_id, at: id.at(), ..KnownValue::default() });
+    }
+
+    // The file does not wait for the next screening.
+    let found = assessor.assess(book, &file.unit_hash, known, &file.notes).await?;
+    let mut notes = file.notes.clone();
+    notes.carried.retain(|carried| found.new.iter().all(|hit| hit.id != carried.hit.id));
+    book.carry(&mut notes, found.carried, &found.current);
+    file.hits = book.file_hits(&notes, &found.current);
+
+    let review = flow.definition().monitoring();
+    if has_ended(&notes, review, newest, clock::now()) {
+        return Ok(());
+    }
+    file.monitored = review.is_some() && !flow.definition().is_shadow();
+
+    let request = DecisionId(newest.origin);
+    let mut decided = assessor.carrier(request, false).await?;
+    if decided.is_none() {
+        decided = assessor.carrier(DecisionId(newest.id), false).await?;
+    }
+    let is_refused = decided.is_some_and(|decision| decision.outcome >= Outcome::Decline)
+        || book.case_of(request).is_some_and(|case| is_positive(&case));
+    file.status = if is_refused { UnitStatus::Refused } else { UnitStatus::Active };
+    Ok(())
+}
+
+impl Asked<'_> {
+    pub(crate) async fn unit_file(&self) -> Answer {
+        let api::UnitChoice { unit } = self.body()?;
+        let name = self.screened_flow().await?;
+        let state = self.runtime.serving();
+        let flow = &*state.flows.get(name).ok_or_else(|| absent("The flow is deleted."))?.flow;
+        let hash = unit_hash(self.runtime, &self.chosen_unit(&unit)?)?;
+
+        let sources = sources(Some(self.cluster), self.runtime).await;
+        let (known, missing) =
+            read_known(self.cluster, self.runtime, &sources, flow, &hash).await?;
+
+        // The leader removes the notes of an erased unit a moment after its records.
+        let book = self.cluster.book().await?;
+        let journals = self.runtime.journals().owned();
+        let notes = book.erased_notes((&hash, name), |at| is_erased(&journals, &hash, at));
+        let notes = notes.unwrap_or_else(|| book.notes(&hash, name));
+        let termination = book.termination(&hash, name);
+        let has_notes = notes != api::UnitNotes::default() || termination.is_some();
+        if known.is_none() && missing.is_empty() && !has_notes {
+            return Err(absent("The flow has no record of this unit."));
+        }
+
+        let cases = book.cases_of_unit(&hash, name);
+        let mut file = UnitFile {
+            flow: name.to_owned(),
+            unit,
+            unit_hash: hash,
+            status: UnitStatus::Ended,
+            hits: book.file_hits(&notes, &[]),
+            cases: cases.iter().map(|case| case.id).collect(),
+            notes,
+            termination,
+            missing,
+            ..UnitFile::default()
+        };
+        if let Some(known) = &known {
+            let assessor =
+                Assessor { cluster: self.cluster, runtime: self.runtime, sources: &sources, flow };
+            add_records(&mut file, &assessor, &book, known).await?;
+        }
+
+        if book.is_terminated(&file.unit_hash, name) {
+            file.status = UnitStatus::Terminated;
+            file.monitored = false;
+        } else if cases.iter().any(|case| case.sequence.is_none()) {
+            file.status = UnitStatus::InReview;
+        }
+        reply(&file)
+    }
+
+    /// Returns the keys that a resolution confirms although an earlier case has carried their hits.
+    pub(crate) async fn confirmed_keys(
+        &self,
+        case: &Case,
+        reason: &str,
+    ) -> Result<Vec<String>, ClusterError> {
+        let Some(unit) = &case.unit_hash else { return Ok(Vec::new()) };
+        let notes = self.cluster.book().await?.notes(unit, &case.flow);
+        let has_others =
+            notes.carried.iter().any(|carried| !carried.confirmed && !shows(case, carried));
+        let queue = queue_of(&self.cluster.log().catalogue(), &case.queue);
+        if !has_others || queue.reasons.get(reason) != Some(&ReviewLabel::Positive) {
+            return Ok(Vec::new());
+        }
+
+        let newest: Option<DecisionId> = case.decisions.last().and_then(|id| id.parse().ok());
+        let question = |id| Question::Carrier(id, true);
+        let found: Vec<Carrier> =
+            ask_about(self.cluster, self.runtime, Vec::from_iter(newest), question).await?;
+        Ok(found.into_iter().flat_map(|carrier| carrier.shown).collect())
+    }
+}
