@@ -55,12 +55,16 @@ rules:
       - { given: {}, expect: { hit: false } }
 
   - id: linked_to_terminated
-    description: A terminated merchant had this account, phone or address.
+    description: A terminated merchant had this number, owner, account, phone or address.
     category: fraud
     severity: high
     when: >-
       (has(iban) && listed("terminated", iban)) || (has(phone) && listed("terminated", phone))
       || (has(address) && listed("terminated", address))
+      || (has(registration_number) && listed("terminated", registration_number))
+      || (has(parties) && listed("terminated", parties))
+      || (has(owner_name) && listed("terminated", owner_name))
+      || (has(owner_identifier) && listed("terminated", owner_identifier))
     then: { floor: 700, outcome: review, reason: LINKED_TO_TERMINATED }
     tests:
       - { given: { iban: xx00 1234 5678 }, expect: { hit: true } }

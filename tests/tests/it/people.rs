@@ -16,6 +16,8 @@ mod readers;
 mod roles;
 #[path = "people/sources.rs"]
 mod sources;
+#[path = "people/terminations.rs"]
+mod terminations;
 
 use serde_json::{Value as Json, json};
 

@@ -405,6 +405,7 @@ fn the_tutorial_of_onboarding_leads_to_a_new_hit() {
     wait_for_case();
     let shown = run("## See the new hit");
     assert!(shown.contains("2:102") && !shown.contains("1:101"), "{shown}");
+    assert!(run("## Terminate the merchant").contains(r#""outcome":"review""#));
 }
 
 #[test]

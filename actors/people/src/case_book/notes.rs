@@ -34,7 +34,7 @@ impl Book {
         parse(self.stored.get(name))
     }
 
-    fn delete(&mut self, name: String) {
+    pub(super) fn delete(&mut self, name: String) {
         if self.stored.remove(&name) {
             self.writes.insert(name, None);
         }

@@ -1,0 +1,112 @@
+//! Terminations, reinstatements, and the links between merchants.
+
+use serde_json::{Value as Json, json};
+
+use super::Team;
+use crate::experiments::support::put;
+use crate::process::eventually;
+
+fn start(regions: &[&str]) -> Team {
+    let team = Team::new(regions, "", json!({}));
+    let link = |form| json!({ "type": "string", "normalise": form, "indexed": true });
+    let flow = json!({ "flow": "join", "unit": "shop", "rules": ["join"], "review": { "queue": "desk" },
+        "record": "durable", "windows": { "tries": { "of": "count", "over": "1d", "key": "site" } },
+        "fields": { "shop": { "type": "string" }, "parties": { "type": "parties", "sensitive": true },
+            "phone": link("phone"), "site": link("url") } });
+    let rules = ["parties", "phone", "site"].map(|field| {
+        let when = format!("has({field}) && listed(\"cards\", {field})");
+        json!({ "id": field, "when": when, "then": { "outcome": "block" } })
+    });
+    team.put(&[
+        put("flow", "join", &flow),
+        put("rule_set", "join", &json!({ "rule_set": "join", "flow": "join", "rules": rules })),
+    ]);
+    team
+}
+
+/// Sends an application to the last node. One without a shop is a test.
+fn apply(team: &Team, input: &Json) -> Json {
+    let body = json!({ "input": input, "test": input["shop"].is_null() });
+    let node = team.cluster.nodes.len() - 1;
+    let send = || team.send(node, "decider", "POST /v1/decisions/join", &body).unwrap().body;
+    eventually(send, |decision| decision["outcome"].is_string())
+}
+
+#[test]
+fn a_termination_covers_owners_and_links_and_ends_for_one_merchant_only() {
+    let team = start(&["eu", "eu"]);
+    let owner = json!([{ "name": "Ilse Marwitz", "born": "1980-02-03" }]);
+    for input in [
+        json!({ "shop": "a", "parties": owner, "phone": "+44 20 7946 0100", "site": "a.example/p?id=1" }),
+        json!({ "shop": "b", "phone": "0044 20 7946 0100" }),
+        json!({ "shop": "c", "parties": [{ "name": "MARWITZ, Ilse" }] }),
+        json!({ "shop": "stranger", "site": "a.example/p?id=2" }),
+    ] {
+        apply(&team, &input);
+    }
+    let probes = [
+        json!({ "parties": owner }),
+        json!({ "phone": "442079460100" }),
+        json!({ "site": "https://a.example/p?utm_source=x&id=1" }),
+        json!({ "site": "a.example/p?id=2" }),
+    ];
+    let wait_for_blocks = |expected: [bool; 4]| {
+        let blocks = || probes.each_ref().map(|input| apply(&team, input)["outcome"] == "block");
+        eventually(blocks, |found| *found == expected);
+    };
+
+    for (key, unit, status) in [("viewer", "a", 403), ("ann", "nobody", 404), ("ann", "a", 200)] {
+        let body = json!({ "unit": unit });
+        let response = team.send(1, key, "POST /v1/screenings/join/terminate", &body).unwrap();
+        assert_eq!(response.status, status, "{}", response.body);
+    }
+    wait_for_blocks([true, true, true, false]);
+    team.wait_for_open(2);
+    assert!(team.text("ann", "cases show 1").contains("with the terminated unit"));
+
+    team.text("bo", "screening terminate join b --reason laundering");
+    let lifted = team.ok("ann", "POST /v1/screenings/join/reinstate", &json!({ "unit": "a" }));
+    assert!(lifted["warnings"][0].as_str().unwrap().contains("its phone:"), "{lifted}");
+    wait_for_blocks([false, true, false, false]);
+
+    team.ok("operator", "DELETE /v1/units/b", &json!({}));
+    wait_for_blocks([false, true, false, false]);
+    team.text("ann", "screening reinstate join b");
+    wait_for_blocks([false; 4]);
+}
+
+#[test]
+fn a_resolved_merchant_gets_another_case_and_searches_find_each_spelling() {
+    let team = start(&["eu"]);
+    let owner = json!([{ "name": "Ilse Marwitz" }]);
+    apply(
+        &team,
+        &json!({ "shop": "a", "parties": owner, "phone": "+44 020 7946 0100", "site": "a.example/p?id=1" }),
+    );
+    apply(&team, &json!({ "shop": "b", "phone": "442079460100", "site": "a.example/p?id=2" }));
+    let bare = apply(&team, &json!({ "shop": "c", "site": "a.example/p" }));
+
+    for (filter, count) in
+        [("phone=00442079460100", 2), ("site=a.example/p%3Fid%3D1", 2), ("site=a.example/p", 3)]
+    {
+        let found = team.get("operator", &format!("/v1/decisions?field.{filter}"));
+        assert_eq!(found["decisions"].as_array().unwrap().len(), count, "{filter}");
+    }
+    let path = format!("/v1/decisions/{}", bare["decision_id"].as_str().unwrap());
+    assert_eq!(team.get("viewer", &path)["windows"][0]["value"], 2, "a series has all queries");
+
+    for (case, resolution) in
+        [(1, "legitimate"), (2, "fraud --list cards --for 1d --fields parties")]
+    {
+        for _ in 0..2 {
+            team.text("operator", "cases open desk --flow join --unit a");
+        }
+        team.wait_for_open(1);
+        team.text("ann", &format!("cases take {case}"));
+        team.text("ann", &format!("cases resolve {case} {resolution}"));
+    }
+    let outcome = || apply(&team, &json!({ "parties": owner }))["outcome"].take();
+    eventually(outcome, |found| found == "block");
+    team.text("ann", "screening reinstate join a");
+    eventually(outcome, |found| found == "approve");
+}
