@@ -9,6 +9,7 @@ mod faults;
 #[path = "people/investigations.rs"]
 mod investigations;
 #[path = "people/onboarding.rs"]
+mod merchant_files;
 mod onboarding;
 #[path = "people/readers.rs"]
 mod readers;

@@ -86,6 +86,8 @@ impl Book {
             let id = DecisionId(id);
             self.clear_aside(Aside::Decisions, &id.to_string());
             let is_known = match again {
+                // A reviewer who holds the present case may never see the new hit.
+                true if is_new_hit => false,
                 true => self.case_of(id).is_some_and(|case| case.state != CaseState::Resolved),
                 false => self.has_case(id) || self.has_request(id, request.as_ref()),
             };

@@ -14,7 +14,7 @@ mod assessment;
 pub(crate) mod failing_tests;
 mod file;
 mod filing;
-pub(crate) mod known;
+mod known;
 pub(crate) mod monitoring;
 mod naming;
 mod requests;

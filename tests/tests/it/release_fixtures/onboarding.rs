@@ -35,6 +35,17 @@ fn check_applications(node: &Node) {
     }
 }
 
+/// The first screening takes the hits of earlier cases on file, and opens no case for them.
+fn check_files(node: &Node) {
+    for (unit, state) in [("terminated", "confirmed"), ("found", "open")] {
+        let read = || node.post(&format!("{SCREENINGS}/file"), &json!({ "unit": unit })).json();
+        let file = eventually(read, |file| file["notes"]["carried"].is_array());
+
+        assert_eq!(file["hits"][0]["state"], state, "{file}");
+        assert_eq!(file["cases"], json!([file["hits"][0]["case"]]), "{file}");
+    }
+}
+
 /// Lists the owner of two merchants. Only one of them is still monitored.
 fn check_monitoring(node: &Node) {
     let patch = json!({ "add": [{ "value": "Adaro Quenby", "qualifiers": { "id": "103" } }] });
@@ -60,7 +71,12 @@ fn merchants_keep_their_dismissals_and_stay_monitored() {
     let recorded = read_json(&folder.join("recorded.json"));
     let node = RELEASE.start_unpacked(&folder, "");
 
-    wait_for_responses(&node, &recorded["responses"]);
+    // The upgrade adds a screening of its own.
+    let mut responses = recorded["responses"].clone();
+    let reports = responses.as_object_mut().unwrap().remove(SCREENINGS).unwrap();
+    let next = reports["screenings"][0]["number"].as_u64().unwrap() + 1;
+    responses[format!("{SCREENINGS}?before={next}")] = reports;
+    wait_for_responses(&node, &responses);
     for decision in recorded["decisions"].as_array().unwrap() {
         check_replay(&node, decision["decision_id"].as_str().unwrap(), RELEASE.evaluation);
     }
@@ -68,6 +84,7 @@ fn merchants_keep_their_dismissals_and_stay_monitored() {
 
     check_units(&node, &recorded);
     check_applications(&node);
+    check_files(&node);
     check_monitoring(&node);
 }
 

@@ -8,8 +8,7 @@ use std::cmp::Reverse;
 use verdict_actors::Handle;
 use verdict_actors::screening::Sighting;
 use verdict_cluster::ClusterError;
-use verdict_cluster::journals::{Sources, sources};
-use verdict_config::Code;
+use verdict_cluster::journals::Sources;
 use verdict_decisions::CompiledFlow;
 use verdict_experiments::event::UnitId;
 use verdict_journal::DecisionId;
@@ -21,7 +20,7 @@ use crate::People;
 pub(super) type Seen = (Sighting, usize);
 
 /// A unit's newest record, and the older ones with a field that all newer ones lack.
-pub(crate) struct Known {
+pub(super) struct Known {
     pub(super) newest: Seen,
     pub(super) older: Vec<Seen>,
 }
@@ -100,23 +99,6 @@ pub(super) async fn read_known(
         }
     }
     Ok((known, missing))
-}
-
-/// Returns the records with a unit's last known values; `None` if the flow has no record of it.
-pub(crate) async fn last_known(
-    cluster: &People,
-    runtime: &Handle,
-    flow: &CompiledFlow,
-    unit_hash: &str,
-) -> Result<Option<Known>, ClusterError> {
-    let sources = sources(Some(cluster), runtime).await;
-    if let Some(node) = sources.uncovered.first() {
-        let detail =
-            format!("Node {node} may have records of the unit, and does not respond. Try again.");
-        return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
-    }
-
-    Ok(read_known(cluster, runtime, &sources, flow, unit_hash).await?.0)
 }
 
 #[cfg(test)]
