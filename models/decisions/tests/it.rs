@@ -10,6 +10,7 @@
 
 mod it {
     pub mod abstain;
+    pub mod accuracy;
     pub mod answer;
 
     pub mod compile;

@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::testing::distribution::ln_beta_tail;
 
-/// The highest probability that a chosen threshold misses its accuracy.
-const RISK: f64 = 0.05;
-/// The number of points from which the search for a threshold starts. They share the risk.
-const STARTS: usize = 10;
+/// The level of the exact binomial test at each threshold.
+const LEVEL: f64 = 0.01;
+/// A threshold decides at least one of this many rows, which bounds the risk of the whole search.
+const ROWS_PER_DECIDED_MAX: usize = 10;
 /// The most labels that an estimate asks for.
 const LABELS_MAX: usize = 100_000;
 /// The 95th percentile of the standard normal distribution.
@@ -67,9 +67,8 @@ impl AbstentionCurve {
 
     /// Returns the lowest threshold for which a random sample proves an accuracy.
     ///
-    /// The best-looking threshold owes much to luck. So the search goes downwards with an exact
-    /// binomial test at each point. Each start adds its share of the risk to the level of the tests,
-    /// and a failed test spends all of it. This fallback procedure bounds the risk of the whole search.
+    /// The best-looking threshold owes much to luck, so each must pass a strict test. Neighbouring
+    /// thresholds share most rows, and their risks overlap: docs/figures/models.md has the total.
     #[must_use]
     pub fn threshold_for(&self, accuracy: f64) -> Option<AbstentionPoint> {
         self.search(accuracy, self.rows)
@@ -92,35 +91,16 @@ impl AbstentionCurve {
         let enough = sizes.find(|rows| self.search(accuracy, *rows).is_some());
 
         // Below this size, the sample says little about its most confident rows.
-        let telling = Some(fewest * STARTS).filter(|rows| *rows > self.rows);
+        let telling = Some(fewest * ROWS_PER_DECIDED_MAX).filter(|rows| *rows > self.rows);
         enough.or(telling).map(|rows| rows - self.rows)
     }
 
     /// Searches as if the sample had `size` rows with the same shares.
     fn search(&self, accuracy: f64, size: usize) -> Option<AbstentionPoint> {
-        let fewest = labels_min(accuracy);
-        let scale = size as f64 / self.rows as f64;
-        let decidable = (self.points.last()?.rows as f64 * scale).round() as usize;
-
-        // The starts depend only on the confidences, and never on which rows are right.
-        let first = fewest.max(decidable / STARTS);
-        let span = decidable.checked_sub(first)?;
-        let mut starts = (0..STARTS).map(|start| first + span * start / (STARTS - 1)).peekable();
-
-        let mut level = 0.0;
-        let mut chosen = None;
-        for point in &self.points {
-            let rows = (point.rows as f64 * scale).round();
-            while starts.next_if(|start| *start as f64 <= rows).is_some() {
-                level += RISK / STARTS as f64;
-            }
-            if level > 0.0 && chance_of_luck(point.accuracy, rows, accuracy) <= level {
-                chosen = Some(*point);
-            } else {
-                level = 0.0;
-            }
-        }
-        chosen
+        self.points.iter().copied().rfind(|point| {
+            point.rows * ROWS_PER_DECIDED_MAX >= self.rows
+                && chance_of_luck(point.accuracy, point.coverage * size as f64, accuracy) <= LEVEL
+        })
     }
 
     /// Returns at most `count` points at even steps of coverage. The last one decides every row.
@@ -142,7 +122,7 @@ pub fn labels_min(accuracy: f64) -> usize {
     if accuracy >= 1.0 {
         return usize::MAX;
     }
-    (RISK / STARTS as f64).log(accuracy).ceil() as usize
+    LEVEL.log(accuracy).ceil() as usize
 }
 
 /// Returns the probability of at least the observed share of right rows at a true accuracy.

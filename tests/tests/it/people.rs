@@ -1,5 +1,7 @@
 //! Tests of cases, drafts and approvals in real processes. `node/console/tests` has the sign-on.
 
+#[path = "people/accuracy.rs"]
+mod accuracy;
 #[path = "people/cases.rs"]
 mod cases;
 #[path = "people/drafts.rs"]

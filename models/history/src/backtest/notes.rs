@@ -179,6 +179,12 @@ fn side_notes(side: &Side, name: &str, rejected: u64) -> Vec<String> {
              effect, and a new field is unknown."
         ));
     }
+    if timeline.flow().definition().accuracy().is_some_and(|accuracy| accuracy.abstain) {
+        notes.push(format!(
+            "The backtest ignores `classify.accuracy` of the {name}. A node also abstains below its \
+             threshold: `verdict cases report` has the share that it answers."
+        ));
+    }
     if timeline.unanswered > 0 {
         notes.push(format!(
             "{} decisions have no recorded answer of a source of the {name}, so its fields are unknown.",

@@ -97,9 +97,9 @@ fn a_small_sample_says_how_many_labels_are_missing() {
     let missing = |rows: usize, is_right: bool, accuracy: f64| {
         AbstentionCurve::new(&vec![0.9; rows], &vec![is_right; rows]).labels_missing(accuracy)
     };
-    assert_eq!(missing(0, true, 0.9), Some(51));
-    assert_eq!(missing(20, true, 0.9), Some(31));
-    assert_eq!(missing(51, true, 0.9), Some(0));
+    assert_eq!(missing(0, true, 0.9), Some(44));
+    assert_eq!(missing(20, true, 0.9), Some(24));
+    assert_eq!(missing(44, true, 0.9), Some(0));
     assert_eq!(missing(1_000, false, 0.9), None);
     assert_eq!(missing(1_000, true, 1.0), None);
 }
@@ -122,5 +122,5 @@ fn a_threshold_keeps_its_accuracy_on_new_rows() {
     }
 
     let missed = thresholds.iter().filter(|threshold| **threshold < 0.8).count();
-    assert!(missed <= 10 && thresholds.len() >= 150, "{missed} of {}", thresholds.len());
+    assert!(missed <= 10 && thresholds.len() >= 140, "{missed} of {}", thresholds.len());
 }

@@ -103,8 +103,8 @@ impl AbstentionReport {
                  are missing. Label more random rows, or lower --target-accuracy."
             )),
             (None, None) => output.warn(format!(
-                "no threshold reaches an accuracy of {wanted}, and more labels would not help: \
-                 lower --target-accuracy, or improve the model."
+                "no threshold reaches an accuracy of {wanted} on a tenth of the rows, and more \
+                 labels would not help: lower --target-accuracy, or improve the model."
             )),
         }
 

@@ -1,0 +1,66 @@
+//! Tests of a target accuracy in sessions.
+
+use serde_json::json;
+use verdict_config::definition::Outcome;
+use verdict_decisions::accuracy::{AccuracyReport, CheckedRow, FlowAccuracy};
+use verdict_rules::Scratch;
+
+use super::support::{World, fields, request};
+
+const SURE: [f32; 3] = [0.9, 0.06, 0.04];
+const UNSURE: [f32; 3] = [0.5, 0.4, 0.1];
+
+fn world(model: &str, scores: [f32; 3]) -> World {
+    let classify = json!({ "scheme": "sector", "model": model, "accuracy": { "target": 0.9 } });
+    let flow = json!({ "flow": "test", "unit": "name", "fields": fields(),
+        "review": { "queue": "desk" }, "classify": classify });
+    World::new(flow).model(model, &["44", "42", "23"], &scores)
+}
+
+fn check(scores: [f32; 3], code: &str) -> Vec<CheckedRow> {
+    let world = world("first", scores);
+    let mut session = world.begin(&world.compile(), request(json!({ "text": "roofing" })));
+    world.drive(&mut session);
+    vec![session.check_class(code).unwrap(); 50]
+}
+
+fn decide(world: &World, accuracy: &FlowAccuracy, unit: u32) -> (Outcome, AccuracyReport) {
+    let input = json!({ "text": "roofing", "name": unit.to_string() });
+    let mut session = world.begin(&world.compile(), request(input));
+    session.set_accuracy(accuracy.clone(), &[7; 16]);
+    world.drive(&mut session);
+
+    let sealed = session.conclude(&mut Scratch::default()).seal(1, false).unwrap();
+    world.assert_replays(&sealed.record);
+    (sealed.decision.outcome, AccuracyReport::read(&sealed.answer).unwrap())
+}
+
+#[test]
+fn a_threshold_parts_answers_from_short_lists_for_one_model() {
+    let rows = [check(SURE, "44"), check(UNSURE, "42")].concat();
+    let accuracy = FlowAccuracy::measure("test", 0.9, rows.len(), &rows);
+
+    let (outcome, report) = decide(&world("first", SURE), &accuracy, 0);
+    assert_eq!((outcome, report.answered), (Outcome::Approve, true));
+    assert_eq!((report.thresholds.threshold, report.thresholds.answered_share), (Some(0.9), 0.5));
+
+    let (outcome, report) = decide(&world("first", UNSURE), &accuracy, 0);
+    assert_eq!((outcome, report.short_list.join(" ").as_str()), (Outcome::Review, "44 42"));
+
+    let strange = world("first", SURE).answer("first", &SURE, Some(9.0));
+    assert!(!decide(&strange, &accuracy, 0).1.answered);
+
+    let (outcome, report) = decide(&world("second", SURE), &accuracy, 0);
+    assert_eq!((outcome, report.thresholds.threshold), (Outcome::Review, None));
+}
+
+#[test]
+fn the_sample_does_not_depend_on_the_confidence() {
+    let [sure, unsure] = [SURE, UNSURE].map(|scores| {
+        let world = world("first", scores);
+        let is_sampled = |unit: &u32| decide(&world, &FlowAccuracy::default(), *unit).1.sampled;
+        (0..300).filter(is_sampled).collect::<Vec<u32>>()
+    });
+    assert_eq!(sure, unsure);
+    assert!((15..=45).contains(&sure.len()), "{sure:?}");
+}

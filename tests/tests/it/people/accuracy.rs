@@ -1,0 +1,109 @@
+//! A target accuracy, from the first sampled case to the promotion of another model.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value as Json, json};
+use verdict_harness::story::payments::{Payment, push_arguments};
+
+use super::Team;
+use crate::experiments::support::{put, revision_of, send};
+use crate::process::eventually;
+use crate::rollouts::support::run;
+
+/// The fewest labels that can prove an accuracy of 0.8.
+const LABELS: u64 = 21;
+
+fn flow(abstain: bool) -> Json {
+    let int = json!({ "type": "int" });
+    let accuracy = json!({ "target": 0.8, "sample_percent": 100, "abstain": abstain });
+    let flow = json!({ "flow": "kinds", "review": { "queue": "desk" },
+        "fields": { "card": { "type": "symbol" }, "amount": int, "distance": int, "abroad": int },
+        "classify": { "scheme": "kinds", "model": "kind", "accuracy": accuracy } });
+    put("flow", "kinds", &flow)
+}
+
+fn decide(team: &Team, node: usize, request: &Json) -> Json {
+    team.send(node, "decider", "POST /v1/decisions/kinds", request).unwrap().body
+}
+
+fn accuracy_of(decision: &Json) -> &Json {
+    &decision["classification"]["accuracy"]
+}
+
+/// Lets both nodes approve payments, and has a reviewer confirm each label.
+fn review_a_sample(team: &Team) {
+    let mut labels = BTreeMap::new();
+    for number in 0..LABELS {
+        let decision = decide(team, number as usize % 2, &Payment::numbered(number).request());
+        assert_eq!(decision["outcome"], "approve", "{decision}");
+        labels.insert(
+            decision["decision_id"].to_string(),
+            decision["classification"]["label"].clone(),
+        );
+    }
+    team.wait_for_open(LABELS);
+
+    for _ in 0..LABELS {
+        let case = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"].clone();
+        assert_eq!(case["sampled"], true);
+
+        let resolve = format!("POST /v1/cases/{}:resolve", case["id"]);
+        team.refused("ann", &resolve, &json!({ "reason": "legitimate" }));
+        let code = &labels[&case["decisions"][0].to_string()];
+        team.ok("ann", &resolve, &json!({ "reason": "legitimate", "code": code }));
+    }
+}
+
+#[test]
+fn a_reviewed_sample_gives_each_model_version_its_threshold() {
+    let team = Team::new(&["eu", "eu"], "", json!({}));
+    for model in ["champion", "good"] {
+        run(&team.cluster, &push_arguments(model));
+    }
+    team.put(&[put("alias", "kind", &json!({ "model": "champion" })), flow(true)]);
+
+    let mut probe = Payment::numbered(0).request();
+    probe["test"] = true.into();
+    let early = decide(&team, 1, &probe);
+    assert_eq!(early["abstained"], json!(["low_confidence"]), "{early}");
+    assert_eq!(accuracy_of(&early)["labels_missing"], LABELS);
+    assert_eq!(accuracy_of(&early)["short_list"][0], early["classification"]["label"]);
+
+    team.put(&[flow(false)]);
+    let revision = decide(&team, 0, &probe)["revision"].clone();
+    review_a_sample(&team);
+
+    let [first, second] = [0, 1].map(|node| {
+        eventually(|| decide(&team, node, &probe), |it| accuracy_of(it)["answered"] == true)
+    });
+    assert_eq!(accuracy_of(&first), accuracy_of(&second));
+    assert_eq!(first["revision"], revision, "a threshold is no change of the catalogue");
+    assert!(team.text("viewer", "cases report desk").contains("answers 100.0 %"));
+
+    // The challenger is measured on the same reviews before it decides.
+    let rollout = json!({ "rollout": "next", "flow": "kinds", "aliases": { "kind": "good" },
+        "guardrails": [{ "measure": "error_rate" }], "steps": [{ "share": 100, "shadow": true }] });
+    team.put(&[put("rollout", "next", &rollout)]);
+    revision_of(&send(&team.cluster, 0, "/v1/rollouts/next:start", json!({})));
+    let measured = eventually(
+        || team.get("viewer", "/v1/queues/desk")["accuracy"][0]["classifiers"].clone(),
+        |all| all[0]["labels"] == LABELS && all[1]["labels"] == LABELS,
+    );
+
+    revision_of(&send(&team.cluster, 0, "/v1/rollouts/next:force", json!({})));
+    let promoted = eventually(
+        || decide(&team, 0, &probe),
+        |it| accuracy_of(it)["classifier"] != accuracy_of(&first)["classifier"],
+    );
+    let mut all = measured.as_array().unwrap().iter();
+    let own = all.find(|it| it["classifier"] == accuracy_of(&promoted)["classifier"]).unwrap();
+    for field in ["threshold", "list_threshold", "labels_missing"] {
+        assert_eq!(accuracy_of(&promoted)[field], own[field], "{field}");
+    }
+
+    for decision in [early, first, promoted] {
+        let line =
+            format!("POST /v1/decisions/{}:replay", decision["decision_id"].as_str().unwrap());
+        assert_eq!(team.ok("operator", &line, &json!({}))["differences"], json!([]));
+    }
+}
