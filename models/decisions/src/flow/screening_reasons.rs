@@ -1,4 +1,4 @@
-//! What the rules of a flow make of a hit: whether they act on it, and whether a decision showed it.
+//! The effect of a hit on a flow: whether its rules act on the hit, and whether a decision showed it.
 
 use serde_json::Value as Json;
 use verdict_config::definition::UnknownPolicy;
