@@ -223,3 +223,19 @@ async fn a_row_keeps_its_partial_window_if_the_journal_cannot_complete_it() {
     assert_eq!((column(&set, 1), left_out(&set)), (json!([0, 2]), json!({"cold_window": 1})));
     assert!(set.rows.iter().all(|row| row.context.has_partial_windows && !row.backfilled));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_classifier_does_not_learn_the_sample_for_its_target_accuracy() {
+    let node = shop(1).await;
+    let handle = &node.handle;
+    pay_labelled(handle, json!({"card": "a", "amount": 10})).await;
+
+    let accuracy = json!({"target": 0.9, "sample_percent": 100, "abstain": false});
+    let classify = json!({"scheme": "kinds", "model": "risk", "accuracy": accuracy});
+    let sampling = flow(json!({"models": {}, "classify": classify, "review": {"queue": "desk"}}));
+    publish(handle, [put(ObjectKind::Queue, "desk", &json!({"queue": "desk"})), sampling]).await;
+    pay_labelled(handle, json!({"card": "b", "amount": 20})).await;
+
+    let set = build(handle, json!({})).await;
+    assert_eq!((column(&set, 0), left_out(&set)), (json!([10]), json!({"accuracy_sample": 1})));
+}
