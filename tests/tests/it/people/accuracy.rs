@@ -84,7 +84,7 @@ fn a_reviewed_sample_gives_each_model_version_its_threshold() {
     let rollout = json!({ "rollout": "next", "flow": "kinds", "aliases": { "kind": "good" },
         "guardrails": [{ "measure": "error_rate" }], "steps": [{ "share": 100, "shadow": true }] });
     team.put(&[put("rollout", "next", &rollout)]);
-    eventually(|| team.get("viewer", "/v1/rollouts/next"), |it| it["state"]["phase"] == "shadow");
+    eventually(|| team.get("viewer", "/v1/rollouts/next"), |it| it["phase"] == "shadow");
     let measured = eventually(
         || team.get("viewer", "/v1/queues/desk")["accuracy"][0]["classifiers"].clone(),
         |all| all[0]["labels"] == LABELS && all[1]["labels"] == LABELS,
