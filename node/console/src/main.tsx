@@ -7,7 +7,7 @@ import { draft, isKept } from "./draft";
 import { words } from "./format";
 import { kinds, loadKinds } from "./kinds";
 import { useLoad } from "./load";
-import { flows, shadowFlows } from "./objects";
+import { flows, flowsWithFiles, shadowFlows } from "./objects";
 import { ApiPage } from "./pages/api";
 import { CasePage } from "./pages/case";
 import { Reviews } from "./pages/case-verbs";
@@ -29,6 +29,7 @@ import { ReadinessPage, ReadinessOfFlows, ShadowBanners } from "./pages/readines
 import { RolloutPage, RolloutsPage } from "./pages/rollouts";
 import { RulePage } from "./pages/rule";
 import { RulesPage } from "./pages/rules";
+import { MerchantsPage } from "./pages/screenings";
 import { UnitPage, UnitsPage } from "./pages/unit";
 import { WeekPage } from "./pages/week";
 import { go, link, route } from "./router";
@@ -51,6 +52,7 @@ const PAGES: Page[] = [
     QueuesPage,
     ({ name }) => (route.value.parts.length > 2 ? <CasePage id={name} /> : <QueuePage name={name} />),
   ],
+  ["merchants", "Merchants", MerchantsPage],
   ["units", "Units", UnitsPage, UnitPage],
   ["values", "Values", UnitsPage, ({ name }) => <UnitPage name={name} field={route.value.parts[1]} />],
   ["rule", "Rule", RulesPage, RulePage],
@@ -190,6 +192,7 @@ function Frame(): VNode {
     values: false,
     rule: false,
     readiness: shadowFlows().length > 0,
+    merchants: flowsWithFiles().length > 0,
     change: mayDraft(),
     people: may("operator"),
   };

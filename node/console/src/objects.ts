@@ -23,7 +23,7 @@ export interface Flow {
   description?: string;
   unit?: string;
   label?: string;
-  review?: { queue: string };
+  review?: { queue: string; rescreen?: boolean; every?: string };
   fields: Record<string, { type: string; description?: string; indexed?: boolean; sensitive?: boolean; unit?: string }>;
   windows?: Record<string, FlowWindow>;
   features?: Fields;
@@ -69,6 +69,15 @@ const known = signal<Stored<Flow>[]>([]);
 export const flowOf = (name?: string): Flow | undefined => known.value.find((it) => it.name === name)?.body;
 export const shadowFlows = (): string[] =>
   known.value.filter((flow) => flow.body.mode === "shadow").map((flow) => flow.name);
+
+function keepsFiles({ unit, review, fields }: Flow): boolean {
+  const hasParties = Object.values(fields).some((field) => field.type === "parties");
+  return !!unit && (hasParties || !!review?.rescreen || !!review?.every);
+}
+
+/** Returns the flows in which the person may read a file for each unit. */
+export const flowsWithFiles = (): string[] =>
+  session.value?.reviews ? known.value.filter((flow) => keepsFiles(flow.body)).map((flow) => flow.name) : [];
 export const indexedFields = (flow?: Flow): string[] =>
   Object.keys(flow?.fields ?? {}).filter((name) => flow?.fields[name]?.indexed);
 

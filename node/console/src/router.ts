@@ -53,6 +53,9 @@ export function objectLink(kind: string, name: string, query: Query = {}): strin
   return hasEditor(kind) ? link(["rules", kind, name], query) : link(["history"], { kind, name });
 }
 
+/** Returns the address of a merchant's page. It names the flow, because a file can outlive the records. */
+export const fileLink = (flow: string, unit: string): string => link(["units", unit], { flow });
+
 /** Returns the address of a rule, or of a new one. */
 export const ruleLink = (flow: string, set?: string, id?: string): string =>
   link(set && id ? ["rule", set, id, flow] : ["rule", flow]);

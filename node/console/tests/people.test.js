@@ -45,6 +45,31 @@ score: { base: 200 }
   "lists/cards.csv": "value\nstolen\n",
   "queues/desk.yaml": "queue: desk\nlists: [cards]\n",
   "guards/rules.yaml": "guard: rules\nobjects: [rule_set]\noverride_role: releaser\n",
+  "flows/traders.yaml": `flow: traders
+unit: number
+rules: [traders]
+record: durable
+fields:
+  number: { type: string, sensitive: true }
+  parties: { type: parties, sensitive: true }
+  iban: { type: string, normalise: iban, indexed: true, sensitive: true }
+`,
+  "rules/traders.yaml": `rule_set: traders
+flow: traders
+rules:
+  - { id: near, when: 'has(parties) && name_match("owners", parties) >= 0.7', then: { outcome: review } }
+  - { id: back, when: 'has(iban) && listed("terminated", iban)', then: { outcome: decline } }
+`,
+  "lists/owners.csv": "value\nOrlan Vestrakov\n",
+  "lists/terminated.csv": "value\n",
+};
+const SECTORS = {
+  "flows/sectors.yaml": `flow: sectors
+review: { queue: sectors }
+fields: { staff: { type: int } }
+classify: { scheme: sector, model: sector, accuracy: { target: 0.9, sample_percent: 100 } }
+`,
+  "queues/sectors.yaml": "queue: sectors\n",
 };
 
 const folder = mkdtempSync(join(tmpdir(), "verdict-people-"));
@@ -58,6 +83,13 @@ const run = (cwd, env, words) =>
 const verdict = (...words) => run(folder, {}, words);
 /** Runs a command in a folder that has no cluster, and so no key. */
 const elsewhere = (...words) => run(join(folder, "team"), {}, words);
+
+function writeFiles(parent, files) {
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, parent, name)), { recursive: true });
+    writeFileSync(join(folder, parent, name), text);
+  }
+}
 
 async function send(key, path, body) {
   const headers = { "Content-Type": "application/json", ...(key && { "X-API-Key": key }) };
@@ -168,10 +200,7 @@ before(async () => {
     VERDICT_SIGN_ON_CLIENT_SECRET: secret,
     VERDICT_SIGN_ON_GROUPS: GROUPS,
   };
-  for (const [name, text] of Object.entries(FILES)) {
-    mkdirSync(dirname(join(folder, "team", name)), { recursive: true });
-    writeFileSync(join(folder, "team", name), text);
-  }
+  writeFiles("team", FILES);
   browser = await launch();
   await startCluster();
   await verdict("apply", "team", "--why", "the start");
@@ -424,6 +453,91 @@ test("a case shows each party beside its entry, and a reviewer dismisses one hit
   await button(page.getByRole("dialog"), "Resolve").click();
   const hits = async () => (await api("/v1/decisions/shops", { input, test: true })).reasons[0].evidence.hits;
   await eventually(async () => (await hits()).map((hit) => hit.party).join() === "0", "the dismissal");
+});
+
+test("a report and a case lead to a merchant's file, where a reviewer terminates and reinstates it", async () => {
+  const iban = "DE89370400440532013000";
+  const owner = { name: "Tamsin Korvelane", identifiers: ["P1234567", "T7654321"], role: MARKUP };
+  const decide = async (input, rest) => (await api("/v1/decisions/traders", { input, ...rest })).outcome;
+  const waitForOutcome = (outcome) =>
+    eventually(async () => (await decide({ number: "new", iban }, { test: true })) === outcome, outcome);
+
+  // The earlier tests expect a single queue.
+  const change = (...changes) => api("/v1/changes", { request_id: randomUUID(), why: "monitoring", changes });
+  const flow = { ...(await api("/v1/objects/flow/traders")).body, review: { queue: "traders", rescreen: true } };
+  await change(
+    { kind: "queue", name: "traders", op: "put", body: { queue: "traders", lists: ["terminated"] } },
+    { kind: "flow", name: "traders", op: "put", body: flow },
+  );
+
+  await decide({ number: "first", iban, parties: [owner] });
+  await decide({ number: "first" });
+  await decide({ number: "linked", iban });
+  await change({ kind: "list", name: "owners", op: "patch", body: { add: [{ value: owner.name }] } });
+  await eventually(async () => (await api("/v1/screenings/traders/file", { unit: "first" })).hits[0].case, "the case");
+  await eventually(
+    async () => (await api("/v1/screenings/traders")).screenings.some(({ hits }) => hits.length),
+    "the report",
+  );
+
+  const page = await as("ann", "/merchants?flow=traders");
+  await check(page);
+  await page
+    .getByRole("group", { name: "New hits" })
+    .getByRole("link", { name: /^first$|^number ~/ })
+    .click();
+  await page.getByRole("group", { name: "Last known parties" }).getByText("P1234567; T7654321").waitFor();
+
+  // The newest request has no parties, and the case must still show the hit.
+  const hits = page.getByRole("group", { name: "Hits", exact: true });
+  await hits.getByRole("link", { name: /^Case/ }).click();
+  await button(page, "Take this case").click();
+  await button(hits.getByRole("row", { name: /Korvelane/ }), "Dismiss").click();
+  await confirm(page, "Resolve as legitimate", {}, "Resolve");
+  await status(page, "is resolved as legitimate");
+
+  await page.goBack();
+  await page.getByRole("link", { name: "Merchant's file" }).click();
+  await hits.getByText("dismissed").waitFor();
+  await confirm(page, "Take back");
+  await hits.getByText("open", { exact: true }).waitFor();
+
+  await confirm(page, "Terminate", { Reason: MARKUP });
+  await page.getByText("Terminated by ann@example.com").waitFor();
+  await waitForOutcome("decline");
+  await check(page);
+
+  await confirm(page, "Reinstate", { Reason: "a mistake" });
+  await page.getByText("Reinstated by ann@example.com").waitFor();
+  await waitForOutcome("approve");
+});
+
+test("a sampled case asks for its code, and the queue counts the label", async () => {
+  const rows = Array.from(
+    { length: 300 },
+    (_, staff) => `${staff},${["cafe", "shop", "mill"][Math.floor(staff / 100)]}\n`,
+  );
+  writeFiles(".", { "firms.csv": `staff,sector\n${rows.join("")}` });
+  writeFiles("sectors", SECTORS);
+  await verdict(
+    ..."train --data firms.csv --label sector --network trees --rounds 5 --out sectors/models/sector".split(" "),
+  );
+  await verdict("apply", "sectors");
+
+  const decide = (rest) => api("/v1/decisions/sectors", { input: { staff: 7 }, ...rest });
+  await eventually(async () => (await decide({ test: true })).classification, "the model");
+  const { decision_id } = await decide();
+  const { id } = await eventually(async () => (await api("/v1/cases?queue=sectors")).cases[0], "the case");
+
+  const page = await as("ann", `/decisions/${decision_id}`);
+  await page.getByText("Short list").waitFor();
+  await page.getByText(/needs at least \d+ more labels/).waitFor();
+
+  await as("ann", `/cases/sectors/${id}`);
+  await button(page, "Take this case").click();
+  await confirm(page, "Resolve as legitimate", { "The right code, for the random sample": "cafe" }, "Resolve");
+  await page.getByText("Its random sample has 1 label,").waitFor();
+  await check(page);
 });
 
 test("a person reads a job's gates, approves its model, pauses the learning and rolls back", async () => {

@@ -1,41 +1,29 @@
 // The hits of a case: each party beside its entry.
 import type { VNode } from "preact";
 import type { Api } from "../api";
+import { NONE } from "../format";
 import { Card, Rows } from "../ui/basics";
+import { Entry, Party } from "../ui/parties";
 
-export type Hit = Api["NameHit"] & { key: string; list: string; field?: string | null };
+export type Hit = Api["HitChoice"] & Pick<Api["FileHit"], "name" | "comparison"> & { key: string; list: string };
 
-/** Returns each hit of the case's decision once, though several rules may have it. */
-export function hitsOf({ decision }: Api["CaseContext"]): Hit[] {
+/** Returns each hit of the case once, though monitoring and several rules may have it. */
+export function hitsOf({ decision, hits: monitored = [] }: Api["CaseContext"]): Hit[] {
   const found = new Map<string, Hit>();
+  const add = (hit: Omit<Hit, "key">): void => {
+    const key = JSON.stringify([decision?.decision_id, hit.field, hit.list, hit.party, hit.entry_id]);
+    found.set(key, { ...hit, key });
+  };
+
+  // The decision lacks these hits if a source has failed or a field was absent.
+  for (const { hit, name, comparison } of monitored) add({ ...hit, name, comparison });
+
   const rules = [...(decision?.hits ?? []), ...(decision?.unknown ?? [])];
   for (const evidence of rules.flatMap((rule) => rule.evidence)) {
     if (evidence.kind !== "name") continue;
-    for (const hit of evidence.hits ?? []) {
-      const { list, field } = evidence;
-      const key = JSON.stringify([decision?.decision_id, field, list, hit.party, hit.entry_id]);
-      found.set(key, { ...hit, key, list, field });
-    }
+    for (const hit of evidence.hits ?? []) add({ ...hit, list: evidence.list, field: evidence.field, comparison: hit });
   }
   return [...found.values()];
-}
-
-function Side({ name, details }: { name: string; details: object }): VNode {
-  const others = Object.entries(details).filter(([key]) => key !== "name");
-  return (
-    <>
-      <bdi>
-        <strong>{name}</strong>
-      </bdi>
-      {others.map(([key, value]) => (
-        <div key={key}>
-          <small>
-            {key}: {String(value).replaceAll(";", "; ")}
-          </small>
-        </div>
-      ))}
-    </>
-  );
 }
 
 /** The table of hits. Without `choose` nothing can be dismissed. */
@@ -53,7 +41,7 @@ export function CaseHits({
   const partyOf = (hit: Hit): object => {
     const parties = context.decision?.input[hit.field ?? ""];
     const party: unknown = Array.isArray(parties) ? parties[hit.party] : undefined;
-    return party && typeof party === "object" ? party : {};
+    return party instanceof Object && "name" in party && party.name === hit.name ? party : {};
   };
   const toggle = (key: string): void =>
     choose?.(chosen.includes(key) ? chosen.filter((it) => it !== key) : [...chosen, key]);
@@ -63,13 +51,13 @@ export function CaseHits({
         name="Hits"
         rows={hits}
         columns={[
-          ["Party", (it) => <Side name={it.name} details={partyOf(it)} />],
-          ["Entry", (it) => <Side name={it.entry} details={{ [it.list]: it.entry_id, ...it.details }} />],
-          ["Score", (it) => it.score.toFixed(2)],
+          ["Party", (it) => <Party name={it.name} details={partyOf(it)} />],
+          ["Entry", (it) => <Entry hit={it} comparison={it.comparison} />],
+          ["Score", (it) => it.comparison?.score.toFixed(2) ?? NONE],
           [
             "How it counted",
             (it) =>
-              it.explanation.split("; ").map((step, at) => (
+              it.comparison?.explanation.split("; ").map((step, at) => (
                 <div key={at}>
                   <small>{step}</small>
                 </div>

@@ -56,6 +56,7 @@ function ResolveForm({
     setFields(read === flowOf(context.case.flow)?.unit ? "" : read);
   }, [list, sets.value]);
   const lists = (context.case.unit_hash && context.queue.lists) || [];
+  const needsCode = !!context.case.sampled && context.queue.reasons?.[reason] !== "unknown";
   return (
     <Form
       verb="Resolve"
@@ -70,7 +71,10 @@ function ResolveForm({
         {dismissed > 0 && `It dismisses ${plural(dismissed, "hit")}. `}You have {UNDO_MS / 1_000} seconds to undo it.{" "}
         {typed(`case ${context.case.id}`).trim() && "Your typed note is added."}
       </p>
-      {Boolean(context.decision?.decision.classification) && (
+      {needsCode && (
+        <Input label="The right code, for the random sample" value={code} onChange={setCode} required autofocus />
+      )}
+      {!needsCode && Boolean(context.decision?.decision.classification) && (
         <Input label="The right code, if the class is wrong" value={code} onChange={setCode} />
       )}
       {lists.length > 0 && (

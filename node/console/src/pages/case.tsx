@@ -6,12 +6,13 @@ import type { Case } from "../cases";
 import { count, plural, words } from "../format";
 import { useLoad } from "../load";
 import { amountOf, currencyField } from "../money";
-import { flowOf, moneyField } from "../objects";
-import { link } from "../router";
+import { flowOf, flowsWithFiles, moneyField } from "../objects";
+import { fileLink, link } from "../router";
 import { Badge, Card, Data, Facts, Failed, Fold, Heading, Note, Notes, Rows, Time } from "../ui/basics";
 import { Comments } from "../ui/comments";
-import { InputFacts, Reasons, valueOf } from "../ui/values";
-import { describeFact } from "../wording";
+import { InputFacts, Reasons, unitOf, valueOf } from "../ui/values";
+import { capital, describeFact } from "../wording";
+import { Classification } from "./accuracy";
 import { CaseVerbs } from "./case-verbs";
 import { BlockOf, type Explained, Explanation, headline, Sentences, Why } from "./decision";
 import { SharedValues } from "./links";
@@ -26,10 +27,19 @@ function Title({ id, found, decision }: { id: string; found?: Case; decision?: E
       <Time at={found.due_at} />
     </>
   );
+  const merchant = decision && flowsWithFiles().includes(decision.flow) && unitOf(decision);
   return (
-    <Heading title={`Case ${id}${decision ? `: ${headline(decision)}` : ""}`} about={about}>
-      {decision && <BlockOf found={decision} />}
-    </Heading>
+    <>
+      <Heading title={`Case ${id}${decision ? `: ${headline(decision)}` : ""}`} about={about}>
+        {merchant && (
+          <a class="button" href={fileLink(decision.flow, merchant.key)}>
+            Merchant's file
+          </a>
+        )}
+        {decision && <BlockOf found={decision} />}
+      </Heading>
+      {found?.cause && <Note tone="warn">{capital(found.cause)}</Note>}
+    </>
   );
 }
 
@@ -160,6 +170,8 @@ function Evidence({
       {decision && <Brief decision={decision} />}
       <div class="columns">
         <div class="stack">
+          {/* The model's answer would steer the reviewer of a sample. */}
+          {decision && !found.sampled && <Classification found={decision} />}
           {history && <History found={found} decisions={history.decisions.slice(0, SHOWN)} title="Newest decisions" />}
           {reported.length > 0 && (
             <Card title="Reported so far">

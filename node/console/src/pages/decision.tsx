@@ -27,6 +27,7 @@ import {
 import { Span } from "../ui/charts";
 import { InputFacts, named, unitOf, ValueLink, valueOf, whoOf } from "../ui/values";
 import { capital, describeFact, describeSource, DONE, phrase, rounded } from "../wording";
+import { Classification } from "./accuracy";
 import { Block } from "./block";
 import { NewRule } from "./rule";
 import { AddTest, Reported, WhatIf } from "./what-if";
@@ -257,6 +258,7 @@ export function Explanation({ found }: { found: Explained }): VNode {
     <div class="columns">
       <div class="stack">
         <Why found={found} />
+        <Classification found={found} />
         <Card title="Score">
           <Waterfall {...found} />
         </Card>

@@ -28,6 +28,7 @@ import {
 import { Shortcut } from "../ui/shortcut";
 import { Reasons, ValueLink, whoOf } from "../ui/values";
 import { lastResult } from "../undo";
+import { KeptAccuracy } from "./accuracy";
 
 const LISTED = 25;
 const REFRESH = { everyMs: 5_000 };
@@ -64,6 +65,7 @@ export function CaseState({ of }: { of: Case }): VNode {
   return (
     <>
       <Badge word={of.state} /> {isPast(of.due_at) && <Badge word="overdue" />}{" "}
+      {of.sampled && <Badge word="scheduled" text="random sample" />}{" "}
       {of.escalated_by && <Badge word="warning" text="escalated" />}{" "}
       {of.lease && !isPast(of.lease.until) && `held by ${isMine(of) ? "you" : of.lease.reviewer}`}{" "}
       {of.assignee && `assigned to ${of.assignee === session.value?.name ? "you" : of.assignee}`}
@@ -320,6 +322,9 @@ export function QueuePage({ name }: { name: string }): VNode {
                 times("Time of a review", report.handled_ms),
               ]}
             />
+            {report.accuracy?.map((kept) => (
+              <KeptAccuracy key={kept.flow} of={kept} />
+            ))}
             <Tabs
               tabs={[
                 ["", "Waiting"],

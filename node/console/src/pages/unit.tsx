@@ -1,4 +1,4 @@
-// One account, card or device: its totals, frauds, cases and links.
+// One merchant, account, card or device: its file, totals, frauds, cases and links.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type Api, get } from "../api";
@@ -6,15 +6,16 @@ import { casesOf } from "../cases";
 import { count, groupBy, show } from "../format";
 import { useLoad } from "../load";
 import { currencyField, moneyOf } from "../money";
-import { flowOf, indexedFields } from "../objects";
-import { go, link } from "../router";
+import { flowOf, flowsWithFiles, indexedFields } from "../objects";
+import { go, link, route } from "../router";
 import { type Found, type Search, searchAll } from "../search";
 import { Form } from "../ui/action";
 import { Card, Data, Facts, Fold, Gaps, Heading, Input, Note, Notes, Rows, Stats, Time } from "../ui/basics";
-import { DecisionRows, LabelBadge, named, type Named, unitOf, ValueLink, valueOf } from "../ui/values";
+import { DecisionRows, LabelBadge, named, type Named, unitOf, ValueLink, valueOf, whoOf } from "../ui/values";
 import { capital, describeFact, noun, REDACTED } from "../wording";
 import { Block } from "./block";
 import { Graph, SharedValues } from "./links";
+import { MerchantFile } from "./merchant";
 import { CaseRows } from "./queues";
 import { NewRule } from "./rule";
 import { Reported } from "./what-if";
@@ -144,12 +145,20 @@ export function UnitPage({ name, field }: { name: string; field?: string }): VNo
   const others = [flow?.unit ?? "", ...indexedFields(flow)].filter(
     (it) => it && it !== own.field && it !== currencyField(flow),
   );
+
+  const ownFlows = [route.value.query.flow, ...(loaded.value?.decisions ?? []).map((decision) => decision.flow)];
+  const files = field ? [] : flowsWithFiles().filter((flow) => ownFlows.includes(flow));
+  const title = (files.length > 0 && newest && whoOf(newest)?.title) || own.title;
+
   return (
     <>
-      <Heading title={own.title} about={capital(noun(own.field))}>
+      <Heading title={title} about={title === own.title ? capital(noun(own.field)) : own.title}>
         {flow && <Block flow={flow.flow} valueIn={(it) => (it === own.field ? own : undefined)} />}
         {flow && <NewRule flow={flow.flow} />}
       </Heading>
+      {files.map((flow) => (
+        <MerchantFile key={flow} flow={flow} unit={name} />
+      ))}
       <Data of={loaded}>
         {(sample) => (
           <>

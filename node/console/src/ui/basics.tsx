@@ -12,9 +12,9 @@ export type Child = ComponentChildren;
 export type Tone = "good" | "warn" | "bad" | "info" | "plain";
 
 const TONES: Record<Tone, string> = {
-  good: "approve negative passed completed champion shipped ship promoted ENABLED leader ready better non_inferior none published resolved serving",
-  warn: "review paused frozen warning rolling_back held awaiting_approval high inconclusive waiting disputed",
-  bad: "decline block positive failed rolled_back critical drift killed blocked worse rejected away outdated overdue",
+  good: "approve negative passed completed champion shipped ship promoted ENABLED leader ready better non_inferior none published resolved serving dismissed",
+  warn: "review paused frozen warning rolling_back held awaiting_approval high inconclusive waiting disputed in_review",
+  bad: "decline block positive failed rolled_back critical drift killed blocked worse rejected away outdated overdue terminated refused confirmed",
   info: "challenge running canary shadow draft medium continue scheduled second_review challenger rolling_out",
   plain: "",
 };

@@ -73,7 +73,7 @@ export function InputFacts({ of, fields = Object.keys(of.input ?? {}) }: { of: D
     if (valueOf(of, field)) return <ValueLink to={valueOf(of, field)} />;
     if (Array.isArray(value))
       return value
-        .map((it: unknown) => (it && typeof it === "object" ? Object.values(it).join(", ") : show(it)))
+        .map((it: unknown) => (it && typeof it === "object" ? Object.values(it).flat().join(", ") : show(it)))
         .join("; ");
     return value === REDACTED || typeof value === "boolean" || flowOf(of.flow)?.fields[field]?.type === "float"
       ? rounded(value)
