@@ -69,6 +69,17 @@ class Payment:
         return "negative" if is_mature and not self.is_stopped and not self.is_erased else "unknown"
 
 
+@dataclass(slots=True)
+class Merchant:
+    unit: str
+    owner: dict[str, str]
+    # The name that the owner has, or would have, in the sanctions list.
+    listed_as: str
+    # The state in which a reviewer has left the owner's hit.
+    reviewed_as: str | None = None
+    is_terminated: bool = False
+
+
 def read_traffic(file: Path, start: int) -> Iterator[Payment]:
     """Reads the generator's payments, and moves their first day to `start`."""
     shift = start - GENERATED_START
@@ -127,6 +138,14 @@ class Ledger:
         self.purpose = "Release 0."
         # For each account in the list fraud_accounts, the case that has added it.
         self.listing_cases: dict[str, int] = {}
+
+        self.merchants: dict[str, Merchant] = {}
+        # The owners whom the next edition lists, and the births of those whom it lists as Japanese.
+        self.awaiting_listing: list[str] = []
+        self.japanese_births: dict[str, str] = {}
+
+    def has_hit(self, merchant: Merchant) -> bool:
+        return merchant.listed_as in self.sanctioned and not merchant.is_terminated
 
     def decide(self, payment: Payment) -> None:
         """Gives a payment its windows and its outcome, and counts it."""

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-from . import checks, team
+from . import checks, merchants, team
 from .cluster import Node
 from .common import Json, eventually, expect, expect_refusal, expect_text
 from .events import choose_account
@@ -75,6 +75,7 @@ def restore(firm: Firm, name: str, settings: str, *options: str) -> Node:
 def check_records(firm: Firm, node: Node) -> None:
     checks.check_counts(node, firm.ledger)
     checks.check_erased(node, firm.ledger)
+    merchants.check_files(node, firm.ledger)
 
 
 def restore_beside_production(firm: Firm) -> None:

@@ -13,6 +13,7 @@ from . import (
     imports,
     incidents,
     learning,
+    merchants,
     mistakes,
     quiet,
     restores,
@@ -51,6 +52,10 @@ def calendar_of(day: int, days: int) -> list[tuple[int, bool, Event]]:
     return [
         (6, True, Firm.review_cases),
         (6, True, Firm.report_chargebacks),
+        (6, day % month == 1, merchants.onboard_merchants),
+        (6, day == 1, merchants.onboard_dormant),
+        (6, is_after(0.4), merchants.terminate_merchant),
+        (6, is_after(0.75), merchants.reinstate_merchant),
         (6, True, team.import_sanctions),
         (6, day == month // 2, events.rotate_secret),
         (6, day > month and day % month == month // 2, events.restart_nodes),
@@ -69,6 +74,7 @@ def calendar_of(day: int, days: int) -> list[tuple[int, bool, Event]]:
         (18, abs(day - round(days * 0.6)) == 2, imports.repeat_import),
         (18, True, Firm.review_cases),
         (18, day % 3 == 0, team.block_devices),
+        (24, True, merchants.review_hits),
         (24, is_after(0.45), Firm.review_cases),
         (24, is_after(0.45), events.erase_account),
         (24, is_after(0.55), drafts.propose_rule),
@@ -182,6 +188,7 @@ class Year:
         if self.day % 7 == 0 or self.day == self.days:
             self.attempt(checks.check_counts, firm.any_node(), firm.ledger)
             self.attempt(checks.check_erased, firm.any_node(), firm.ledger)
+            self.attempt(merchants.check_files, firm.any_node(), firm.ledger)
             self.attempt(checks.check_backups, firm.any_node())
             self.attempt(quiet.check_quiet, self.cluster.nodes)
 
@@ -205,6 +212,7 @@ class Year:
             self.attempt(firm.report.observe, self.cluster)
 
         self.attempt(imports.import_expired, firm)
+        self.run_event(merchants.list_dormant)
         # The history has dropped the last release by now, but the folder's base must remain.
         self.run_event(team.release)
 

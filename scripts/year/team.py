@@ -106,13 +106,22 @@ def invent_name(firm: Firm) -> str:
     return f"{''.join(syllables[:4])} {''.join(syllables[4:])}".title()
 
 
+def format_entry(name: str, born_in_japan: str | None) -> str:
+    """Each entry has a birth and a country, without which no name in another script is ever cleared."""
+    first, last = name.split()
+    country = "Japan" if born_in_japan else "Peru"
+
+    return (
+        f"<INDIVIDUAL><REFERENCE_NUMBER>{first}-{last}</REFERENCE_NUMBER>"
+        f"<FIRST_NAME>{first}</FIRST_NAME><SECOND_NAME>{last}</SECOND_NAME>"
+        f"<NATIONALITY><VALUE>{country}</VALUE></NATIONALITY><INDIVIDUAL_DATE_OF_BIRTH>"
+        f"<DATE>{born_in_japan or '1950-01-01'}</DATE></INDIVIDUAL_DATE_OF_BIRTH></INDIVIDUAL>\n"
+    )
+
+
 def write_edition(firm: Firm, names: list[str], at: int) -> Path:
     """Writes a sanctions list in the UN's format."""
-    entries = "".join(
-        f"<INDIVIDUAL><REFERENCE_NUMBER>{first}-{last}</REFERENCE_NUMBER>"
-        f"<FIRST_NAME>{first}</FIRST_NAME><SECOND_NAME>{last}</SECOND_NAME></INDIVIDUAL>\n"
-        for first, last in map(str.split, names)
-    )
+    entries = "".join(format_entry(name, firm.ledger.japanese_births.get(name)) for name in names)
     file = firm.cluster.folder / "consolidated.xml"
     file.write_text(
         f'<CONSOLIDATED_LIST dateGenerated="{to_text(at)}"><INDIVIDUALS>{entries}</INDIVIDUALS></CONSOLIDATED_LIST>\n'
@@ -121,8 +130,11 @@ def write_edition(firm: Firm, names: list[str], at: int) -> Path:
 
 
 def publish_edition(firm: Firm) -> Path:
-    """Lists one person and delists another. The next two payments go to them."""
+    """Lists one person and delists another. The next two payments go to them. It also lists the due owners."""
     names = firm.ledger.sanctioned
+    names += firm.ledger.awaiting_listing
+    firm.ledger.awaiting_listing.clear()
+
     names.append(invent_name(firm))
     firm.beneficiaries = [names[-1], names.pop(0)]
 

@@ -1,0 +1,3 @@
+queue: merchants
+lists: [terminated]
+due: 3d
