@@ -165,7 +165,7 @@ def check_file(node: Node, ledger: Ledger, merchant: Merchant) -> list[Json]:
     hits = [hit for hit in file["hits"] if hit["current"]]
     found = [(hit["hit"]["entry_id"], hit["state"], hit["case"] is not None) for hit in hits]
 
-    entry_id = "name_script" if merchant.owner["name"] == HAN_NAME else merchant.listed_as.replace(" ", "-")
+    entry_id = merchant.listed_as.replace(" ", "-")
     expected = [(entry_id, merchant.reviewed_as or "open", True)] if has_hit else []
     expect(f"{what}, hits with their state and whether they have a case", found, expected)
     return hits

@@ -32,7 +32,8 @@ interface EntryProps {
 }
 
 export function Entry({ hit: { list, entry_id }, comparison }: EntryProps): VNode {
-  if (comparison) return <Party name={comparison.entry} details={{ [list]: entry_id, ...comparison.details }} />;
+  if (Object.hasOwn(UNCOMPARED, entry_id)) return <>{`${UNCOMPARED[entry_id]} the list ${list}.`}</>;
+  if (!comparison) return <>{`${list}: ${entry_id}`}</>;
 
-  return <>{Object.hasOwn(UNCOMPARED, entry_id) ? `${UNCOMPARED[entry_id]} ${list}.` : `${list}: ${entry_id}`}</>;
+  return <Party name={comparison.entry} details={{ [list]: entry_id, ...comparison.details }} />;
 }
