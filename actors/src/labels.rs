@@ -216,7 +216,21 @@ pub struct Reading<'a> {
     pub deciding: Option<&'a PlacedOutcome>,
 }
 
-impl Reading<'_> {
+const fn text_of(outcome: &PlacedOutcome) -> Option<TextHash> {
+    match outcome.event.value {
+        OutcomeValue::Text(class) => Some(class),
+        OutcomeValue::Number(_) => None,
+    }
+}
+
+impl<'a> Reading<'a> {
+    /// Returns the reading in which a reviewer's code decides, also for a decision without a label.
+    #[must_use]
+    pub fn decided_by(self, code: &'a PlacedOutcome) -> Self {
+        let positive = self.truth.is_some_and(|truth| truth.positive);
+        Self { truth: Some(Truth { positive, class: text_of(code) }), deciding: Some(code), ..self }
+    }
+
     /// Returns whether silence would label the decision if its payment had gone through.
     #[must_use]
     pub fn is_silent_stop(&self) -> bool {
@@ -254,17 +268,18 @@ impl Outcomes {
             .map(|(_, outcome)| outcome);
 
         // A reviewer's code goes before a reported text.
-        let text_of = |outcome: &PlacedOutcome| match outcome.event.value {
-            OutcomeValue::Text(class) => Some(class),
-            OutcomeValue::Number(_) => None,
-        };
-        let code = TextHash::new(verdict_config::definition::CODE_OUTCOME);
-        let resolved = own().filter(|outcome| outcome.event.name == code);
-        let class = resolved.filter_map(text_of).last().or_else(|| text_of(deciding?));
+        let class = self.find_code(counts).or(deciding).and_then(text_of);
 
         let value = facts.fate().label();
         let truth = value.map(|value| Truth { positive: value == LabelValue::Positive, class });
         Reading { facts, truth, deciding }
+    }
+
+    /// Returns the outcome with a reviewer's code, among those that `counts` accepts.
+    pub fn find_code(&self, counts: &dyn Fn(&PlacedOutcome) -> bool) -> Option<&PlacedOutcome> {
+        let code = TextHash::new(verdict_config::definition::CODE_OUTCOME);
+        let codes = distinct(&self.own, counts).filter(|outcome| outcome.event.name == code);
+        codes.filter(|outcome| text_of(outcome).is_some()).last()
     }
 
     /// Returns the sum of the outcomes before `end` that have a name and name the decision.

@@ -166,6 +166,7 @@ impl Reader<'_> {
         let mature_ms = query.as_of.0.saturating_sub(self.label.mature_after_ms());
         let first_ms = query.window_start().0;
         let has_history = query.has_whole_history() && !of_imports;
+        let reads_young = query.stage.is_some() || self.naming.codes_are_final;
         self.cutoffs = cutoffs;
 
         let mut page = Page::default();
@@ -177,7 +178,7 @@ impl Reader<'_> {
                 let row = match if of_imports { id.at().0 } else { entry.at_ms } {
                     _ if entry.at_ms > query.as_of.0 => continue,
                     _ if of_imports && journal.is_taken_out(id)? => continue,
-                    at if at > mature_ms && query.stage.is_none() => Err(LeftOut::Immature.into()),
+                    at if at > mature_ms && !reads_young => Err(LeftOut::Immature.into()),
                     at if at < first_ms
                         && !(has_history && journal.is_imported(place, &entry)?) =>
                     {
@@ -312,7 +313,8 @@ impl Reader<'_> {
     ) -> Result<SetRow, Stop> {
         let outcomes = self.outcomes.read(subject).map_err(RuntimeError::from)?;
         let outcomes = outcomes.ok_or(LeftOut::Erased)?;
-        let Reading { mut facts, mut truth, deciding } = self.read_outcomes(&outcomes, outcome)?;
+        let Reading { mut facts, mut truth, deciding } =
+            self.read_outcomes(&outcomes, outcome, subject.at_ms)?;
         self.unenforced += u64::from(facts.is_unenforced_decline());
 
         let own = match origin {
@@ -358,6 +360,7 @@ impl Reader<'_> {
         &self,
         outcomes: &'o Outcomes,
         response: Outcome,
+        at_ms: i64,
     ) -> Result<Reading<'o>, LeftOut> {
         if outcomes.is_incomplete {
             return Err(LeftOut::Unreadable);
@@ -369,6 +372,15 @@ impl Reader<'_> {
         };
         let standing = Standing::mature(response);
         let reading = outcomes.read(&self.label, standing, &counts);
+
+        if self.naming.codes_are_final {
+            if let Some(code) = outcomes.find_code(&counts) {
+                return Ok(reading.decided_by(code));
+            }
+            if as_of.0.saturating_sub(at_ms) < self.label.mature_after_ms() {
+                return Err(LeftOut::Immature);
+            }
+        }
 
         // The quarantined outcome may have been true, so silence must not take its place.
         if reading.deciding.is_none()

@@ -11,6 +11,7 @@ use verdict_config::definition::{
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest};
 use verdict_config::{FieldType, FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
 use verdict_consensus::{Catalogue, EVALUATION_V3_SINCE, FATES_SINCE, Object};
+use verdict_engines::folder::FORMAT_CLUSTER_13;
 
 /// The reason why the catalogue allows no set, with what to write.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -201,7 +202,13 @@ fn plan_label(
     if champion.labels.is_empty() {
         let classes = vec!["negative".to_owned(), "positive".to_owned()];
         let positive = classes.last().cloned();
-        return Ok(SetLabel { definition, classes, positive, is_risk: true });
+        return Ok(SetLabel {
+            definition,
+            classes,
+            positive,
+            is_risk: true,
+            codes_are_final: false,
+        });
     }
     let stage = risk_stage(flow, model, champion);
     let positive =
@@ -212,6 +219,9 @@ fn plan_label(
         classes: champion.labels.clone(),
         positive,
         is_risk: stage.is_some(),
+        // Models of earlier formats keep the sets that earlier programs gave them.
+        codes_are_final: champion.format >= FORMAT_CLUSTER_13
+            && (stage.is_none() || champion.labels.len() > 2),
     })
 }
 

@@ -189,18 +189,19 @@ impl TextEncoder {
         Ok(vectors)
     }
 
-    /// Returns `[last, width]` for each text: the mean over its tokens after each of the last layers,
+    /// Returns `[last, width]` for each text: the pool of its tokens after each of the last layers,
     /// the earliest first. `last` is limited to the number of layers.
     ///
     /// # Errors
     /// [`NeuralError::Input`] if a number overflows.
-    pub fn layer_means(
+    pub fn layer_pools(
         &self,
         texts: &[&Tokens],
+        pooling: Pooling,
         last: usize,
     ) -> Result<Vec<Vec<f32>>, NeuralError> {
-        let pooled = self.pool_windows(texts, Pooling::Mean, last.min(self.layers()))?;
-        join_windows(texts, Pooling::Mean, &pooled)
+        let pooled = self.pool_windows(texts, pooling, last.min(self.layers()))?;
+        join_windows(texts, pooling, &pooled)
     }
 
     /// Returns the logits of the classification head for each text, as the mean over its windows.

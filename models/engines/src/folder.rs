@@ -29,6 +29,8 @@ pub const FORMAT_CALIBRATED: u32 = 2;
 pub const FORMAT_CLUSTER_11: u32 = 3;
 /// Format version of a manifest whose model needs cluster version 12. It has no calibration file.
 pub const FORMAT_CLUSTER_12: u32 = 4;
+/// Format version of a manifest whose model needs cluster version 13. It always has a calibration file.
+pub const FORMAT_CLUSTER_13: u32 = 5;
 /// Maximum size of a JSON file in bytes.
 const JSON_BYTES_MAX: usize = 16 << 20;
 
@@ -61,7 +63,7 @@ fn to_json(written: Result<Vec<u8>, serde_json::Error>) -> Vec<u8> {
 /// Reads and checks the manifest of a folder.
 pub fn read_manifest(files: &ModelFiles) -> Result<ModelManifest, NeuralError> {
     let manifest: ModelManifest = read_json(files, MANIFEST)?;
-    check_format(MANIFEST, manifest.format, FORMAT_CLUSTER_12)?;
+    check_format(MANIFEST, manifest.format, FORMAT_CLUSTER_13)?;
     check_manifest(&manifest)?;
     Ok(manifest)
 }

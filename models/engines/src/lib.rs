@@ -38,7 +38,7 @@ pub mod onnx;
 pub use backend::Backend;
 pub use dataset::{Dataset, DatasetOptions, FeatureSelection, read_cell};
 pub use encoder::{EncoderOptions, Pooling, TextEncoder, Tokens, read_tokenizer};
-pub use engine::head::{NEIGHBOUR_COLUMN, Neighbour};
+pub use engine::head::{Embedder, NEIGHBOUR_COLUMN, Neighbour};
 pub use engine::layer_reference_logits;
 pub use engine::{Engine, Lane, PreparedRow, RowCost};
 pub use error::NeuralError;

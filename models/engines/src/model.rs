@@ -44,8 +44,11 @@ impl Model {
     /// Creates a model that an engine computes.
     #[must_use]
     pub fn new(manifest: ModelManifest, engine: impl Engine) -> Self {
-        let manifest = ModelManifest { format: folder::FORMAT, ..manifest };
-        Self { manifest, engine: Arc::new(engine), calibration: Calibration::Identity }
+        let mut model =
+            Self { manifest, engine: Arc::new(engine), calibration: Calibration::Identity };
+        model.manifest.format =
+            if model.needs_cluster_13() { folder::FORMAT_CLUSTER_13 } else { folder::FORMAT };
+        model
     }
 
     /// Reads a model folder: `model.json`, and the files that the engine of its network needs.

@@ -11,7 +11,7 @@ use verdict_training::{Leak, find_leaks, row_hash};
 
 use crate::report::{list, measured, result};
 use crate::rows::{Row, Table, thin};
-use crate::split::Split;
+use crate::split::{Split, TITLES_TEST_MIN};
 
 /// The largest share of rows whose label the champion does not have.
 const UNKNOWN_SHARE_MAX: f64 = 0.05;
@@ -23,6 +23,22 @@ const SAMPLE_MAX: usize = 10_000;
 const OLD_ROWS_MIN: usize = 100;
 /// The change of a column's share of missing values that is a shift at any number of rows.
 const MISSING_CHANGE_MIN: f64 = 0.25;
+
+/// The default of `gates.labels_min` for a model from titles.
+const TITLES_LABELS_MIN: u64 = 80;
+
+/// Returns the limits of a job. Titles know every code, so they lower the defaults that count labels.
+pub fn choose_limits(written: &LearningGates, split: &Split<'_>) -> LearningGates {
+    let defaults = LearningGates::default();
+    let mut limits = written.clone();
+    if split.corrects_titles && limits.labels_min == defaults.labels_min {
+        limits.labels_min = TITLES_LABELS_MIN;
+    }
+    if split.corrects_titles && limits.class_labels_min == defaults.class_labels_min {
+        limits.class_labels_min = 0;
+    }
+    limits
+}
 
 /// Runs all checks. Without enough labels it leaves out those that need rows.
 pub fn run(table: &Table<'_>, split: &Split<'_>, limits: &LearningGates) -> Vec<GateResult> {
@@ -83,6 +99,13 @@ fn check_classes(table: &Table<'_>, limits: &LearningGates) -> GateResult {
 }
 
 fn check_split(table: &Table<'_>, split: &Split<'_>, limits: &LearningGates) -> GateResult {
+    if split.corrects_titles {
+        let accepts_loss = limits.gain_min.is_some_and(|margin| margin < 0.0);
+        let detail =
+            format!("The test needs {TITLES_TEST_MIN} labels that the champion has not learnt.");
+        return result("split", !split.favours_champion || accepts_loss, detail);
+    }
+
     let new = &split.train[split.replayed..];
     if new.len() < NEW_ROWS_MIN {
         let detail = format!(

@@ -64,6 +64,28 @@ impl<'a> Fitter<'a> {
         Ok(Fitted { challenger: self.train(split, None, host)?, tested: None })
     }
 
+    /// Corrects a model from titles without and with the test rows. It learns both parts of each fit.
+    pub fn fit_titles(
+        &self,
+        split: &Split<'a>,
+        host: &mut dyn TrainHost,
+    ) -> Result<Fitted, NeuralError> {
+        let mut fit = |name: &str, train: &[Row<'a>], calibration: &[Row<'a>]| {
+            let parts = Split {
+                train: train.to_vec(),
+                calibration: calibration.to_vec(),
+                ..Split::default()
+            };
+            self.train(&parts, None, &mut ScopedHost::new(&mut *host, name))
+        };
+
+        let count = split.train.len();
+        let (earlier, later) = split.train.split_at(count - count / CALIBRATED_ONE_IN);
+        let tested = fit("before the test", earlier, later)?;
+        let challenger = fit("all rows", &split.train, &split.test)?;
+        Ok(Fitted { challenger, tested: Some(tested.model) })
+    }
+
     /// Chooses the look-back, and trains without and with the test rows.
     pub fn fit_all(
         &self,

@@ -37,6 +37,8 @@ const TOLERATED_LOSS_SMALL_TEST: f64 = 0.1;
 const PROOF_ROWS_MIN: u64 = 100;
 /// The chance that a model of random labels seems to rank them.
 const RANKING_ALPHA: f64 = 0.001;
+/// Two standard errors of the calibration error, times the root of the number of rows.
+const CALIBRATION_NOISE: f64 = 0.6;
 /// The chance that validation prefers a model that is no better.
 const CHOICE_ALPHA: f64 = 0.025;
 
@@ -151,7 +153,8 @@ impl Trial<'_> {
         let shares: Vec<f32> = shares.into_iter().map(|share| share as f32).collect();
         let constant: Vec<f64> = test.iter().map(|row| brier_loss(&shares, row.class)).collect();
 
-        if self.is_refitted && self.is_small() {
+        // Titles alone beat a constant, unless the labels are random.
+        if self.is_refitted && self.is_small() && !self.split.corrects_titles {
             return self.judge_loss("base_rate", [new, &constant]);
         }
 
@@ -208,11 +211,16 @@ impl Trial<'_> {
             measures::excess_calibration_error(&scored.test, &self.split.test, positive)
         });
         let allowed = self.limits.calibration_max;
-        let detail = format!(
+        let mut detail = format!(
             "The calibration error beyond chance is {new:.4}. It may reach the champion's \
              {old:.4}, or gates.calibration_max of {allowed}."
         );
-        let limit = allowed.max(old);
+        let mut limit = allowed.max(old);
+        if self.split.corrects_titles {
+            let noise = CALIBRATION_NOISE / (self.split.test.len() as f64).sqrt();
+            detail += &format!(" The size of the test adds {noise:.4}.");
+            limit += noise;
+        }
         measured(result("calibration", new <= limit, detail), new, Some(limit))
     }
 
@@ -223,7 +231,9 @@ impl Trial<'_> {
         let (rows, limit) = (&self.split.test, self.limits.champion_auc_min);
         let Some(auc) = measures::mean_auc(&self.champion.test, rows, &self.table.counts(rows))
         else {
-            return result("inversion", false, "The test rows have too few labels for an AUC.");
+            // Among a thousand codes, none may occur twice.
+            let passed = self.split.corrects_titles && self.table.classes() > rows.len();
+            return result("inversion", passed, "The test rows have too few labels for an AUC.");
         };
         let most =
             (auc.value + normal_critical(INVERSION_ALPHA) * auc.variance.sqrt()).clamp(0.0, 1.0);

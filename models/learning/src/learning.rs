@@ -3,7 +3,9 @@
 use verdict_config::definition::{GateResult, LearningDefinition, LearningMethod, LearningReport};
 use verdict_config::model::{ModelManifest, ModelTask};
 use verdict_engines::{Model, NeuralError};
-use verdict_training::{Retrained, StoredOptions, TrainHost, resolve_method, with_traffic_profile};
+use verdict_training::{
+    Retrained, StoredOptions, TrainHost, keeps_titles, resolve_method, with_traffic_profile,
+};
 
 use crate::bad_data::{self, Screened};
 use crate::coverage::Coverage;
@@ -64,6 +66,8 @@ pub fn learn(
     let table = &Table::new(&screened.set, champion.manifest(), data.recent_rows, is_refitted)?;
     let mut split = if is_refitted {
         Split::by_arrival(table)
+    } else if keeps_titles(champion, method, &definition.options) {
+        Split::for_titles(table)
     } else {
         Split::new(table, method, data.replay.unwrap_or(REPLAY_SHARE), task.seed)
     };
@@ -88,6 +92,8 @@ pub fn learn(
     let fitter = Fitter { task, champion, method, table, declined, hidden };
     let Fitted { challenger: mut retrained, tested } = if is_refitted {
         fitter.fit_all(&split, host)?
+    } else if split.corrects_titles {
+        fitter.fit_titles(&split, host)?
     } else {
         split.add_declined(declined);
         fitter.fit_once(&split, host)?
@@ -98,7 +104,7 @@ pub fn learn(
     if set.manifest.query.stage.is_some() {
         retrained.model = describe_traffic(retrained.model, table, traffic)?;
     }
-    if let Some(tested) = &tested {
+    if let Some(tested) = tested.as_ref().filter(|_| is_refitted) {
         let manifest = retrained.model.manifest_mut();
         report.notes.extend(record_positives(table, manifest));
         for (name, value) in gates::measure(tested, table, &split.test)? {
@@ -116,6 +122,7 @@ pub fn learn(
     let cannot_wait = split.favours_champion && accepts_loss;
     let tested = tested.as_ref().filter(|_| !cannot_wait).unwrap_or(&challenger);
     let split = &split;
+    let is_refitted = is_refitted || split.corrects_titles;
     let trial = Trial { table, split, limits, slices, amounts, champion: scored, is_refitted };
     report.gates = trial.run(tested);
     if let Some(policy) = task.policy {
@@ -173,8 +180,9 @@ fn check(
     split: &Split<'_>,
 ) -> (LearningReport, Vec<String>) {
     let definition = &task.definition;
+    let limits = checks::choose_limits(&definition.gates, split);
     let mut report = LearningReport {
-        checks: checks::run(table, split, &definition.gates),
+        checks: checks::run(table, split, &limits),
         notes: report::bias_notes(table.set),
         ..LearningReport::default()
     };
@@ -184,7 +192,7 @@ fn check(
     report.notes.extend(note_policy(task, table).map(str::to_owned));
 
     // A rate of few labels is noise, and no release could make such a job train.
-    let has_labels = table.recent().len() as u64 >= definition.gates.labels_min;
+    let has_labels = table.recent().len() as u64 >= limits.labels_min;
     let mut suspicions =
         if has_labels { suspicion::find(table, &definition.labels) } else { Vec::new() };
     if task.released {

@@ -97,7 +97,9 @@ impl SetRow {
     }
 
     fn is_young(&self, query: &SetQuery) -> bool {
-        self.age_ms(query) < query.mature_after_ms()
+        // The journals then give only those young rows that have a code.
+        let is_final = query.label.as_ref().is_some_and(|label| label.codes_are_final);
+        !is_final && self.age_ms(query) < query.mature_after_ms()
     }
 }
 

@@ -5,12 +5,15 @@
 //! ```
 
 mod arrival;
+mod titles;
 
 use verdict_config::definition::LearningMethod;
 use verdict_stats::random::SeededRandom;
 
 use crate::coverage::Coverage;
 use crate::rows::{Row, Table, is_young, thin, total_weight};
+
+pub use titles::TITLES_TEST_MIN;
 
 /// The share of the recent rows that calibrates, and the share that tests, in percent.
 const PART_PERCENT: usize = 15;
@@ -36,6 +39,8 @@ pub struct Split<'a> {
     pub held_out: Vec<Row<'a>>,
     /// Whether the champion has learnt some of the test rows.
     pub favours_champion: bool,
+    /// Whether the rows correct a model from titles. The split then has no calibration part.
+    pub corrects_titles: bool,
     /// Sentences for the report.
     pub notes: Vec<String>,
 }

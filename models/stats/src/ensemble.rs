@@ -8,6 +8,7 @@ mod fit;
 mod minimise;
 
 pub use fit::{Predictions, Stacking};
+pub use minimise::minimise;
 
 /// Minimum probability for a logarithm. Without it, one member could veto a label.
 pub const PROBABILITY_MIN: f64 = 1e-6;

@@ -36,8 +36,8 @@ mod trainers;
 
 pub use card::{CardCuts, ModelCard};
 pub use retraining::{
-    LabelledRows, Retrained, Retraining, Sampling, resolve_method, retrain, retrain_on_sample,
-    with_traffic_profile,
+    LabelledRows, Retrained, Retraining, Sampling, keeps_titles, resolve_method, retrain,
+    retrain_on_sample, with_traffic_profile,
 };
 pub use split::{is_in_part, row_hash};
 pub use stored_options::StoredOptions;

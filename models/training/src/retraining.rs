@@ -11,6 +11,7 @@ mod method;
 mod online;
 mod rows;
 mod sampled;
+mod titles;
 mod trees;
 mod warm_start;
 
@@ -19,7 +20,7 @@ use verdict_config::model::{ModelManifest, ModelScores};
 use verdict_engines::{Model, NeuralError};
 
 pub use finish::with_traffic_profile;
-pub use method::resolve_method;
+pub use method::{keeps_titles, resolve_method};
 pub use rows::LabelledRows;
 pub use sampled::{Sampling, retrain_on_sample};
 
@@ -99,7 +100,7 @@ pub fn retrain(task: &Retraining<'_>, host: &mut dyn TrainHost) -> Result<Retrai
     let mut job = Job::new(*task, champion);
     let challenger = match method {
         LearningMethod::WarmStart => warm_start::train(&mut job, host)?.into(),
-        LearningMethod::Head => full::train_head(&mut job, host)?.into(),
+        LearningMethod::Head => full::train_head(&mut job, host)?,
         LearningMethod::Online => online::resume(&mut job, host)?,
         LearningMethod::IncrementalTrees => match trees::extend(&mut job, host)? {
             Some(model) => model.into(),

@@ -122,6 +122,7 @@ pub fn planned_manifest(
 ) -> Result<ModelManifest, NeuralError> {
     let network = chosen_network(dataset, options);
     check(dataset, network, options)?;
+    let dataset = options.head.titles.as_deref().unwrap_or(dataset);
     let mut planned = match network {
         Network::EncoderHead => head::Plan::new(dataset, options)?.manifest,
         Network::Ensemble => ensemble::Plan::new(dataset, options)?.manifest,
@@ -136,6 +137,8 @@ pub fn planned_manifest(
 
 fn check(dataset: &Dataset, network: Network, options: &TrainOptions) -> Result<(), NeuralError> {
     let refuse = |detail: String| Err(NeuralError::Training { detail });
+    // Any number of labelled rows can correct titles.
+    let dataset = options.head.titles.as_deref().unwrap_or(dataset);
     let rows_min = if options.head.from_titles { 2 } else { ROWS_MIN };
     if dataset.columns.is_empty() || dataset.rows.len() < rows_min {
         return refuse(format!(

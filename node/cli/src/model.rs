@@ -18,6 +18,7 @@ use crate::output::Output;
 
 pub use hub::locate_encoder;
 pub use import::{ConversionArgs, import_for_push};
+pub use source::import_graph;
 
 /// Commands for model folders.
 #[derive(Debug, Subcommand)]

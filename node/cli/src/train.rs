@@ -160,7 +160,7 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
     if let Some(sampled) = &sampled {
         dataset = sampled.thin(&dataset, &mut trained).map_err(refused)?;
     }
-    if !options.head.from_titles {
+    if !options.head.from_titles || !trained.held_out.rows.is_empty() {
         trained.model =
             super::drift::with_training_profile(trained.model, &dataset, &trained.held_out);
     }
@@ -222,6 +222,12 @@ fn read_examples(
         (None, Some(serving)) => serving.computing(&options.name)?,
         (None, None) => None,
     };
+    if let Some(path) = &arguments.from_titles {
+        let dataset = titles::read(path, arguments, &mut options, output)?;
+        arguments.networks.apply(&mut options)?;
+        return Ok(Examples { dataset, options, flow, history: None, sampled: None });
+    }
+
     let mut sampled = None;
     let (table, mut columns) = if let Some(history) = &history {
         history.choose(arguments)
@@ -232,14 +238,10 @@ fn read_examples(
         let table;
         (table, sampled) = read.map_err(|it| it.with_code(verdict_config::Code::TrainingData))?;
         let fields = serving.and_then(ServingFlow::fields);
-        let columns = match arguments.from_titles {
-            Some(_) => titles::choose(arguments, &table, output)?,
-            None => inputs::choose(arguments, &table, fields, flow.as_deref(), output)?,
-        };
+        let columns = inputs::choose(arguments, &table, fields, flow.as_deref(), output)?;
         (table, columns)
     };
     options.head = arguments.heads.read_head(&table, &arguments.out, &mut columns, output)?;
-    options.head.from_titles = arguments.from_titles.is_some();
     options.ensemble = arguments.heads.read_ensemble(&arguments.out, &mut columns)?;
     let (dataset, history) = if let Some(history) = history {
         let (dataset, report) = history.read(&columns, arguments, output)?;

@@ -74,3 +74,29 @@ fn an_ensemble_of_a_folder_and_a_network_needs_no_other_folder() {
     std::fs::remove_dir_all(folder.path().join("head")).unwrap();
     assert_eq!(run("eval --model both --label code").unwrap()["accuracy"], 1.0);
 }
+
+#[test]
+fn a_graph_with_a_prefix_carries_heads_from_labels_and_from_titles() {
+    let folder = write_rows();
+    let run = |arguments: &str| run(folder.path(), arguments);
+    let graphs = Path::new(ENCODER).join("../../imports/encoders");
+    std::fs::create_dir(folder.path().join("graph")).unwrap();
+    for name in ["embedding.onnx", "tokenizer.json"] {
+        std::fs::copy(graphs.join(name), folder.path().join("graph").join(name)).unwrap();
+    }
+    let titles = "number,title\n11,bread\n12,coffee\n21,casino\n31,card payment\n";
+    std::fs::write(folder.path().join("titles.csv"), titles).unwrap();
+
+    let train =
+        "train --label code --text text --encoder graph --prefix query: --cache-mb 0 --out head";
+    run(train).unwrap();
+    assert_eq!(run("eval --model head --label code").unwrap()["accuracy"], 1.0);
+    let binding = std::fs::read_to_string(folder.path().join("head/encoder/onnx.json")).unwrap();
+    assert!(binding.contains("query:"), "{binding}");
+    assert!(run(&format!("{train} --fine-tune")).unwrap_err().contains("an ONNX graph"));
+
+    let trained = run(&format!("{train} --from-titles titles.csv")).unwrap();
+    assert_eq!(trained["labels"], json!(["11", "12", "21", "31"]));
+    assert!(trained["notes"].to_string().contains("60 of 240 rows"), "{trained}");
+    assert_eq!(run("eval --model head --label code").unwrap()["accuracy"], 0.75);
+}

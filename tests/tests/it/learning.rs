@@ -14,3 +14,5 @@ mod lineage;
 mod story;
 #[path = "learning/support.rs"]
 pub mod support;
+#[path = "learning/titles.rs"]
+mod titles;

@@ -125,6 +125,13 @@ struct Functions {
 impl Config {
     /// Reads and checks the file.
     pub fn read(files: &ModelFiles) -> Result<Self, NeuralError> {
+        let modules = files.get("modules.json").map(|bytes| String::from_utf8_lossy(bytes));
+        if modules.is_some_and(|modules| modules.contains("StaticEmbedding")) {
+            let detail = "Verdict runs static embeddings only as ONNX: name a model.onnx with the \
+                          inputs input_ids and attention_mask, beside its tokenizer.json";
+            return Err(NeuralError::folder("modules.json", detail));
+        }
+
         let functions: Functions = read_json(files, CONFIG)?;
         let family = functions.family()?;
         let json: serde_json::Value = read_json(files, CONFIG)?;

@@ -24,7 +24,7 @@ pub const FURTHER_FILES: [&str; 4] =
     [SENTENCE_CONFIG, SPECIAL_TOKENS, ADDED_TOKENS, "2_Normalize/config.json"];
 
 /// Maximum size of a prompt in bytes.
-const PROMPT_BYTES_MAX: usize = 4_096;
+pub const PROMPT_BYTES_MAX: usize = 4_096;
 /// Maximum number of tokens in all windows of a row.
 const ROW_TOKENS_MAX: usize = 8_192;
 

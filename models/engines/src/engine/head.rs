@@ -7,11 +7,13 @@
 //!
 //! No member is the best on all data, and together they cost less than a larger encoder.
 
+mod embedder;
 mod folder;
 mod matrices;
 mod members;
 mod pool;
 mod sample;
+pub mod titles;
 
 use std::sync::Arc;
 
@@ -19,10 +21,11 @@ use verdict_config::model::{
     ColumnKind, Contribution, ModelColumn, ModelManifest, ModelOutput, ModelRow, ModelScores,
 };
 
+pub use embedder::{Embedder, PreparedText};
 pub use matrices::{DenseLayer, OUTPUTS_MAX, SparseLayer};
 pub use members::{MEMBER_NAMES, MemberScores, Members, Neighbours, Outputs};
 pub use pool::{Novelty, Pool};
-pub use sample::{Sample, SampleSpace, TEXTS_MAX, count_pooled_layers};
+pub use sample::{Sample, SampleSpace, TEXTS_MAX};
 
 use super::{Engine, EngineEntry, Lane, RowCost};
 use crate::encoder::{TextEncoder, Tokens};
@@ -61,19 +64,20 @@ impl std::fmt::Display for Neighbour {
 }
 
 /// An encoder with its trained head.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Head {
-    pub encoder: TextEncoder,
-    pub members: Members,
+    pub encoder: Embedder,
+    pub members: Arc<Members>,
     pub pool: Pool,
     pub novelty: Novelty,
     /// Label of the out-of-scope examples in the training data.
     pub outlier_label: Option<String>,
+    pub titles: Option<titles::Titles>,
 }
 
 /// The tokens of each text of a row, and its features.
 pub struct HeadInput {
-    tokens: Vec<Tokens>,
+    tokens: Vec<PreparedText>,
     sparse: EncodedRow,
 }
 
@@ -87,11 +91,35 @@ pub fn texts_of<'a>(
 }
 
 impl Head {
+    /// Returns whether programs before cluster version 13 cannot read the head.
+    pub const fn needs_cluster_13(&self) -> bool {
+        self.titles.is_some()
+            || self.encoder.native().is_none()
+            || self.encoder.other_pooling().is_some()
+    }
+
+    /// Returns the probability of each label.
+    pub fn combine(&self, row: &MemberScores, sample: &Sample) -> Result<Vec<f32>, NeuralError> {
+        let outputs = &self.members.outputs;
+        let probabilities = self.pool.combine(row, outputs);
+        match &self.titles {
+            Some(titles) => titles.correct(probabilities, row, &sample.embedding, outputs),
+            None => Ok(probabilities),
+        }
+    }
+
     /// Runs the encoder.
     fn embed(&self, inputs: &[&HeadInput]) -> Result<Vec<Sample>, NeuralError> {
-        let tokens: Vec<&Tokens> = inputs.iter().flat_map(|input| &input.tokens).collect();
-        let layers = count_pooled_layers(&self.encoder);
-        let mut pools = self.encoder.layer_means(&tokens, layers)?.into_iter();
+        let texts: Vec<&PreparedText> = inputs.iter().flat_map(|input| &input.tokens).collect();
+        let texts_in_row = inputs.first().map_or(1, |input| input.tokens.len().max(1));
+        let pools = self.encoder.pools(&texts).map_err(|error| match error {
+            NeuralError::Input { row, detail } => {
+                NeuralError::Input { row: row / texts_in_row, detail }
+            }
+            other => other,
+        });
+
+        let mut pools = pools?.into_iter();
         let samples = inputs.iter().map(|input| {
             let pools: Vec<Vec<f32>> = pools.by_ref().take(input.tokens.len()).collect();
             self.members.space.join(input.sparse.clone(), &pools.concat())
@@ -152,8 +180,8 @@ impl Head {
         left_out: Option<usize>,
     ) -> Result<Vec<f32>, NeuralError> {
         let rows = self.members.score(samples, left_out)?;
-        let probabilities = rows.iter().map(|row| self.pool.combine(row, &self.members.outputs));
-        Ok(probabilities.map(|probabilities| occlusion::log_odds(&probabilities, label)).collect())
+        let scores = rows.iter().zip(samples).map(|(row, sample)| self.combine(row, sample));
+        scores.map(|scores| Ok(occlusion::log_odds(&scores?, label))).collect()
     }
 }
 
@@ -171,12 +199,12 @@ impl Engine for Head {
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow) -> Result<HeadInput, NeuralError> {
         let space = &self.members.space;
         space.features.check(&manifest.columns, row)?;
-        let tokens = texts_of(&manifest.columns, row).map(|text| self.encoder.tokenize(text, None));
+        let tokens = texts_of(&manifest.columns, row).map(|text| self.encoder.prepare(text));
         Ok(HeadInput { tokens: tokens.collect::<Result<_, _>>()?, sparse: space.encode(row) })
     }
 
     fn cost(&self, input: &HeadInput) -> RowCost {
-        let tokens: usize = input.tokens.iter().map(Tokens::len).sum();
+        let tokens: usize = input.tokens.iter().map(PreparedText::count_tokens).sum();
         RowCost { units: u32::try_from(tokens).unwrap_or(u32::MAX), bucket: 0 }
     }
 
@@ -188,9 +216,15 @@ impl Engine for Head {
         let outputs = &self.members.outputs;
         let mut results = Vec::with_capacity(inputs.len());
         for inputs in inputs.chunks(SCORED_AT_ONCE) {
-            for row in self.members.score(&self.embed(inputs)?, None)? {
-                let scores = self.pool.combine(&row, outputs);
-                let distance = self.novelty.distance(self.pool.novelty_signals(&row, outputs));
+            let samples = self.embed(inputs).map_err(|error| error.moved_by(results.len()))?;
+            for (row, sample) in self.members.score(&samples, None)?.iter().zip(&samples) {
+                let scores = self.combine(row, sample)?;
+                let mut distance = self.novelty.distance(self.pool.novelty_signals(row, outputs));
+                if let Some(titles) = &self.titles {
+                    let unreadable = titles.background.distance(&sample.embedding, row.nearest)?;
+                    distance = distance.max(unreadable);
+                }
+
                 if !scores.iter().chain([&distance]).all(|value| value.is_finite()) {
                     let error = NeuralError::input(NeuralError::NOT_FINITE);
                     return Err(error.moved_by(results.len()));
@@ -235,19 +269,25 @@ impl Engine for Head {
     }
 
     fn bytes(&self) -> usize {
-        self.encoder.bytes() + self.members.bytes()
+        let titles = self.titles.as_ref().map_or(0, titles::Titles::bytes);
+        self.encoder.bytes() + self.members.bytes() + titles
     }
 
     fn lane(&self) -> Lane {
-        if self.encoder.is_on_device() { Lane::Gpu } else { Lane::Encoder }
+        let is_on_device = self.encoder.native().is_some_and(TextEncoder::is_on_device);
+        if is_on_device { Lane::Gpu } else { Lane::Encoder }
     }
 
     fn encoder(&self) -> Option<&TextEncoder> {
-        Some(&self.encoder)
+        self.encoder.native()
+    }
+
+    fn is_cut(&self, input: &HeadInput) -> bool {
+        input.tokens.iter().any(PreparedText::is_cut)
     }
 
     fn tokens<'a>(&self, input: &'a HeadInput) -> Vec<&'a Tokens> {
-        input.tokens.iter().collect()
+        input.tokens.iter().filter_map(PreparedText::native).collect()
     }
 
     fn files(&self) -> ModelFiles {

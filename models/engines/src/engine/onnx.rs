@@ -95,8 +95,8 @@ pub enum OutputForm {
 pub struct GraphRow {
     tensors: Vec<Tensor>,
     /// Number of tokens without padding; 1 for a table.
-    tokens: usize,
-    is_cut: bool,
+    pub(super) tokens: usize,
+    pub(super) is_cut: bool,
     /// First column without a value. It is the likely cause if the row fails.
     missing: Option<usize>,
 }
@@ -199,10 +199,10 @@ pub struct OnnxModel {
     bound: BoundGraph,
     meaning: OutputForm,
     /// Number of values in the output of every row.
-    width: usize,
+    pub(super) width: usize,
     /// Work of a short row, in multiply-adds.
     work: u64,
-    files: ModelFiles,
+    pub(super) files: ModelFiles,
 }
 
 impl std::fmt::Debug for OnnxModel {
@@ -212,7 +212,7 @@ impl std::fmt::Debug for OnnxModel {
 }
 
 impl OnnxModel {
-    fn read(manifest: &ModelManifest, files: &ModelFiles) -> Result<Self, NeuralError> {
+    pub(super) fn read(manifest: &ModelManifest, files: &ModelFiles) -> Result<Self, NeuralError> {
         let binding: Binding = read_json(files, BINDING)?;
         let file = GraphFile::read(read_file(files, GRAPH)?).map_err(invalid)?;
         let bound = BoundGraph::new(&file, &binding, manifest, files)?;

@@ -1,14 +1,14 @@
 //! Calibration of any engine's probabilities, and its file in a model folder.
 //!
-//! A folder with a calibration has format 2. Programs that do not know the file would ignore it and
-//! give other scores, but they reject that format. All other folders keep format 1.
+//! A folder with a calibration has format 2 or 5. Programs that do not know the file would ignore it and
+//! give other scores, but they reject these formats.
 
 use verdict_config::model::{ModelManifest, ModelOutput, ModelTask};
 use verdict_stats::calibration::Calibration;
 
 use super::Model;
 use crate::NeuralError;
-use crate::folder::{self, FORMAT, FORMAT_CALIBRATED, ModelFiles};
+use crate::folder::{self, FORMAT, FORMAT_CALIBRATED, FORMAT_CLUSTER_13, ModelFiles};
 
 /// Name of the calibration's file in a model folder.
 pub const CALIBRATION_FILE: &str = "calibration.json";
@@ -26,7 +26,9 @@ impl Model {
     pub fn with_calibration(mut self, calibration: Calibration) -> Self {
         if self.manifest.task == ModelTask::Classification {
             let is_plain = calibration == Calibration::Identity;
-            self.manifest.format = if is_plain { FORMAT } else { FORMAT_CALIBRATED };
+            if self.manifest.format != FORMAT_CLUSTER_13 {
+                self.manifest.format = if is_plain { FORMAT } else { FORMAT_CALIBRATED };
+            }
             self.calibration = calibration;
         }
         self
@@ -42,12 +44,16 @@ impl Model {
     }
 }
 
+const fn has_file(manifest: &ModelManifest) -> bool {
+    matches!(manifest.format, FORMAT_CALIBRATED | FORMAT_CLUSTER_13)
+}
+
 pub(super) fn read(
     manifest: &ModelManifest,
     files: &ModelFiles,
 ) -> Result<Calibration, NeuralError> {
     let refuse = |detail: &str| Err(NeuralError::folder(CALIBRATION_FILE, detail));
-    if manifest.format != FORMAT_CALIBRATED {
+    if !has_file(manifest) {
         if files.contains_key(CALIBRATION_FILE) {
             return refuse("a folder of this format has no such file: remove it, or train again");
         }
@@ -64,7 +70,7 @@ pub(super) fn read(
 }
 
 pub(super) fn write(model: &Model, files: &mut ModelFiles) {
-    if model.manifest.format == FORMAT_CALIBRATED {
+    if has_file(&model.manifest) {
         let json = serde_json::to_vec(&model.calibration).unwrap_or_default();
         files.insert(CALIBRATION_FILE.to_owned(), json);
     }

@@ -65,6 +65,19 @@ impl Model {
         self.engine.as_any().downcast_ref()
     }
 
+    pub(super) fn needs_cluster_13(&self) -> bool {
+        match self.ensemble() {
+            Some(ensemble) => ensemble.members.iter().any(|member| member.model.needs_cluster_13()),
+            None => self.head().is_some_and(Head::needs_cluster_13),
+        }
+    }
+
+    /// Returns whether the model is a head from titles, which labels correct and do not replace.
+    #[must_use]
+    pub fn has_titles(&self) -> bool {
+        self.engine_as::<Head>().is_some_and(|head| head.titles.is_some())
+    }
+
     /// Returns whether the model, or one of its members, is a head over an encoder.
     #[must_use]
     pub fn has_head(&self) -> bool {

@@ -52,7 +52,7 @@ impl<'a> Split<'a> {
 
         let favours_champion = tested > new as u64;
         let held_out = thin(table.old(), HELD_OUT_MAX);
-        Self { train, replayed: 0, calibration, test, held_out, favours_champion, notes }
+        Self { train, calibration, test, held_out, favours_champion, notes, ..Self::default() }
     }
 }
 

@@ -9,3 +9,4 @@ mod payments;
 mod replay;
 mod stream;
 mod suspicions;
+mod titles;

@@ -30,7 +30,13 @@ pub fn import(files: &ModelFiles, options: &ImportOptions) -> Result<Imported, N
     let head = weights.part(config.family.head()[1], "weight");
     let classes = head.and_then(|array| array.shape.first().copied());
     let classifies = classes.is_some() || architecture(&json).ends_with("Classification");
-    let default = if classifies { ImportTask::Classification } else { ImportTask::Embedding };
+    let default = if !classifies {
+        ImportTask::Embedding
+    } else if reads_pairs(files, options) {
+        ImportTask::Pair
+    } else {
+        ImportTask::Classification
+    };
     let task = options.task.unwrap_or(default);
     let columns = text_columns(task, options)?;
     let mut manifest = ModelManifest::new(ModelTask::Embedding, config.family.as_str(), columns);
@@ -88,6 +94,16 @@ pub fn import(files: &ModelFiles, options: &ImportOptions) -> Result<Imported, N
 
 fn refuse(detail: impl Into<String>) -> NeuralError {
     NeuralError::folder("", detail)
+}
+
+/// Returns whether the files are those of a cross-encoder, and `--columns` names no single text.
+pub(super) fn reads_pairs(files: &ModelFiles, options: &ImportOptions) -> bool {
+    let config: Json = read_json(files, CONFIG).unwrap_or_default();
+    let sentence: Json = read_json(files, SENTENCE_CONFIG).unwrap_or_default();
+    let is_cross_encoder = config["sbert_ce_default_activation_function"].is_string()
+        || config["sentence_transformers"]["activation_fn"].is_string()
+        || sentence["model_type"] == "CrossEncoder";
+    is_cross_encoder && options.columns.columns.len() != 1
 }
 
 fn architecture(config: &Json) -> &str {

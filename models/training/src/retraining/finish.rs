@@ -94,6 +94,9 @@ fn calibrate(
         if model.manifest().network == Network::Scorecard.as_str() {
             // The points of a scorecard alone must determine the odds.
             &[]
+        } else if model.has_titles() {
+            // The correction has fitted its own temperature, and to more rows.
+            &[]
         } else if progressive.is_some() {
             // A shift would correct a change of the label rate that the model has learnt since.
             &[Identity, Temperature]

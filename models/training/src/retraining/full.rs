@@ -7,11 +7,11 @@ use verdict_engines::engine::trees::TreeModel;
 use verdict_engines::engine::{Classifier, LINEAR, LayerModel};
 use verdict_engines::layers::inputs::count_texts;
 use verdict_engines::model::ensemble::{Ensemble, Member};
-use verdict_engines::{Model, NeuralError};
+use verdict_engines::{Embedder, Model, NeuralError};
 
 use super::method::can_get_head;
 use super::rows::{empty_dataset, replicate};
-use super::{Challenger, Job, LabelledRows, Retraining, combiner, online};
+use super::{Challenger, Job, LabelledRows, Retraining, combiner, online, titles};
 use crate::{Network, Recipe, ScopedHost, StoredOptions, TrainHost, TrainOptions, train_with};
 
 /// Trains the network of the options, or else the champion's.
@@ -27,6 +27,7 @@ pub(super) fn train(
     }
     let network = Network::from_name(name).unwrap_or_else(|| replace_import(job));
     let model = match network {
+        Network::EncoderHead => return train_head(job, host),
         Network::Ensemble => train_ensemble(job, host)?,
         _ => train_network(job, network, host)?,
     };
@@ -46,12 +47,17 @@ pub(super) fn train_with_defaults(
     Ok(challenger)
 }
 
-/// Trains a new head on the champion's encoder.
+/// Trains a new head on the champion's encoder, or corrects the champion's titles.
 pub(super) fn train_head(
     job: &mut Job<'_>,
     host: &mut dyn TrainHost,
-) -> Result<Model, NeuralError> {
-    train_network(job, Network::EncoderHead, host)
+) -> Result<Challenger, NeuralError> {
+    // A member of an ensemble may have other labels than its job.
+    let champion = job.task.champion;
+    if champion.has_titles() && champion.manifest().labels == job.manifest.labels {
+        return titles::correct(job, host);
+    }
+    train_network(job, Network::EncoderHead, host).map(Challenger::from)
 }
 
 /// Returns the network that replaces one that this program can only serve.
@@ -175,7 +181,9 @@ fn set_layers(job: &Job<'_>, options: &mut TrainOptions) {
 
 fn set_head(job: &mut Job<'_>, options: &mut TrainOptions) -> Result<(), NeuralError> {
     let champion = job.task.champion;
-    options.head.encoder = Some(champion.encoder().ok_or_else(|| job.wrong_engine())?.clone());
+    let of_head = champion.head().map(|head| head.encoder.clone());
+    let encoder = of_head.or_else(|| champion.encoder().cloned().map(Embedder::from));
+    options.head.encoder = Some(encoder.ok_or_else(|| job.wrong_engine())?);
     options.head.levels = champion.levels().into_iter().map(|groups| groups.level).collect();
     if champion.has_neighbours() {
         job.notes.push(

@@ -2,6 +2,7 @@
 
 use verdict_config::kinds::definition::{LearningMethod, MethodOptions};
 use verdict_config::model::{ModelManifest, ModelTask};
+use verdict_engines::Model;
 use verdict_engines::engine::LINEAR;
 use verdict_engines::engine::head::TEXTS_MAX;
 use verdict_engines::layers::inputs::count_texts;
@@ -58,6 +59,15 @@ pub fn resolve_method(
         ));
     }
     Ok(method)
+}
+
+/// Returns whether a resolved method corrects the champion's titles, and does not replace them.
+#[must_use]
+pub fn keeps_titles(champion: &Model, method: LearningMethod, options: &MethodOptions) -> bool {
+    let is_head = |name: &str| Network::from_name(name) == Some(Network::EncoderHead);
+    let trains_head = method == LearningMethod::Head
+        || (method == LearningMethod::Full && options.network.as_deref().is_none_or(is_head));
+    trains_head && champion.has_titles()
 }
 
 /// Returns whether a model has a pretrained encoder that can carry a new head.

@@ -49,6 +49,9 @@ fn check_rows(
 ) -> Result<Vec<String>, NeuralError> {
     let network = super::chosen_network(dataset, options);
     super::check(dataset, network, options)?;
+    if options.head.titles.is_some() {
+        return Ok(Vec::new());
+    }
     let mut notes = Vec::from_iter(find_constant_columns(dataset));
     if options.head.from_titles {
         notes.push(

@@ -16,7 +16,7 @@ use verdict_engines::encoder::packed::Packed;
 use verdict_engines::encoder::settings::Settings;
 use verdict_engines::encoder::tokens::TokenRows;
 use verdict_engines::engine::head::texts_of;
-use verdict_engines::{Dataset, NeuralError, TextEncoder, backend};
+use verdict_engines::{Dataset, Embedder, NeuralError, Pooling, TextEncoder, backend};
 
 use super::{Split, TrainHost, TrainOptions, Trained, head, label_weights};
 use crate::trainers::burn_loop::{Examples, FitOptions, Fitted, Fitting, Learner};
@@ -85,7 +85,9 @@ pub(super) fn train(
     options: &TrainOptions,
     host: &mut dyn TrainHost,
 ) -> Result<Trained, NeuralError> {
-    let encoder = head::Plan::new(dataset, options)?.encoder;
+    let Some(encoder) = head::Plan::new(dataset, options)?.encoder.native() else {
+        return Err(NeuralError::training("--fine-tune cannot train an ONNX graph: leave it out"));
+    };
     if encoder.packed.is_quantized() {
         let detail = "--fine-tune cannot train an encoder in int8: train first, and then quantize";
         return Err(NeuralError::training(detail));
@@ -99,7 +101,7 @@ pub(super) fn train(
     let (tuned, _) = TextEncoder::assemble(&encoder.sources, weights, settings)?;
     let mut options = options.clone();
     (options.epochs_max, options.batch_size, options.learning_rate) = (None, None, None);
-    options.head.encoder = Some(tuned);
+    options.head.encoder = Some(Embedder::Native { encoder: tuned, pooling: Pooling::Mean });
     let mut trained = head::train(dataset, &options, host)?;
     (trained.report.curve, trained.report.best_epoch) = (fitted.curve, fitted.best_epoch);
     Ok(trained)

@@ -49,6 +49,9 @@ fn candidates(options: &TrainOptions) -> &'static [CalibrationMethod] {
     if options.network == Some(Network::Scorecard) {
         // People sign the table, so its points alone must determine the odds.
         &[]
+    } else if options.head.from_titles {
+        // The correction has fitted its own temperature.
+        &[]
     } else if options.balanced || !options.class_weights.is_empty() {
         // The other methods would move the boundary between two labels back, and undo the weights.
         &[CalibrationMethod::Identity, CalibrationMethod::Temperature]

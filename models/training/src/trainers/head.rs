@@ -4,7 +4,9 @@
 //! part gives the weights of their pool and the out-of-distribution threshold. Then the members
 //! learn again from all rows.
 
+mod background;
 mod centroids;
+pub(crate) mod correction;
 mod embeddings;
 mod network;
 mod pooling;
@@ -12,10 +14,12 @@ mod references;
 mod svm;
 pub(super) mod titles;
 
+use std::sync::Arc;
+
 use verdict_config::model::{ColumnKind, ModelManifest};
-use verdict_engines::encoder::TextEncoder;
 use verdict_engines::engine::head::{
-    DenseLayer, Head, Members, OUTPUTS_MAX, Outputs, SCORED_AT_ONCE, Sample, SampleSpace, TEXTS_MAX,
+    DenseLayer, Embedder, Head, Members, OUTPUTS_MAX, Outputs, SCORED_AT_ONCE, Sample, SampleSpace,
+    TEXTS_MAX,
 };
 use verdict_engines::features::{FeatureOptions, FeatureSpace};
 use verdict_engines::levels::{self, Level};
@@ -39,11 +43,13 @@ const ROW_BYTES_MAX: f64 = 8e9;
 #[derive(Debug, Clone, Default)]
 pub struct HeadOptions {
     /// The encoder. The other options need it.
-    pub encoder: Option<TextEncoder>,
+    pub encoder: Option<Embedder>,
     /// Whether the encoder is trained too.
     pub fine_tune: bool,
-    /// Whether the rows are titles of the labels and no examples. One row a label is then enough.
+    /// Whether the model starts from titles of the labels. One title a label is enough.
     pub from_titles: bool,
+    /// The titles, if the rows of the training are labelled texts. Otherwise those rows are the titles.
+    pub titles: Option<Arc<Dataset>>,
     /// Whether the nearest training rows vote. The model then contains their texts.
     pub neighbours: bool,
     /// Levels above the labels, in any order.
@@ -74,7 +80,7 @@ impl HeadOptions {
 pub(super) struct Plan<'a> {
     dataset: &'a Dataset,
     options: &'a TrainOptions,
-    pub encoder: &'a TextEncoder,
+    pub encoder: &'a Embedder,
     pub manifest: ModelManifest,
     outputs: Outputs,
     /// Position of each row's label in the manifest; `None` for rows that are out of scope.
@@ -304,7 +310,14 @@ pub(super) fn train(
         ..TrainReport::default()
     };
     let outlier_label = options.head.outlier_label.clone();
-    let head = Head { encoder: plan.encoder.clone(), members, pool, novelty, outlier_label };
+    let head = Head {
+        encoder: plan.encoder.clone(),
+        members: members.into(),
+        pool,
+        novelty,
+        outlier_label,
+        titles: None,
+    };
     let manifest = ModelManifest { ood_threshold: Some(threshold), ..plan.manifest };
     Ok(Trained::new(Model::new(manifest, head), report, HeldOut { rows, scores }))
 }

@@ -118,7 +118,12 @@ fn four_families_classify_texts_and_pairs_as_pytorch_does() {
     for name in ["bert", "distilbert", "roberta", "mpnet"] {
         let model = imported(&folder(name), None, EncoderOptions::default());
         compare(&model, name, |own, texts| own.logits(texts).unwrap(), |row| row.logits.clone());
-        compare(&model, name, |own, all| own.layer_means(all, 1).unwrap(), |row| row.mean.clone());
+        compare(
+            &model,
+            name,
+            |own, all| own.layer_pools(all, Pooling::Mean, 1).unwrap(),
+            |row| row.mean.clone(),
+        );
         let pairs = imported(&folder(name), Some(ImportTask::Pair), EncoderOptions::default());
         for reference in references(name) {
             let model = if reference.texts.len() == 2 { &pairs } else { &model };

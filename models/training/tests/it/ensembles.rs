@@ -78,7 +78,7 @@ fn each_segment_gets_its_best_member_and_its_explanation() {
 #[test]
 fn a_member_that_memorised_the_file_gains_no_weight_from_it() {
     let mut options = TrainOptions::default();
-    options.head.encoder = Some(encoder());
+    options.head.encoder = Some(encoder().into());
     options.calibration = Some(verdict_stats::calibration::CalibrationMethod::Identity);
     let notes = regions(300, 2, &["note"]);
     let memoriser = fit(&notes, &options);

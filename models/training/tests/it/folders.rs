@@ -91,7 +91,7 @@ fn json_that_contradicts_the_weights_is_rejected() {
             corrupted.insert(path.to_owned(), serde_json::to_vec(&json).unwrap());
             refused(&corrupted);
         };
-        check("model.json", &|json| json["format"] = 5.into());
+        check("model.json", &|json| json["format"] = 6.into());
         check("features.json", &|json| json["format"] = 2.into());
         check("features.json", &|json| json["extra"] = 1.into());
         check("model.json", &|json| json["temperature"] = 0.into());

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 
 use verdict_config::model::{ModelRow, ModelValue};
 use verdict_engines::{
-    Dataset, DatasetOptions, FeatureSelection, Grouping, Lane, Level, Model, NEIGHBOUR_COLUMN,
-    NeuralError, TextEncoder,
+    Dataset, DatasetOptions, Embedder, FeatureSelection, Grouping, Lane, Level, Model,
+    NEIGHBOUR_COLUMN, NeuralError, Pooling, TextEncoder,
 };
 use verdict_stats::random::SeededRandom;
 use verdict_training::{HeadOptions, Store, TrainHost, TrainOptions, planned_manifest, train_with};
@@ -85,7 +85,8 @@ fn options() -> TrainOptions {
     let head = HeadOptions {
         fine_tune: false,
         from_titles: false,
-        encoder: Some(encoder()),
+        titles: None,
+        encoder: Some(encoder().into()),
         neighbours: true,
         levels: vec![Level { name: "sector".into(), grouping: Grouping::Prefix(1) }],
         outlier_label: Some("2x".into()),
@@ -249,7 +250,7 @@ fn one_title_for_each_code_gives_a_model_that_reads_long_texts() {
     let texts = read("11,the bread bakery\n12,casino games now\n21,quick card payment\n").unwrap();
     for levels in [Vec::new(), options().head.levels] {
         let head = HeadOptions {
-            encoder: Some(encoder()),
+            encoder: Some(encoder().into()),
             from_titles: true,
             levels,
             ..HeadOptions::default()
@@ -262,5 +263,69 @@ fn one_title_for_each_code_gives_a_model_that_reads_long_texts() {
         assert!(model.evaluate(&texts).unwrap().metrics().contains(&("accuracy", 1.0)));
         let page = "bread ".repeat(2 * encoder().settings.max_tokens);
         assert!(!model.encoder().unwrap().tokenize(&page, None).unwrap().is_cut());
+    }
+}
+
+fn read_texts(rows: &str) -> Dataset {
+    let columns = DatasetOptions {
+        label: Some("code".into()),
+        text: vec!["text".into()],
+        ..DatasetOptions::default()
+    };
+    Dataset::from_csv(format!("code,text\n{rows}").as_bytes(), &columns).unwrap()
+}
+
+#[test]
+fn labels_correct_titles_and_a_code_without_labels_remains() {
+    let titles = read_texts("11,bread bakery\n12,casino games\n21,card payment\n");
+    let rows = (0..20)
+        .map(|number| format!("11,casino coffee cakes {number}\n12,sports betting {number}\n"));
+    let labelled = read_texts(&rows.collect::<String>());
+    let texts = read_texts("11,casino coffee cakes\n12,sports betting\n21,card payment\n");
+
+    for levels in [Vec::new(), options().head.levels] {
+        let head = HeadOptions {
+            encoder: Some(encoder().into()),
+            from_titles: true,
+            titles: Some(titles.clone().into()),
+            levels,
+            ..HeadOptions::default()
+        };
+        let options = TrainOptions { head, ..TrainOptions::default() };
+        let trained = train_with(&labelled, &options, &mut MemoryHost::default()).unwrap();
+        let model = trained.model;
+
+        assert!(trained.report.validation.unwrap().accuracy > 0.9);
+        assert_eq!(model.evaluate(&texts).unwrap().accuracy, 1.0);
+        assert_eq!(model.manifest().format, 5);
+        assert_same_bits(&model, &texts.rows);
+        mutate(&model, &["features.json", "weights.safetensors"], &texts.rows[0]);
+
+        let outputs = model.predict(&read_texts("11,bread bakery\n12,no comment\n").rows).unwrap();
+        let distances = outputs.iter().map(|output| output.ood_distance.map(f64::from));
+        let are_outside = distances.map(|distance| distance > model.manifest().ood_threshold);
+        assert_eq!(Vec::from_iter(are_outside), [false, true]);
+    }
+}
+
+#[test]
+fn a_new_head_pools_as_its_encoder_does_and_a_stored_one_keeps_the_mean() {
+    let mut encoder = encoder();
+    encoder.settings.pooling = Pooling::Cls;
+    let first_token = encoder.embed(&[&encoder.tokenize("bread", None).unwrap()]).unwrap().concat();
+    let earlier = Embedder::Native { encoder: encoder.clone(), pooling: Pooling::Mean };
+
+    for (embedder, is_new) in [(encoder.into(), true), (earlier, false)] {
+        let mut options = options();
+        options.head.encoder = Some(embedder);
+        let trained = train_with(&trades(100, 1), &options, &mut MemoryHost::default()).unwrap();
+        let files = trained.model.to_files();
+        let model = Model::from_files(&files).unwrap();
+
+        let read = &model.head().unwrap().encoder;
+        let pools = read.pools(&[&read.prepare("bread").unwrap()]).unwrap().concat();
+        assert_eq!(pools.ends_with(&first_token), is_new);
+        assert_eq!(model.manifest().format == 5, is_new);
+        assert_eq!(String::from_utf8_lossy(&files["features.json"]).contains("pooling"), is_new);
     }
 }

@@ -71,7 +71,7 @@ fn fine_tuning_changes_the_encoder_and_resumes_with_the_same_bits() {
     let files = crate::encoders::folder("bert_embedding");
     let encoder = verdict_engines::TextEncoder::from_files(&files).unwrap();
     let mut options = TrainOptions { learning_rate: Some(1e-3), ..TrainOptions::default() };
-    (options.head.encoder, options.head.fine_tune) = (Some(encoder.clone()), true);
+    (options.head.encoder, options.head.fine_tune) = (Some(encoder.clone().into()), true);
     let (whole, _) = train_in_pieces(&JOINED.dataset, &options, 1 << 40);
     let tokens = encoder.tokenize("win cash", None).unwrap();
     assert_ne!(whole.model.encoder().unwrap().embed(&[&tokens]), encoder.embed(&[&tokens]));

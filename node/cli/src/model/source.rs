@@ -10,9 +10,12 @@ use verdict_engines::encoder::origin::Origin;
 use verdict_engines::encoder::published_tokenizer::{PublishedTokenizer, VOCABULARIES};
 use verdict_engines::encoder::settings::FURTHER_FILES;
 use verdict_engines::encoder::tokenizer::TOKENIZER;
-use verdict_training::import::{ENCODER_SETTINGS, is_manifest, is_onnx, needed_files};
+use verdict_training::import::{
+    ENCODER_SETTINGS, ImportOptions, import, is_manifest, is_onnx, needed_files,
+};
 
 use super::import::refused;
+use crate::output::Output;
 use crate::{Failure, data};
 
 /// Maximum size of the files that are read, together.
@@ -66,6 +69,27 @@ pub fn read(path: &Path) -> Result<Source, Failure> {
         source.files.insert(TOKENIZER.to_owned(), tokenizer.bytes);
     }
     Ok(source)
+}
+
+/// Imports the ONNX graph that `--encoder` names. Returns `None` for any other model.
+///
+/// # Errors
+/// The import refuses the graph.
+pub fn import_graph(path: &Path, output: &Output) -> Result<Option<ModelFiles>, Failure> {
+    let names = list(path).unwrap_or_default();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let needed = needed_files(&names).unwrap_or_default();
+    let is_graph = needed.into_iter().chain(path.to_str()).any(|name| name.ends_with(".onnx"));
+    if !is_graph || is_model_folder(path) {
+        return Ok(None);
+    }
+
+    let imported = import(&read(path)?.files, &ImportOptions::default());
+    let imported = imported.map_err(|error| refused(error, path))?;
+    for note in &imported.notes {
+        output.note(format!("The encoder: {note}."));
+    }
+    Ok(Some(imported.model.to_files()))
 }
 
 /// Returns the names of the small files that can describe an encoder.

@@ -33,6 +33,8 @@ Examples:
   verdict train --data trades.csv --label code --text text --encoder ./minilm --neighbours \\
       --level division=2 --out ./model
   verdict train --from-titles codes.csv --encoder ./minilm --out ./model
+  verdict train --from-titles codes.csv --data labelled.csv --label code --out ./model \\
+      --encoder intfloat/e5-small-v2 --prefix 'query: '
   verdict train --data clients.csv --label default --ensemble trees,tabular --out ./model
   verdict train --data clients.csv --label default --network trees --time opened --out ./model \\
       --catalogue ./catalogue --flow credit
@@ -48,11 +50,12 @@ pub struct TrainArgs {
     #[arg(long, value_name = "FILE", help_heading = "Data and network")]
     #[arg(required_unless_present_any = ["from_titles", "catalogue"])]
     pub(super) data: Option<PathBuf>,
-    /// Table of codes with their titles or phrases, in place of examples. One row for each code is enough.
+    /// Table of codes with their titles or phrases. One row for each code is enough, and the labelled
+    /// texts of --data correct them.
     #[arg(long, value_name = "FILE", requires = "encoder", help_heading = "Data and network")]
     #[arg(conflicts_with_all = [
-        "data", "features", "network", "validation_share", "time", "no_refit", "calibration",
-        "target_accuracy", "epochs", "batch_size", "learning_rate", "schedule", "balanced",
+        "features", "network", "validation_share", "time", "no_refit", "calibration",
+        "epochs", "batch_size", "learning_rate", "schedule", "balanced",
         "class_weight", "history", "outcomes", "teacher", "fine_tune", "outlier_label",
         "in_scope_share", "ensemble",
     ])]

@@ -7,7 +7,7 @@ use clap::Args;
 use verdict_config::csv::CsvText;
 use verdict_config::model::ColumnKind;
 use verdict_engines::{
-    DatasetOptions, FeatureSelection, Grouping, Level, Model, ModelFiles, NeuralError, TextEncoder,
+    DatasetOptions, Embedder, FeatureSelection, Grouping, Level, Model, ModelFiles, NeuralError,
 };
 use verdict_training::{EnsembleMember, EnsembleMethod, EnsembleOptions, HeadOptions, Network};
 
@@ -20,10 +20,13 @@ use crate::tables::{self, Purpose, TableArgs};
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Heads and ensembles")]
 pub(super) struct HeadArgs {
-    /// Train a head over this encoder, n-grams and columns. The encoder is a folder, or OWNER/NAME[@REVISION] of
-    /// the Hugging Face hub.
+    /// Train a head over this encoder, n-grams and columns. The encoder is a folder, an ONNX file, or
+    /// OWNER/NAME[@REVISION] of the Hugging Face hub.
     #[arg(long, value_name = "DIR")]
     encoder: Option<PathBuf>,
+    /// Text that the encoder reads before each text, such as "query: " for e5; default: its own prompt.
+    #[arg(long, value_name = "TEXT", requires = "encoder")]
+    prefix: Option<String>,
     /// Train the encoder too. --epochs, --batch-size and --learning-rate then apply to it.
     #[arg(long, requires = "encoder")]
     fine_tune: bool,
@@ -71,18 +74,18 @@ fn parse_method(text: &str) -> Result<EnsembleMethod, String> {
     found.ok_or_else(|| format!("there are {}", methods.map(EnsembleMethod::as_str).join(", ")))
 }
 
-/// Reads a folder that is an input of the training, and therefore must not be its output.
+/// Loads the files of a folder that is an input of the training, and therefore must not be its output.
 fn open<T>(
     folder: &Path,
     out: &Path,
+    files: &ModelFiles,
     read: fn(&ModelFiles) -> Result<T, NeuralError>,
 ) -> Result<T, Failure> {
     let place = folder.display();
     if out.canonicalize().is_ok_and(|out| folder.canonicalize().is_ok_and(|own| own == out)) {
         return Err(Failure::new(format!("--out would overwrite {place}: name another folder")));
     }
-    read(&read_folder(folder)?)
-        .map_err(|error| Failure::new(format!("{} {place}: {error}", error.code())))
+    read(files).map_err(|error| Failure::new(format!("{} {place}: {error}", error.code())))
 }
 
 /// Reads the group of each key from a file. Without `key`, the keys are in the first column.
@@ -115,6 +118,20 @@ fn read_groups(
 }
 
 impl HeadArgs {
+    fn read_encoder(&self, name: &Path, out: &Path, output: &Output) -> Result<Embedder, Failure> {
+        let path = crate::model::locate_encoder(name, output)?;
+        let files = match crate::model::import_graph(&path, output)? {
+            Some(files) => files,
+            None => read_folder(&path)?,
+        };
+
+        let encoder = open(&path, out, &files, Embedder::from_files)?;
+        match &self.prefix {
+            Some(prefix) => encoder.with_prefix(prefix).map_err(super::refused),
+            None => Ok(encoder),
+        }
+    }
+
     /// Reads the encoder and the levels. A column that gives a level is no input, because it would
     /// reveal a part of the label.
     pub(super) fn read_head(
@@ -143,13 +160,12 @@ impl HeadArgs {
         if self.level_table.is_some() && levels.iter().all(is_prefix) {
             return Err(Failure::new("no level reads --level-table: add --level NAME=COLUMN"));
         }
-        let encoder = self.encoder.as_deref().map(|path| {
-            open(&crate::model::locate_encoder(path, output)?, out, TextEncoder::from_files)
-        });
+        let encoder = self.encoder.as_deref().map(|name| self.read_encoder(name, out, output));
         Ok(HeadOptions {
             encoder: encoder.transpose()?,
             fine_tune: self.fine_tune,
             from_titles: false,
+            titles: None,
             neighbours: self.neighbours,
             levels,
             outlier_label: self.outlier_label.clone(),
@@ -216,7 +232,9 @@ fn read_member(name: &str, out: &Path) -> Result<EnsembleMember, Failure> {
     match Network::from_name(name) {
         Some(network) => Ok(EnsembleMember::Network(network)),
         None if Path::new(name).is_dir() => {
-            Ok(EnsembleMember::Model(Box::new(open(Path::new(name), out, Model::from_files)?)))
+            let folder = Path::new(name);
+            let model = open(folder, out, &read_folder(folder)?, Model::from_files)?;
+            Ok(EnsembleMember::Model(Box::new(model)))
         }
         None => Err(Failure::new(format!(
             "`{name}` of --ensemble is no folder and no network: name a model folder, or bag, \

@@ -79,6 +79,9 @@ pub struct SetLabel {
     /// Whether the model gives a score. Then the sign of a label outranks the text of its outcome.
     #[serde(default)]
     pub is_risk: bool,
+    /// Whether a reviewer's code gives a row at once, whatever the label says; from cluster version 13 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub codes_are_final: bool,
 }
 
 impl SetLabel {

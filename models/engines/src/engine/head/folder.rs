@@ -3,11 +3,12 @@
 use serde::{Deserialize, Serialize};
 use verdict_config::model::{ModelManifest, ModelTask};
 
+use super::titles::{Titles, TitlesFile};
 use super::{
-    DenseLayer, Head, Members, Neighbours, Novelty, OUTPUTS_MAX, Outputs, Pool, SampleSpace,
-    SparseLayer, TEXTS_MAX,
+    DenseLayer, Embedder, Head, Members, Neighbours, Novelty, OUTPUTS_MAX, Outputs, Pool,
+    SampleSpace, SparseLayer, TEXTS_MAX,
 };
-use crate::encoder::TextEncoder;
+use crate::encoder::Pooling;
 use crate::features::stored::{ColumnFile, read_space, write_space};
 use crate::folder::tensors::{TensorReader, TensorWriter};
 use crate::folder::{FEATURES, FORMAT, check_features, native_files, nest, read_json, read_nested};
@@ -31,6 +32,11 @@ struct FeaturesFile {
     novelty: Novelty,
     levels: Vec<Level>,
     columns: Vec<ColumnFile>,
+    /// Without it the head pools by the mean, whatever its encoder says.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pooling: Option<Pooling>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    titles: Option<TitlesFile>,
 }
 
 /// Writes the files beside the manifest.
@@ -61,6 +67,8 @@ pub fn write(head: &Head) -> ModelFiles {
         novelty: head.novelty,
         levels: members.outputs.levels.iter().map(|level| level.level.clone()).collect(),
         columns: write_space(&members.space.features, &mut tensors),
+        pooling: head.encoder.other_pooling(),
+        titles: head.titles.as_ref().map(|titles| titles.write(&mut tensors)),
     };
     files.extend(native_files(&features, &tensors));
     nest(&mut files, ENCODER, head.encoder.files());
@@ -87,7 +95,10 @@ pub fn read(manifest: &ModelManifest, files: &ModelFiles) -> Result<Head, Neural
     if ![count, file.hidden, file.references].iter().all(|size| (1..=OUTPUTS_MAX).contains(size)) {
         return Err(refuse("the number of labels, `hidden` or `references` is out of range"));
     }
-    let encoder = read_nested(files, ENCODER, TextEncoder::from_files)?;
+    let mut encoder = read_nested(files, ENCODER, Embedder::from_files)?;
+    if let Embedder::Native { pooling, .. } = &mut encoder {
+        *pooling = file.pooling.unwrap_or(Pooling::Mean);
+    }
     let space = SampleSpace::new(features, &encoder);
     let embedding = space.embedding_width();
     let read_stored_rows = || read_neighbours([file.references, sparse], manifest, files, tensors);
@@ -104,14 +115,15 @@ pub fn read(manifest: &ModelManifest, files: &ModelFiles) -> Result<Head, Neural
         space,
         outputs,
     };
-    let FeaturesFile { pool, novelty, outlier_label, .. } = file;
+    let FeaturesFile { pool, novelty, outlier_label, titles, .. } = file;
     if !pool.is_sound(members.count(), &members.outputs) {
         return Err(refuse("`pool` does not have one finite weight per member and level"));
     }
     if !novelty.centres.iter().chain(&novelty.weights).all(|value| value.is_finite()) {
         return Err(refuse("`novelty` is not finite"));
     }
-    Ok(Head { encoder, members, pool, novelty, outlier_label })
+    let titles = titles.map(|titles| Titles::read(&titles, &members, tensors)).transpose()?;
+    Ok(Head { encoder, members: members.into(), pool, novelty, outlier_label, titles })
 }
 
 /// Reads the stored training rows. `shape` is `[rows, features]`.

@@ -7,7 +7,7 @@ use super::members::{MemberScores, Outputs};
 use crate::kernel::add_scaled;
 
 /// Minimum probability of a label. It keeps logarithms and quotients of group sums finite.
-const PROBABILITY_MIN: f32 = 1e-20;
+pub(super) const PROBABILITY_MIN: f32 = 1e-20;
 
 /// Weights of the members. A weight includes the temperature that calibrates its member.
 ///

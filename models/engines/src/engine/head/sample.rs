@@ -2,36 +2,29 @@
 
 use verdict_config::model::ModelRow;
 
-use crate::encoder::TextEncoder;
+use super::embedder::Embedder;
 use crate::features::{EncodedRow, FeatureSpace};
 
 /// Maximum number of text columns. Each costs one pass of the encoder.
 pub const TEXTS_MAX: usize = 4;
-/// Number of last layers of the encoder whose mean pools the network reads.
-const POOLED_LAYERS: usize = 4;
 /// Maximum number of the network's inputs for numbers and categories. Further features share them.
 const COLUMN_INPUTS_MAX: usize = 1_024;
 /// Factor of these inputs, so that a few of them count beside many standardised ones.
 const COLUMN_GAIN: f32 = 4.0;
 
-/// Returns the number of layers of an encoder that a head reads.
-pub fn count_pooled_layers(encoder: &TextEncoder) -> usize {
-    encoder.layers().clamp(1, POOLED_LAYERS)
-}
-
 /// A row as the members read it.
 #[derive(Debug, Clone)]
 pub struct Sample {
-    /// The mean pools of all texts, then the features of numbers and categories.
+    /// The pools of all texts, then the features of numbers and categories.
     pub dense: Vec<f32>,
-    /// The mean pools of the last layer, together of length 1.
+    /// The pools of the last layer, together of length 1.
     pub embedding: Vec<f32>,
     /// N-grams, numbers and categories.
     pub sparse: EncodedRow,
 }
 
 impl Sample {
-    /// Returns the direction from a centre to the mean pools, with length 1.
+    /// Returns the direction from a centre to the pools, with length 1.
     pub fn direction(&self, centre: &[f32]) -> Vec<f32> {
         let offsets = self.dense.iter().zip(centre).map(|(value, centre)| value - centre);
         let length = offsets.clone().map(|offset| offset * offset).sum::<f32>().sqrt().max(1e-6);
@@ -50,9 +43,9 @@ pub struct SampleSpace {
 }
 
 impl SampleSpace {
-    pub fn new(features: FeatureSpace, encoder: &TextEncoder) -> Self {
+    pub fn new(features: FeatureSpace, encoder: &Embedder) -> Self {
         let texts = features.text_ranges();
-        Self { features, texts, width: encoder.width(), layers: count_pooled_layers(encoder) }
+        Self { features, texts, width: encoder.width(), layers: encoder.layers() }
     }
 
     pub fn embedding_width(&self) -> usize {
@@ -73,7 +66,7 @@ impl SampleSpace {
         self.features.encode(row, true)
     }
 
-    /// Joins the features of a row with the mean pools of its texts, `[texts, layers, width]`.
+    /// Joins the features of a row with the pools of its texts, `[texts, layers, width]`.
     pub fn join(&self, mut sparse: EncodedRow, pools: &[f32]) -> Sample {
         let texts = self.texts.len() as f32;
         let mut embedding = Vec::with_capacity(self.embedding_width());

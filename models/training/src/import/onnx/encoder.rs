@@ -9,7 +9,7 @@ use verdict_engines::encoder::settings::{SENTENCE_CONFIG, SentenceSettings};
 use verdict_engines::engine::onnx::{InputForm, OutputForm, TOKENIZER, invalid};
 use verdict_engines::{ModelFiles, NeuralError};
 
-use crate::import::hugging_face::has_several_labels;
+use crate::import::hugging_face::{has_several_labels, reads_pairs};
 use crate::import::{ImportOptions, ImportTask};
 
 /// Limit of tokens if no file has one.
@@ -26,7 +26,8 @@ pub fn bind(
     if !files.contains_key(TOKENIZER) {
         return Err(invalid(format!("the graph reads tokens: put its {TOKENIZER} beside it")));
     }
-    let is_pair = options.task == Some(ImportTask::Pair);
+    let is_pair =
+        options.task.map_or_else(|| reads_pairs(files, options), |task| task == ImportTask::Pair);
     let mut names = if is_pair { vec!["text", "text_pair"] } else { vec!["text"] };
     let mapping = &options.columns;
     if ![0, names.len()].contains(&mapping.columns.len()) || !mapping.inputs.is_empty() {

@@ -129,6 +129,7 @@ fn options_of_copy(model: &Model, seed: u64) -> Option<TrainOptions> {
     let head = HeadOptions {
         fine_tune: false,
         from_titles: false,
+        titles: None,
         encoder: model.head().map(|head| head.encoder.clone()),
         neighbours: model.has_neighbours(),
         levels: model.levels().into_iter().map(|level| level.level).collect(),

@@ -1,4 +1,4 @@
-//! Mean pools of the training texts, cached by content.
+//! Pools of the training texts, cached by content.
 //!
 //! The hash of a text selects one of a few cache entries, and identifies its record in the entry. A
 //! file with some new rows, other labels or another order thus costs only its new texts.
@@ -9,8 +9,7 @@ use half::f16;
 use rayon::prelude::*;
 use sha2::{Digest, Sha256};
 
-use verdict_engines::encoder::TextEncoder;
-use verdict_engines::engine::head::{count_pooled_layers, texts_of};
+use verdict_engines::engine::head::{Embedder, texts_of};
 use verdict_engines::{Dataset, NeuralError};
 
 use super::advance;
@@ -24,10 +23,10 @@ const RECORDS_MAX: usize = 2_048;
 const BATCH: usize = 32;
 
 type TextHash = [u8; 32];
-/// Mean pools as 16-bit floats. New ones are rounded too, so the cache never changes a model.
+/// Pools as 16-bit floats. New ones are rounded too, so the cache never changes a model.
 type Records = HashMap<TextHash, Vec<u8>>;
 
-/// Mean pools of the texts of a data set.
+/// Pools of the texts of a data set.
 pub struct Embeddings {
     records: Records,
     /// Number of distinct texts that were not in the cache.
@@ -39,10 +38,10 @@ fn hash(text: &str) -> TextHash {
 }
 
 impl Embeddings {
-    /// Reads the texts' mean pools from the cache, and computes and stores the missing ones.
+    /// Reads the texts' pools from the cache, and computes and stores the missing ones.
     pub fn new(
         dataset: &Dataset,
-        encoder: &TextEncoder,
+        encoder: &Embedder,
         host: &mut dyn TrainHost,
     ) -> Result<Self, NeuralError> {
         host.stage("embedding texts");
@@ -52,7 +51,7 @@ impl Embeddings {
             shards[usize::from(hash[0] % SHARDS)].insert(hash, text);
         }
         let total = shards.iter().map(BTreeMap::len).sum();
-        let layers = count_pooled_layers(encoder);
+        let layers = encoder.layers();
         let record_bytes = size_of::<TextHash>() + 2 * layers * encoder.width();
         let (mut records, mut computed, mut cut) = (Records::new(), 0, 0);
         for (shard, texts) in shards.iter().enumerate().filter(|(_, texts)| !texts.is_empty()) {
@@ -72,8 +71,7 @@ impl Embeddings {
                 records.extend(batches.collect::<Result<Vec<_>, _>>()?.into_iter().flatten());
             }
             computed += missing.len();
-            let is_cut =
-                |text: &&&str| encoder.tokenize(text, None).is_ok_and(|tokens| tokens.is_cut());
+            let is_cut = |text: &&&str| encoder.prepare(text).is_ok_and(|tokens| tokens.is_cut());
             cut += texts.values().filter(is_cut).count();
             if !missing.is_empty() {
                 let own = texts.keys().filter_map(|hash| Some((hash, &records.get(hash)?[..])));
@@ -93,7 +91,7 @@ impl Embeddings {
         self.records.len()
     }
 
-    /// Returns the mean pools of the texts of a row, `[texts, layers, width]`.
+    /// Returns the pools of the texts of a row, `[texts, layers, width]`.
     pub fn pools(&self, dataset: &Dataset, row: usize) -> Vec<f32> {
         let texts = texts_of(&dataset.columns, &dataset.rows[row]);
         let records = texts.filter_map(|text| self.records.get(&hash(text)));
@@ -102,10 +100,10 @@ impl Embeddings {
     }
 }
 
-fn embed(texts: &[&str], encoder: &TextEncoder) -> Result<Records, NeuralError> {
-    let tokens = texts.iter().map(|text| encoder.tokenize(text, None));
+fn embed(texts: &[&str], encoder: &Embedder) -> Result<Records, NeuralError> {
+    let tokens = texts.iter().map(|text| encoder.prepare(text));
     let tokens = tokens.collect::<Result<Vec<_>, _>>()?;
-    let pools = encoder.layer_means(&Vec::from_iter(&tokens), count_pooled_layers(encoder))?;
+    let pools = encoder.pools(&Vec::from_iter(&tokens))?;
     let to_bytes = |pools: Vec<f32>| -> Vec<u8> {
         pools.into_iter().flat_map(|value| f16::from_f32(value).to_le_bytes()).collect()
     };

@@ -82,7 +82,8 @@ pub fn options_for(network: Network) -> TrainOptions {
         Network::TabularMlp | Network::NgramMlp => quick(network),
         Network::Trees => TrainOptions { epochs_max: Some(40), ..plain },
         Network::EncoderHead => {
-            let head = HeadOptions { encoder: Some(crate::heads::encoder()), ..Default::default() };
+            let head =
+                HeadOptions { encoder: Some(crate::heads::encoder().into()), ..Default::default() };
             TrainOptions { head, epochs_max: Some(3), ..plain }
         }
         Network::Layers => {
