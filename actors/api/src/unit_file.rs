@@ -115,4 +115,5 @@ pub const UNIT_FILE: Typed<ScreenedFlow, UnitChoice, UnitFile> = of_screening(
 )
 .parameters()
 .body()
+.refuses(&[404, 409, 421, 422])
 .returns("The file.");
