@@ -88,7 +88,11 @@ fn names(criterion: &mut Criterion) {
             ("hostile, 32 words of 64 letters", &ordinary, words.clone()),
             ("hostile, and the list too", &hostile, words),
         ];
-        for (name, version) in [("v2", EvaluationVersion::V2), ("v4", EvaluationVersion::V4)] {
+        for (name, version) in [
+            ("v2", EvaluationVersion::V2),
+            ("v4", EvaluationVersion::V4),
+            ("v5", EvaluationVersion::V5),
+        ] {
             let mut group = criterion.benchmark_group(format!("names/{count}/{name}"));
             group.sample_size(10);
             for (what, definition) in [("publish", &ordinary), ("publish hostile", &hostile)] {

@@ -184,7 +184,7 @@ pub struct NameMatch {
 /// One step of a score.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NamePart {
-    /// Subject of the step: `words`, then `alias`, `country`, `identifier`.
+    /// Subject of the step: `words`, then `alias`, `rarity`, `country`, `identifier`.
     pub kind: &'static str,
     /// Description for people.
     pub detail: String,

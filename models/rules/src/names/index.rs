@@ -6,10 +6,13 @@
 
 use std::collections::HashMap;
 
+use verdict_config::EvaluationVersion;
+
 use super::budget::{self, Letters, WorkBudget};
 use super::folded_name::TOKEN_CHARS_MAX;
 use super::pairs::{WEIGHTS, Word, word_similarity};
 use super::refinement::Skeleton;
+use super::vocabulary::{self, Usage};
 use super::words::{self, WordKind};
 use super::{CANDIDATES_MAX, POSTINGS_MAX};
 
@@ -38,6 +41,7 @@ pub struct SpellingIndex {
     sounds: Vec<u64>,
     letters: Vec<Letters>,
     skeletons: Vec<Skeleton>,
+    usages: Vec<Usage>,
     /// Hashes of the skeletons.
     consonants: WordKeys,
     /// Weight of each word, higher for rarer ones.
@@ -155,7 +159,7 @@ impl WordKeys {
 
 impl SpellingIndex {
     /// Builds the index from the words of each spelling, whose id is its position.
-    pub fn build(spellings: &[Vec<Box<str>>]) -> Self {
+    pub fn build(spellings: &[Vec<Box<str>>], version: EvaluationVersion) -> Self {
         let mut texts: Vec<&Box<str>> = spellings.iter().flatten().collect();
         texts.sort_unstable();
         texts.dedup();
@@ -183,7 +187,8 @@ impl SpellingIndex {
         let letters = texts.iter().map(|text| Letters::of(text)).collect();
         let grams = grams_of(spellings);
         let spellings = spellings.len();
-        let skeletons: Vec<_> = texts.iter().map(|text| Skeleton::of(text, false)).collect();
+        let (skeletons, usages): (Vec<_>, Vec<_>) =
+            texts.iter().map(|text| vocabulary::look_up(text, false, version)).unzip();
         let consonants = WordKeys::new(
             skeletons
                 .iter()
@@ -194,6 +199,7 @@ impl SpellingIndex {
         );
         Self {
             skeletons,
+            usages,
             consonants,
             texts,
             kinds,
@@ -229,6 +235,7 @@ impl SpellingIndex {
             sound: self.sounds.get(at).copied().unwrap_or(0),
             letters: self.letters.get(at).copied().unwrap_or_default(),
             skeleton: self.skeletons.get(at).copied().unwrap_or_default(),
+            usage: self.usages.get(at).copied().unwrap_or_default(),
         }
     }
 
@@ -239,13 +246,14 @@ impl SpellingIndex {
     }
 
     /// Chooses the spellings that share most with a query, at most [`CANDIDATES_MAX`]. Returns
-    /// `false` if a limit cut the search short.
+    /// `false` if a limit cut the search short. `priority` gives a factor on what a spelling
+    /// shares, or `None` to leave it out.
     pub fn candidates(
         &self,
         query: &[Word<'_>],
         buffers: &mut Candidates,
         work: &mut WorkBudget,
-        counts: impl Fn(u32) -> bool,
+        priority: impl Fn(u32) -> Option<f32>,
     ) -> bool {
         let mut whole = true;
         if buffers.common.len() < self.spellings {
@@ -273,7 +281,7 @@ impl SpellingIndex {
         }
         buffers.visited = POSTINGS_MAX - budget;
         self.add_grams(query, buffers);
-        buffers.choose(counts);
+        buffers.choose(priority);
         whole
     }
 
@@ -397,9 +405,14 @@ impl Candidates {
         visited.len() == postings.len()
     }
 
-    fn choose(&mut self, counts: impl Fn(u32) -> bool) {
+    fn choose(&mut self, priority: impl Fn(u32) -> Option<f32>) {
         self.chosen.clear();
-        self.chosen.extend(self.touched.iter().copied().filter(|spelling| counts(*spelling)));
+        for &spelling in &self.touched {
+            if let Some(factor) = priority(spelling) {
+                self.common[spelling as usize] *= factor;
+                self.chosen.push(spelling);
+            }
+        }
         let common = &self.common;
         let order = |one: &u32, other: &u32| {
             let (left, right) = (common[*one as usize], common[*other as usize]);

@@ -15,6 +15,7 @@ use smallvec::SmallVec;
 use super::budget::{self, Letters, WorkBudget};
 use super::folded_name::TOKENS_MAX;
 use super::refinement::{Skeleton, is_abbreviation};
+use super::vocabulary::Usage;
 use super::words::{self, WordKind};
 
 /// Costs of differences. A score is `exp(-loss)`, so losses add up and scores multiply.
@@ -91,6 +92,8 @@ pub struct Word<'t> {
     pub letters: Letters,
     /// Its skeleton. A query has none before evaluation version 4.
     pub skeleton: Skeleton,
+    /// Its rarity, from evaluation version 5 on.
+    pub usage: Usage,
 }
 
 impl<'t> Word<'t> {
@@ -103,12 +106,20 @@ impl<'t> Word<'t> {
             sound: words::hash_sound(text),
             letters,
             skeleton: Skeleton::default(),
+            usage: Usage::default(),
         }
     }
 
     /// Creates a word of several joined ones. Only its letters are known.
     fn joined(text: &'t str, letters: Letters) -> Self {
-        Self { text, kind: WordKind::Distinctive, sound: 0, letters, skeleton: Skeleton::default() }
+        Self {
+            text,
+            kind: WordKind::Distinctive,
+            sound: 0,
+            letters,
+            skeleton: Skeleton::default(),
+            usage: Usage::default(),
+        }
     }
 
     /// Returns how distinctive the word is, from 0 to 1.

@@ -242,15 +242,19 @@ impl Particulars {
         self.party_type.or(other.party_type).or(born)
     }
 
+    /// Returns whether the days of birth are equal, perhaps with day and month swapped.
     fn has_birthday_of(&self, entry: &Self) -> bool {
-        self.births.iter().any(|own| own.day.is_some() && entry.births.contains(own))
+        self.births.iter().filter(|own| own.day.is_some()).any(|own| {
+            let swapped = Birth { day: own.day.map(|(month, day)| (day, month)), ..*own };
+            entry.births.contains(own) || entry.births.contains(&swapped)
+        })
     }
 
     /// Returns the factor by which an entry's birth raises its rank as a candidate.
     pub fn rank_birth(&self, entry: &Self) -> f32 {
         let may_be = |own: &Birth| entry.births.iter().any(|listed| own.may_be(*listed));
         if self.has_birthday_of(entry) {
-            3.0
+            10.0
         } else if self.births.iter().any(may_be) {
             1.4
         } else {
@@ -267,13 +271,12 @@ impl Particulars {
         };
 
         let points = |listed: &Birth| {
-            let swapped = Birth { day: listed.day.map(|(month, day)| (day, month)), ..*listed };
             let years = own.years_from(*listed);
             // Registers write 1 January for an unknown day.
             let is_placeholder = years == 0 && [own.day, listed.day].contains(&Some((1, 1)));
             let is_slip = years <= 1 && own.day.is_some() && own.day == listed.day;
 
-            if own.may_be(*listed) || own.may_be(swapped) {
+            if own.may_be(*listed) {
                 1
             } else if is_placeholder || is_slip {
                 0

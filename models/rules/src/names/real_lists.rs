@@ -27,7 +27,7 @@ fn list(rows: Vec<BTreeMap<String, String>>, column: &str, version: EvaluationVe
 #[ignore = "needs onboarding in VERDICT_TESTDATA"]
 fn listed_parties_are_found_and_ordinary_ones_pass() {
     let read =
-        |name| list(rows(&format!("onboarding/list_{name}")), "value", EvaluationVersion::V4);
+        |name| list(rows(&format!("onboarding/list_{name}")), "value", EvaluationVersion::V5);
     let lists = BTreeMap::from(["un_2026", "ofac_2021"].map(|name| (name, read(name))));
     let (mut found, mut scratch) = (BTreeMap::<_, Vec<NameScore>>::new(), NameScratch::default());
     for row in rows("onboarding/names") {
@@ -69,7 +69,7 @@ fn listed_parties_are_found_and_ordinary_ones_pass() {
 #[ignore = "needs onboarding and name_pairs in VERDICT_TESTDATA"]
 fn pairs_are_judged_no_worse_than_by_the_version_before() {
     for file in ["onboarding/name_pairs", "name_pairs/pairs"] {
-        let [before, now] = [EvaluationVersion::V3, EvaluationVersion::V4].map(|version| {
+        let [before, now] = [EvaluationVersion::V4, EvaluationVersion::V5].map(|version| {
             let (mut right, mut wrong) = (0.0, 0.0);
             for row in rows(file) {
                 let query = NameQuery { name: &row["name1"], ..Default::default() };
@@ -85,7 +85,7 @@ fn pairs_are_judged_no_worse_than_by_the_version_before() {
             }
             right / (right + wrong)
         });
-        println!("{file}: F1 {now:.3}, and {before:.3} in version 3");
+        println!("{file}: F1 {now:.3}, and {before:.3} in version 4");
         assert!(now >= before);
     }
 }

@@ -2,7 +2,9 @@
 
 use unicode_normalization::UnicodeNormalization;
 use unicode_script::Script;
+use verdict_config::EvaluationVersion;
 
+use super::affixes;
 use super::folded_name::{FoldedName, READ_CHARS_MAX, TOKENS_MAX, fold};
 
 /// Roles, degrees and forms of address that people add to a name.
@@ -14,7 +16,15 @@ const ADDED_WORDS: &str = "ceo cfo chairman coo cpa cto dame dipl director docto
 const SERVANT_OF: [&str; 4] = ["abdul", "abdel", "abdal", "abdol"];
 
 /// Converts a name to tokens.
-pub fn refine(name: &str) -> FoldedName {
+pub fn refine(name: &str, version: EvaluationVersion) -> FoldedName {
+    if version < EvaluationVersion::V5 {
+        return refine_words(name);
+    }
+
+    affixes::remove_forms(refine_words(&affixes::replace_marks(name)))
+}
+
+fn refine_words(name: &str) -> FoldedName {
     let mut folded = fold(name);
     if folded.read == Some(Script::Arabic) {
         folded.tokens = arabic_tokens(name);
@@ -36,9 +46,9 @@ pub fn refine(name: &str) -> FoldedName {
 }
 
 /// Returns the tokens of an entry, with `FAMILY, Given` in the spoken order.
-pub fn refine_entry(name: &str) -> FoldedName {
-    let mut folded = refine(name);
-    let family = name.split_once(',').map_or(0, |(family, _)| refine(family).tokens.len());
+pub fn refine_entry(name: &str, version: EvaluationVersion) -> FoldedName {
+    let mut folded = refine(name, version);
+    let family = name.split_once(',').map_or(0, |(family, _)| refine(family, version).tokens.len());
     if family < folded.tokens.len() {
         folded.tokens.rotate_left(family);
     }
@@ -85,13 +95,19 @@ pub struct Skeleton {
 const TRANSCRIPTIONS: &str = "tsch:ch tch:ch sch:ch sh:ch zh:ch kh:ch ou:u gue:ge gui:gi w:v x:ks y:i \
     ine_:in_ ff_:v_ oji:ochi aji:achi j:i _ie:_e aie:ae eie:e oie:oe";
 
-fn hash_spoken(word: &str) -> u32 {
+/// Returns a word with one spelling for each sound.
+pub fn transcribe(word: &str) -> String {
     let mut text = format!("_{word}_");
     for (written, sound) in TRANSCRIPTIONS.split(' ').filter_map(|pair| pair.split_once(':')) {
         if text.contains(written) {
             text = text.replace(written, sound);
         }
     }
+    text
+}
+
+/// Returns a hash that ignores doubled letters.
+pub fn hash_letters(text: String) -> u32 {
     let mut letters = text.into_bytes();
     letters.dedup();
     letters.into_iter().fold(2, |hash, letter| (hash ^ u32::from(letter)).wrapping_mul(0x9e37_79b1))
@@ -99,7 +115,12 @@ fn hash_spoken(word: &str) -> u32 {
 
 impl Skeleton {
     pub fn of(word: &str, is_arabic: bool) -> Self {
-        let spoken = if word.len() >= 5 && !is_arabic { hash_spoken(word) } else { 0 };
+        let spoken = if word.len() >= 5 { hash_letters(transcribe(word)) } else { 0 };
+        Self::with_spoken(word, is_arabic, spoken)
+    }
+
+    pub fn with_spoken(word: &str, is_arabic: bool, spoken: u32) -> Self {
+        let spoken = if is_arabic { 0 } else { spoken };
         let mut skeleton = Self { consonants: 1, vowels: 0, is_arabic, spoken };
         let word = if SERVANT_OF.contains(&word) { "abd" } else { word };
         let (mut gap, mut last, mut before) = (0, 0, 0);

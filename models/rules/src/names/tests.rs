@@ -512,3 +512,84 @@ fn particulars_and_added_words_count_as_an_officer_expects() {
         assert!(score(&names(&[other]), &query(one)) >= 0.8, "{one}");
     }
 }
+
+/// Returns the scores of a party against one entry, in evaluation versions 4 and 5.
+fn score_in_versions(listed: ListEntry, party: &NameQuery<'_>) -> [f64; 2] {
+    let definition = ListDefinition { entries: vec![listed].into(), ..ListDefinition::default() };
+    [EvaluationVersion::V4, EvaluationVersion::V5].map(|version| {
+        let list = NameList::build_for(&definition, version).unwrap();
+        list.score(party, TimestampMs(1_800_000_000_000), &mut NameScratch::default()).score
+    })
+}
+
+#[test]
+fn added_words_and_other_spellings_match_from_version_5_on() {
+    for (kind, value, names) in [
+        ("company", "PJSC VOLKRANEFT", "CJSC Volkraneft|FSUE Volkraneft|Volkraneft Ltd Sti"),
+        ("company", "PJSC VOLKRANEFT", "Volkraneft Europe AG|Volkraneft Russian Airlines"),
+        ("company", "PJSC VOLKRANEFT", "Volkraneft DMCC|Volkraneft UK|TOO Volkraneft"),
+        ("company", "JSC ARGUMENT", "Argument Dubai Branch|Argument t/a Blue Harbour"),
+        ("company", "QUORVANTEX EUROPE OU", "Quorvantex"),
+        ("company", "ZERAVAN AIR", "Zeravan Airlines"),
+        ("company", "AO NPP TOPAZ", "Scientific Production Enterprise Topaz"),
+        ("vessel", "HERON", "M/T Heron|M.V. Heron|LNG Carrier Heron|Heron (IMO 9000003)"),
+        ("person", "Alexander Petrovich VESTRAKOV", "VESTRAKOV ALEKSANDR|Oleksandr Vestrakov"),
+        ("person", "Yuri Petrovich VESTRAKOV", "VESTRAKOV IURII"),
+    ] {
+        for name in names.split('|') {
+            let listed = entry(value, &[("type", kind), ("country", "RU")], None);
+            let party_type = PartyType::parse(kind);
+            let party = NameQuery { party_type, country: Some("CY"), ..query(name) };
+
+            let [before, now] = score_in_versions(listed, &party);
+            assert!(before < MATCH_FROM && now >= MATCH_FROM, "{name}: {before} {now}");
+        }
+    }
+}
+
+#[test]
+fn a_company_needs_a_rare_word_or_the_name_of_a_person() {
+    for (kind, value, name, matches) in [
+        ("company", "JSC ARGUMENT", "Closing Argument Cafe", false),
+        ("company", "Rock Fish Export", "Fish Dock", false),
+        ("person", "Orlan Petrovich VESTRAKOV", "IP Vestrakov Orlan", true),
+        ("person", "Orlan Vestrakov", "Orlan Vestrakov", true),
+        ("person", "Orlan Petrovich VESTRAKOV", "Orlan Vestrakov t/a Blue Harbour", true),
+        ("person", "Orlan Petrovich VESTRAKOV", "IP Vestrakov Orlan Ivanovich", false),
+        ("person", "Orlan Vestrakov", "Vestrakov Ltd", false),
+    ] {
+        let party = NameQuery { party_type: Some(PartyType::Company), ..query(name) };
+
+        let [_, score] = score_in_versions(entry(value, &[("type", kind)], None), &party);
+        assert_eq!(score >= MATCH_FROM, matches, "{name}: {score}");
+        assert!(score < 0.95, "{name}");
+    }
+}
+
+#[test]
+fn common_names_of_each_tradition_need_the_same_evidence() {
+    for name in ["John Smith", "Mohammed Khan", "Jose Garcia", "Sergei Ivanov", "Kim Young-chul"] {
+        for (listed_birth, born, expected) in [
+            ("1970-03-09", "1970-03-09", 1.0),
+            ("1970-03-09", "1970-09-03", 0.9),
+            ("1970", "1970-03-09", 0.9),
+            ("1970-03-09", "", 0.9),
+            ("", "1970-03-09", 0.9),
+            ("1970-03-09", "1971-06-20", 0.59),
+        ] {
+            let listed = entry(name, &[("born", listed_birth)], None);
+            let party = NameQuery { born: Some(born), ..query(name) };
+
+            assert_eq!(score_in_versions(listed, &party)[1], expected, "{name} {born}");
+        }
+    }
+}
+
+#[test]
+fn the_right_birthday_is_found_among_many_namesakes() {
+    let mut entries = vec![entry("Mohammed Khan", &[("born", "1940-05-05")], None); 200];
+    entries.push(entry("Muhammad Yusuf Khan", &[("born", "1965-03-19")], None));
+    let party = NameQuery { born: Some("1965-03-19"), ..query("Mohammed Khan") };
+
+    assert!(score(&list(entries), &party) >= MATCH_FROM);
+}

@@ -8,7 +8,7 @@ use super::{Entry, NameList, NameScratch, Words, words_of};
 use crate::names::budget::{self, WorkBudget};
 use crate::names::pairs::{PairScratch, REFINED};
 use crate::names::particulars::{Likeness, Particulars, hash};
-use crate::names::rarity::{Overlap, Rarity};
+use crate::names::rarity::{Rarity, judge};
 use crate::names::refinement::refine;
 use crate::names::vocabulary::look_up;
 use crate::names::words::WordKind;
@@ -18,6 +18,8 @@ use crate::names::{NameGap, NameMatch, NamePart, NameQuery, NameScore, score};
 const OTHER_SYLLABLE: f64 = 0.8;
 /// The share of its rank that a candidate loses for each of its words.
 const RANK_PER_WORD: f32 = 0.01;
+/// Factor on the rank of a candidate of which the query has every word.
+const RANK_CONTAINED: f32 = 4.0;
 
 /// A spelling with its score.
 #[derive(Clone, Copy)]
@@ -57,7 +59,9 @@ impl NameList {
         }
         let NameScratch { candidates, pairs, .. } = scratch;
         pairs.work = WorkBudget::new(self.work_max());
-        let priority = |spelling: u32| self.prioritise(spelling, &own, as_of);
+        let numbers: Vec<u32> =
+            words.iter().filter_map(|word| self.index.number(word.text)).collect();
+        let priority = |spelling: u32| self.prioritise(spelling, &numbers, &own, as_of);
         let is_whole = self.index.candidates(&words, candidates, &mut pairs.work, priority);
         let numbered = self.find_by_numbers(&own, as_of);
         let mut found = Vec::new();
@@ -108,7 +112,14 @@ impl NameList {
     }
 
     /// Returns the factor on a spelling's rank as a candidate, or `None` if it cannot match.
-    fn prioritise(&self, spelling: u32, own: &Particulars, as_of: TimestampMs) -> Option<f32> {
+    /// `asked` has the numbers of the query's words in the index.
+    fn prioritise(
+        &self,
+        spelling: u32,
+        asked: &[u32],
+        own: &Particulars,
+        as_of: TimestampMs,
+    ) -> Option<f32> {
         let entry = self.entry_of(spelling);
         if as_of.0 >= entry.expires_ms {
             return None;
@@ -122,7 +133,10 @@ impl NameList {
         // Hundreds of spellings may share a common name. The right birth and few other words go first.
         let spelling = &self.spellings[spelling as usize];
         let words = u8::try_from(spelling.words.len()).unwrap_or(u8::MAX);
-        let factor = own.rank_birth(listed) * (1.0 - RANK_PER_WORD * f32::from(words));
+        let is_contained = spelling.words.iter().all(|word| asked.contains(word));
+        let fit =
+            if is_contained { RANK_CONTAINED } else { 1.0 - RANK_PER_WORD * f32::from(words) };
+        let factor = own.rank_birth(listed) * fit;
 
         let is_trader = own.party_type == Some(PartyType::Company)
             && listed.party_type == Some(PartyType::Person)
@@ -172,7 +186,7 @@ impl NameList {
         if self.version >= EvaluationVersion::V5 {
             let listed = &self.entries[spelling.entry as usize].particulars;
             let types = [own.likely_type(listed), listed.likely_type(own)];
-            rarity = Overlap::new(words, &other, &pairs.chosen).judge(score, types);
+            rarity = judge([words, &other], types, &spelling.text, score, pairs);
         }
         Likeness {
             score,
