@@ -304,6 +304,8 @@ impl Particulars {
         let (most, detail) = if points < COMMON_POINTS_MIN {
             (DOUBTFUL, "a common name needs more evidence")
         } else {
+            // A list of bare names has nothing else that could settle a match.
+            self.likely_type(entry).or(entry.likely_type(self))?;
             (UNSETTLED_MAX, "a common name settles nothing without the birthday")
         };
         (score > most).then_some((most, detail))

@@ -240,7 +240,12 @@ impl<'w> Overlap<'w> {
     fn judge(&self, score: f64, types: [Option<PartyType>; 2]) -> Rarity {
         if !types.contains(&Some(Person)) {
             let correction = self.correct_firm(score, types[1].or(types[0]));
-            return Rarity { correction, ..Rarity::default() };
+            let may_be_person = types == [None, None]
+                && correction.is_none()
+                && self.pairs.len() >= 2
+                && self.entry.words.iter().all(|word| word.usage.class != Class::Trade);
+            let common_points = self.count_common_points(false).filter(|_| may_be_person);
+            return Rarity { correction, common_points, suffices_with_birthday: false };
         }
 
         let shared = || select(self.entry.words, self.entry.shared).filter(is_name);
@@ -317,6 +322,7 @@ impl<'w> Overlap<'w> {
                             || (query.has_head() && entry.has_head())))
             }
             // Without a type, the rare word may be the family name of another person.
+            None if query.rest().any(|word| word.usage.is_common_name) => false,
             None => has_whole_entry || (has_whole_query && entry.weigh_rest() == 0),
         };
         (is_covered && self.weight >= IDENTIFYING).then_some("the shared words are rare")
