@@ -244,7 +244,10 @@ impl<'w> Overlap<'w> {
                 && correction.is_none()
                 && self.pairs.len() >= 2
                 && self.entry.words.iter().all(|word| word.usage.class != Class::Trade);
-            let common_points = self.count_common_points(false).filter(|_| may_be_person);
+
+            // Bare names can bring no further evidence, so they need a point less.
+            let points = self.count_common_points(false).filter(|_| may_be_person);
+            let common_points = points.map(|points| points + 1);
             return Rarity { correction, common_points, suffices_with_birthday: false };
         }
 
