@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use verdict_actors::links::LinkFields;
 use verdict_api::{LinkedCases, Termination};
+use verdict_journal::DecisionId;
 
-use super::{Book, parse};
+use super::{Book, Index, parse};
 
 const TERMINATION_PREFIX: &str = "case/termination/";
 const SEARCH_PREFIX: &str = "case/linking/";
@@ -37,6 +38,15 @@ impl Book {
     pub fn terminated_units(&self) -> impl Iterator<Item = (&str, &str)> {
         let from_first = self.stored.range_by(|name| name.as_str() < TERMINATION_PREFIX);
         from_first.map_while(|(name, _)| name.strip_prefix(TERMINATION_PREFIX)?.split_once('/'))
+    }
+
+    /// Returns the decisions of a unit's unresolved cases for links. A case would expire with them.
+    pub fn linked_decisions(&self, unit_hash: &str) -> Vec<DecisionId> {
+        let cases = self
+            .ascending((Index::Unit, unit_hash), i64::MIN)
+            .filter_map(|(_, id, _)| self.case(id));
+        let linked = cases.filter(|case| case.cause.is_some() && case.sequence.is_none());
+        linked.flat_map(|case| case.decisions).filter_map(|id| id.parse().ok()).collect()
     }
 
     pub fn link_search(&self, unit_hash: &str, flow: &str) -> Option<LinkSearch> {

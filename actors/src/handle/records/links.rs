@@ -20,7 +20,7 @@ use crate::error::RuntimeError;
 use crate::handle::parts::Records;
 
 /// The newest records of a unit in a journal whose values are read.
-const RECORDS_MAX: usize = 200;
+const RECORDS_MAX: usize = 1_000;
 /// The number of entries after which no older record is read.
 const ENTRIES_MAX: usize = 1_000;
 

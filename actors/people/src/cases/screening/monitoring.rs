@@ -391,6 +391,7 @@ impl Pass<'_> {
             let unit = hex::encode(unit.0);
             let record = known.newest();
             let notes = book.notes(&unit, &scan.flow);
+            census.in_review.extend(book.linked_decisions(&unit));
             if has_ended(&notes, Some(self.review), record, now) {
                 known.records().for_each(|seen| census.let_go(seen));
                 continue;

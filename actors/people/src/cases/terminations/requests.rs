@@ -14,7 +14,7 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::reading::{AskPart, Part};
 use verdict_config::definition::{ListEntries, ListPatch, QueueDefinition};
 use verdict_config::time::DAY_MS;
-use verdict_config::{Code, FieldType, ObjectKind, TimestampMs};
+use verdict_config::{Code, FieldType, NormalForm, ObjectKind, TimestampMs};
 use verdict_consensus::guards::check_listing;
 use verdict_consensus::{Change, FATES_SINCE, Log};
 use verdict_decisions::CompiledFlow;
@@ -85,7 +85,7 @@ impl Subject {
     ) -> Result<LinkFields, ClusterError> {
         let mut names = Vec::new();
         for (name, field) in self.flow.listable_fields() {
-            let is_default = field.normalise.is_some()
+            let is_default = field.normalise.is_some_and(|form| form != NormalForm::Html)
                 || field.field_type == FieldType::Parties
                 || list.is_some_and(|list| self.flow.looks_up(list, name));
             if named.iter().any(|wanted| wanted == name) || (named.is_empty() && is_default) {
@@ -363,12 +363,9 @@ impl Asked<'_> {
                     Termination { reinstated: Some(end), ..last },
                 );
 
-                // Monitoring has skipped the unit, so it must compare whole lists again.
+                // Monitoring has skipped the unit, so its next pass is due now.
                 let watch = book.watch(flow);
-                book.set_watch(
-                    flow,
-                    &Watch { baseline: None, changes: watch.changes + 1, ..watch },
-                );
+                book.set_watch(flow, &Watch { changes: watch.changes + 1, ..watch });
             }
             Ok(book.termination(unit_hash, flow))
         });
