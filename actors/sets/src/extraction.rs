@@ -14,6 +14,7 @@ use verdict_actors::labels::{OutcomeReader, Outcomes, Reading, Standing, Subject
 use verdict_config::definition::{LabelValue, Outcome, Quarantine, SetLabel, SetQuery};
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::FATES_SINCE;
+use verdict_decisions::accuracy::AccuracyReport;
 use verdict_decisions::{DecideRequest, DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_experiments::label::Label;
@@ -267,8 +268,7 @@ impl Reader<'_> {
         let subject = Subject { id: listed.id, at_ms: stored.at.0, unit: *unit };
         let origin = stored.imported_at.map_or(Origin::Live, |_| Origin::Imported(None));
         let mut row = self.label_row(subject, stored.outcome, origin, record.control_weight())?;
-        // A model that has learnt the sample would look too good on it.
-        if !self.naming.is_risk && record.open.is_sampled() {
+        if self.is_held_out(&record.open) {
             return Err(LeftOut::AccuracySample.into());
         }
         row.context.outcome = record.open.live_outcome();
@@ -286,6 +286,20 @@ impl Reader<'_> {
 
         let source = Source { input, as_of: record.open.as_of, decided: Some((record, &version)) };
         Ok(source.draft(row, self.query, &self.columns, self.access.journal()))
+    }
+
+    /// Returns whether a decision measures the model's target accuracy, so that it must not train it.
+    fn is_held_out(&self, record: &OpenRecord) -> bool {
+        if !self.naming.is_risk {
+            return record.is_sampled();
+        }
+
+        // The model of a score may classify too, perhaps by a coarser code.
+        let is_own = |code: &str| self.naming.classes.iter().any(|class| class.starts_with(code));
+        self.columns.flow.definition().accuracy().is_some()
+            && AccuracyReport::read(&record.answer).is_some_and(|report| {
+                report.sampled && report.short_list.iter().any(|code| is_own(code))
+            })
     }
 
     fn read_imported_row(&mut self, listed: Listed) -> Result<DraftRow, Stop> {
