@@ -54,6 +54,12 @@ impl Book {
         cases.filter(|case| case.flow == flow).take(CASES_MAX).collect()
     }
 
+    /// Returns whether a unit's termination holds, and came after a request at some time.
+    pub fn is_terminated_after(&self, unit_hash: &str, flow: &str, asked_at: TimestampMs) -> bool {
+        let termination = self.termination(unit_hash, flow);
+        termination.is_some_and(|last| last.reinstated.is_none() && asked_at <= last.at)
+    }
+
     /// Returns the case of a carried hit, while the book has it.
     pub fn case_of_hit(&self, carried: &CarriedHit) -> Option<Case> {
         match carried.case {

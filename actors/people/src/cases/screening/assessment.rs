@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use serde::de::DeserializeOwned;
 use verdict_actors::Handle;
-use verdict_actors::screening::KeyedHit;
+use verdict_actors::screening::{KeyedHit, Sighting};
 use verdict_actors::unit_files::Carrier;
 use verdict_api::{CarriedHit, UnitHit, UnitNotes};
 use verdict_cluster::ClusterError;
@@ -69,6 +69,18 @@ impl Assessor<'_> {
         with_hits: bool,
     ) -> Result<Option<Carrier>, ClusterError> {
         self.ask(id, |id| Question::Carrier(id, with_hits)).await
+    }
+
+    /// Returns whether the flow or a reviewer has refused the request of a unit's newest record.
+    pub async fn is_refused(&self, book: &Book, newest: Sighting) -> Result<bool, ClusterError> {
+        let request = DecisionId(newest.origin);
+        let mut decided = self.carrier(request, false).await?;
+        if decided.is_none() {
+            decided = self.carrier(DecisionId(newest.id), false).await?;
+        }
+
+        Ok(decided.is_some_and(|decision| decision.outcome >= Outcome::Decline)
+            || book.case_of(request).is_some_and(|case| is_positive(&case)))
     }
 
     async fn current_hits(&self, known: &Known) -> Result<Vec<UnitHit>, ClusterError> {

@@ -5,7 +5,7 @@ use verdict_api::{self as api, Case, KnownValue, UnitFile, UnitStatus};
 use verdict_cluster::ClusterError;
 use verdict_cluster::holds::unit_hash;
 use verdict_cluster::journals::sources;
-use verdict_config::definition::{Outcome, ReviewLabel};
+use verdict_config::definition::ReviewLabel;
 use verdict_consensus::Log;
 use verdict_journal::DecisionId;
 use verdict_supervision::clock;
@@ -15,7 +15,7 @@ use super::known::{Known, read_known};
 use super::requests::absent;
 use super::{Question, ask_about, has_ended};
 use crate::case_book::Book;
-use crate::case_book::hits::{is_positive, shows};
+use crate::case_book::hits::shows;
 use crate::cases::queue_of;
 use crate::cases::upkeep::is_erased;
 use crate::leader_calls::{Answer, Asked, reply};
@@ -47,15 +47,12 @@ async fn add_records(
     if has_ended(&notes, review, newest, clock::now()) {
         return Ok(());
     }
-    file.monitored = review.is_some() && !flow.definition().is_shadow();
 
-    let request = DecisionId(newest.origin);
-    let mut decided = assessor.carrier(request, false).await?;
-    if decided.is_none() {
-        decided = assessor.carrier(DecisionId(newest.id), false).await?;
-    }
-    let is_refused = decided.is_some_and(|decision| decision.outcome >= Outcome::Decline)
-        || book.case_of(request).is_some_and(|case| is_positive(&case));
+    let is_refused = assessor.is_refused(book, newest).await?;
+    let asked_at = DecisionId(newest.origin).at();
+    let is_gone = book.is_terminated_after(&file.unit_hash, &file.flow, asked_at)
+        || (is_refused && book.is_terminated(&file.unit_hash, &file.flow));
+    file.monitored = review.is_some() && !flow.definition().is_shadow() && !is_gone;
     file.status = if is_refused { UnitStatus::Refused } else { UnitStatus::Active };
     Ok(())
 }
@@ -104,7 +101,6 @@ impl Asked<'_> {
 
         if book.is_terminated(&file.unit_hash, name) {
             file.status = UnitStatus::Terminated;
-            file.monitored = false;
         } else if cases.iter().any(|case| case.sequence.is_none()) {
             file.status = UnitStatus::InReview;
         }

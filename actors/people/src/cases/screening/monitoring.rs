@@ -397,7 +397,7 @@ impl Pass<'_> {
                 continue;
             }
             census.keep_in_review(&book, &notes);
-            if book.is_terminated(&unit, &scan.flow) {
+            if book.is_terminated_after(&unit, &scan.flow, DecisionId(record.origin).at()) {
                 continue;
             }
 
@@ -487,6 +487,11 @@ impl Pass<'_> {
         }
 
         let book = self.cluster.book().await?;
+        // A terminated unit that has applied again is a customer, unless the flow has refused it.
+        if book.is_terminated(unit, self.flow.name()) && assessor.is_refused(&book, record).await? {
+            return Ok(());
+        }
+
         let notes = book.notes(unit, self.flow.name());
         let found = assessor.assess(&book, unit, known, &notes).await?;
 
