@@ -11,7 +11,7 @@ review: { queue: merchants, rescreen: true, every: 365d }
 
 fields:
   name:                { type: string, need: required, max_chars: 300 }
-  description:         { type: string, need: expected, max_chars: 2000 }
+  description:         { type: string, need: expected, normalise: html, max_chars: 2000 }
   website:             { type: string, max_chars: 300 }
   country:             { type: symbol, max_chars: 2, description: "Where it is registered, ISO 3166-1 alpha-2" }
   mcc:                 { type: symbol, max_chars: 4, description: "What it says it is: merchant category code" }
@@ -64,8 +64,9 @@ classify:
   delta: 0.05
   min_confidence: 0.25
   alternatives: 3
-  # A sector has no MCC: a hotel and a restaurant share one sector. A model of its own suggests it.
-  codes: { table: industry_codes, key: naics, columns: { title: title }, models: { mcc: 0.6 } }
+  # A sector has no MCC: a hotel and a restaurant share one sector. A model of its own suggests it,
+  # but only from a confidence at which it is mostly right.
+  codes: { table: industry_codes, key: naics, columns: { title: title }, models: { mcc: 0.98 } }
 
 # These scores add no points. Rules of merchant_risk read them, so that a licence excuses only its own category.
 models:
@@ -73,6 +74,7 @@ models:
   gambling: { model: prohibited, label: gambling }
   pharmacy: { model: prohibited, label: pharmacy }
   mcc:      { model: mcc, label: none }
+  no_business: { model: business, label: none }
 
 score:
   base: 100
@@ -100,7 +102,7 @@ tests:
     expect: {}
 
   - description: What the model is sure of is taken.
-    input: { name: Haus am See, description: "Various small things", country: DE, mcc: "7011" }
+    input: { name: Haus am See, description: "Rooms and souvenirs", country: DE, mcc: "7011" }
     models: { classify: { "72": 0.9, "44": 0.1 } }
     expect: { outcome: approve, label: "72" }
 

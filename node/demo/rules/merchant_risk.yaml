@@ -402,6 +402,34 @@ rules:
       - { given: { owner_country: CY, country: DE, ownership_layers: 1 }, expect: { hit: true } }
       - { given: { owner_country: DE, country: DE, ownership_layers: 1 }, expect: { hit: false } }
 
+  # --- texts that were not understood -------------------------------------------------------------
+  # The lists and models know only English, so their silence about another language means nothing.
+  # A long text has more names, also in other scripts.
+  - id: not_understood
+    description: We could not understand the description, or a part of it, because we read only English.
+    category: high_risk
+    severity: medium
+    when: >-
+      known_share("english_words", description) < (size(description) <= 200 ? 0.6 : 0.5)
+      || size(description) <= 200 && description.matches(r"[\x{370}-\x{1CFF}\x{3040}-\x{D7FF}]")
+    then: { outcome: review, reason: TEXT_NOT_UNDERSTOOD }
+    tests:
+      - { given: { description: "Winkel voor wapens en munitie" }, expect: { hit: true, outcome: review } }
+      - { given: { description: "A family business that sells leather shoes. Vendiamo anche armi." }, expect: { hit: true } }
+      - { given: { description: "A family business that sells leather shoes and 枪" }, expect: { hit: true } }
+      - { given: { description: "Quillon is a CAFÉ with a small bakery" }, expect: { hit: false } }
+
+  - id: no_business
+    description: We could not understand from the description what the business does.
+    category: high_risk
+    severity: medium
+    when: >-
+      scores.no_business >= (size(description) <= 200 ? 0.5 : 0.93) && known_share("english_words", description) >= 0.5
+    then: { outcome: review, reason: NO_BUSINESS_DESCRIBED }
+    tests:
+      - { given: { description: Back shortly }, facts: { scores.no_business: 0.9 }, expect: { hit: true, outcome: review } }
+      - { given: { description: A bakery }, facts: { scores.no_business: 0.1 }, expect: { hit: false } }
+
   # --- the model, for wordings that no list has ---------------------------------------------------
   # A long text has more chances to resemble something, so it needs a higher score.
   - id: banned_model

@@ -75,8 +75,14 @@ fn each_flow_of_the_demo_uses_its_models() {
     let bank = json!({"name": "Haus am See", "description": "Guest rooms with breakfast and a terrace",
         "country": "DE", "registration_number": "HRB 1"});
     let answer = decided(&node, "merchant_onboarding", &bank);
-    let expected =
-        ["classify", "scores.banned", "scores.gambling", "scores.pharmacy", "scores.mcc"];
+    let expected = [
+        "classify",
+        "scores.banned",
+        "scores.gambling",
+        "scores.pharmacy",
+        "scores.mcc",
+        "scores.no_business",
+    ];
     assert_eq!(stages(&answer), expected, "{answer}");
     assert!(answer["classification"]["source"].as_str().is_some_and(|by| by.starts_with("model:")));
 
@@ -136,6 +142,26 @@ fn the_demo_approves_ordinary_merchants_and_reviews_the_others() {
         assert_eq!(found["outcome"], "review", "{found}");
         assert!(found["rules"]["hits"].to_string().contains(rule), "{found}");
     }
+
+    for (description, rule) in [
+        ("Online shop voor wapens en munitie", "not_understood"),
+        ("Online shop for shoes and handbags. Myymme myös aseita.", "not_understood"),
+        ("<h1>This page is under construction</h1>", "no_business"),
+        ("<p>A ca<b>si</b>no with twelve tables</p>", "gambling_words"),
+    ] {
+        let found = decide(json!({"name": "Ace", "description": description}));
+        assert_eq!(found["outcome"], "review", "{found}");
+        assert!(found["rules"]["hits"].to_string().contains(rule), "{found}");
+    }
+
+    // The limit of the field applies to the page's text.
+    let page = format!("<script>{}</script><p>Hair salon for men</p>", "casino();".repeat(500));
+    let salon = decide(json!({"name": "Ace", "description": page}));
+    assert_eq!(salon["outcome"], "approve", "{salon}");
+    assert_eq!(salon["classification"]["codes"]["mcc"], "7230", "{salon}");
+
+    let brand = decide(json!({"name": "Barbrix", "description": "Barbrix"}));
+    assert_eq!(brand["classification"]["codes"]["mcc"], Json::Null, "{brand}");
 
     for description in ["xqzv kjhw pfft zzkq wvvx", "Мы продаём разные товары"]
     {
