@@ -57,7 +57,7 @@ fn a_hundred_labels_correct_titles_and_no_label_counts_twice() {
     let promote = |champion: &Model, count: usize, method: &str| {
         let learned =
             run(&task(json!({ "method": method })), champion, &labels(champion, count)).unwrap();
-        learned.model.ok_or(learned.report)
+        learned.model.ok_or_else(|| format!("{:?}", learned.report))
     };
     assert_ne!(classify(&first, "casino coffee cakes"), "food");
     assert!(promote(&first, 70, "auto").is_err());
