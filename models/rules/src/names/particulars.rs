@@ -200,8 +200,16 @@ impl Particulars {
         self.identifiers.iter().filter_map(best).max()
     }
 
-    pub fn shares_unique_number(&self, entry: &Self) -> bool {
-        matches!(self.compare_numbers(entry), Some(Agreement::Unique(_)))
+    /// Returns whether an equal number counts although the types differ. A sole trader uses the
+    /// owner's tax number.
+    pub fn shares_number_across_types(&self, entry: &Self) -> bool {
+        let is_trader = self.party_type == Some(PartyType::Company)
+            && entry.party_type == Some(PartyType::Person);
+        match self.compare_numbers(entry) {
+            Some(Agreement::Unique(_)) => true,
+            Some(Agreement::Long) => is_trader && self.shares_country(entry) != Some(false),
+            _ => false,
+        }
     }
 
     /// Returns whether the types allow a match.
@@ -358,7 +366,7 @@ impl Particulars {
             (Agreement::Unique(detail), _) => (detail, 1.0),
             _ if is_similar => ("the identifiers are equal", 1.0),
             (Agreement::Long, None | Some(true))
-                if self.compare_births(entry).is_none_or(|it| it.0 > 0.0) =>
+                if self.may_be(entry) && self.compare_births(entry).is_none_or(|it| it.0 > 0.0) =>
             {
                 ("the identifiers are equal", 1.0)
             }

@@ -84,7 +84,7 @@ impl NameList {
             // Of all people, a company matches only the one whose name or number it bears.
             let is_other_type = !own.may_be(&entry.particulars)
                 && likeness.rarity.correction.is_none()
-                && !own.shares_unique_number(&entry.particulars);
+                && !own.shares_number_across_types(&entry.particulars);
             if is_other_type {
                 continue;
             }
@@ -150,7 +150,8 @@ impl NameList {
         for number in &own.identifiers {
             found.extend(self.find_by_identifier(Some(&*number.text), as_of));
         }
-        if self.version >= EvaluationVersion::V5 {
+        let has_kinds = self.version >= EvaluationVersion::V5;
+        if has_kinds {
             found.sort_unstable();
             found.dedup();
         }
@@ -158,7 +159,7 @@ impl NameList {
         // A company may use the wallet of a listed person.
         found.retain(|spelling| {
             let listed = &self.entry_of(*spelling).particulars;
-            own.may_be(listed) || own.shares_unique_number(listed)
+            own.may_be(listed) || (has_kinds && own.shares_number_across_types(listed))
         });
         found
     }

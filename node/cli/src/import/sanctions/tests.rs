@@ -103,6 +103,15 @@ fn numbers_find_an_entry_by_their_kind() {
 }
 
 #[test]
+fn a_sole_trader_is_found_by_the_tax_number_of_its_owner() {
+    let entry = read(&[&UN.replace("AB 123", "001234567890")]).unwrap().remove(0);
+    for (country, is_found) in [("CU", true), ("FR", false)] {
+        let party = json!({ "name": "Quiet Heron", "type": "company", "country": country, "identifier": "INN 001234567890" });
+        assert_eq!(key_of(&entry, party).is_some(), is_found);
+    }
+}
+
+#[test]
 fn a_fuller_reading_keeps_the_keys_of_hits() {
     let import = |remarks: &str, present: &[ListEntry]| {
         let mut reading = Reading::default();
