@@ -523,7 +523,7 @@ fn status_actors_blobs_and_completions_say_how_the_cluster_is() {
         let nodes = blobs["nodes"].as_array().expect("nodes");
         let whole = |node: &&Json| {
             let models = node["models"].as_array().expect("models");
-            models.len() == 6 && models.iter().all(|model| model["loaded"] == true)
+            models.len() == 7 && models.iter().all(|model| model["loaded"] == true)
         };
         nodes.iter().filter(whole).map(|node| node["node_id"].clone()).collect::<Vec<_>>()
     };
