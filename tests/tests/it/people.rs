@@ -10,8 +10,9 @@ mod drafts;
 mod faults;
 #[path = "people/investigations.rs"]
 mod investigations;
-#[path = "people/onboarding.rs"]
+#[path = "people/merchant_files.rs"]
 mod merchant_files;
+#[path = "people/onboarding.rs"]
 mod onboarding;
 #[path = "people/readers.rs"]
 mod readers;
