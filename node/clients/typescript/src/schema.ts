@@ -12,6 +12,30 @@ export interface components {
          * @enum {string}
          */
         Abstention: "ambiguous" | "low_confidence" | "out_of_distribution" | "rule_model_conflict" | "expected_unknown" | "cost_budget";
+        /** @description The part of a classification that says whether it has the flow's target accuracy. */
+        AccuracyReport: {
+            /** @description The target accuracy. */
+            target: number;
+            /** @description Whether the target holds for `label`. If not, let a person choose from `short_list`. */
+            answered: boolean;
+            /** @description The model's likeliest labels, best first. */
+            short_list: string[];
+            /** @description Whether the unit is in the random sample that reviewers check. */
+            sampled: boolean;
+            /** @description A hash of the model versions and the settings that the thresholds belong to. */
+            classifier: string;
+            /** @description The lowest confidence at which the model answers; `null` if the sample supports none. */
+            threshold: number | null;
+            /** @description The share of the sample that the model answers, 0 to 1. */
+            answered_share: number;
+            /**
+             * @description The lowest probability of a further label in a short list. If it is `null`, a list rests on
+             *     the model's own probabilities, and promises nothing.
+             */
+            list_threshold: number | null;
+            /** @description An estimate of the further labels that a threshold needs; `null` if more would not help. */
+            labels_missing: number | null;
+        };
         /** @description The data of `alert.firing` and `alert.resolved`. */
         AlertEvent: {
             /** @description Id of the cluster. */
@@ -410,6 +434,8 @@ export interface components {
             due_at: components["schemas"]["Timestamp"];
             /** @description The person who opened it; `null` if its flow did. */
             opened_by: string | null;
+            /** @description Its link to a terminated unit, in a sentence; absent if none was found. */
+            cause?: string | null;
             /** @description Its state. */
             state: components["schemas"]["CaseState"];
             /** @description The reviewer who escalated it last. */
@@ -427,6 +453,8 @@ export interface components {
             reviews: components["schemas"]["Review"][];
             /** @description The place of its resolution in the stream. It only grows. */
             sequence: number | null;
+            /** @description Whether it is in the random sample for a target accuracy, so that a review needs a `code`. */
+            sampled?: boolean;
         };
         /** @description A case with all that a reviewer needs. */
         CaseContext: {
@@ -436,6 +464,11 @@ export interface components {
             queue: components["schemas"]["QueueDefinition"];
             /** @description Its newest decision that can be read, with the sensitive fields. */
             decision: components["schemas"]["ExplainedDecision"] | null;
+            /**
+             * @description The hits for which monitoring has noted this case. Its decision may lack them.
+             * @default []
+             */
+            hits: components["schemas"]["FileHit"][];
             /** @description The newest records of its unit in its flow. */
             history: components["schemas"]["UnitView"] | null;
             /** @description The notes, oldest first. */
@@ -473,6 +506,8 @@ export interface components {
             due_at: components["schemas"]["Timestamp"];
             /** @description The person who opened it; `null` if its flow did. */
             opened_by: string | null;
+            /** @description Its link to a terminated unit, in a sentence; absent if none was found. */
+            cause?: string | null;
             /** @description Its state. */
             state: components["schemas"]["CaseState"];
             /** @description The reviewer who escalated it last. */
@@ -490,6 +525,8 @@ export interface components {
             reviews: components["schemas"]["Review"][];
             /** @description The place of its resolution in the stream. It only grows. */
             sequence: number | null;
+            /** @description Whether it is in the random sample for a target accuracy, so that a review needs a `code`. */
+            sampled?: boolean;
             /**
              * @description The `request_id` of each of its decisions that has one, in their order and without repeats.
              * @default []
@@ -641,6 +678,8 @@ export interface components {
             level: string | null;
             /** @description The label and the coarser codes that contain it, coarsest first; `null` without a hierarchy. */
             levels: components["schemas"]["LevelCode"][] | null;
+            /** @description Whether the label has the flow's target accuracy; absent without a target or a model. */
+            accuracy?: components["schemas"]["AccuracyReport"] | null;
         };
         /** @description A clause of a condition. */
         ClauseTrace: {
@@ -1182,6 +1221,23 @@ export interface components {
             /** @description The newest decision of the page that has the value. */
             decision_id: string;
         };
+        /** @description A hit in the file of a unit. */
+        FileHit: {
+            /** @description The hit. */
+            hit: components["schemas"]["UnitHit"];
+            /** @description Its state. */
+            state: components["schemas"]["HitState"];
+            /** @description Its case; `null` if a refusal has carried it, or its case has yet to open. */
+            case: number | null;
+            /** @description Whether a refusal has carried it. */
+            refused: boolean;
+            /** @description Whether the last known parties have it in the present lists. */
+            current: boolean;
+            /** @description The party's name; `null` if its record cannot be read. */
+            name: string | null;
+            /** @description The party beside the entry; `null` also if the entry has changed or left its list. */
+            comparison: components["schemas"]["NameHit"] | null;
+        };
         /** @description A flag with its result. */
         FlagTrace: {
             /** @description Key of the flag. */
@@ -1256,6 +1312,11 @@ export interface components {
             /** @description The field, if two have this hit. */
             field?: string | null;
         };
+        /**
+         * @description What reviewers have made of a hit.
+         * @enum {string}
+         */
+        HitState: "open" | "dismissed" | "confirmed";
         /** @description An order to keep all records of a unit. */
         Hold: {
             /** @description The keyed hash of the unit. */
@@ -2169,6 +2230,25 @@ export interface components {
             forced: boolean;
             /** @description The field of the decision whose value was assigned; `null` for the evaluation of a flag. */
             field: string | null;
+        };
+        /** @description A hit of a unit. */
+        UnitHit: {
+            /** @description A hash of list, party and entry. */
+            id: string;
+            /** @description The decision whose input has the party. */
+            decision_id: string;
+            /** @description The field. */
+            field: string;
+            /** @description The position of the party. */
+            party: number;
+            /** @description The list. */
+            list: string;
+            /** @description The entry; `name_script`, `name_cut` or `name_empty` for a name that cannot be compared. */
+            entry_id: string;
+            /** @description In a report, the unit; absent if this node has not read its record. */
+            unit?: string | null;
+            /** @description In a report, the alias of a sensitive unit. */
+            unit_alias?: string | null;
         };
         /** @description A page of all that the cluster keeps of a unit. */
         UnitView: {

@@ -9,6 +9,18 @@ Abstention: TypeAlias = Literal[
 ]
 
 
+class AccuracyReport(TypedDict):
+    target: float
+    answered: bool
+    short_list: list[str]
+    sampled: bool
+    classifier: str
+    threshold: float | None
+    answered_share: float
+    list_threshold: float | None
+    labels_missing: int | None
+
+
 AlertSeverity: TypeAlias = Literal["info", "warning", "critical"]
 
 
@@ -163,6 +175,9 @@ class HitChoice(TypedDict):
     entry_id: str
     list: NotRequired[str | None]
     field: NotRequired[str | None]
+
+
+HitState: TypeAlias = Literal["open", "dismissed", "confirmed"]
 
 
 class ImpactSum(TypedDict):
@@ -479,6 +494,17 @@ class UnitExposure(TypedDict):
     field: str | None
 
 
+class UnitHit(TypedDict):
+    id: str
+    decision_id: str
+    field: str
+    party: int
+    list: str
+    entry_id: str
+    unit: NotRequired[str | None]
+    unit_alias: NotRequired[str | None]
+
+
 class UnitWindow(TypedDict):
     flow: str
     window: str
@@ -594,6 +620,7 @@ class Classification(TypedDict):
     codes: dict[str, Any] | None
     level: str | None
     levels: list[LevelCode] | None
+    accuracy: NotRequired[AccuracyReport | None]
 
 
 class DecisionRequest(TypedDict):
@@ -672,6 +699,16 @@ class Fate(TypedDict):
     passage: Passage
     by: Decider
     truth: Truth
+
+
+class FileHit(TypedDict):
+    hit: UnitHit
+    state: HitState
+    case: int | None
+    refused: bool
+    current: bool
+    name: str | None
+    comparison: NameHit | None
 
 
 class FoundDecision(TypedDict):
@@ -937,6 +974,7 @@ class Case(TypedDict):
     opened_at: Timestamp
     due_at: Timestamp
     opened_by: str | None
+    cause: NotRequired[str | None]
     state: CaseState
     escalated_by: str | None
     escalated_before: NotRequired[list[str]]
@@ -944,6 +982,7 @@ class Case(TypedDict):
     lease: Lease | None
     reviews: list[Review]
     sequence: int | None
+    sampled: NotRequired[bool]
 
 
 class CaseEvent(TypedDict):
@@ -959,6 +998,7 @@ class CaseEvent(TypedDict):
     opened_at: Timestamp
     due_at: Timestamp
     opened_by: str | None
+    cause: NotRequired[str | None]
     state: CaseState
     escalated_by: str | None
     escalated_before: NotRequired[list[str]]
@@ -966,6 +1006,7 @@ class CaseEvent(TypedDict):
     lease: Lease | None
     reviews: list[Review]
     sequence: int | None
+    sampled: NotRequired[bool]
     request_ids: list[str]
     unread_decisions: list[str]
 
@@ -1094,6 +1135,7 @@ class CaseContext(TypedDict):
     case: Case
     queue: QueueDefinition
     decision: ExplainedDecision | None
+    hits: list[FileHit]
     history: UnitView | None
     notes: list[CaseNote]
     similar: list[Case]
