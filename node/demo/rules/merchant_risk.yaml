@@ -424,7 +424,8 @@ rules:
     category: high_risk
     severity: medium
     when: >-
-      scores.no_business >= (size(description) <= 200 ? 0.5 : 0.93) && known_share("english_words", description) >= 0.5
+      scores.no_business >= (size(description) <= 100 ? 0.5 : (size(description) <= 200 ? 0.7 : 0.93))
+      && known_share("english_words", description) >= 0.5
     then: { outcome: review, reason: NO_BUSINESS_DESCRIBED }
     tests:
       - { given: { description: Back shortly }, facts: { scores.no_business: 0.9 }, expect: { hit: true, outcome: review } }
