@@ -31,9 +31,6 @@ class Settings:
     temperature: float
     # Whether words share weights by their runs of five letters, and not only by their stems.
     shares_parts: bool = True
-    # The firm's name is a second column, with this many of the description's terms at a part of their weight.
-    name_terms: int = 0
-    name_weight: float = 0.0
 
 
 def split_terms(text: str) -> list[str]:
@@ -111,21 +108,16 @@ def train_words(folder: Path, rows: list[tuple[str, str]], dictionary: set[str],
     labels, targets = np.unique([label for _, label in rows], return_inverse=True)
     weights, bias = fit(inputs, shared, targets, settings.penalty)
 
-    columns = [("description", len(terms), 1.0)]
-    if settings.name_terms:
-        columns.append(("name", settings.name_terms, settings.name_weight))
     hashes = np.array([hash_term(term) for term in terms], "u8")
-    tensors = {}
-    tables = []
-    for at, (_, size, factor) in enumerate(columns):
-        order = hashes[:size].argsort()
-        tensors[f"columns.{at}.names"] = hashes[order]
-        tensors[f"columns.{at}.idf"] = idf[order].astype("f4")
-        tensors[f"columns.{at}.word"] = np.ones(size, "u1")
-        tables.append(factor * weights[order])
+    order = hashes.argsort()
+    tensors = {
+        "columns.0.names": hashes[order],
+        "columns.0.idf": idf[order].astype("f4"),
+        "columns.0.word": np.ones(len(terms), "u1"),
+    }
 
     # The engine needs one hidden unit before the linear path. It stays at zero.
-    tensors["table"] = np.pad(np.vstack(tables), ((0, 0), (1, 0))).astype("f2")
+    tensors["table"] = np.pad(weights[order], ((0, 0), (1, 0))).astype("f2")
     tensors["bias"] = np.pad(bias, (1, 0))
     tensors["layers.0.weight"] = np.zeros((1, 1, len(labels)), "f4")
     tensors["layers.0.bias"] = np.zeros((1, len(labels)), "f4")
@@ -134,7 +126,7 @@ def train_words(folder: Path, rows: list[tuple[str, str]], dictionary: set[str],
         "format": 1,
         "shape": {"features": len(tensors["table"]), **shape},
         "distance": {"unseen_scale": UNKNOWN_SHARE_MAX, "energy_middle": 0.0, "energy_scale": 1.0},
-        "columns": [{"text": {"ngrams": size}} for _, size, _ in columns],
+        "columns": [{"text": {"ngrams": len(terms)}}],
     }
     manifest = {
         "format": 1,
@@ -143,7 +135,7 @@ def train_words(folder: Path, rows: list[tuple[str, str]], dictionary: set[str],
         "task": "classification",
         "network": "ngram_mlp",
         "labels": labels.tolist(),
-        "columns": [{"name": name, "kind": "text"} for name, _, _ in columns],
+        "columns": [{"name": "description", "kind": "text"}],
         "temperature": settings.temperature,
         "ood_threshold": None if "none" in labels else 1.0,
         "metrics": {},
