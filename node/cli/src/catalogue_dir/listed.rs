@@ -138,15 +138,20 @@ fn describe_ignored(file: &ListDefinition, kept: &ListDefinition) -> String {
     format!(", and does NOT get {} of the file's rows ({})", ignored.len(), named.join(", "))
 }
 
+/// Two terminated units with one account have an entry each.
+fn identify_entry(entry: &Json) -> (Option<&str>, Option<&str>) {
+    (entry["value"].as_str(), entry["qualifiers"]["listed_unit"].as_str())
+}
+
 /// Returns the wanted list with the hashed, expiring entries that only the present one has, if any.
 fn hold_hashes(id: &ObjectId, wanted: &Json, present: &Json) -> Option<Json> {
     let entries = wanted["entries"].as_array().filter(|_| id.kind == ObjectKind::List)?;
-    let known: HashSet<&str> = entries.iter().filter_map(|entry| entry["value"].as_str()).collect();
+    let known: HashSet<_> = entries.iter().map(identify_entry).collect();
     let is_held = |entry: &&Json| {
         let value = entry["value"].as_str().unwrap_or_default();
         ListEntry::hash_key(value).is_some()
             && !entry["expires"].is_null()
-            && !known.contains(value)
+            && !known.contains(&identify_entry(entry))
     };
     let mut listed = present["entries"].as_array()?.iter().filter(is_held).peekable();
     listed.peek()?;
@@ -173,5 +178,16 @@ mod tests {
         let blocked = json!({ "entries": [{ "value": "m3" }], "managed_by": "reviewers" });
         assert!(lacks_facts(&id, &blocked, &empty));
         assert!(!lacks_facts(&id, &empty, &blocked));
+    }
+
+    #[test]
+    fn an_old_export_keeps_each_units_entry_of_a_shared_value() {
+        let id = Change::delete(ObjectKind::List, "l").object().unwrap();
+        let value = format!("hash:{}:{}", "a".repeat(32), "b".repeat(64));
+        let entry = |unit: &str| json!({ "value": value, "expires": 1, "qualifiers": { "listed_unit": unit } });
+
+        let exported = json!({ "entries": [entry("f/1")] });
+        let present = json!({ "entries": [entry("f/1"), entry("f/2")] });
+        assert_eq!(hold_hashes(&id, &exported, &present), Some(present));
     }
 }
