@@ -278,7 +278,8 @@ fn read_texts(rows: &str) -> Dataset {
 #[test]
 fn labels_correct_titles_and_a_code_without_labels_remains() {
     let titles = read_texts("11,bread bakery\n12,casino games\n21,card payment\n");
-    let rows = (0..20)
+    // The random encoder barely separates these texts: 40 labels are too few, and 100 outweigh a title.
+    let rows = (0..30)
         .map(|number| format!("11,casino coffee cakes {number}\n12,sports betting {number}\n"));
     let labelled = read_texts(&rows.collect::<String>());
     let texts = read_texts("11,casino coffee cakes\n12,sports betting\n21,card payment\n");
