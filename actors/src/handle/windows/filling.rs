@@ -76,7 +76,10 @@ pub(crate) fn filling_child(core: &Arc<RuntimeCore>) -> ChildSpec {
 }
 
 async fn run(filling: Arc<Filling>, journal: Journal, core: Weak<RuntimeCore>) {
-    let (mut seen, mut kept, mut has_added) = ([0; 5], Instant::now(), false);
+    let mut seen = [0; 5];
+    let mut kept = Instant::now();
+    let mut has_added = false;
+
     loop {
         if let Some(core) = core.upgrade() {
             *filling.inherited.lock() = core.journals.owned().split_off(1);
