@@ -251,10 +251,11 @@ impl Outcomes {
             || distinct(&self.of_unit, counts).filter(|outcome| outcome.at_ms >= self.at_ms);
 
         let content = |outcome: &PlacedOutcome| (outcome.event.name, outcome.event.value);
+        let timed = own().map(|outcome| (outcome.at_ms, content(outcome)));
         let facts = Facts {
             outcome: standing.outcome,
             waiver: standing.waiver,
-            reports: label.reports(own().map(content), of_unit().map(content)),
+            reports: label.timed_reports(timed, of_unit().map(content)),
             silence: label.silence_means(standing.is_mature, !self.is_incomplete),
         };
 

@@ -117,30 +117,47 @@ impl Label {
         }
     }
 
-    /// Reads the outcomes of a decision for its fate, in any order.
-    ///
-    /// `own` name the decision. `of_unit` name its unit and are not older than the decision. They
-    /// can label it, but do not say whether this payment went through.
+    /// Reads outcomes like [`Self::timed_reports`], if `own` are in the order of time.
     #[must_use]
     pub fn reports(
         &self,
         own: impl IntoIterator<Item = (TextHash, OutcomeValue)>,
         of_unit: impl IntoIterator<Item = (TextHash, OutcomeValue)>,
     ) -> Reports {
+        self.timed_reports((0_i64..).zip(own), of_unit)
+    }
+
+    /// Reads the outcomes of a decision for its fate, in any order. `own` have their times.
+    ///
+    /// `own` name the decision. `of_unit` name its unit and are not older than the decision. They
+    /// can label it, but do not say whether this payment went through.
+    #[must_use]
+    pub fn timed_reports(
+        &self,
+        own: impl IntoIterator<Item = (i64, (TextHash, OutcomeValue))>,
+        of_unit: impl IntoIterator<Item = (TextHash, OutcomeValue)>,
+    ) -> Reports {
         let mut reports = Reports::default();
         let mut best = of_unit.into_iter().filter_map(|(name, value)| self.rank(name, value)).min();
 
         let mut attempts = Attempts::default();
+        let mut first_resolution: Option<(i64, usize)> = None;
 
-        for (name, value) in own {
+        for (at_ms, (name, value)) in own {
             best = best.into_iter().chain(self.rank(name, value)).min();
-            self.read_passage(name, value, &mut reports);
+            reports.is_charged_back |= self.proofs.iter().any(|rule| rule.matches(name, value));
+
+            let position = self.resolutions.iter().position(|rule| rule.matches(name, value));
+            let resolution = position.map(|position| (at_ms, position));
+            first_resolution = first_resolution.into_iter().chain(resolution).min();
 
             let Attempts { failed, passed } = self.attempts(name, value);
             attempts.failed |= failed;
             attempts.passed |= passed;
         }
 
+        // A later case can change the label, but the payment has not waited for it.
+        reports.resolution = first_resolution.map(|(_, position)| self.resolutions[position].means);
         reports.has_failed = attempts.failed & !attempts.passed != 0;
         reports.label = best.and_then(|rank| self.value_of(Some(rank)));
         reports
@@ -160,16 +177,6 @@ impl Label {
         }
 
         attempts
-    }
-
-    fn read_passage(&self, name: TextHash, value: OutcomeValue, reports: &mut Reports) {
-        reports.is_charged_back |= self.proofs.iter().any(|rule| rule.matches(name, value));
-
-        if let Some(rule) = self.resolutions.iter().find(|rule| rule.matches(name, value))
-            && reports.resolution != Some(LabelValue::Positive)
-        {
-            reports.resolution = Some(rule.means);
-        }
     }
 
     /// Returns what a missing label means. `is_complete` is false if an outcome of the decision or
@@ -259,6 +266,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn the_first_resolution_settles_the_passage_and_a_positive_one_the_label() {
+        let resolution = |value| (TextHash::new(RESOLUTION_OUTCOME), OutcomeValue::Number(value));
+
+        for (accepted_ms, first) in [(1, LabelValue::Negative), (3, LabelValue::Positive)] {
+            let own = [(2, resolution(1.0)), (accepted_ms, resolution(0.0))];
+            let reports = Label::of_resolutions().timed_reports(own, []);
+
+            assert_eq!(reports.resolution, Some(first));
+            assert_eq!(reports.label, Some(LabelValue::Positive));
+        }
+    }
 
     #[test]
     fn only_a_payments_own_outcomes_say_whether_it_went_through() {

@@ -47,14 +47,14 @@ fn file(team: &Team, shop: &str) -> Json {
 /// Publishes a list, and returns the report of its screening.
 fn screen(team: &Team, entries: usize) -> Json {
     team.put(&[list(entries)]);
-    let read = || team.get("ann", "/v1/screenings/join")["screenings"][0].take();
+    let read = || team.get("ann", "/v1/screenings/join")["screenings"][0].clone();
     eventually(read, |report| {
         report["lists"][0]["entries"] == entries && report["finished_at"].is_string()
     })
 }
 
 fn resolve(team: &Team, shop: &str, words: &str) {
-    let case = file(team, shop)["hits"][0]["case"].take();
+    let case = file(team, shop)["hits"][0]["case"].clone();
     team.text("ann", &format!("cases take {case}"));
     team.text("ann", &format!("cases resolve {case} {words}"));
 }

@@ -202,7 +202,8 @@ impl Labels {
         let own = self.own_outcomes(found);
         let content = |(_, event): &(i64, OutcomeEvent)| (event.name, event.value);
         let of_unit = self.unit_outcomes(found.unit, found.at_ms).map(content);
-        let reports = label.reports(own.iter().flatten().map(content), of_unit);
+        let timed = own.iter().flatten().map(|(at_ms, event)| (*at_ms, (event.name, event.value)));
+        let reports = label.timed_reports(timed, of_unit);
 
         // An erasure may have removed an outcome of the unit.
         let erased_ms = found.unit.and_then(|unit| self.erased.get(&unit));
