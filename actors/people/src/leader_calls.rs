@@ -18,7 +18,7 @@ use verdict_cluster::topic::{OlderForm, Senders, Topic};
 use verdict_cluster::{ClusterError, Feature};
 use verdict_config::Code;
 use verdict_consensus::guards::PEOPLE_SINCE;
-use verdict_consensus::{Log, PeerChannel, ProofV1, ProposeError};
+use verdict_consensus::{FATES_SINCE, Log, PeerChannel, ProofV1, ProposeError};
 
 use crate::People;
 use crate::handle::Incoming;
@@ -82,6 +82,10 @@ const LONG_ROUTES: &[&Route] = &[
     &api::STREAM_RESOLUTIONS.route,
     &api::PUBLISH_DRAFT.route,
 ];
+
+/// The routes of units' files, which a leader below [`FATES_SINCE`] does not know.
+const FILE_ROUTES: &[&Route] =
+    &[&api::UNIT_FILE.route, &api::TERMINATE_UNIT.route, &api::REINSTATE_UNIT.route];
 
 /// A call of a route.
 #[derive(Clone, Serialize, Deserialize)]
@@ -149,6 +153,15 @@ pub(crate) fn reply(value: &impl Serialize) -> Answer {
 }
 
 impl People {
+    /// Checks that every member has the feature of a request.
+    pub(crate) fn require_version(&self, version: u16) -> Result<(), ClusterError> {
+        if self.log().command_version() >= version {
+            return Ok(());
+        }
+        let detail = format!("This needs version {version} of the cluster: upgrade it.");
+        Err(ClusterError::new(Code::RouteNotFound, detail, false))
+    }
+
     /// Has the leader handle a call, and returns its JSON. Only the end of a sign-on has no caller.
     ///
     /// # Errors
@@ -159,6 +172,10 @@ impl People {
         caller: Option<&Caller>,
         call: LeaderCall,
     ) -> Answer {
+        if FILE_ROUTES.iter().any(|route| route.operation == call.operation) {
+            self.require_version(FATES_SINCE)?;
+        }
+
         let is_slow = call.handler().is_some_and(|it| it.0.deadline == Deadline::Activation);
         let mut timeout = if is_slow { ACTIVATION_PATIENCE } else { PATIENCE };
         let began = Instant::now();
@@ -205,10 +222,7 @@ impl People {
         call: &LeaderCall,
     ) -> Answer {
         let cluster = &self.in_term(self.log().leading_term().ok_or(ProposeError::NoLeader)?);
-        if self.log().command_version() < PEOPLE_SINCE {
-            let detail = format!("This needs version {PEOPLE_SINCE} of the cluster: upgrade it.");
-            return Err(ClusterError::new(Code::RouteNotFound, detail, false));
-        }
+        self.require_version(PEOPLE_SINCE)?;
         if call.is_sign_on() {
             return cluster.finish_sign_on(call);
         }

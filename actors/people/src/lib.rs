@@ -4,6 +4,7 @@ mod case_book;
 mod cases;
 mod draft_locks;
 pub mod drafts;
+mod errors;
 mod folders;
 mod handle;
 mod identity_provider;

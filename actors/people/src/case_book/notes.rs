@@ -23,6 +23,9 @@ pub(crate) struct Watch {
     pub number: u64,
     /// The number of dismissals that were taken back.
     pub changes: u64,
+    /// Whether a restart or a change may explain all problems of the newest report.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_excused: bool,
 }
 
 fn screening_name(flow: &str, number: u64) -> String {
@@ -114,10 +117,18 @@ impl Book {
         self.read(&screening_name(flow, number))
     }
 
-    pub fn put_screening(&mut self, flow: &str, screening: &Screening) {
+    /// Returns whether the newest report of a flow has a problem that needs an alert.
+    pub fn is_screening_stuck(&self, flow: &str) -> bool {
+        let watch = self.watch(flow);
+        let report = self.screening(flow, watch.number);
+        !watch.is_excused && report.is_some_and(|report| !report.problems.is_empty())
+    }
+
+    pub fn put_screening(&mut self, flow: &str, screening: &Screening, is_stuck: bool) {
+        let is_excused = !is_stuck && !screening.problems.is_empty();
         let number = screening.number;
         self.write(screening_name(flow, number), screening);
         self.delete(screening_name(flow, number.saturating_sub(SCREENINGS_MAX)));
-        self.set_watch(flow, &Watch { number, ..self.watch(flow) });
+        self.set_watch(flow, &Watch { number, is_excused, ..self.watch(flow) });
     }
 }

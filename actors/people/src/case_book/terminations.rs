@@ -20,7 +20,7 @@ pub(crate) struct LinkSearch {
     pub decision_id: String,
     pub fields: LinkFields,
     pub entries: BTreeSet<String>,
-    /// The cases from before a repetition of the request. Their units get no second one.
+    /// The cases from before a repetition of the search. Their units get no second one.
     pub cases: Vec<u64>,
 }
 
@@ -70,7 +70,11 @@ impl Book {
         search.cases = finished.or(unfinished).unwrap_or_default();
 
         self.write(format!("{TERMINATION_PREFIX}{unit_hash}/{flow}"), termination);
-        self.write(format!("{SEARCH_PREFIX}{unit_hash}/{flow}"), &search);
+        self.put_link_search(&search);
+    }
+
+    pub fn put_link_search(&mut self, search: &LinkSearch) {
+        self.write(format!("{SEARCH_PREFIX}{}/{}", search.unit_hash, search.fields.flow), search);
     }
 
     /// Stores a termination, and ends its search.

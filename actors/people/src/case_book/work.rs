@@ -14,6 +14,7 @@ use verdict_journal::DecisionId;
 pub(crate) use self::rights::{Claim, Reviewer};
 use super::aside::Aside;
 use super::{Book, Index, assigned_group};
+use crate::errors::invalid;
 
 /// The most decisions of a case. Further ones of the unit open another.
 const DECISIONS_MAX: usize = 100;
@@ -24,10 +25,6 @@ const ESCALATIONS_MAX: usize = 32;
 
 fn refusal(case: &Case, what: &str) -> ClusterError {
     ClusterError::new(Code::CaseState, format!("Case {} {what}.", case.id), false)
-}
-
-fn invalid(detail: String) -> ClusterError {
-    ClusterError::new(Code::InvalidValue, detail, false)
 }
 
 fn after(now: TimestampMs, milliseconds: i64) -> TimestampMs {
@@ -331,7 +328,7 @@ fn check_request(
         Some(list) if !queue.lists.contains(&list.name) => {
             Err(invalid(format!("The queue {} does not name this list in `lists`.", queue.queue)))
         }
-        Some(list) if list.duration.0 <= 0 => Err(invalid("`for` must be above 0.".to_owned())),
+        Some(list) if list.duration.0 <= 0 => Err(invalid("`for` must be above 0.")),
         Some(_) if case.unit_hash.is_none() => Err(refusal(case, "has no unit for a list")),
         _ => Ok(()),
     }

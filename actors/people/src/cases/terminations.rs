@@ -7,14 +7,13 @@ mod patches;
 mod requests;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use verdict_actors::Handle;
 use verdict_actors::links::{LinkFields, LinkPage};
 use verdict_cluster::ClusterError;
-use verdict_cluster::journals::{Source, sources};
+use verdict_cluster::journals::Sources;
 use verdict_cluster::topic::{OlderForm, Senders, Topic};
-use verdict_config::Code;
 use verdict_consensus::FATES_SINCE;
 use verdict_experiments::event::UnitId;
 use verdict_journal::Place;
@@ -23,11 +22,14 @@ use crate::People;
 use crate::cases::intake::check_started;
 use crate::handle::Incoming;
 
+/// The time for which a node may still compile the list of a termination.
+const REVISION_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The leader's question to a journal.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum LinkRequest {
     Values { fields: LinkFields, unit: UnitId },
-    Scan { fields: LinkFields, entries: BTreeSet<String>, from: Place },
+    Scan { fields: LinkFields, entries: BTreeSet<String>, from: Place, revision: u64 },
 }
 
 impl OlderForm for LinkRequest {}
@@ -49,19 +51,16 @@ impl Topic for LinkRequest {
         let records = incoming.runtime.records();
         Ok(match self {
             Self::Values { fields, unit } => records.link_values(fields, unit).await?,
-            Self::Scan { fields, entries, from } => {
+            Self::Scan { fields, entries, from, revision } => {
+                // Until the node serves the list, it approves applicants that the search must find.
+                incoming.runtime.wait_for_revision(revision, REVISION_TIMEOUT).await?;
                 records.scan_links(fields, entries, from).await?
             }
         })
     }
 }
 
-/// Returns every journal or a copy of it, or fails.
-async fn all_journals(cluster: &People, runtime: &Handle) -> Result<Vec<Source>, ClusterError> {
-    let sources = sources(Some(cluster), runtime).await;
-    let Some(node) = sources.uncovered.first() else { return Ok(sources.found) };
-
-    let detail =
-        format!("Node {node} may have records of the flow, and does not respond. Try again.");
-    Err(ClusterError::new(Code::PeerUnreachable, detail, true))
+/// Returns whether each journal is read at its owner. A copy may lack the last records.
+const fn is_whole(sources: &Sources) -> bool {
+    sources.silent.is_empty() && sources.uncovered.is_empty()
 }

@@ -25,9 +25,6 @@ use crate::error::RuntimeError;
 use crate::handle::parts::Records;
 use crate::recording::{Recording, record_error};
 
-/// The error of a scan at a node that is behind or ahead of the leader. Earlier releases send it too.
-pub const OTHER_VERSION: &str = "the node serves another version of the flow";
-
 /// The time after which a page ends.
 pub(super) const PAGE_TIME: Duration = Duration::from_millis(500);
 /// The pauses of a scan beside decisions, in multiples of its work.
@@ -221,7 +218,8 @@ fn scan(core: &RuntimeCore, scan: &Scan, has_files: bool) -> Result<Sightings, R
     let (journal, flow) = (&core.recording.journal, served(core, &scan.flow)?);
     let is_same = *flow.content_hash() == scan.flow_hash && flow.has_files() == has_files;
     let Some(unit_key) = core.log.unit_key().filter(|_| is_same) else {
-        return Err(RuntimeError::Invalid(OTHER_VERSION.to_owned()));
+        let cause = "the node serves another version of the flow";
+        return Err(RuntimeError::Invalid(cause.to_owned()));
     };
     let rescreens = flow.definition().monitoring().is_some_and(|review| review.rescreen);
     let changed = scan.baseline.and_then(|it| changes_since(core, &flow, it.revision));

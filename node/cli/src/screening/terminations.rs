@@ -81,7 +81,7 @@ fn show_effects(result: &TerminationResult, output: &Output) {
     let numbers = if numbers.is_empty() { "none".to_owned() } else { numbers.join(", ") };
     output.print(format!("Cases of linked units: {numbers}."));
     if !is_complete {
-        output.warn("further units may be linked: there are too many, a record is unreadable, or the flow has no queue");
+        output.warn("further units may be linked: a node is away, there are too many, a record is unreadable, or the flow has no queue");
     }
 }
 

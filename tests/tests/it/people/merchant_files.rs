@@ -18,7 +18,7 @@ fn list(count: usize) -> Json {
 
 fn flow() -> Json {
     json!({ "flow": "join", "unit": "shop", "rules": ["join"], "review": { "queue": "desk", "rescreen": true },
-        "fields": { "shop": { "type": "string" }, "size": { "type": "int" },
+        "regions": ["eu"], "fields": { "shop": { "type": "string" }, "size": { "type": "int" },
             "parties": { "type": "parties", "sensitive": true } } })
 }
 
@@ -96,7 +96,8 @@ fn a_hit_is_new_until_a_case_or_a_refusal_has_carried_it() {
 
 #[test]
 fn last_known_parties_get_one_case_although_the_decision_fails_and_the_list_swings() {
-    let team = start(&["eu", "eu"]);
+    // The leader is outside the flow's regions.
+    let team = start(&["us", "eu", "eu"]);
     apply(&team, "a", 0, &json!([{ "name": NAMES[1] }, { "name": NAMES[2] }]));
     let later = json!({ "input": { "shop": "a", "size": 0 } });
     assert_eq!(team.send(1, "decider", "POST /v1/decisions/join", &later).unwrap().status, 200);

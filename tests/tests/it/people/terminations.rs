@@ -9,7 +9,8 @@ use crate::process::eventually;
 fn start(regions: &[&str]) -> Team {
     let team = Team::new(regions, "", json!({}));
     let link = |form| json!({ "type": "string", "normalise": form, "indexed": true });
-    let flow = json!({ "flow": "join", "unit": "shop", "rules": ["join"], "review": { "queue": "desk" },
+    let flow = json!({ "flow": "join", "unit": "shop", "rules": ["join"], "regions": ["eu"],
+        "review": { "queue": "desk" },
         "record": "durable", "windows": { "tries": { "of": "count", "over": "1d", "key": "site" } },
         "fields": { "shop": { "type": "string" }, "parties": { "type": "parties", "sensitive": true },
             "phone": link("phone"), "site": link("url") } });
@@ -32,9 +33,28 @@ fn apply(team: &Team, input: &Json) -> Json {
     eventually(send, |decision| decision["outcome"].is_string())
 }
 
+/// Terminates `a` while a member is away, and kills the leader before the search can end.
+fn terminate_during_failures(team: &mut Team) {
+    let unit = json!({ "unit": "a" });
+    let post = |team: &Team, verb: &str| {
+        team.send(2, "ann", &format!("POST /v1/screenings/join/{verb}"), &unit).unwrap().body
+    };
+    let linked = |team: &Team| post(team, "file")["termination"]["linked"].clone();
+
+    team.cluster.nodes[1].kill();
+    eventually(|| post(team, "terminate"), |result| result["termination"].is_object());
+    eventually(|| linked(team), |found| *found == json!({ "cases": [1, 2], "is_complete": false }));
+
+    team.cluster.nodes[0].kill();
+    team.cluster.restart(0);
+    team.cluster.restart(1);
+    eventually(|| linked(team), |found| *found == json!({ "cases": [1, 2], "is_complete": true }));
+}
+
 #[test]
 fn a_termination_covers_owners_and_links_and_ends_for_one_merchant_only() {
-    let team = start(&["eu", "eu"]);
+    // The first leader is outside the flow's regions.
+    let mut team = start(&["us", "us", "eu"]);
     let owner = json!([{ "name": "Ilse Marwitz", "born": "1980-02-03" }]);
     for input in [
         json!({ "shop": "a", "parties": owner, "phone": "+44 20 7946 0100", "site": "a.example/p?id=1" }),
@@ -44,6 +64,8 @@ fn a_termination_covers_owners_and_links_and_ends_for_one_merchant_only() {
     ] {
         apply(&team, &input);
     }
+    terminate_during_failures(&mut team);
+
     let probes = [
         json!({ "parties": owner }),
         json!({ "phone": "442079460100" }),
@@ -57,7 +79,7 @@ fn a_termination_covers_owners_and_links_and_ends_for_one_merchant_only() {
 
     for (key, unit, status) in [("viewer", "a", 403), ("ann", "nobody", 404), ("ann", "a", 200)] {
         let body = json!({ "unit": unit });
-        let response = team.send(1, key, "POST /v1/screenings/join/terminate", &body).unwrap();
+        let response = team.send(2, key, "POST /v1/screenings/join/terminate", &body).unwrap();
         assert_eq!(response.status, status, "{}", response.body);
     }
     wait_for_blocks([true, true, true, false]);
@@ -69,7 +91,8 @@ fn a_termination_covers_owners_and_links_and_ends_for_one_merchant_only() {
     assert!(lifted["warnings"][0].as_str().unwrap().contains("its phone:"), "{lifted}");
     wait_for_blocks([false, true, false, false]);
 
-    team.ok("operator", "DELETE /v1/units/b", &json!({}));
+    let erase = || team.send(2, "operator", "DELETE /v1/units/b", &json!({})).unwrap().status;
+    eventually(erase, |status| *status == 200);
     wait_for_blocks([false, true, false, false]);
     team.text("ann", "screening reinstate join b");
     wait_for_blocks([false; 4]);

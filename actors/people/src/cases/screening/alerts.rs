@@ -34,11 +34,7 @@ impl LeaderDuty for WatchLists {
             if definition.monitoring().is_none() || definition.is_shadow() {
                 continue;
             }
-            let book = leader.cluster.book().await?;
-            if book
-                .screening(flow, book.watch(flow).number)
-                .is_some_and(|it| !it.problems.is_empty())
-            {
+            if leader.cluster.book().await?.is_screening_stuck(flow) {
                 let summary =
                     format!("some units are not screened: run `verdict screening report {flow}`");
                 alerts.push(Alert::new(

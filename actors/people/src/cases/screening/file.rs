@@ -12,12 +12,12 @@ use verdict_supervision::clock;
 
 use super::assessment::Assessor;
 use super::known::{Known, read_known};
-use super::requests::absent;
 use super::{Question, ask_about, has_ended};
 use crate::case_book::Book;
 use crate::case_book::hits::shows;
 use crate::cases::queue_of;
 use crate::cases::upkeep::is_erased;
+use crate::errors::absent;
 use crate::leader_calls::{Answer, Asked, reply};
 
 /// Adds to a file what the unit's records say.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use verdict_actors::Handle;
 use verdict_actors::limits::Limit;
-use verdict_actors::screening::{Baseline, KeyedHit, OTHER_VERSION, Scan, Sighting};
+use verdict_actors::screening::{Baseline, KeyedHit, Scan, Sighting};
 use verdict_api::{FoundHit, ScreenedList, Screening, UnitHit, UnitNotes};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
@@ -49,7 +49,7 @@ const QUIET_PAUSE_FACTOR: i64 = 100;
 const DECISION_RETRY_MS: i64 = MINUTE_MS;
 /// The tries of a page, because a member may still compile the new list.
 const TRIES_MAX: u32 = 10;
-/// The time for which changes may interrupt every pass of a flow, before that is a problem.
+/// The time for which restarts and changes may interrupt every pass of a flow without an alert.
 const INTERRUPTED_MAX: Duration = Duration::from_secs(600);
 
 pub(crate) struct MonitorUnits {
@@ -65,25 +65,21 @@ struct Passed {
     key: (u64, [u8; 32], String, u64, bool),
     /// The time of the next pass by both clocks, because the wall clock may jump.
     next: (i64, Instant),
-    /// The time since which a change has interrupted each pass.
+    /// The time since which each pass has been interrupted.
     interrupted_since: Option<Instant>,
 }
 
-/// The interruptions of a flow's passes by changes of the flow or its lists.
+/// The interruptions of a flow's passes by members that are away, and by changes.
 struct Interruptions {
     /// The start of the series that reaches to the last pass.
     earlier: Option<Instant>,
-    /// The same for this pass; `None` unless a change has interrupted it.
+    /// The same for this pass; `None` unless it was interrupted.
     since: Option<Instant>,
 }
 
 impl Interruptions {
-    /// Notes a failed scan. Returns whether a change explains it, so that it needs no alert.
-    fn excuse(&mut self, error: &ClusterError, is_served: bool, now: Instant) -> bool {
-        if is_served && !error.detail.contains(OTHER_VERSION) {
-            return false;
-        }
-
+    /// Notes an interruption. Returns whether planned work may explain it, so that it needs no alert.
+    fn excuse(&mut self, now: Instant) -> bool {
         let first = self.since.or(self.earlier).unwrap_or(now);
         self.since = Some(first);
         now.saturating_duration_since(first) < INTERRUPTED_MAX
@@ -127,8 +123,8 @@ impl LeaderDuty for MonitorUnits {
                 changes,
                 flow.has_files(),
             );
-            let mut interrupted_since =
-                self.passed.get(name).and_then(|last| last.interrupted_since);
+            let of_term = self.passed.get(name).filter(|last| last.key.0 == leader.term);
+            let mut interrupted_since = of_term.and_then(|last| last.interrupted_since);
             let next = match self.passed.get(name).filter(|last| last.key == key) {
                 Some(&Passed { next, .. })
                     if clock::now().0 < next.0 && Instant::now() < next.1 =>
@@ -144,6 +140,7 @@ impl LeaderDuty for MonitorUnits {
                         review,
                         report,
                         is_open: false,
+                        is_stuck: false,
                         interruptions: Interruptions { earlier: interrupted_since, since: None },
                     };
                     let mut next_ms = pass.run(&key.2).await?;
@@ -199,8 +196,8 @@ struct Census {
     newest: HashMap<UnitId, Known>,
     /// The old records that no monitoring needs, by the position of their journal.
     unneeded: BTreeMap<usize, Vec<u128>>,
-    /// The records that the hits of unresolved cases need.
-    in_review: BTreeSet<DecisionId>,
+    /// The records that unresolved cases and reports need.
+    needed: BTreeSet<DecisionId>,
 }
 
 /// A unit whose hits or review a pass looks at.
@@ -225,9 +222,15 @@ impl Census {
         for carried in &notes.carried {
             if book.case_of_hit(carried).is_some_and(|case| case.sequence.is_none()) {
                 let ids = [&carried.carrier, &carried.hit.decision_id];
-                self.in_review.extend(ids.into_iter().flat_map(|id| id.parse::<DecisionId>()));
+                self.needed.extend(ids.into_iter().flat_map(|id| id.parse::<DecisionId>()));
             }
         }
+    }
+
+    /// Keeps the records by which reports name a unit, until later requests replace their input.
+    fn keep_reported(&mut self, known: &Known, notes: &UnitNotes) {
+        let ids = notes.found.iter().flat_map(|found| found.hit.decision_id.parse::<DecisionId>());
+        self.needed.extend(ids.filter(|id| known.records().any(|(seen, _)| seen.origin <= id.0)));
     }
 
     fn let_go(&mut self, (record, journal): Seen) {
@@ -247,11 +250,30 @@ struct Pass<'a> {
     report: Screening,
     /// Whether the pass must be repeated to reach every unit.
     is_open: bool,
+    /// Whether its problems need an alert.
+    is_stuck: bool,
     interruptions: Interruptions,
 }
 
 impl Pass<'_> {
+    /// Notes a problem that stays until somebody acts.
     fn add_problem(&mut self, text: String) {
+        self.is_stuck = true;
+        self.leave_open(text);
+    }
+
+    /// Notes a problem that usually ends by itself.
+    fn add_interruption(&mut self, text: String) {
+        self.is_stuck |= !self.interruptions.excuse(Instant::now());
+        self.leave_open(text);
+    }
+
+    fn add_error(&mut self, what: &str, error: &ClusterError) {
+        let text = format!("{what}: {error}");
+        if error.retryable { self.add_interruption(text) } else { self.add_problem(text) }
+    }
+
+    fn leave_open(&mut self, text: String) {
         self.is_open = true;
         self.report.problems.extend((self.report.problems.len() < PROBLEMS_MAX).then_some(text));
     }
@@ -267,6 +289,8 @@ impl Pass<'_> {
         let Watch { baseline, number, .. } = book.watch(name);
         let baseline = baseline.filter(|(_, known)| *known == method).map(|(baseline, _)| baseline);
         let last = book.screening(name, number).unwrap_or_default();
+        // A new leader must not end the alert while problems remain.
+        self.is_stuck = book.is_screening_stuck(name);
         let has_same_lists = number > 0 && last.lists == self.report.lists;
         let goes_on = has_same_lists && last.finished_at.is_none();
         self.report.number = number + u64::from(!goes_on);
@@ -310,7 +334,7 @@ impl Pass<'_> {
         let name = self.flow.name();
         let saving = self.cluster.change_book(|book| {
             if has_report {
-                book.put_screening(name, &self.report);
+                book.put_screening(name, &self.report, self.is_stuck);
             }
             if baseline.is_some() {
                 book.set_watch(name, &Watch { baseline, ..book.watch(name) });
@@ -325,22 +349,20 @@ impl Pass<'_> {
         let (sources, mut census) =
             (sources(Some(self.cluster), self.runtime).await, Census::default());
         for node in sources.silent.iter().chain(&sources.uncovered).collect::<BTreeSet<_>>() {
-            self.add_problem(format!("Node {node} may have further units, and cannot be read."));
+            self.add_interruption(format!(
+                "Node {node} may have further units, and cannot be read."
+            ));
         }
         for (position, source) in sources.found.iter().enumerate() {
             if let Err(error) = self.scan((*source, position), scan.clone(), &mut census).await {
-                self.is_open = true;
-
-                let is_served = self.is_served();
-                if !self.interruptions.excuse(&error, is_served, Instant::now()) {
-                    self.add_problem(format!(
-                        "Node {} has not read a journal: {error}",
-                        source.member
-                    ));
-                } else if !is_served {
+                if !self.is_served() {
                     // The flow has a new hash, so the duty's next run starts another pass.
+                    self.add_interruption("The flow or a list has changed meanwhile.".to_owned());
                     return Ok(i64::MAX);
                 }
+
+                let node = source.member;
+                self.add_interruption(format!("Node {node} has not read a journal: {error}"));
             }
         }
 
@@ -354,7 +376,7 @@ impl Pass<'_> {
         for visit in visits {
             if let Err(error) = self.visit(&assessor, &visit).await {
                 let id = DecisionId(visit.known.newest().id);
-                self.add_problem(format!("The unit of {id} is not decided again: {error}"));
+                self.add_error(&format!("The unit of {id} is not decided again"), &error);
             }
 
             let book = self.cluster.book().await?;
@@ -362,7 +384,7 @@ impl Pass<'_> {
         }
 
         for (journal, mut ids) in census.unneeded {
-            ids.retain(|id| !census.in_review.contains(&DecisionId(*id)));
+            ids.retain(|id| !census.needed.contains(&DecisionId(*id)));
             let source = sources.found[journal];
             if source.role != JournalRole::Copy
                 && let Err(error) =
@@ -391,12 +413,16 @@ impl Pass<'_> {
             let unit = hex::encode(unit.0);
             let record = known.newest();
             let notes = book.notes(&unit, &scan.flow);
-            census.in_review.extend(book.linked_decisions(&unit));
+            census.needed.extend(book.linked_decisions(&unit));
             if has_ended(&notes, Some(self.review), record, now) {
-                known.records().for_each(|seen| census.let_go(seen));
+                // An unread journal may have a later request, which needs the last known parties.
+                if self.interruptions.since.is_none() {
+                    known.records().for_each(|seen| census.let_go(seen));
+                }
                 continue;
             }
             census.keep_in_review(&book, &notes);
+            census.keep_reported(&known, &notes);
             if book.is_terminated_after(&unit, &scan.flow, DecisionId(record.origin).at()) {
                 continue;
             }
@@ -528,9 +554,8 @@ impl Pass<'_> {
             Err(error) if error.retryable && may_retry => return Err(error),
             Err(error) => {
                 tracing::warn!(%newest, code = %error.code, "a new hit gets its case without a new decision");
-                self.add_problem(format!(
-                    "The unit of {newest} gets its case without a new decision: {error}"
-                ));
+                let what = format!("The unit of {newest} gets its case without a new decision");
+                self.add_error(&what, &error);
                 None
             }
         };
@@ -591,7 +616,7 @@ impl Pass<'_> {
             notes.found.drain(..notes.found.len().saturating_sub(FOUND_MAX));
             if !is_erased(&self.runtime.journals().owned(), unit, id.at()) {
                 book.set_notes(unit, name, &notes);
-                book.put_screening(name, &report);
+                book.put_screening(name, &report, self.is_stuck);
             }
             Ok(report)
         });
@@ -602,24 +627,37 @@ impl Pass<'_> {
 
 #[cfg(test)]
 mod tests {
-    use verdict_actors::RuntimeError;
-
     use super::*;
 
     #[test]
-    fn a_change_during_a_pass_is_no_problem_unless_no_pass_ends() {
-        let changed = ClusterError::from(RuntimeError::Invalid(OTHER_VERSION.to_owned()));
-        let other = ClusterError::unexpected_response();
+    fn an_interruption_needs_no_alert_unless_no_pass_ends() {
         let now = Instant::now();
-
         let mut first = Interruptions { earlier: None, since: None };
-        assert!(!first.excuse(&other, true, now));
-        assert_eq!(first.since, None);
-        assert!(first.excuse(&other, false, now), "the leader serves a newer flow");
-        assert!(first.excuse(&changed, true, now), "a member still compiles");
+        assert!(first.excuse(now));
 
         let mut later = Interruptions { earlier: first.since, since: None };
-        assert!(!later.excuse(&changed, true, now + INTERRUPTED_MAX));
+        assert!(!later.excuse(now + INTERRUPTED_MAX));
         assert_eq!(later.since, Some(now));
+
+        let report = Screening { problems: vec!["away".to_owned()], ..Screening::default() };
+        let mut book = Book::default();
+        for is_stuck in [false, true] {
+            book.put_screening("f", &Screening { number: 1, ..report.clone() }, is_stuck);
+            assert_eq!(book.is_screening_stuck("f"), is_stuck);
+        }
+    }
+
+    #[test]
+    fn a_reported_record_stays_until_a_request_replaces_its_input() {
+        let hit = UnitHit { decision_id: DecisionId(1).to_string(), ..UnitHit::default() };
+        let notes =
+            UnitNotes { found: vec![FoundHit { screening: 1, hit }], ..UnitNotes::default() };
+
+        for (origin, stays) in [(1, true), (2, false)] {
+            let known = Known::new((Sighting { id: 2, origin, ..Sighting::default() }, 0));
+            let mut census = Census::default();
+            census.keep_reported(&known, &notes);
+            assert_eq!(census.needed.contains(&DecisionId(1)), stays);
+        }
     }
 }

@@ -14,9 +14,7 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::keys::Caller;
 use verdict_cluster::order_format::DecisionRead;
-use verdict_config::Code;
 use verdict_config::schema::DISMISSED_FIELD;
-use verdict_consensus::{FATES_SINCE, Log};
 use verdict_decisions::CompiledFlow;
 use verdict_decisions::decision::NameHit;
 use verdict_records::units;
@@ -119,10 +117,6 @@ impl People {
         flow: &str,
         choice: &api::UnitChoice,
     ) -> Result<UnitFile, ClusterError> {
-        if self.log().command_version() < FATES_SINCE {
-            let detail = format!("This needs version {FATES_SINCE} of the cluster: upgrade it.");
-            return Err(ClusterError::new(Code::RouteNotFound, detail, false));
-        }
         let call = LeaderCall::new(&api::UNIT_FILE, flow, choice);
         let mut file: UnitFile = parse(&self.ask_leader(runtime, Some(caller), call).await?)?;
 

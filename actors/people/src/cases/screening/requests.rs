@@ -8,26 +8,19 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::holds::unit_hash;
 use verdict_config::schema::{DISMISSED_FIELD, is_supplied};
-use verdict_config::{Code, FieldType, ObjectKind};
+use verdict_config::{FieldType, ObjectKind};
 use verdict_consensus::{APPLICATIONS_SINCE, Log};
 use verdict_supervision::clock;
 
 use super::{Question, ask_about, unit_hit};
 use crate::case_book::notes::Watch;
 use crate::cases::compute;
+use crate::errors::{absent, invalid};
 use crate::leader_calls::{Answer, Asked, reply};
 
 const PAGE_MAX: usize = 20;
 const HITS_MAX: usize = 10_000;
 const CODE_BYTES_MAX: usize = 64;
-
-pub(crate) fn invalid(detail: impl Into<String>) -> ClusterError {
-    ClusterError::new(Code::InvalidValue, detail, false)
-}
-
-pub(crate) fn absent(detail: &str) -> ClusterError {
-    ClusterError::new(Code::ObjectNotFound, detail, false)
-}
 
 /// Returns the unit that a text names by itself or by its alias.
 pub(super) fn resolve_unit(runtime: &Handle, text: &str) -> Result<String, ClusterError> {

@@ -8,13 +8,15 @@ use verdict_actors::links::LinkValue;
 use verdict_api::LinkedCases;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
+use verdict_cluster::journals::{Sources, sources};
 use verdict_cluster::reading::{AskPart, Part};
 use verdict_config::ObjectKind;
 use verdict_config::definition::FlowDefinition;
+use verdict_consensus::Log;
 use verdict_journal::{DecisionId, Place};
 use verdict_supervision::clock;
 
-use super::{LinkRequest, all_journals};
+use super::{LinkRequest, is_whole};
 use crate::People;
 use crate::case_book::terminations::LinkSearch;
 use crate::cases::intake::{check_room, look_up};
@@ -69,10 +71,22 @@ impl LeaderDuty for FindLinked {
             return result;
         }
 
-        // A search that fails must not hold up the others.
-        let searches = leader.cluster.book().await?.link_searches();
+        let book = leader.cluster.book().await?;
+        let searches = book.link_searches();
+        if searches.is_empty() {
+            return result;
+        }
+
+        let sources = sources(Some(&leader.cluster), &self.0).await;
         for search in &searches {
-            let opened = self.open_cases(leader, search).await;
+            let termination = book.termination(&search.unit_hash, &search.fields.flow);
+            let has_run = termination.is_some_and(|last| last.linked.is_some());
+            if has_run && !is_whole(&sources) {
+                continue;
+            }
+
+            // A search that fails must not hold up the others.
+            let opened = self.open_cases(leader, &sources, search).await;
             result = result.and(opened.map(|()| Next::Period));
         }
         result
@@ -80,23 +94,30 @@ impl LeaderDuty for FindLinked {
 }
 
 impl FindLinked {
-    async fn find(&self, cluster: &People, search: &LinkSearch) -> Result<Links, ClusterError> {
+    async fn find(
+        &self,
+        cluster: &People,
+        sources: &Sources,
+        search: &LinkSearch,
+    ) -> Result<Links, ClusterError> {
         let flow = &search.fields.flow;
         let book = cluster.book().await?;
         let known: BTreeSet<String> =
             search.cases.iter().filter_map(|id| book.case(*id)?.unit_hash).collect();
         check_room(&book)?;
 
-        let mut links = Links { is_complete: true, ..Links::default() };
-        for source in all_journals(cluster, &self.0).await? {
+        let revision = cluster.log().catalogue().revision();
+        let mut links = Links { is_complete: is_whole(sources), ..Links::default() };
+        for source in &sources.found {
             let mut next = Some(Place::default());
             while let Some(from) = next {
                 let request = LinkRequest::Scan {
                     fields: search.fields.clone(),
                     entries: search.entries.clone(),
                     from,
+                    revision,
                 };
-                let page = cluster.ask_part(&self.0, Part::Other(source), request).await?;
+                let page = cluster.ask_part(&self.0, Part::Other(*source), request).await?;
                 links.is_complete &= !page.has_gap;
                 next = page.next;
 
@@ -111,7 +132,12 @@ impl FindLinked {
         Ok(links)
     }
 
-    async fn open_cases(&self, leader: &Leader, search: &LinkSearch) -> Result<(), ClusterError> {
+    async fn open_cases(
+        &self,
+        leader: &Leader,
+        sources: &Sources,
+        search: &LinkSearch,
+    ) -> Result<(), ClusterError> {
         let cluster = &leader.cluster;
         let flow = &search.fields.flow;
         let object = leader.catalogue.find(ObjectKind::Flow, flow);
@@ -119,7 +145,7 @@ impl FindLinked {
         let queue = review.map(|review| queue_of(&leader.catalogue, &review.queue));
 
         let links = match queue {
-            Some(_) => self.find(cluster, search).await?,
+            Some(_) => self.find(cluster, sources, search).await?,
             None => Links::default(),
         };
         let ids = links.units.values().map(|link| DecisionId(link.id)).collect();
@@ -149,8 +175,14 @@ impl FindLinked {
             }
 
             cases.sort_unstable();
-            termination.linked = Some(LinkedCases { cases, is_complete: links.is_complete });
+            termination.linked =
+                Some(LinkedCases { cases: cases.clone(), is_complete: links.is_complete });
             book.settle_termination(&search.unit_hash, flow, termination);
+
+            // The search repeats when all members respond.
+            if !is_whole(sources) {
+                book.put_link_search(&LinkSearch { cases, ..search.clone() });
+            }
             Ok(())
         });
         opening.await

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use verdict_actors::aliases::UNIT;
 use verdict_actors::links::{LinkFields, LinkPage};
 use verdict_api::{
     ReinstateRequest, Reinstatement, Role, TerminateRequest, Termination, TerminationResult,
 };
 use verdict_cluster::ClusterError;
+use verdict_cluster::journals::sources;
 use verdict_cluster::reading::{AskPart, Part};
 use verdict_config::definition::{ListEntries, ListPatch, QueueDefinition};
 use verdict_config::time::DAY_MS;
@@ -22,13 +22,14 @@ use verdict_experiments::event::UnitId;
 use verdict_journal::DecisionId;
 use verdict_supervision::clock;
 
-use super::{LinkRequest, all_journals, patches};
+use super::{LinkRequest, is_whole, patches};
 use crate::case_book::notes::Watch;
 use crate::case_book::terminations::LinkSearch;
 use crate::cases::delivery::change_list;
 use crate::cases::entries::hash_key_of;
 use crate::cases::upkeep::is_erased;
 use crate::cases::{compute, queue_of};
+use crate::errors::{absent, invalid};
 use crate::leader_calls::{Answer, Asked, reply};
 
 /// The list among several of a queue.
@@ -39,14 +40,6 @@ const REASON_CHARS_MAX: usize = 200;
 /// The time for which a response waits for the new list, and again for the cases of linked units.
 const EFFECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
-
-fn invalid(detail: impl Into<String>) -> ClusterError {
-    ClusterError::new(Code::InvalidValue, detail, false)
-}
-
-fn absent(detail: impl Into<String>) -> ClusterError {
-    ClusterError::new(Code::ObjectNotFound, detail, false)
-}
 
 /// The unit of a request, with its flow.
 struct Subject {
@@ -133,19 +126,10 @@ fn read_reason(reason: Option<&str>) -> Result<String, ClusterError> {
 }
 
 impl Asked<'_> {
-    /// Checks that every node can keep terminations, and several cases of one decision.
-    pub(crate) fn require_terminations(&self) -> Result<(), ClusterError> {
-        if self.cluster.log().command_version() >= FATES_SINCE {
-            return Ok(());
-        }
-        let detail = format!("This needs version {FATES_SINCE} of the cluster: upgrade it.");
-        Err(ClusterError::new(Code::RouteNotFound, detail, false))
-    }
-
     fn find_subject(&self, unit: &str) -> Result<Subject, ClusterError> {
         self.caller.require_reviews()?;
         self.caller.require_flow(&self.call.key)?;
-        self.require_terminations()?;
+        self.cluster.require_version(FATES_SINCE)?;
 
         let state = self.runtime.serving();
         let served =
@@ -158,7 +142,7 @@ impl Asked<'_> {
             self.caller.require(Role::Editor)?;
         }
 
-        let unit = self.runtime.records().aliases().resolve(UNIT, unit).map_err(invalid)?;
+        let unit = self.chosen_unit(unit)?;
         let unit = self
             .runtime
             .experiments()
@@ -179,11 +163,21 @@ impl Asked<'_> {
     async fn read_link_values(
         &self,
         fields: &LinkFields,
-        unit: UnitId,
+        subject: &Subject,
     ) -> Result<LinkPage, ClusterError> {
-        let mut all = LinkPage::default();
-        for source in all_journals(self.cluster, self.runtime).await? {
-            let request = LinkRequest::Values { fields: fields.clone(), unit };
+        let sources = sources(Some(self.cluster), self.runtime).await;
+        let regions = &subject.flow.definition().regions;
+        let members = self.cluster.placement().serving(regions);
+        if let Some(node) = sources.uncovered.iter().find(|node| members.contains(node)) {
+            let detail = format!(
+                "Node {node} may have records of the flow, and does not respond. Try again."
+            );
+            return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
+        }
+
+        let mut all = LinkPage { has_gap: !is_whole(&sources), ..LinkPage::default() };
+        for source in sources.found {
+            let request = LinkRequest::Values { fields: fields.clone(), unit: subject.unit };
             let page = self.cluster.ask_part(self.runtime, Part::Other(source), request).await?;
             all.values.extend(page.values);
             all.has_gap |= page.has_gap;
@@ -260,7 +254,7 @@ impl Asked<'_> {
         let (key, _) = compute(move || hash_key_of(&present)).await?;
         let fields = subject.choose_fields(termination.list.as_deref(), &request.fields, key)?;
 
-        let found = self.read_link_values(&fields, subject.unit).await?;
+        let found = self.read_link_values(&fields, &subject).await?;
         let newest = found.values.iter().map(|value| value.id).max().map(DecisionId);
         let no_record = || absent("The flow has no record of this unit.");
         let newest = newest.ok_or_else(no_record)?;
@@ -274,7 +268,9 @@ impl Asked<'_> {
             ..TerminationResult::default()
         };
         if found.has_gap {
-            result.warnings.push("Some records of the unit are unreadable or too many, so their values are not listed.".to_owned());
+            let warning = "The list may lack values of the unit: a node is away, or records are \
+                unreadable or too many. Repeat the termination when all nodes respond.";
+            result.warnings.push(warning.to_owned());
         }
 
         if let Some(list) = &list {
@@ -384,7 +380,7 @@ impl Asked<'_> {
         let entries = self.stored_list(name)?.entries;
         let (key, _) = hash_key_of(&entries);
         let fields = subject.choose_fields(Some(name), &[], key)?;
-        let values = self.read_link_values(&fields, subject.unit).await?.values;
+        let values = self.read_link_values(&fields, subject).await?.values;
 
         let mut present =
             entries.with_values(&values.iter().map(|value| value.entry.as_str()).collect());
