@@ -75,6 +75,7 @@ class Merchant:
     owner: dict[str, str]
     # The name that the owner has, or would have, in the sanctions list.
     listed_as: str
+    iban: str | None
     # The state in which a reviewer has left the owner's hit.
     reviewed_as: str | None = None
     is_terminated: bool = False

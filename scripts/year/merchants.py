@@ -13,6 +13,8 @@ LARGE = 10_000
 HAN_NAME = "霧森太郎"
 SHARED_IBAN = "DE89370400440532013000"
 TERMINATED = "terminated-shop"
+BANNED = "banned-shop"
+BANNED_IBAN = "GB29NWBK60161331926819"
 DORMANT = "dormant-shop"
 REASONS = {"open": "unclear", "dismissed": "legitimate", "confirmed": "fraud"}
 
@@ -35,7 +37,7 @@ def onboard(firm: Firm, unit: str, owner: Json = None, **fields: Json) -> Mercha
     owner = owner or {"name": team.invent_name(firm)}
     apply(firm, unit, parties=[owner], **fields)
 
-    merchant = Merchant(unit, owner, listed_as=owner["name"])
+    merchant = Merchant(unit, owner, listed_as=owner["name"], iban=fields.get("iban"))
     firm.ledger.merchants[unit] = merchant
     return merchant
 
@@ -52,8 +54,8 @@ def onboard_merchants(firm: Firm) -> None:
     absent = onboard(firm, f"absent-parties-{number}")
     apply(firm, absent.unit)
 
-    # Only the birth and the country connect this owner to the entry.
-    born = to_text(number * DAY)[:10]
+    # Only the birth and the country connect this owner to the entry. Births are years apart, so none is near.
+    born = to_text(number * 150 * DAY)[:10]
     foreign = onboard(firm, f"other-script-{number}", {"name": HAN_NAME, "born": born, "country": "JP"})
     foreign.listed_as = team.invent_name(firm)
     ledger.japanese_births[foreign.listed_as] = born
@@ -75,16 +77,25 @@ def list_dormant(firm: Firm) -> None:
     check_files(firm.any_node(), firm.ledger)
 
 
+def ban_merchant(firm: Firm) -> None:
+    """Terminates a merchant for good, so that each later event and restore meets a termination."""
+    terminate(firm, onboard(firm, BANNED, iban=BANNED_IBAN))
+
+
+def terminate(firm: Firm, merchant: Merchant) -> None:
+    firm.any_node().run("screening", "terminate", FLOW, merchant.unit, "--for=3650d")
+    merchant.is_terminated = True
+    firm.cluster.wait_for_change()
+    check_return(firm.any_node(), merchant, "decline")
+
+
 def terminate_merchant(firm: Firm) -> None:
     """Terminates a merchant without a case. Another one has its IBAN, and the next edition lists its owner."""
     merchant = onboard(firm, TERMINATED, iban=SHARED_IBAN)
     linked = onboard(firm, "linked-shop", iban="de89 3704 0044 0532 0130 00")
 
+    terminate(firm, merchant)
     node = firm.any_node()
-    node.run("screening", "terminate", FLOW, TERMINATED, "--for=3650d")
-    merchant.is_terminated = True
-    firm.cluster.wait_for_change()
-    check_return(firm.any_node(), merchant, "decline")
 
     def find_case() -> int:
         cases = read_file(node, linked.unit)["cases"]
@@ -99,7 +110,6 @@ def reinstate_merchant(firm: Firm) -> None:
     """The termination has outlasted a rollback and a release. The hit of the time between is due now."""
     merchant = firm.ledger.merchants[TERMINATED]
     check_file(firm.any_node(), firm.ledger, merchant)
-    check_return(firm.any_node(), merchant, "decline")
 
     firm.any_node().run("screening", "reinstate", FLOW, TERMINATED)
     merchant.is_terminated = False
@@ -108,7 +118,7 @@ def reinstate_merchant(firm: Firm) -> None:
 
 
 def check_return(node: Node, merchant: Merchant, outcome: str) -> None:
-    expect("an applicant with the terminated IBAN", try_applicant(node, iban=SHARED_IBAN), outcome)
+    expect("an applicant with the terminated IBAN", try_applicant(node, iban=merchant.iban), outcome)
     expect(
         "an applicant with the terminated owner", try_applicant(node, parties=[merchant.owner], volume=SMALL), outcome
     )
@@ -119,6 +129,10 @@ def resolve(node: Node, case: int, review: Json) -> None:
     node.post(f"/v1/cases/{case}:resolve", review)
 
 
+def read_open_cases(node: Node) -> list[int]:
+    return sorted(case["id"] for case in node.read_pages("/v1/cases", "cases", queue="merchants"))
+
+
 def review_hits(firm: Firm) -> None:
     """Each new hit is on file with a case, and no other case is open. A reviewer then resolves them."""
     ledger = firm.ledger
@@ -127,8 +141,7 @@ def review_hits(firm: Firm) -> None:
 
     def find_hits() -> list[Json]:
         hits = [hit for merchant in due for hit in check_file(node, ledger, merchant)]
-        cases = [case["id"] for case in node.read_pages("/v1/cases", "cases", queue="merchants")]
-        expect("the open cases of merchants", sorted(cases), sorted(hit["case"] for hit in hits))
+        expect("the open cases of merchants", read_open_cases(node), sorted(hit["case"] for hit in hits))
         return hits
 
     for merchant, found in zip(due, eventually(find_hits), strict=True):
@@ -145,7 +158,23 @@ def review_hits(firm: Firm) -> None:
 
 
 def check_files(node: Node, ledger: Ledger) -> None:
-    eventually(lambda: [check_file(node, ledger, merchant) for merchant in ledger.merchants.values()])
+    """The newest screening has ended, and has opened no second case for a hit. Each file equals the ledger."""
+
+    def check() -> None:
+        report = node.get(f"/v1/screenings/{FLOW}")["screenings"][0]
+        expect(f"whether the screening has ended ({report['problems']})", report["finished_at"] is not None, True)
+        expect(f"the open cases of merchants at {node.name}", read_open_cases(node), [])
+
+        for merchant in ledger.merchants.values():
+            check_file(node, ledger, merchant)
+
+    eventually(check)
+
+
+def check_ban(node: Node, ledger: Ledger) -> None:
+    """A termination holds even if the merchant's records are lost."""
+    eventually(lambda: expect("the status of the banned merchant", read_file(node, BANNED)["status"], "terminated"))
+    check_return(node, ledger.merchants[BANNED], "decline")
 
 
 def check_file(node: Node, ledger: Ledger, merchant: Merchant) -> list[Json]:
@@ -155,6 +184,7 @@ def check_file(node: Node, ledger: Ledger, merchant: Merchant) -> list[Json]:
     expect(f"{what}, parties", [known["value"] for known in file["parties"]], [[merchant.owner]])
     expect(f"{what}, is terminated", file["status"] == "terminated", merchant.is_terminated)
     if merchant.is_terminated:
+        check_return(node, merchant, "decline")
         return []
 
     has_hit = ledger.has_hit(merchant)

@@ -64,6 +64,7 @@ def check_quiet(nodes: list[Node]) -> None:
 def check_no_pages(report: Report) -> None:
     names = (PAGING_ALERTS | report.paged) & report.first_seen.keys()
     expect("the pages of planned work", [f"{name} {report.first_seen[name]}" for name in sorted(names)], [])
+    expect("the start of screening_incomplete", report.first_seen.get("screening_incomplete"), None)
 
 
 def check_degraded_share(report: Report) -> None:

@@ -183,6 +183,7 @@ def restore_after_disaster(firm: Firm) -> None:
     backups = list_backups(firm)
 
     successor = restore(firm, "successor", "")
+    merchants.check_ban(successor, firm.ledger)
     back_up(successor)
     eventually(lambda: successor.run("backup", "--verify"))
     expect("the old backups that went without an adoption", backups - list_backups(firm), set())

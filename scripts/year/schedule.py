@@ -54,6 +54,7 @@ def calendar_of(day: int, days: int) -> list[tuple[int, bool, Event]]:
         (6, True, Firm.report_chargebacks),
         (6, day % month == 1, merchants.onboard_merchants),
         (6, day == 1, merchants.onboard_dormant),
+        (6, day == 1, merchants.ban_merchant),
         (6, is_after(0.4), merchants.terminate_merchant),
         (6, is_after(0.75), merchants.reinstate_merchant),
         (6, True, team.import_sanctions),
