@@ -63,6 +63,20 @@ impl JournalCore {
         });
     }
 
+    /// Puts a file of a flow on the list without a warning, because its absence proves no damage.
+    pub fn request_flow_file(&self, name: String) {
+        let part = JournalPart::File(name);
+        if self.is_pending(&part)
+            || self.repairs().lost.contains_key(&part)
+            || !self.folder.exists()
+        {
+            return;
+        }
+
+        tracing::info!(%part, "fetching a file of a flow that only a copy has");
+        self.update_repairs(|repairs| repairs.pending.extend([(part, 0)]));
+    }
+
     pub fn find_segment(&self, number: u64) -> Option<Arc<Segment>> {
         let segments = self.segments.read();
         let position = segments.binary_search_by_key(&number, |segment| segment.number).ok()?;

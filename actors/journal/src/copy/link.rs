@@ -170,6 +170,8 @@ impl CopyLink {
         listed.retain(|file| file.kind != FileKind::Evicted && kind_of(&file.name).is_some());
         let names: BTreeSet<&String> = listed.iter().map(|file| &file.name).collect();
         self.surplus = self.held.keys().filter(|name| !names.contains(name)).cloned().collect();
+        // An heir takes a manifest without its chunks for damage, so manifests go first.
+        self.surplus.sort_by_key(|name| !name.ends_with(".flow"));
         for name in &self.surplus {
             journal.core().check_held(name, 0)?;
         }

@@ -163,7 +163,12 @@ impl JournalCore {
         let Some(number) = segment_of(name) else {
             let needed = self.flows.needed_name(name, self.oldest());
             let absent = needed.filter(|own| !self.folder.join(own).exists());
-            return absent.map_or(Ok(()), |own| self.check(&JournalPart::File(own)).map(drop));
+            match absent {
+                Some(own) if self.flows.is_unlisted(&own) => self.request_flow_file(own),
+                Some(own) => _ = self.check(&JournalPart::File(own))?,
+                None => {}
+            }
+            return Ok(());
         };
         let part = JournalPart::Segment(number);
         let Some(segment) = self.find_segment(number) else { return Ok(()) };

@@ -40,7 +40,17 @@ impl FlowStore {
         self.inventory.lock().needed_name(path, oldest_segment)
     }
 
-    /// Calls `read` with that path. A flow can go and return under the same name, so only the lock
+    /// Returns whether a path names a manifest that the store does not list. An earlier run or owner
+    /// may have deleted that flow.
+    pub(crate) fn is_unlisted(&self, path: &str) -> bool {
+        let manifest = path.strip_prefix("flows/").and_then(parse_file_name);
+        let inventory = self.inventory.lock();
+        manifest.is_some_and(|(hash, _)| {
+            !inventory.flows.contains_key(&hash) && !inventory.deleted.contains(&hash)
+        })
+    }
+
+    /// Calls `read` with the needed path. A flow can go and return under the same name, so only the lock
     /// proves that an absent file is lost.
     pub(crate) fn read_needed<T>(
         &self,

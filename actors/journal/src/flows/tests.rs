@@ -139,3 +139,16 @@ fn a_check_takes_no_collected_flow_for_lost() {
     flows.collect(1).unwrap();
     assert!(names.iter().all(|name| flows.needed_name(name, 1).is_none()));
 }
+
+#[test]
+fn an_heir_does_not_list_a_flow_that_the_writer_has_deleted() {
+    let folder = tempfile::tempdir().unwrap();
+    let (flows, _) = open(folder.path(), 1);
+    let (deleted, _) = store(&flows, "deleted");
+    let (served, _lease) = store(&flows, "served");
+    flows.collect(1).unwrap();
+
+    let (heir, _) = open(folder.path(), 1);
+    let is_unlisted = |hash| heir.is_unlisted(&format!("flows/{}", file_name(hash, None)));
+    assert_eq!([deleted, served].map(is_unlisted), [true, false]);
+}

@@ -208,8 +208,9 @@ impl Journal {
                 core.flows.restore(name, bytes, core.newest())?;
                 // A manifest that returns may need chunks that the start has deleted.
                 let names = core.flows.needed_names().into_iter();
-                let mut absent = names.filter(|name| !core.folder.join(name).exists());
-                absent.try_for_each(|name| core.check(&JournalPart::File(name)).map(drop))
+                let absent = names.filter(|name| !core.folder.join(name).exists());
+                absent.for_each(|name| core.request_flow_file(name));
+                Ok(())
             }
             _ => Ok(()),
         }
