@@ -9,6 +9,7 @@
 //! A reservation makes a limit exact among parallel requests, and expires. Only the journal's entries
 //! last, and a cursor lets each arrive once. A reader adds those of its own node that still wait.
 
+mod claims;
 mod client;
 mod reading;
 mod sender;

@@ -17,7 +17,7 @@ use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
 use crate::handle::records::recorded_flow::flow_of;
 use crate::recording::Recording;
-use crate::windows::filling::{Filling, Sources};
+use crate::windows::filling::{BackfillClaims, Filling, Sources};
 
 /// Interval between two looks for statements of other members.
 const IDLE_INTERVAL: Duration = Duration::from_millis(200);
@@ -148,5 +148,6 @@ pub(super) fn with_sources<T>(core: &RuntimeCore, scan: impl FnOnce(Sources<'_>)
         flow_of(&RuntimeCore { recording, shared: Arc::clone(&core.shared) }, record, stored).ok()
     };
     let state = core.serving.state();
-    scan(Sources { recording: &core.recording, state: &state, flow_of: &compile })
+    let claims = core.valkey.as_deref().map(|valkey| valkey as &dyn BackfillClaims);
+    scan(Sources { recording: &core.recording, state: &state, flow_of: &compile, claims })
 }

@@ -33,7 +33,7 @@ impl Counter {
 
 /// Returns the id of a window. Windows that add up the same series have the same one, whichever flow
 /// reads them. A key or a value of another type is another one: 5 is not "5".
-pub(super) fn window_id(reader: &CompiledFlow, read: &WindowRead) -> WindowId {
+pub(crate) fn window_id(reader: &CompiledFlow, read: &WindowRead) -> WindowId {
     let type_of = |slot| Some(reader.schema().field(slot)?.1.field_type);
     let value = read.named.as_ref().map_or(read.value_field.and_then(type_of), |it| it.value_type);
     let (measure, value) = match WindowMeasure::of(read.function) {

@@ -2,6 +2,7 @@
 //!
 //! Each node asks the holder of a replica for the events, and keeps them only until the member returns
 //! or is removed. The window stays marked, because a replica may lack the member's last records.
+//! Valkey could not drop the events again, so those of its windows stay in memory too.
 
 use serde::{Deserialize, Serialize};
 use verdict_compiler::ServingState;
@@ -68,10 +69,10 @@ pub struct ReplicaGap {
     scan: ReplicaScan,
 }
 
-/// Returns whether a region keeps a window in memory. Valkey could not drop the events again.
+/// Returns whether a region may keep the events of a window.
 fn is_kept_in(state: &ServingState, counter: &Counter, region: &str) -> bool {
     let regions = state.regions_of_flow(counter.flow());
-    !counter.read.storage.in_valkey && regions.is_some_and(|regions| allows_region(regions, region))
+    regions.is_some_and(|regions| allows_region(regions, region))
 }
 
 impl Filling {
@@ -88,6 +89,9 @@ impl Filling {
         let plan = self.plan.read();
         let kept =
             plan.counters.values().filter(|counter| is_kept_in(state, counter, &peer.region));
+
+        // A backfill of an earlier release has left no claim in Valkey, so only a coverage excludes one.
+        let kept = kept.filter(|counter| !counter.read.storage.in_valkey || !coverage.is_empty());
         kept.map(|counter| counter.id).filter(|id| !coverage.contains_key(id)).collect()
     }
 
@@ -148,9 +152,10 @@ impl Filling {
             pass: Some(Pass { journal, selection: Selection::Uncounted, closed_ms: i64::MAX }),
             first_event_ms: None,
         };
-        let scanned = Scan::new(sources, &job).run()?;
+        let mut scanned = Scan::new(sources, &job).run()?;
 
-        let events = scanned.past.into_events().into_iter().map(ReplicaEvent::from).collect();
+        let past = scanned.for_valkey.remove(&query.window).unwrap_or(scanned.past);
+        let events = past.into_events().into_iter().map(ReplicaEvent::from).collect();
         Ok(Some(ReplicaPage { scope: Scope::of_flow(&job.flow), events, next: scanned.next }))
     }
 

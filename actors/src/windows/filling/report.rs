@@ -10,6 +10,7 @@ use super::book::Book;
 use super::coverage::{FILLING, coverage_of, partial_until_ms};
 use super::ledger::Cause;
 use super::plan::{Counter, Plan, window_id};
+use crate::windows::peers::WindowPeer;
 
 /// Maximum warnings about windows in a status.
 const WARNINGS_MAX: usize = 50;
@@ -94,12 +95,26 @@ impl Filling {
         let roster = self.peers.roster();
         let members: Vec<_> =
             roster.iter().map(|it| (it, coverage_of(&self.journal, Some(it.node_id)))).collect();
+        let is_away = |peer: &WindowPeer| {
+            let lag = self.peers.lag_of(peer.node_id);
+            !peer.quiet.is_new() && lag.is_none_or(|lag| lag > self.peers.last_counts_wait())
+        };
         let of_members = |counter: &Counter| {
             let regions = state.regions_of_flow(counter.flow()).unwrap_or_default();
             let (peer, missing_until_ms) = (members.iter())
                 .filter(|it| verdict_config::definition::allows_region(regions, &it.0.region))
-                .filter_map(|(peer, parts)| Some((peer, parts.get(&counter.id)?.missing_until_ms)))
+                .filter_map(|(peer, parts)| match parts.get(&counter.id) {
+                    Some(part) => Some((peer, part.missing_until_ms)),
+                    None => is_away(peer).then_some((peer, FILLING)),
+                })
                 .max_by_key(|(_, missing_until_ms)| *missing_until_ms)?;
+            if missing_until_ms == FILLING && is_away(peer) {
+                return Some(format!(
+                    "waits for the backfill of node {}, which is away: start or remove that node",
+                    peer.node_id
+                ));
+            }
+
             let verb = if missing_until_ms == FILLING { "is being filled" } else { "lacks events" };
             (partial_until_ms(counter.read.span(), missing_until_ms) > clock::now().0)
                 .then(|| format!("{verb} on node {}: see the status of that node", peer.node_id))

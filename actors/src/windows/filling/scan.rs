@@ -21,6 +21,7 @@ use super::imported::{ImportedRow, counted_flow, import_flow, imported_label_eve
 use super::inherited::{Pass, Selection, Sent, WHOLE};
 use super::ledger::{Cause, Loss, WindowId, oldest_needed_ms};
 use super::plan::Counter;
+use super::published::BackfillClaims;
 use super::removals::Removals;
 use crate::error::RuntimeError;
 use crate::recording::{Recording, record_error};
@@ -40,6 +41,8 @@ pub(crate) struct Sources<'a> {
     pub recording: &'a Recording,
     pub state: &'a ServingState,
     pub flow_of: FlowOf<'a>,
+    /// `None` without Valkey.
+    pub claims: Option<&'a dyn BackfillClaims>,
 }
 
 /// A gap that some windows of one length and one flow share.

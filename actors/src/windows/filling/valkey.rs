@@ -14,11 +14,11 @@ use super::scan::{Job, Scan, Sources};
 use super::{Filling, coverage, report};
 use crate::error::RuntimeError;
 
-/// The pause of a fill whose last frame has not reached Valkey, or whose range lacks a witness.
+/// The pause of a fill whose last frame has not reached Valkey, or whose range lacks a witness or a claim.
 const SENDING_PAUSE: Duration = Duration::from_millis(10);
 
 impl Filling {
-    fn cursor_of(&self, window: WindowId) -> Cursor {
+    pub(super) fn cursor_of(&self, window: WindowId) -> Cursor {
         let known = self.known.lock();
         known.book.as_ref().and_then(|book| book.progress.get(&window).cloned()).unwrap_or_default()
     }
@@ -32,14 +32,26 @@ impl Filling {
         if self.follow_frames(job)? {
             return Ok(true);
         }
-        if self.waits_for_witnesses(job) {
+
+        let is_down = sources.claims.is_some_and(|claims| !claims.is_up());
+        let waits_for_claim = is_down && !self.announced_windows(job).is_empty();
+        if waits_for_claim || self.waits_for_witnesses(job) {
             std::thread::sleep(SENDING_PAUSE);
             return Ok(false);
         }
 
         let mut scanned = Scan::new(sources, job).run()?;
         if !scanned.for_valkey.is_empty() {
+            if self.skip_inherited_steps(job)? {
+                return self.follow_frames(job);
+            }
             if self.announce_range(job) && self.waits_for_witnesses(job) {
+                return Ok(false);
+            }
+            if let Some(claims) = sources.claims
+                && !self.claim_range(claims, job)?
+            {
+                std::thread::sleep(SENDING_PAUSE);
                 return Ok(false);
             }
 

@@ -1,7 +1,7 @@
 //! The members as witnesses of backfills, so that no heir repeats a part of a lost member's backfill.
 //!
 //! No count leaves a node without a witness. A member that has received counts ahead of their coverage
-//! reports that. Valkey reports nothing, so the members store a backfill's range before Valkey gets any
+//! reports that. Valkey may lose its claims, so the members store a backfill's range before Valkey gets any
 //! of it. An heir continues at an announced offset only if no member has witnessed anything beyond it.
 
 use std::collections::BTreeSet;
@@ -111,7 +111,7 @@ impl Filling {
         roster.iter().all(|peer| coverage_of(&self.journal, Some(peer.node_id)).contains_key(&note))
     }
 
-    fn journal_of(&self, job: &Job) -> u64 {
+    pub(super) fn journal_of(&self, job: &Job) -> u64 {
         job.pass.as_ref().map_or(&self.journal, |pass| &pass.journal).id().0
     }
 
@@ -140,22 +140,29 @@ impl Filling {
         is_new
     }
 
-    /// Returns whether a job's announced range is stored by no member, or not by all that respond.
-    pub(super) fn waits_for_witnesses(&self, job: &Job) -> bool {
+    /// Returns the windows of a job whose next step is in an announced range.
+    pub(super) fn announced_windows(&self, job: &Job) -> Vec<WindowId> {
         let known = self.known.lock();
-        let Some(book) = &known.book else { return false };
+        let Some(book) = &known.book else { return Vec::new() };
 
         let journal = self.journal_of(job);
         let is_announced = |window: &WindowId| {
             let entry = book.ledger.windows.get(window);
             entry.and_then(|entry| entry.begun.get(&journal)) > Some(&job.range.start)
         };
-        let windows: Vec<WindowId> =
-            job.counters.iter().map(|counter| counter.id).filter(is_announced).collect();
+        job.counters.iter().map(|counter| counter.id).filter(is_announced).collect()
+    }
 
+    /// Returns whether a job's announced range is stored by no member, or not by all that respond.
+    pub(super) fn waits_for_witnesses(&self, job: &Job) -> bool {
+        let windows = self.announced_windows(job);
         if windows.is_empty() {
             return false;
         }
+
+        let known = self.known.lock();
+        let Some(book) = &known.book else { return false };
+        let journal = self.journal_of(job);
 
         // Just after a start, the roster is empty in a cluster too.
         let lacks_roster = self.peers.roster_version() == 0 && !book.ledger.writers.is_empty();

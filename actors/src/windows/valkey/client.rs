@@ -35,6 +35,10 @@ impl Script {
 pub(super) static READ: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("read.lua")));
 pub(super) static SEND: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("send.lua")));
 pub(super) static FOLD: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("fold.lua")));
+pub(super) static CLAIM: LazyLock<Script> =
+    LazyLock::new(|| Script::new(include_str!("claim.lua")));
+pub(super) static SENDERS: LazyLock<Script> =
+    LazyLock::new(|| Script::new(include_str!("senders.lua")));
 
 /// The servers of the settings.
 pub(super) struct Servers {

@@ -19,6 +19,7 @@ use verdict_windows::valkey::{Content, Entry, Folded, Key, Parts, Source, grace_
 use super::client::{Client, READ};
 use super::view::{CURSOR_BYTES, Cursor, View};
 use super::{Cached, Valkey};
+use crate::windows::filling::window_id;
 use crate::windows::peers::Horizon;
 use crate::windows::reserved::Reservations;
 
@@ -113,6 +114,12 @@ impl Valkey {
         let known_ms = lag_ms.map(|it| clock::now().0.saturating_sub_unsigned(it));
         let mut found = Found::default();
         for ((read, key, series), name) in lookup.windows.iter().zip(names) {
+            let replicas = if in_valkey && lookup.lacks_past {
+                Box::pin(self.unclaimed_parts(&client, window_id(flow, read), name, deadline)).await
+            } else {
+                Vec::new()
+            };
+
             let of_key = &reads[keys.iter().position(|key| *key == Key::of(name))?];
             let query = Query::of(name, read, as_of)?;
             let embedded = lookup
@@ -123,8 +130,9 @@ impl Valkey {
             });
             let embedded = embedded.and_then(|name| self.journal.windows().merged(name));
             let counts = in_valkey || of_key.content.exceeds(query, embedded.as_ref());
-            let reading =
-                counts.then(|| of_key.content.read(query, embedded.as_ref(), lookup.is_present));
+            let reading = counts.then(|| {
+                of_key.content.read_with(query, &replicas, embedded.as_ref(), lookup.is_present)
+            });
             found.is_partial |= reading.as_ref().is_some_and(|it| !it.complete);
             found.is_partial |= known_ms.is_some_and(|it| of_key.content.may_count_twice(it));
             found.readings.push(reading);

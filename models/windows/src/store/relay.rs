@@ -8,9 +8,9 @@ use std::sync::atomic::Ordering;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 
-use super::WindowStore;
 use super::exchange::Page;
 use super::offsets::SentOffsets;
+use super::{Peer, WindowStore};
 use crate::batch::{CHANGES_MAX, Delta, WITHHELD_MAX};
 use crate::series::{Kind, Stamp};
 use crate::shard::SHARDS;
@@ -18,6 +18,24 @@ use crate::{Batch, BatchError, Cursor, NodeId, Scope};
 
 /// The epoch of a sequence number that compares with no other.
 const UNKNOWN_EPOCH: u64 = u64::MAX;
+/// The key in [`Peer::newest_ms`] of the epoch of an origin that has sent this store no batch.
+const RELAYED_EPOCH: Scope = Scope::reserved(3);
+
+impl Peer {
+    /// Returns the epoch of the cursor's sequence numbers, also if relays have brought them.
+    fn known_epoch(&self) -> Option<u64> {
+        if self.cursor.epoch == 0 { self.offset(RELAYED_EPOCH) } else { Some(self.cursor.epoch) }
+    }
+
+    /// Replaces that epoch. The cursor has one only after a batch of the origin itself.
+    fn set_known_epoch(&mut self, epoch: u64) {
+        if self.cursor.epoch == 0 {
+            self.newest_ms.insert(RELAYED_EPOCH, epoch.cast_signed());
+        } else {
+            self.cursor.epoch = epoch;
+        }
+    }
+}
 
 /// A position in the parts of a removed origin. The default is the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,7 +87,7 @@ impl WindowStore {
         let shard = self.shards.get(usize::from(from.shard))?.lock();
         // The sequence number shows which of two members has the newer coverage.
         let withheld = peer.cursor.withheld.clone();
-        let epoch = if peer.cursor.epoch == 0 { UNKNOWN_EPOCH } else { peer.cursor.epoch };
+        let epoch = peer.known_epoch().unwrap_or(UNKNOWN_EPOCH);
         let to = Cursor { epoch, complete: 0, paged: peer.cursor.complete, withheld };
         let mut page = Page { batch: Batch { to, ..Batch::empty() }, allows, bytes: 0 };
         peer.sent().add_to(&mut page.batch);
@@ -124,8 +142,9 @@ impl WindowStore {
         let is_whole = next.is_none() && has_all_scopes;
 
         // A crashed origin reuses sequence numbers, so those of two epochs show no order.
-        let is_other_epoch = peer.cursor.epoch != 0
-            && (peer.cursor.epoch != batch.to.epoch || batch.to.epoch == UNKNOWN_EPOCH);
+        let is_other_epoch = peer
+            .known_epoch()
+            .is_some_and(|epoch| epoch != batch.to.epoch || epoch == UNKNOWN_EPOCH);
         let has_rival_coverage = sent != SentOffsets::UNKNOWN
             && sent.all_before == peer.sent().all_before
             && peer.coverage.is_some()
@@ -152,12 +171,10 @@ impl WindowStore {
             peer.cursor.complete = batch.to.paged;
             peer.cursor.paged = batch.to.paged.max(paged);
             self.replace_coverage(&mut peer, batch.coverage.clone());
-            if is_other_epoch {
-                peer.cursor.epoch = UNKNOWN_EPOCH;
-            }
+            peer.set_known_epoch(if is_other_epoch { UNKNOWN_EPOCH } else { batch.to.epoch });
         }
         if may_exceed_coverage && !peer.cursor.is_in_backlog() {
-            peer.cursor.epoch = UNKNOWN_EPOCH;
+            peer.set_known_epoch(UNKNOWN_EPOCH);
             peer.cursor.paged = peer.cursor.complete.saturating_add(1);
         }
 

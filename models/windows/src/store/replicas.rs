@@ -4,8 +4,10 @@
 //! batch, relay or restore passes the part on.
 
 use verdict_config::TimestampMs;
+use verdict_rules::window::WindowSeries;
 
 use super::WindowStore;
+use super::own::part_of;
 use crate::series::{Cell, Kind, Slot, Stamp};
 use crate::{Cursor, Event, EventValue, NodeId, Scope};
 
@@ -75,6 +77,20 @@ impl WindowStore {
             });
         }
         true
+    }
+
+    /// Returns the temporary parts of a series, each with its member.
+    #[must_use]
+    pub fn replica_parts(&self, name: u128) -> Vec<(NodeId, WindowSeries)> {
+        let state = self.state.lock();
+        let shard = self.shard(name);
+        let Some(series) = shard.get(name) else { return Vec::new() };
+
+        let peers = state.progress.peers.iter();
+        peers
+            .filter(|(_, peer)| !series.part(peer.part).is_empty())
+            .filter_map(|(origin, peer)| Some((away_member(*origin)?, part_of(&series, peer.part))))
+            .collect()
     }
 
     /// Drops the temporary part of a member.

@@ -218,11 +218,29 @@ impl Content {
     #[must_use]
     pub fn read(
         &self,
+        query: Query,
+        embedded: Option<&WindowSeries>,
+        is_present: bool,
+    ) -> WindowReading {
+        self.read_with(query, &[], embedded, is_present)
+    }
+
+    /// Returns the same with the events of `replicas`, which Valkey must not have.
+    #[must_use]
+    pub fn read_with(
+        &self,
         mut query: Query,
+        replicas: &[WindowSeries],
         embedded: Option<&WindowSeries>,
         is_present: bool,
     ) -> WindowReading {
         let mut series = self.series(query);
+        for (place, bucket) in replicas.iter().flat_map(WindowSeries::buckets) {
+            let mut sum = series.cell(OWN, place).unwrap_or(&Cell::EMPTY).to_bucket(series.measure);
+            sum.merge(bucket);
+            series.put(Slot { place, stamp: Stamp::new(OWN, 0), cell: Cell::of(sum) });
+        }
+
         for (place, bucket) in embedded.into_iter().flat_map(WindowSeries::buckets) {
             if bucket.count() > series.cell(OWN, place).map_or(0, Cell::count) {
                 series.put(Slot {

@@ -1,11 +1,21 @@
 //! The counts that come from another node's journal: offsets for its heir, and its replicas.
 
 use verdict_rules::window::WindowMeasure;
-use verdict_windows::{Origin, RelayCursor, RestoredParts, SentOffsets};
+use verdict_windows::{Origin, RelayCursor, RestoredParts, SentOffsets, WindowStore};
 
 use crate::support::{
     NOW, PAGE_BYTES, catch_up, count, count_one, event, payment, restored, snapshot_bytes, store,
 };
+
+/// Passes on all parts of the origin 1.
+fn relay(source: &WindowStore, to: &WindowStore) {
+    let mut next = Some(RelayCursor::default());
+    while let Some(from) = next {
+        let page = source.relay(1, from, &|_| true, PAGE_BYTES).unwrap();
+        to.apply_relay(1, &page, NOW).unwrap();
+        next = page.next;
+    }
+}
 
 #[test]
 fn the_offsets_include_a_removal_that_a_batch_has_brought() {
@@ -47,12 +57,7 @@ fn offsets_and_coverage_follow_batches_snapshots_and_relays() {
     assert_eq!(heir.sent_offsets(1), SentOffsets { all_before: 10, none_from: 30 });
     assert!(heir.cursor(1).is_in_backlog());
 
-    let mut next = Some(RelayCursor::default());
-    while let Some(from) = next {
-        let page = ahead.relay(1, from, &|_| true, PAGE_BYTES).unwrap();
-        heir.apply_relay(1, &page, NOW).unwrap();
-        next = page.next;
-    }
+    relay(&ahead, &heir);
     assert_eq!(heir.sent_offsets(1), SentOffsets { all_before: 30, none_from: 30 });
     assert_eq!(*heir.coverage_of(Origin::Member(1)).unwrap(), [2]);
     assert!(!heir.cursor(1).is_in_backlog());
@@ -71,12 +76,7 @@ fn a_relayed_coverage_does_not_hide_the_later_pages_of_a_backlog() {
     count_one(&lost, 30, NOW);
     heir.apply(1, &lost.batch(&heir.cursor(1), &|_| true, 1), NOW).unwrap();
 
-    let mut next = Some(RelayCursor::default());
-    while let Some(from) = next {
-        let page = other.relay(1, from, &|_| true, PAGE_BYTES).unwrap();
-        heir.apply_relay(1, &page, NOW).unwrap();
-        next = page.next;
-    }
+    relay(&other, &heir);
     assert_eq!(*heir.coverage_of(Origin::Member(1)).unwrap(), [2]);
     assert!(heir.cursor(1).is_in_backlog());
 }
@@ -103,12 +103,7 @@ fn a_relay_from_before_a_crash_does_not_hide_later_counts() {
         lost.set_coverage(vec![20]);
         heir.apply(1, &lost.batch(&heir.cursor(1), &|_| true, bytes_max), NOW).unwrap();
 
-        let mut next = Some(RelayCursor::default());
-        while let Some(from) = next {
-            let page = other.relay(1, from, &|_| true, PAGE_BYTES).unwrap();
-            heir.apply_relay(1, &page, NOW).unwrap();
-            next = page.next;
-        }
+        relay(&other, &heir);
         assert!(heir.cursor(1).is_in_backlog());
     }
 }
@@ -134,4 +129,38 @@ fn the_events_of_a_replica_count_once_and_only_while_their_member_is_away() {
     catch_up(&reader, 1, &away, PAGE_BYTES);
     assert!(!reader.add_from_replica(&scan, payment(), &events, 10, NOW));
     assert_eq!(count(&reader, 0, NOW).0, 1);
+}
+
+#[test]
+fn an_heir_with_only_relays_detects_counts_from_both_sides_of_a_crash() {
+    let [lost, behind, before, after] = [1, 2, 3, 4].map(store);
+    lost.start_offsets(10);
+    lost.set_coverage(vec![1]);
+    catch_up(&behind, 1, &lost, PAGE_BYTES);
+    let checkpoint = snapshot_bytes(&lost);
+
+    for version in 2..20 {
+        lost.set_coverage(vec![version]);
+    }
+    catch_up(&before, 1, &lost, PAGE_BYTES);
+
+    let lost = restored(&checkpoint, 10_000, 5);
+    lost.start_offsets(10);
+    count_one(&lost, 20, NOW);
+    lost.set_coverage(vec![20]);
+    catch_up(&after, 1, &lost, PAGE_BYTES);
+
+    let doubts = |first: &WindowStore, second: &WindowStore| {
+        let [joined, heir] = [6, 7].map(store);
+        relay(first, &joined);
+        relay(&joined, &heir);
+
+        let heir = restored(&snapshot_bytes(&heir), 10_000, 8);
+        relay(second, &heir);
+        assert_eq!(heir.cursor(1).epoch(), 0);
+        heir.cursor(1).is_in_backlog()
+    };
+    assert!(doubts(&before, &after));
+    assert!(doubts(&after, &before));
+    assert!(!doubts(&behind, &before));
 }

@@ -101,3 +101,27 @@ fn a_retry_learns_that_its_first_attempt_may_be_folded() {
     fold_requests(&mut bytes, 41..3_000, 2_100);
     assert_eq!([2_050, 2_150].map(|known_ms| doubts(&bytes, 41, known_ms)), [true, false]);
 }
+
+#[test]
+fn the_events_of_a_replica_add_to_those_in_valkey() {
+    let [reader, whole] = [1, 2].map(store);
+    let mut bytes = vec![0; 10];
+    append(&mut bytes, Source::new(1, None, NOW.0), events(1, NOW, 5));
+    record(&whole, &events(1, NOW, 5), None);
+
+    for (next, at) in [(10, after(-20_000)), (20, after(1))] {
+        let scan = reader.replica_scan(3, 7);
+        assert!(reader.add_from_replica(&scan, payment(), &events(1, at, 9), next, NOW));
+        record(&whole, &events(1, at, 9), None);
+    }
+
+    for function in [Count, Sum, Max, Distinct, Last] {
+        let query = query(1, function, after(1));
+        let (members, parts): (Vec<_>, Vec<_>) =
+            reader.replica_parts(query.series).into_iter().unzip();
+        assert_eq!(members, [3]);
+
+        let content = content(&bytes, None).unwrap();
+        assert_eq!(content.read_with(query, &parts, None, false), whole.read(query));
+    }
+}
