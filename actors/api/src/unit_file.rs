@@ -19,7 +19,7 @@ pub enum UnitStatus {
     InReview,
     /// Its monitoring has ended, or it has no record left.
     Ended,
-    /// The flow declined or blocked its newest request, or the case of that request has a positive label.
+    /// The flow declined or blocked its newest request, that request's case has a positive label, or a current hit is confirmed.
     Refused,
     /// None of the others applies.
     #[default]

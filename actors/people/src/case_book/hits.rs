@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use verdict_api::{CarriedHit, Case, FileHit, HitState, UnitHit, UnitNotes};
+use verdict_api::{CarriedHit, Case, FileHit, HitState, Signature, UnitHit, UnitNotes};
 use verdict_config::TimestampMs;
 use verdict_config::definition::ReviewLabel;
 
+use super::notes::Watch;
 use super::{Book, Index};
 
 /// The most carried hits of a unit, unless more are current.
@@ -105,6 +106,52 @@ impl Book {
         self.set_notes(unit, &case.flow, &notes);
     }
 
+    /// Takes back the dismissals that a later positive case contradicts, so that their hits are new.
+    /// Returns whether there was one.
+    pub fn contest_dismissals(&mut self, case: &Case, shown: &[String]) -> bool {
+        let Some((unit, review)) = case.unit_hash.as_ref().zip(case.reviews.last()) else {
+            return false;
+        };
+
+        let mut notes = self.notes(unit, &case.flow);
+        let mut has_changed = false;
+        for dismissal in &mut notes.dismissals {
+            let is_earlier = dismissal.dismissed.at <= case.opened_at;
+            if is_earlier && dismissal.taken_back.is_none() && shown.contains(&dismissal.hit.id) {
+                let by = review.lease.reviewer.clone();
+                dismissal.taken_back = Some(Signature { by, at: review.at });
+                has_changed = true;
+            }
+        }
+
+        if has_changed {
+            let watch = self.watch(&case.flow);
+            self.set_watch(&case.flow, &Watch { changes: watch.changes + 1, ..watch });
+            self.set_notes(unit, &case.flow, &notes);
+        }
+        has_changed
+    }
+
+    /// Moves the current hits that are open, and in no unresolved case, to an unresolved case.
+    pub fn adopt_open_hits(&mut self, id: u64, current: &[UnitHit]) {
+        let Some(case) = self.case(id).filter(|case| case.sequence.is_none()) else { return };
+        let Some(unit) = &case.unit_hash else { return };
+        let before = self.notes(unit, &case.flow);
+
+        let mut notes = before.clone();
+        for carried in &mut notes.carried {
+            let Some(hit) = current.iter().find(|hit| hit.id == carried.hit.id) else { continue };
+            let is_settled = carried.confirmed || is_dismissed(&before, &hit.id);
+            let is_waiting = self.case_of_hit(carried).is_some_and(|own| own.sequence.is_none());
+            if !is_settled && !is_waiting {
+                carried.hit.clone_from(hit);
+                carried.case = Some(id);
+                carried.refused = false;
+            }
+        }
+        self.set_notes(unit, &case.flow, &notes);
+    }
+
     /// Returns a hit with its state, and without names.
     fn file_hit(&self, notes: &UnitNotes, hit: &UnitHit, current: bool) -> FileHit {
         let mut shown = FileHit { hit: hit.clone(), current, ..FileHit::default() };
@@ -149,7 +196,7 @@ impl Book {
 
 #[cfg(test)]
 mod tests {
-    use verdict_api::{Dismissal, Signature};
+    use verdict_api::Dismissal;
 
     use super::*;
 

@@ -171,7 +171,9 @@ impl Asked<'_> {
         let seen = self.case(&self.cluster.book().await?)?;
         self.check_findings(&seen, &request).await?;
         let hits = self.chosen_hits(&seen, &request.dismiss).await?;
-        let confirmed = self.confirmed_keys(&seen, &request.reason).await?;
+        let mut confirmed = self.confirmed_keys(&seen, &request.reason).await?;
+        confirmed.retain(|key| hits.iter().all(|dismissed| dismissed.id != *key));
+        let mut is_contested = false;
         let (count, mut is_new) = (Some(hits.len() as u32).filter(|count| *count > 0), false);
         let resolving = self.step(|book, queue, case, reviewer| {
             let revision =
@@ -200,12 +202,16 @@ impl Asked<'_> {
             if is_new {
                 book.dismiss(&case, hits)?;
                 book.note_resolution(&case, &confirmed);
+                is_contested = book.contest_dismissals(&case, &confirmed);
             }
             Ok(case)
         });
         let resolved = resolving.await?;
         if let Some(count) = count.filter(|_| is_new) {
             self.audit(format!("case {} dismisses {count} hit(s)", seen.id)).await?;
+        }
+        if is_contested {
+            self.audit(format!("case {} takes dismissals back", seen.id)).await?;
         }
         Ok(resolved)
     }
@@ -238,6 +244,12 @@ impl Asked<'_> {
             Ok(book.open_with(&queue, found, (Some(&self.caller.name), clock::now()), again))
         });
         let opened = opening.await?;
+        if let [id] = opened.cases[..]
+            && let Err(error) = self.adopt_open_hits(id).await
+        {
+            tracing::warn!(case = id, %error, "a case lacks the earlier hits of its unit");
+        }
+
         let not_found = decision_ids.into_iter().filter(|id| !known.contains(id)).collect();
         reply(&api::OpenedCases { not_found, ..opened })
     }

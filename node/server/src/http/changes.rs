@@ -292,6 +292,9 @@ const APPLIED_FINDINGS: [&str; 14] = [
     "tests_failing",
 ];
 
+/// The same for findings of the kind `flow`, by path: the end of monitoring or of legal retention.
+const APPLIED_FLOW_PATHS: [&str; 2] = ["review", "record.legal_days"];
+
 fn dry_run_response(run: &DryRun, check: &CheckReport) -> api::DryRun {
     let is_relevant = |finding: &&ObjectFinding| {
         INDIRECT_FINDINGS.contains(&finding.kind.as_str())
@@ -323,7 +326,9 @@ fn applied_response(applied: &Applied, check: &CheckReport) -> api::Applied {
             && applied.applied.iter().any(|change| change.object == *id)
     };
     let findings = check.findings.iter().filter(|finding| {
-        APPLIED_FINDINGS.contains(&finding.kind.as_str()) || is_changed_experiment(&finding.object)
+        APPLIED_FINDINGS.contains(&finding.kind.as_str())
+            || is_changed_experiment(&finding.object)
+            || (finding.kind == "flow" && APPLIED_FLOW_PATHS.contains(&finding.path.as_str()))
     });
     let findings = findings.take(FINDINGS_MAX).map(finding_response).collect();
     api::Applied { revision: applied.revision, applied: changes.collect(), findings }

@@ -88,6 +88,25 @@ fn a_hit_is_new_until_a_case_or_a_refusal_has_carried_it() {
     team.wait_for_open(3);
     assert_eq!(file(&team, "decline")["status"], "in_review");
 
+    // A later case settles a hit that its own decision lacks.
+    resolve(&team, "review", "unclear");
+    apply(&team, "review", 0, &json!([]));
+    team.text("operator", "cases open desk --flow join --unit review");
+    resolve(&team, "review", "fraud");
+    apply(&team, "review", 0, &json!([]));
+    let confirmed = file(&team, "review");
+    assert_eq!([&confirmed["status"], &confirmed["hits"][0]["state"]], ["refused", "confirmed"]);
+
+    // A later positive case puts a dismissal in doubt.
+    resolve(&team, "unread", "legitimate --dismiss 0:name_script");
+    team.text("operator", "cases open desk --flow join --unit unread");
+    let case = file(&team, "unread")["cases"].as_array().unwrap().iter().map(Json::as_u64).max();
+    let case = case.flatten().unwrap();
+    team.text("ann", &format!("cases take {case}"));
+    team.text("ann", &format!("cases resolve {case} fraud"));
+    assert_eq!(file(&team, "unread")["hits"][0]["state"], "open");
+    team.wait_for_open(2);
+
     team.ok("operator", "DELETE /v1/units/approve", &json!({}));
     let erased = json!({ "unit": "approve" });
     let status = |key| team.send(0, key, "POST /v1/screenings/join/file", &erased).unwrap().status;

@@ -1,12 +1,12 @@
 //! The leader's part of a unit's file: all but the names and values, which stay in their regions.
 
 use verdict_actors::unit_files::Carrier;
-use verdict_api::{self as api, Case, KnownValue, UnitFile, UnitStatus};
+use verdict_api::{self as api, Case, HitState, KnownValue, UnitFile, UnitStatus};
 use verdict_cluster::ClusterError;
 use verdict_cluster::holds::unit_hash;
 use verdict_cluster::journals::sources;
 use verdict_config::definition::ReviewLabel;
-use verdict_consensus::Log;
+use verdict_consensus::{FATES_SINCE, Log};
 use verdict_journal::DecisionId;
 use verdict_supervision::clock;
 
@@ -53,7 +53,9 @@ async fn add_records(
     let is_gone = book.is_terminated_after(&file.unit_hash, &file.flow, asked_at)
         || (is_refused && book.is_terminated(&file.unit_hash, &file.flow));
     file.monitored = review.is_some() && !flow.definition().is_shadow() && !is_gone;
-    file.status = if is_refused { UnitStatus::Refused } else { UnitStatus::Active };
+
+    let is_listed = file.hits.iter().any(|hit| hit.current && hit.state == HitState::Confirmed);
+    file.status = if is_refused || is_listed { UnitStatus::Refused } else { UnitStatus::Active };
     Ok(())
 }
 
@@ -107,7 +109,33 @@ impl Asked<'_> {
         reply(&file)
     }
 
-    /// Returns the keys that a resolution confirms although an earlier case has carried their hits.
+    /// Gives a case that a person has opened the hits which earlier cases of its unit have left open.
+    pub(crate) async fn adopt_open_hits(&self, id: u64) -> Result<(), ClusterError> {
+        let book = self.cluster.book().await?;
+        let state = self.runtime.serving();
+        let Some(case) = book.case(id) else { return Ok(()) };
+        let flow = state.flows.get(&case.flow).map(|served| &*served.flow);
+        let flow = flow.filter(|flow| flow.has_files() && flow.definition().monitoring().is_some());
+        let Some((flow, unit)) = flow.zip(case.unit_hash.as_deref()) else { return Ok(()) };
+
+        let sources = sources(Some(self.cluster), self.runtime).await;
+        let (known, _) = read_known(self.cluster, self.runtime, &sources, flow, unit).await?;
+        let Some(known) = known else { return Ok(()) };
+
+        let assessor =
+            Assessor { cluster: self.cluster, runtime: self.runtime, sources: &sources, flow };
+        let found = assessor.assess(&book, unit, &known, &book.notes(unit, &case.flow)).await?;
+        let current = found.current.clone();
+        assessor.file(unit, found, None).await?;
+
+        let adopting = self.cluster.change_book(|book| {
+            book.adopt_open_hits(id, &current);
+            Ok(())
+        });
+        adopting.await
+    }
+
+    /// Returns the keys that a positive resolution concerns although an earlier case has had their hits.
     pub(crate) async fn confirmed_keys(
         &self,
         case: &Case,
@@ -118,7 +146,11 @@ impl Asked<'_> {
         let has_others =
             notes.carried.iter().any(|carried| !carried.confirmed && !shows(case, carried));
         let queue = queue_of(&self.cluster.log().catalogue(), &case.queue);
-        if !has_others || queue.reasons.get(reason) != Some(&ReviewLabel::Positive) {
+        let has_dismissals =
+            !notes.dismissals.is_empty() && self.cluster.log().command_version() >= FATES_SINCE;
+        if !(has_others || has_dismissals)
+            || queue.reasons.get(reason) != Some(&ReviewLabel::Positive)
+        {
             return Ok(Vec::new());
         }
 

@@ -51,6 +51,7 @@ const DECISION_RETRY_MS: i64 = MINUTE_MS;
 const TRIES_MAX: u32 = 10;
 /// The time for which restarts and changes may interrupt every pass of a flow without an alert.
 const INTERRUPTED_MAX: Duration = Duration::from_secs(600);
+const CHANGED: &str = "The flow or a list has changed meanwhile, so the screening starts again.";
 
 pub(crate) struct MonitorUnits {
     runtime: Handle,
@@ -357,7 +358,7 @@ impl Pass<'_> {
             if let Err(error) = self.scan((*source, position), scan.clone(), &mut census).await {
                 if !self.is_served() {
                     // The flow has a new hash, so the duty's next run starts another pass.
-                    self.add_interruption("The flow or a list has changed meanwhile.".to_owned());
+                    self.add_interruption(CHANGED.to_owned());
                     return Ok(i64::MAX);
                 }
 
@@ -377,6 +378,11 @@ impl Pass<'_> {
             if let Err(error) = self.visit(&assessor, &visit).await {
                 let id = DecisionId(visit.known.newest().id);
                 self.add_error(&format!("The unit of {id} is not decided again"), &error);
+            }
+
+            if self.has_newer_list() {
+                self.add_interruption(CHANGED.to_owned());
+                return Ok(i64::MAX);
             }
 
             let book = self.cluster.book().await?;
@@ -504,6 +510,15 @@ impl Pass<'_> {
         served.is_some_and(|served| served.flow.content_hash() == self.flow.content_hash())
     }
 
+    /// Returns whether nodes may already find hits in a list that the report does not name.
+    fn has_newer_list(&self) -> bool {
+        let catalogue = self.cluster.log().catalogue();
+        self.report.lists.iter().any(|list| {
+            let present = catalogue.find(ObjectKind::List, &list.name);
+            present.is_none_or(|object| object.revision != list.revision)
+        })
+    }
+
     async fn visit(&mut self, assessor: &Assessor<'_>, visit: &Visit) -> Result<(), ClusterError> {
         let Visit { unit, known, is_due, .. } = visit;
         let (record, journal) = known.newest;
@@ -520,6 +535,9 @@ impl Pass<'_> {
 
         let notes = book.notes(unit, self.flow.name());
         let found = assessor.assess(&book, unit, known, &notes).await?;
+        if self.has_newer_list() {
+            return Ok(());
+        }
 
         if found.new.is_empty() {
             assessor.file(unit, found, None).await?;
