@@ -1,12 +1,14 @@
 //! Normal forms of the values that link units, so that two spellings of one value are equal.
 
 mod html;
+mod punycode;
 mod spellings;
 
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
+pub(crate) use self::spellings::is_placeholder;
 pub use self::spellings::{any_query_term, without_query};
 use crate::EvaluationVersion;
 
@@ -60,6 +62,19 @@ impl NormalForm {
             Self::Iban | Self::Email | Self::Url | Self::Address | Self::Html => Vec::new(),
         };
         all.retain(|spelling| spelling != normal);
+        all
+    }
+
+    /// Returns the texts that a list gets for a normal text. A placeholder such as `n/a` gives none.
+    #[must_use]
+    pub fn listed_spellings(self, normal: String) -> Vec<String> {
+        if is_placeholder(&normal) {
+            return Vec::new();
+        }
+
+        let plain = (self == Self::UrlWithQuery).then(|| spellings::plain_url(&normal));
+        let mut all = Vec::from_iter(plain.filter(|plain| *plain != normal));
+        all.push(normal);
         all
     }
 

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use super::punycode::encode_label;
+
 /// The parameters that say how a visitor came to a page, or how it is shown.
 const TRACKING_NAMES: &str = "gclid gclsrc dclid gbraid wbraid srsltid fbclid mibextid rdid \
     share_url fref sfnsn sk igsh igshid msclkid yclid ysclid ttclid twclid li_fat_id trk epik \
@@ -19,6 +21,12 @@ const TRACKING_PREFIXES: [&str; 13] = [
 const URL_BYTES_MAX: usize = 1_024;
 /// The most parameters of an address that a look-up tries alone.
 const SINGLE_PARAMETERS_MAX: usize = 4;
+
+/// The last parts of a path that lead to the same site: start pages and usual languages.
+const START_PAGES: &str = "index.html index.htm index.php default.aspx home en en-us en-gb de fr \
+    es it nl pt pl ru tr ar zh ja";
+/// What people type into a field for which they have no value, without punctuation.
+const PLACEHOLDERS: &str = "na no none nil null unknown notapplicable notavailable tbd tba";
 
 /// The country codes with fewer than three digits. No code begins with another.
 const SHORT_CODES: &str = "1 7 20 27 30 31 32 33 34 36 39 40 41 43 44 45 46 47 48 49 51 52 53 54 \
@@ -66,8 +74,41 @@ pub fn any_query_term(address: &str) -> String {
     format!("{}?\0", without_query(address))
 }
 
-/// Returns an address with each parameter alone, and with none. So an added parameter hides nobody.
+/// Returns whether a text stands for no value, so that it must link nobody.
+pub(crate) fn is_placeholder(text: &str) -> bool {
+    let plain = text.replace(|sign: char| !sign.is_alphanumeric(), "");
+    plain.chars().all(|sign| sign == '0')
+        || PLACEHOLDERS.split(' ').any(|known| known.eq_ignore_ascii_case(&plain))
+}
+
+/// Returns a normal address with its host in ASCII, and without `m.`, start page and language.
+pub(super) fn plain_url(address: &str) -> String {
+    let (mut page, query) = address.split_at(without_query(address).len());
+    while let Some((parent, last)) = page.rsplit_once('/')
+        && START_PAGES.split(' ').any(|known| known == last)
+    {
+        page = parent;
+    }
+
+    let (host, path) = page.split_at(page.find('/').unwrap_or(page.len()));
+    let host = host.strip_prefix("m.").filter(|rest| rest.contains('.')).unwrap_or(host);
+    let labels: Vec<String> = host.split('.').map(encode_label).collect();
+    format!("{}{path}{query}", labels.join("."))
+}
+
+/// Returns the plain form of an address, and both forms with fewer parameters.
 pub(super) fn of_url(address: &str) -> Vec<String> {
+    let mut spellings = with_fewer_parameters(address);
+    let plain = plain_url(address);
+    if plain != address {
+        spellings.extend(with_fewer_parameters(&plain));
+        spellings.push(plain);
+    }
+    spellings
+}
+
+/// Returns an address with each parameter alone, and with none. So an added parameter hides nobody.
+fn with_fewer_parameters(address: &str) -> Vec<String> {
     let Some((page, query)) = address.split_once('?') else { return Vec::new() };
     let parameters = query.split('&').take(SINGLE_PARAMETERS_MAX);
     parameters.map(|parameter| format!("{page}?{parameter}")).chain([page.to_owned()]).collect()
@@ -102,6 +143,20 @@ pub(super) fn of_phone(number: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_start_pages_of_a_site_have_one_plain_address() {
+        for (address, plain) in [
+            ("m.müller.example/en/index.html", "xn--mller-kva.example"),
+            ("пример.рф/index.php?id=1", "xn--e1afmkfd.xn--p1ai?id=1"),
+            ("m.me/shop", "m.me/shop"),
+        ] {
+            assert_eq!(plain_url(address), plain);
+        }
+
+        assert!(of_url("a.example/en?id=1").contains(&"a.example".to_owned()));
+        assert_eq!(["N/A", "000 000", "na.example"].map(is_placeholder), [true, true, false]);
+    }
 
     #[test]
     fn the_spellings_of_a_number_find_each_other() {

@@ -45,10 +45,16 @@ impl CompiledFlow {
             if let Some(text) = item.as_str() {
                 let normal =
                     field.normalise.map_or_else(|| text.to_owned(), |form| form.apply(text));
-                if let Some(form) = field.normalise.filter(|_| side == LinkSide::Sought) {
-                    texts.extend(form.other_spellings(&normal));
+                match field.normalise.filter(|_| self.has_files()) {
+                    Some(form) if side == LinkSide::Listed => {
+                        texts.extend(form.listed_spellings(normal))
+                    }
+                    Some(form) => {
+                        texts.extend(form.other_spellings(&normal));
+                        texts.push(normal);
+                    }
+                    None => texts.push(normal),
                 }
-                texts.push(normal);
             } else if let Ok(party) = Party::deserialize(item) {
                 texts.extend(match side {
                     LinkSide::Listed => party.listed_texts(),
