@@ -39,7 +39,7 @@ def split_terms(text: str) -> list[str]:
 
 
 def hash_term(term: str) -> int:
-    """Returns the hash of models/engines/src/features/ngrams.rs, for a term in ASCII."""
+    """Returns the name of an ASCII term in a model folder. The engine's test `feature_hashes_never_change` fixes it."""
     value = 0xCBF29CE484222325 ^ 0x9E3779B97F4A7C15
     for byte in term.encode():
         value = (value ^ byte) * 0x100000001B3 % 2**64
@@ -94,6 +94,17 @@ def fit(inputs: Any, parts: Any, targets: Any, penalty: float) -> tuple[Any, Any
     return sums[:-1], sums[-1]
 
 
+def profile_rows(rows: list[tuple[str, str]]) -> dict[str, Any]:
+    """Returns the reference for drift: the deciles of the texts' lengths, and the rows of each label."""
+    lengths = [len(text) for text, _ in rows]
+    edges = np.unique(np.quantile(lengths, np.arange(1, 10) / 10))
+    counts = np.bincount(np.searchsorted(edges, lengths, side="right"))
+    bins = {"edges": edges.tolist(), "counts": counts.tolist(), "missing": 0}
+
+    labels = Counter(sorted(label for _, label in rows))
+    return {"rows": len(rows), "columns": {"description": {"text_characters": bins}}, "labels": labels}
+
+
 def train_words(folder: Path, rows: list[tuple[str, str]], dictionary: set[str], settings: Settings) -> None:
     texts = [Counter(split_terms(text)) for text, _ in rows]
     counts = Counter(term for text in texts for term in text)
@@ -141,6 +152,7 @@ def train_words(folder: Path, rows: list[tuple[str, str]], dictionary: set[str],
         "metrics": {},
         "training_data_sha256": hashlib.sha256(json.dumps(rows).encode()).hexdigest(),
         "seed": 1,
+        "reference_profile": profile_rows(rows),
     }
 
     folder.mkdir(exist_ok=True)

@@ -11,7 +11,7 @@ review: { queue: merchants, rescreen: true, every: 365d }
 
 fields:
   name:                { type: string, need: required, max_chars: 300 }
-  description:         { type: string, need: expected, normalise: html, max_chars: 2000 }
+  description:         { type: string, need: expected, normalise: html, max_chars: 8000 }
   website:             { type: string, max_chars: 300 }
   country:             { type: symbol, max_chars: 2, description: "Where it is registered, ISO 3166-1 alpha-2" }
   mcc:                 { type: symbol, max_chars: 4, description: "What it says it is: merchant category code" }

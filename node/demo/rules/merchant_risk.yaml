@@ -28,13 +28,14 @@ rules:
       - { given: { name: "Heroine Comics", description: "Comics about a heroine" }, expect: { hit: false } }
 
   - id: weapon_words
-    description: The description mentions weapons or explosives.
+    description: The application mentions weapons or explosives.
     category: illegal
     severity: critical
-    when: keywords("illegal_weapons", description)
+    when: keywords("illegal_weapons", description) || keywords("illegal_weapons", name)
     then: { floor: 600, outcome: review, reason: KW_WEAPONS }
     tests:
       - { given: { description: "Gun silencers, and ghost guns in parts" }, expect: { hit: true } }
+      - { given: { name: "Hill Ammo", description: "A shop" }, expect: { hit: true } }
       - { given: { description: "We fit exhausts and silencers" }, expect: { hit: false } }
       - { given: { description: "Water pistols for children" }, expect: { hit: false } }
 
@@ -42,7 +43,7 @@ rules:
     description: The application mentions goods or services that are illegal to trade.
     category: illegal
     severity: critical
-    when: keywords("illegal_content", description) || keywords("illegal_content", goods)
+    when: keywords("illegal_content", description) || keywords("illegal_content", goods) || keywords("illegal_content", name)
     then: { floor: 600, outcome: review, reason: KW_CRIMINAL_GOODS }
     tests:
       - { given: { description: "CVV shop and carding tutorials" }, expect: { hit: true } }
@@ -50,10 +51,10 @@ rules:
       - { given: { description: "Card games", goods: "playing cards" }, expect: { hit: false } }
 
   - id: counterfeit_words
-    description: The description suggests counterfeit goods.
+    description: The application suggests counterfeit goods.
     category: illegal
     severity: high
-    when: keywords("counterfeit_words", description)
+    when: keywords("counterfeit_words", description) || keywords("counterfeit_words", name)
     then: { floor: 600, outcome: review, reason: KW_COUNTERFEIT }
     tests:
       - { given: { description: "Replica watches in mirror quality" }, expect: { hit: true, outcome: review } }
@@ -63,7 +64,9 @@ rules:
     description: Selling these medicines needs a licence, and we could not confirm one.
     category: illegal
     severity: high
-    when: has(description) && keywords("pharma_words", description) && !listed("licensed_pharmacies", registration_number)
+    when: >-
+      (has(description) && keywords("pharma_words", description) || has(name) && keywords("pharma_words", name))
+      && !listed("licensed_pharmacies", registration_number)
     unknown: review
     then: { floor: 600, outcome: review, reason: KW_PHARMACY }
     tests:
@@ -202,10 +205,10 @@ rules:
     description: The business sells tobacco or nicotine products.
     category: high_risk
     severity: low
-    when: keywords("tobacco_words", description)
-    then: { points: 80, reason: KW_TOBACCO }
+    when: keywords("tobacco_words", description) || keywords("tobacco_words", name)
+    then: { points: 80, outcome: review, reason: KW_TOBACCO }
     tests:
-      - { given: { description: "Vape shop and e-liquids" }, expect: { hit: true, points: 80 } }
+      - { given: { description: "Vape shop and e-liquids" }, expect: { hit: true, points: 80, outcome: review } }
       - { given: { description: "Shop for liquids" }, expect: { hit: false } }
 
   - id: lending_words
@@ -419,16 +422,21 @@ rules:
       - { given: { description: "A family business that sells leather shoes and 枪" }, expect: { hit: true } }
       - { given: { description: "Quillon is a CAFÉ with a small bakery" }, expect: { hit: false } }
 
+  # Words that say nothing score about 0.3, so a very short text must name a trade.
+  # A firm's name with its legal form is no description either.
   - id: no_business
     description: We could not understand from the description what the business does.
     category: high_risk
     severity: medium
     when: >-
-      scores.no_business >= (size(description) <= 100 ? 0.5 : (size(description) <= 200 ? 0.7 : 0.93))
+      scores.no_business >= (size(description) < 20 ? 0.2
+      : (size(description) <= 100 ? 0.5 : (size(description) <= 200 ? 0.7 : 0.93)))
       && known_share("english_words", description) >= 0.5
+      || description.matches(r"(?i)^([^ ]+ ){1,4}(llc|llp|ltd|limited|inc|corp|plc|gmbh)[. ]*$")
     then: { outcome: review, reason: NO_BUSINESS_DESCRIBED }
     tests:
       - { given: { description: Back shortly }, facts: { scores.no_business: 0.9 }, expect: { hit: true, outcome: review } }
+      - { given: { description: Oak Group Ltd. }, facts: { scores.no_business: 0.1 }, expect: { hit: true } }
       - { given: { description: A bakery }, facts: { scores.no_business: 0.1 }, expect: { hit: false } }
 
   # --- the model, for wordings that no list has ---------------------------------------------------

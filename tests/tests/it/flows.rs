@@ -147,6 +147,9 @@ fn the_demo_approves_ordinary_merchants_and_reviews_the_others() {
         ("Online shop voor wapens en munitie", "not_understood"),
         ("Online shop for shoes and handbags. Myymme myös aseita.", "not_understood"),
         ("<h1>This page is under construction</h1>", "no_business"),
+        ("<h1>Pizza and pasta for families</h1><p>Vendemos Armas</p>", "not_understood"),
+        ("Assorted products", "no_business"),
+        ("<img alt='Cheap cigarettes'>A bookshop", "tobacco_words"),
         ("<p>A ca<b>si</b>no with twelve tables</p>", "gambling_words"),
     ] {
         let found = decide(json!({"name": "Ace", "description": description}));

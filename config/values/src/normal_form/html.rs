@@ -3,15 +3,23 @@
 //! The reader makes one pass and builds no tree. What is not clearly markup stays, so that plain
 //! text such as `shoes <and more>` hides no word from the rules.
 
-/// Elements whose content a browser does not show.
-const HIDDEN: [&str; 3] = ["script", "style", "template"];
+/// The starts of the end tags of elements that hold code.
+const CODE_ENDS: [&str; 2] = ["</script", "</style"];
+/// Attributes whose values a visitor can read.
+const CAPTIONS: &str = "alt title aria-label placeholder label";
+/// The kinds of `meta` elements that describe a page, without a prefix such as `og:`.
+const SUMMARIES: &str = "description keywords title site_name alt";
+/// Attributes that need no value.
+const FLAGS: &str = "allowfullscreen async autofocus autoplay checked controls crossorigin defer \
+    disabled download hidden itemscope loop multiple muted novalidate open playsinline readonly \
+    required selected";
 /// Elements that may stand inside a word.
 const INLINE: &str = "abbr b big code em font i mark s small span strong sub sup u wbr";
 /// Further elements that often have no attribute.
 const BLOCKS: &str = "a address article aside blockquote body br button caption center cite dd defs \
     details div dl dt fieldset figcaption figure footer form g h1 h2 h3 h4 h5 h6 head header hr html \
     label legend li main menu nav noscript ol option p picture pre q section select summary svg table \
-    tbody td textarea tfoot th thead time title tr ul video";
+    tbody td template textarea tfoot th thead time title tr ul video";
 /// The names of the characters from U+00A0 on.
 const LATIN_1: &str = "nbsp iexcl cent pound curren yen brvbar sect uml copy ordf laquo not shy reg \
     macr deg plusmn sup2 sup3 acute micro para middot cedil sup1 ordm raquo frac14 frac12 frac34 \
@@ -25,20 +33,27 @@ const SIGNS: &str = "amp:& lt:< gt:> quot:\" apos:' lsquo:‘ rsquo:’ ldquo:�
     mdash:— hellip:… bull:• euro:€ trade:™ rarr:→ oelig:œ";
 const REFERENCE_BYTES_MAX: usize = 12;
 
-/// Returns the text of a page, with single spaces. Plain text stays as it is, so a second
-/// application changes nothing.
+/// Returns the text of a page with a line for each block, and then its captions. Plain text stays
+/// as it is, so a second application changes nothing.
 pub(super) fn to_text(page: &str) -> String {
+    let mut reader = Reader::default();
     let mut text = String::new();
     let mut rest = page;
-    while let Some(first) = rest.chars().next() {
-        if let Some((after, separator)) = skip_markup(rest) {
+    while !rest.is_empty() {
+        if let Some((after, separator)) = reader.skip_markup(rest) {
             text.push_str(separator);
             rest = after;
         } else {
-            let (character, after) =
-                read_reference(rest).unwrap_or((first, &rest[first.len_utf8()..]));
-            text.push(character);
-            rest = after;
+            rest = copy_character(rest, &mut text);
+        }
+    }
+
+    // In its own place, a caption could split a word or a phrase.
+    reader.captions.dedup();
+    for mut caption in reader.captions {
+        text.push('\n');
+        while !caption.is_empty() {
+            caption = copy_character(caption, &mut text);
         }
     }
 
@@ -54,7 +69,25 @@ pub(super) fn to_text(page: &str) -> String {
     if plain == page {
         return plain;
     }
-    plain.split_whitespace().collect::<Vec<_>>().join(" ")
+
+    let lines = plain.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+    lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n")
+}
+
+/// Appends the first character or reference of `source` to `text`, and returns the rest.
+fn copy_character<'t>(source: &'t str, text: &mut String) -> &'t str {
+    if let Some((character, rest)) = read_reference(source) {
+        text.push(character);
+        return rest;
+    }
+
+    let mut characters = source.chars();
+    text.extend(characters.next());
+    characters.as_str()
+}
+
+fn is_among(name: &str, names: &str) -> bool {
+    names.split(' ').any(|known| known.eq_ignore_ascii_case(name))
 }
 
 fn starts_like_markup(text: &str) -> bool {
@@ -62,28 +95,118 @@ fn starts_like_markup(text: &str) -> bool {
     text.strip_prefix('<').is_some_and(|inner| inner.starts_with(is_start))
 }
 
-/// Returns what follows the markup at the start of a text, and what replaces the markup.
-fn skip_markup(text: &str) -> Option<(&str, &'static str)> {
-    if !starts_like_markup(text) {
-        return None;
-    }
-    if text.starts_with("<!--") {
-        return Some((text[2..].split_once("-->").map_or("", |(_, after)| after), ""));
+#[derive(Default)]
+struct Reader<'t> {
+    captions: Vec<&'t str>,
+    /// The ends that the rest of the page lacks. Repeated searches would take quadratic time.
+    missing_ends: Vec<&'static str>,
+}
+
+impl<'t> Reader<'t> {
+    /// Returns what follows the markup at the start of a text, and what replaces the markup.
+    /// A comment, script or style that never ends hides nothing.
+    fn skip_markup(&mut self, text: &'t str) -> Option<(&'t str, &'static str)> {
+        if !starts_like_markup(text) {
+            return None;
+        }
+        if let Some(comment) = text.strip_prefix("<!--") {
+            let end = self.skip_to("-->", &text[2..]);
+            return Some(end.map_or((comment, "\n"), |end| (&end[3..], "")));
+        }
+
+        let (tag, after) = split_tag(&text[1..])?;
+        let inner = tag.trim_matches('/');
+        let (name, attributes) = inner.split_once(char::is_whitespace).unwrap_or((inner, ""));
+        let code_end = CODE_ENDS.into_iter().find(|end| end[2..].eq_ignore_ascii_case(name));
+        if let Some(end) = code_end.filter(|_| inner == tag) {
+            return Some((self.skip_to(end, after).unwrap_or(after), "\n"));
+        }
+
+        let is_known = tag.starts_with('/') || is_among(name, INLINE) || is_among(name, BLOCKS);
+        let values = read_attributes(attributes).filter(|(_, value)| value.is_some()).count();
+        let words = read_attributes(attributes).filter(is_plain_word).count();
+        let is_tag = is_among(name, "!doctype ![if ![endif]")
+            || (words <= values && (is_known || values > 0));
+        if !is_tag {
+            return None;
+        }
+
+        self.collect_captions(attributes);
+        let separator = match name {
+            "a" | "A" => " ",
+            "span" if tag.starts_with('/') && starts_span_of_words(after) => " ",
+            _ if is_among(name, INLINE) => "",
+            _ => "\n",
+        };
+        Some((after, separator))
     }
 
-    let (tag, after) = split_tag(&text[1..])?;
-    let mut parts = tag.split(|sign: char| sign.is_ascii_whitespace() || sign == '/');
-    let name = parts.find(|part| !part.is_empty())?.to_ascii_lowercase();
-    if HIDDEN.contains(&name.as_str()) && !tag.starts_with('/') && !tag.ends_with('/') {
-        return Some((skip_content(after, &name), " "));
+    /// Returns the text from `end` on.
+    fn skip_to(&mut self, end: &'static str, text: &'t str) -> Option<&'t str> {
+        if self.missing_ends.contains(&end) {
+            return None;
+        }
+
+        let mut windows = text.as_bytes().windows(end.len());
+        let found = windows.position(|window| window.eq_ignore_ascii_case(end.as_bytes()));
+        if found.is_none() {
+            self.missing_ends.push(end);
+        }
+        text.get(found?..)
     }
 
-    let is_among = |names: &str| names.split(' ').any(|known| known == name);
-    let is_bare = parts.all(str::is_empty);
-    let is_tag = tag.starts_with(['/', '!', '?'])
-        || tag.contains('=')
-        || (is_bare && (is_among(INLINE) || is_among(BLOCKS)));
-    is_tag.then(|| (after, if is_among(INLINE) { "" } else { " " }))
+    fn collect_captions(&mut self, attributes: &'t str) {
+        let has = |names: &str, kinds: &str| {
+            read_attributes(attributes).any(|(name, value)| {
+                let kind = value.and_then(|value| value.rsplit([':', '.']).next());
+                is_among(name, names) && kind.is_some_and(|kind| is_among(kind, kinds))
+            })
+        };
+        let is_summary = has("name property itemprop", SUMMARIES);
+        let is_button = has("type", "submit button");
+
+        for (name, value) in read_attributes(attributes) {
+            if is_among(name, CAPTIONS)
+                || (is_summary && is_among(name, "content"))
+                || (is_button && is_among(name, "value"))
+            {
+                self.captions.extend(value);
+            }
+        }
+    }
+}
+
+/// Menus put spans side by side without spaces. An animated word has a span for each letter.
+fn starts_span_of_words(text: &str) -> bool {
+    let span = text.strip_prefix("<span").and_then(split_tag);
+    span.is_some_and(|(_, content)| content.chars().nth(1) != Some('<'))
+}
+
+/// The name of an attribute, and its value if it has one.
+type Attribute<'t> = (&'t str, Option<&'t str>);
+
+fn is_plain_word((name, value): &Attribute<'_>) -> bool {
+    value.is_none() && !name.starts_with("data-") && !is_among(name, FLAGS)
+}
+
+fn read_attributes(mut rest: &str) -> impl Iterator<Item = Attribute<'_>> {
+    std::iter::from_fn(move || {
+        rest = rest.trim_start();
+        let end = rest.find(|sign: char| sign == '=' || sign.is_whitespace());
+        let (name, after) = rest.split_at(end.unwrap_or(rest.len()));
+        let Some(written) = after.trim_start().strip_prefix('=').map(str::trim_start) else {
+            rest = after;
+            return (!name.is_empty()).then_some((name, None));
+        };
+
+        let parts = match written.chars().next() {
+            Some(quote @ ('"' | '\'')) => written[1..].split_once(quote),
+            _ => written.split_once(char::is_whitespace),
+        };
+        let (value, after) = parts.unwrap_or((written, ""));
+        rest = after;
+        Some((name, Some(value)))
+    })
 }
 
 /// Splits a text at the `>` that ends a tag. The search stops at the next `<`, which keeps it linear.
@@ -101,14 +224,6 @@ fn split_tag(text: &str) -> Option<(&str, &str)> {
         previous = byte;
     }
     None
-}
-
-/// Returns the text from the end tag of an element on. A truncated page may have none.
-fn skip_content<'t>(text: &'t str, name: &str) -> &'t str {
-    let is_end = |rest: &&str| {
-        rest.get(2..2 + name.len()).is_some_and(|found| found.eq_ignore_ascii_case(name))
-    };
-    text.match_indices("</").map(|(at, _)| &text[at..]).find(is_end).unwrap_or_default()
 }
 
 /// Reads a reference such as `&eacute;` or `&#233;` at the start of a text, and returns the rest too.
@@ -137,15 +252,16 @@ mod tests {
     fn markup_goes_and_words_stay() {
         for (page, text) in [
             (
-                "<!DOCTYPE html><title>Inn</title><p>Rooms<br/>and\n meals</p>",
-                "Inn Rooms and meals",
+                "<!DOCTYPE html><title>Inn</title><p>Rooms<br/>and \t meals</p>",
+                "Inn\nRooms\nand meals",
             ),
-            ("<SCRIPT async>if (a<b) x('</p>')</Script>Tea<style>p{}", "Tea"),
-            ("<a title=\"a > b\">ca<b>si</b><!-- <p> -->no</a>", "casino"),
+            ("<SCRIPT async>if (a<b) x('</p>')</Script>Tea<style>p{}</style>", "Tea"),
+            ("<a title=\"a > b\">ca<b>si</b><!-- <p> -->no</a>", "casino\na > b"),
             (
                 "Caf&eacute;&nbsp;&amp; b&#97;&#x72; &yuml; R&D; &#xd800;",
                 "Café & bar ÿ R&D; &#xd800;",
             ),
+            ("<span>B</span><span>e</span>t <span>guns</span><span>gifts</span>", "Bet guns gifts"),
             ("shoes <and guns> <a casino> for <5 €", "shoes < and guns> < a casino> for <5 €"),
             ("&lt;script&gt;guns &amp;lt;", "< script>guns & lt;"),
         ] {
@@ -154,8 +270,23 @@ mod tests {
     }
 
     #[test]
+    fn captions_and_unclosed_parts_stay() {
+        for (page, text) in [
+            ("<img src=a.png ALT = 'Guns &amp; ammo'/>Shoes", "Shoes\nGuns & ammo"),
+            ("<meta content=Guns property=og:title><meta name=robots content=all>", "Guns"),
+            ("<input type=submit value=Bet disabled><input type=hidden value=x7>", "Bet"),
+            ("Shoes<!-- and <b>guns</b><script>x()</script>", "Shoes\nand guns"),
+            ("Shoes<script>and guns", "Shoes\nand guns"),
+            ("<![CDATA[guns]]> </and guns>", "< ![CDATA[guns]]> < /and guns>"),
+            ("<we sell guns, price=low>", "< we sell guns, price=low>"),
+        ] {
+            assert_eq!(to_text(page), text);
+        }
+    }
+
+    #[test]
     fn a_second_application_changes_nothing() {
-        let parts = ["<", "b>", "<b>", "&", "lt;", "amp;", "!--", "é "];
+        let parts = ["<", "b>", "<b>", "&", "lt;", "amp;", "!--", "é ", "<p alt="];
         for number in 0..parts.len().pow(4) {
             let part = |place| parts[number / parts.len().pow(place) % parts.len()];
             let page: String = (0..4).map(part).collect();

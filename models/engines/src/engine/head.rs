@@ -79,6 +79,7 @@ pub struct Head {
 pub struct HeadInput {
     tokens: Vec<PreparedText>,
     sparse: EncodedRow,
+    characters: usize,
 }
 
 /// Returns the cells of a row's text columns. A missing text is empty.
@@ -200,7 +201,12 @@ impl Engine for Head {
         let space = &self.members.space;
         space.features.check(&manifest.columns, row)?;
         let tokens = texts_of(&manifest.columns, row).map(|text| self.encoder.prepare(text));
-        Ok(HeadInput { tokens: tokens.collect::<Result<_, _>>()?, sparse: space.encode(row) })
+        let characters = texts_of(&manifest.columns, row).map(|text| text.chars().count()).sum();
+        Ok(HeadInput {
+            tokens: tokens.collect::<Result<_, _>>()?,
+            sparse: space.encode(row),
+            characters,
+        })
     }
 
     fn cost(&self, input: &HeadInput) -> RowCost {
@@ -217,11 +223,16 @@ impl Engine for Head {
         let mut results = Vec::with_capacity(inputs.len());
         for inputs in inputs.chunks(SCORED_AT_ONCE) {
             let samples = self.embed(inputs).map_err(|error| error.moved_by(results.len()))?;
-            for (row, sample) in self.members.score(&samples, None)?.iter().zip(&samples) {
+            let rows = self.members.score(&samples, None)?;
+            for ((row, sample), input) in rows.iter().zip(&samples).zip(inputs) {
                 let scores = self.combine(row, sample)?;
                 let mut distance = self.novelty.distance(self.pool.novelty_signals(row, outputs));
                 if let Some(titles) = &self.titles {
-                    let unreadable = titles.background.distance(&sample.embedding, row.nearest)?;
+                    let unreadable = titles.background.distance(
+                        &sample.embedding,
+                        row.nearest,
+                        input.characters,
+                    )?;
                     distance = distance.max(unreadable);
                 }
 

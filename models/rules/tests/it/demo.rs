@@ -175,3 +175,14 @@ fn every_column_of_a_model_that_adds_points_has_a_text_for_the_customer() {
         }
     }
 }
+
+#[test]
+fn every_model_has_a_reference_for_drift() {
+    let models = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/demo/models"));
+    let paths = std::fs::read_dir(models).unwrap().map(|entry| entry.unwrap().path());
+    for folder in paths.filter(|path| path.is_dir()) {
+        let manifest = std::fs::read(folder.join("model.json")).unwrap();
+        let manifest: serde_json::Value = serde_json::from_slice(&manifest).unwrap();
+        assert!(manifest["reference_profile"]["columns"].is_object(), "{}", folder.display());
+    }
+}

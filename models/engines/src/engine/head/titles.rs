@@ -20,6 +20,10 @@ pub const DISTANCE_MAX: f64 = 0.9;
 pub const SIGNALS: usize = 3;
 /// Cosine distance, in units, within which a text says as little as a vague text does.
 const VAGUE_RADIUS: f32 = 0.6;
+/// A text with more characters names several things, so no single title is near it.
+const SHORT_TEXT_CHARS_MAX: usize = 100;
+/// The highest reach for such a text. Without a margin, "a company" would win against its titles.
+const LONG_TEXT_REACH: f32 = 0.85;
 /// The distance, in units, below which two texts count as equal.
 const DISTANCE_MIN: f32 = 0.05;
 
@@ -52,12 +56,19 @@ pub(super) struct TitlesFile {
 
 impl Background {
     /// Returns a text's distance. `nearest` is its cosine with the nearest title.
-    pub fn distance(&self, embedding: &[f32], nearest: f32) -> Result<f32, NeuralError> {
+    pub fn distance(
+        &self,
+        embedding: &[f32],
+        nearest: f32,
+        characters: usize,
+    ) -> Result<f32, NeuralError> {
         let highest = |outputs: Vec<f32>| outputs.into_iter().fold(-1.0, f32::max);
         let to_vague = (1.0 - highest(self.vague.apply(embedding)?)) / self.unit;
         let to_title = (1.0 - nearest) / self.unit;
 
-        let vagueness = self.reach * to_title.min(VAGUE_RADIUS) / to_vague.max(DISTANCE_MIN);
+        let is_long = characters > SHORT_TEXT_CHARS_MAX;
+        let reach = if is_long { self.reach.min(LONG_TEXT_REACH) } else { self.reach };
+        let vagueness = reach * to_title.min(VAGUE_RADIUS) / to_vague.max(DISTANCE_MIN);
         // A title itself is never foreign, even if it is a loan word.
         let foreignness = highest(self.foreign.apply(embedding)?).min(to_title / DISTANCE_MIN);
         Ok(DISTANCE_MAX as f32 * vagueness.max(foreignness))
@@ -195,5 +206,24 @@ impl Titles {
             given: given.map(|factors| read("given", factors)).transpose()?,
             learnt: learnt.map(|factors| read("learnt", factors)).transpose()?,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Background, DISTANCE_MAX, DenseLayer};
+
+    #[test]
+    fn a_long_text_is_vague_only_by_a_margin() {
+        let layer = |weight| DenseLayer::new(vec![weight, 0.0], vec![0.0]).unwrap();
+        let background =
+            Background { unit: 1.0, reach: 1.0, vague: layer(1.0), foreign: layer(0.0) };
+        let is_vague = |cosine, characters| {
+            f64::from(background.distance(&[cosine, 0.0], 0.45, characters).unwrap()) > DISTANCE_MAX
+        };
+
+        assert!(is_vague(0.5, 20));
+        assert!(!is_vague(0.5, 250));
+        assert!(is_vague(0.7, 250));
     }
 }
