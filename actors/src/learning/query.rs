@@ -219,10 +219,18 @@ fn plan_label(
         classes: champion.labels.clone(),
         positive,
         is_risk: stage.is_some(),
-        // Models of earlier formats keep the sets that earlier programs gave them.
-        codes_are_final: champion.format >= FORMAT_CLUSTER_13
+        codes_are_final: catalogue.version() >= FATES_SINCE
+            && takes_codes_at_once(champion)
             && (stage.is_none() || champion.labels.len() > 2),
     })
+}
+
+/// Models of earlier formats keep the sets that earlier programs gave them, except those from titles.
+/// These are the only heads that no labelled row has measured.
+fn takes_codes_at_once(champion: &ModelManifest) -> bool {
+    let is_from_titles =
+        champion.network == "encoder_head" && !champion.metrics.contains_key("accuracy");
+    is_from_titles || champion.format >= FORMAT_CLUSTER_13
 }
 
 /// Returns the score that names the model. A flag or an alias can select it too, so the first score
@@ -263,4 +271,20 @@ fn parse<T: FromText>(object: &Object) -> Result<T, PlanError> {
     object.parse().map_err(|error| {
         PlanError(format!("{} cannot be read ({error}): upgrade this node", object.id))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use verdict_config::model::{ModelManifest, ModelTask};
+
+    use super::takes_codes_at_once;
+
+    #[test]
+    fn of_released_heads_only_those_from_titles_take_codes_at_once() {
+        let mut head = ModelManifest::new(ModelTask::Classification, "encoder_head", Vec::new());
+        assert!(takes_codes_at_once(&head));
+
+        head.metrics.insert("accuracy".to_owned(), 0.9);
+        assert!(!takes_codes_at_once(&head));
+    }
 }

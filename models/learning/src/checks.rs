@@ -28,13 +28,14 @@ const MISSING_CHANGE_MIN: f64 = 0.25;
 const TITLES_LABELS_MIN: u64 = 80;
 
 /// Returns the limits of a job. Titles know every code, so they lower the defaults that count labels.
-pub fn choose_limits(written: &LearningGates, split: &Split<'_>) -> LearningGates {
+#[must_use]
+pub fn choose_limits(written: &LearningGates, corrects_titles: bool) -> LearningGates {
     let defaults = LearningGates::default();
     let mut limits = written.clone();
-    if split.corrects_titles && limits.labels_min == defaults.labels_min {
+    if corrects_titles && limits.labels_min == defaults.labels_min {
         limits.labels_min = TITLES_LABELS_MIN;
     }
-    if split.corrects_titles && limits.class_labels_min == defaults.class_labels_min {
+    if corrects_titles && limits.class_labels_min == defaults.class_labels_min {
         limits.class_labels_min = 0;
     }
     limits

@@ -4,7 +4,8 @@ use verdict_config::definition::{GateResult, LearningDefinition, LearningMethod,
 use verdict_config::model::{ModelManifest, ModelTask};
 use verdict_engines::{Model, NeuralError};
 use verdict_training::{
-    Retrained, StoredOptions, TrainHost, keeps_titles, resolve_method, with_traffic_profile,
+    Retrained, StoredOptions, TrainHost, keeps_titles, resolve_method, upgrade_titles,
+    with_traffic_profile,
 };
 
 use crate::bad_data::{self, Screened};
@@ -56,6 +57,10 @@ pub fn learn(
     let method = validate(definition, champion.manifest())?;
     let is_refitted = chooses_rows(definition, champion.manifest(), method, set);
 
+    // Only cluster version 13 plans such a set, so older nodes never get the new format.
+    let upgraded = if set.has_final_codes() { upgrade_titles(champion)? } else { None };
+    let start = upgraded.as_ref().unwrap_or(champion);
+
     host.stage("checking the set");
     let screened = if task.finds_bad_data {
         bad_data::screen(set, champion.manifest(), task.released)
@@ -66,7 +71,7 @@ pub fn learn(
     let table = &Table::new(&screened.set, champion.manifest(), data.recent_rows, is_refitted)?;
     let mut split = if is_refitted {
         Split::by_arrival(table)
-    } else if keeps_titles(champion, method, &definition.options) {
+    } else if keeps_titles(start, method, &definition.options) {
         Split::for_titles(table)
     } else {
         Split::new(table, method, data.replay.unwrap_or(REPLAY_SHARE), task.seed)
@@ -89,7 +94,7 @@ pub fn learn(
 
     let declined = &declines.draw_labels(table);
     let hidden = HiddenFrauds::new(table, champion).map_err(LearningError::Champion)?;
-    let fitter = Fitter { task, champion, method, table, declined, hidden };
+    let fitter = Fitter { task, champion: start, method, table, declined, hidden };
     let Fitted { challenger: mut retrained, tested } = if is_refitted {
         fitter.fit_all(&split, host)?
     } else if split.corrects_titles {
@@ -180,7 +185,7 @@ fn check(
     split: &Split<'_>,
 ) -> (LearningReport, Vec<String>) {
     let definition = &task.definition;
-    let limits = checks::choose_limits(&definition.gates, split);
+    let limits = checks::choose_limits(&definition.gates, split.corrects_titles);
     let mut report = LearningReport {
         checks: checks::run(table, split, &limits),
         notes: report::bias_notes(table.set),

@@ -29,6 +29,7 @@ mod suspicion;
 mod task;
 mod traffic;
 
+pub use checks::choose_limits;
 pub use error::LearningError;
 pub use learning::{Learned, REPLAY_SHARE, learn};
 pub use policy::Policy;

@@ -115,6 +115,12 @@ pub struct TrainingSet {
 }
 
 impl TrainingSet {
+    /// Returns whether a reviewer's code has given a row at once, as for a model from titles.
+    #[must_use]
+    pub fn has_final_codes(&self) -> bool {
+        self.manifest.query.label.as_ref().is_some_and(|label| label.codes_are_final)
+    }
+
     /// Returns the rows with a label, and then the others.
     pub fn all_rows(&self) -> impl Iterator<Item = &SetRow> {
         self.rows.iter().chain(&self.unlabelled)

@@ -44,6 +44,7 @@ pub use stored_options::StoredOptions;
 pub use trainers::TreeOptions;
 pub use trainers::ensemble::{EnsembleMember, EnsembleMethod, EnsembleOptions};
 pub use trainers::head::HeadOptions;
+pub use trainers::head::titles::upgrade_titles;
 pub use trainers::{
     CurvePoint, HeldOut, Network, Progress, Recipe, ReportTable, Schedule, ScopedHost, Split,
     Store, TrainHost, TrainOptions, TrainReport, Trained, check_data, check_decisions,

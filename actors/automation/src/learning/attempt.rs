@@ -4,8 +4,8 @@ use verdict_config::definition::{FlowDefinition, INPUTS_CHECK, LearningJob, SetQ
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::learning::{manifest_name, read_lineage};
 use verdict_consensus::{Catalogue, FATES_SINCE};
-use verdict_learning::Task;
 use verdict_learning::set::TrainingSet;
+use verdict_learning::{Task, choose_limits};
 
 /// Returns the task of a job. A rebuild gets the name and the number of the version that it repeats.
 #[must_use]
@@ -31,7 +31,7 @@ pub fn task(catalogue: &Catalogue, job: &LearningJob, query: &SetQuery) -> Task 
 #[must_use]
 pub fn refusal(job: &LearningJob, set: &TrainingSet) -> Option<String> {
     let after = job.labels_after?;
-    let needed = job.definition.gates.labels_min;
+    let needed = choose_limits(&job.definition.gates, set.has_final_codes()).labels_min;
 
     // A young silent row has the time of the set, though nothing has arrived.
     let as_of = set.manifest.query.as_of;

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use verdict_config::model::{ModelRow, ModelValue};
+use verdict_engines::engine::head::Head;
 use verdict_engines::{Dataset, DatasetOptions, Embedder, Model};
 use verdict_learning::set::TrainingSet;
 use verdict_stats::random::SeededRandom;
@@ -83,4 +84,27 @@ fn random_codes_do_not_correct_titles() {
 
     let report = run(&task(json!({})), &champion, &set).unwrap().report;
     assert!(report.gates.iter().any(|gate| gate.name == "base_rate" && !gate.passed), "{report:?}");
+}
+
+#[test]
+fn the_titles_of_a_release_remain_from_cluster_version_13_on() {
+    let new = champion();
+    let head = Head { titles: None, ..new.head().unwrap().clone() };
+    let released = Model::new(new.manifest().clone(), head);
+    assert_eq!(released.manifest().format, 1);
+
+    let mut set = labels(&released, 100);
+    assert!(run(&task(json!({})), &released, &set).unwrap().model.is_none());
+
+    let definition = json!({ "label": "fraud", "mature_after": "30d", "silence": "negative",
+        "outcomes": [{ "outcome": "chargeback", "means": "positive" }] });
+    let label = json!({ "definition": definition, "classes": released.manifest().labels,
+        "codes_are_final": true });
+    set.manifest.query.label = Some(serde_json::from_value(label).unwrap());
+
+    let learned = run(&task(json!({})), &released, &set).unwrap();
+    let corrected = learned.model.unwrap_or_else(|| panic!("{:?}", learned.report));
+    assert!(corrected.has_titles());
+    assert_eq!(classify(&corrected, "casino coffee cakes"), "food");
+    assert_eq!(classify(&corrected, "lazy dog"), "pets");
 }

@@ -12,7 +12,7 @@ mod network;
 mod pooling;
 mod references;
 mod svm;
-pub(super) mod titles;
+pub(crate) mod titles;
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use verdict_config::model::ModelOutput;
-use verdict_engines::{EncoderOptions, Model, ModelFiles, TextEncoder};
+use verdict_engines::{Embedder, EncoderOptions, Model, ModelFiles, Pooling, TextEncoder};
 use verdict_training::import::{ImportOptions, ImportTask, find_outdated, import};
 
 use crate::encoders::{assert_close, edited, folder, imported, row};
@@ -164,5 +164,22 @@ fn only_an_earlier_import_has_the_length_of_the_last_call_and_is_named() {
         assert_eq!(find_outdated(&stored), [""; 0]);
         stored.insert("tokenizer.json".to_owned(), tokenizer);
         assert!(find_outdated(&stored).concat().contains("limit of 8 tokens"));
+    }
+}
+
+#[test]
+fn a_head_reads_a_graph_with_its_pooling_and_a_prefix() {
+    let mut files = folder("../imports/encoders");
+    files.retain(|file, _| file == "embedding.onnx" || file == "tokenizer.json");
+
+    for pooling in [Pooling::Mean, Pooling::Cls] {
+        let mut options = ImportOptions::default();
+        options.encoder.pooling = Some(pooling);
+        let graph = import(&files, &options).unwrap().model;
+
+        let embedder =
+            Embedder::from_files(&graph.to_files()).unwrap().with_prefix("win ").unwrap();
+        let pools = embedder.pools(&[&embedder.prepare("cash").unwrap()]).unwrap();
+        assert_eq!(pools, [output(&graph, &["win cash"])]);
     }
 }

@@ -138,6 +138,15 @@ fn choose(
     Ok(DatasetOptions { label: Some(code.clone()), text, ..DatasetOptions::default() })
 }
 
+/// Returns the only code that is a label after leading zeros, which spreadsheets drop, or else the label.
+fn restore_zeros<'a>(label: &'a str, codes: &'a [String]) -> &'a str {
+    let mut matching = codes.iter().filter(|code| code.trim_start_matches('0') == label);
+    match (matching.next(), matching.next()) {
+        (Some(code), None) if !label.is_empty() => code,
+        _ => label,
+    }
+}
+
 /// Returns the rows that have a text and a code of the titles, with a note about the others.
 fn read_labelled(
     table: &Table<'_>,
@@ -149,7 +158,12 @@ fn read_labelled(
     let all = Dataset::table_for_model(&table.content, &manifest, label);
     let all = all.map_err(|faults| data::in_file(faults, table.path))?;
 
-    let code_of = |row: usize| all.label_names.get(*all.labels.get(row)? as usize);
+    let spelt: Vec<String> = all
+        .label_names
+        .iter()
+        .map(|label| restore_zeros(label, &titles.label_names).to_owned())
+        .collect();
+    let code_of = |row: usize| spelt.get(*all.labels.get(row)? as usize);
     let is_usable = |row: &usize| {
         let has_text =
             matches!(&all.rows[*row][..], [ModelValue::Text(text)] if !text.trim().is_empty());
@@ -180,4 +194,14 @@ fn read_labelled(
         dataset.notes.push(format!("{problem}, and are left out"));
     }
     Ok(dataset)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_label_regains_its_zeros_if_one_code_fits() {
+        let codes = ["01", "02", "2", "03", "003"].map(String::from);
+        let restored = ["1", "2", "02", "3"].map(|label| super::restore_zeros(label, &codes));
+        assert_eq!(restored, ["01", "2", "02", "3"]);
+    }
 }

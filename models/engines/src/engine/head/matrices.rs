@@ -31,6 +31,11 @@ impl DenseLayer {
         self.packed.outputs()
     }
 
+    /// Returns the weights, `[outputs, inputs]`.
+    pub fn weights(&self) -> Vec<f32> {
+        self.packed.weights()
+    }
+
     /// Computes `[rows, outputs]` from `[rows, inputs]`.
     pub fn apply(&self, input: &[f32]) -> Result<Vec<f32>, NeuralError> {
         let mut output = Vec::new();

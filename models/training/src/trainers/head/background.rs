@@ -7,7 +7,7 @@
 use verdict_engines::NeuralError;
 use verdict_engines::encoder::pooling::normalise;
 use verdict_engines::engine::head::titles::Background;
-use verdict_engines::engine::head::{DenseLayer, Embedder, Sample};
+use verdict_engines::engine::head::{DenseLayer, Embedder};
 use verdict_engines::kernel::add_scaled;
 use verdict_stats::ensemble::minimise;
 
@@ -32,10 +32,10 @@ const RIDGE: f32 = 0.5;
 /// The value of the regression from which a text is foreign.
 const FOREIGN_FROM: f64 = 0.45;
 
-pub fn fit(titles: &[Sample], encoder: &Embedder) -> Result<Background, NeuralError> {
+/// Fits the test to the unit embeddings of the titles.
+pub fn fit(titles: &[&[f32]], encoder: &Embedder) -> Result<Background, NeuralError> {
     let unrelated = embed_lines(UNRELATED, encoder)?;
-    let cosines =
-        |text: &Vec<f32>| titles.iter().map(|title| dot(&title.embedding, text)).sum::<f32>();
+    let cosines = |text: &Vec<f32>| titles.iter().map(|title| dot(title, text)).sum::<f32>();
     let sum: f32 = unrelated.iter().map(cosines).sum();
     let unit = (1.0 - sum / (unrelated.len() * titles.len()) as f32).max(UNIT_MIN);
 
@@ -45,7 +45,7 @@ pub fn fit(titles: &[Sample], encoder: &Embedder) -> Result<Background, NeuralEr
     let weight = (TITLES_WEIGHT / fitted.len() as f32).min(TITLE_WEIGHT_MAX);
 
     let mut points = Vec::new();
-    points.extend(fitted.map(|title| Point { embedding: &title.embedding, target: 0.0, weight }));
+    points.extend(fitted.map(|embedding| Point { embedding, target: 0.0, weight }));
     points.extend(vague.iter().map(|embedding| Point { embedding, target: 0.0, weight: 1.0 }));
     points.extend(foreign.iter().map(|embedding| Point { embedding, target: 1.0, weight: 1.0 }));
     let direction = regress(&points, encoder.width(), RIDGE * unit);

@@ -64,8 +64,12 @@ pub fn train(
     let space = SampleSpace::new(features, &encoder);
     let rows = Vec::from_iter(0..dataset.rows.len());
     let examples = plan.examples(&rows, &space, &embeddings);
-    let background = Arc::new(background::fit(&examples.samples, &encoder)?);
+
+    host.stage("fitting the test for unreadable texts");
+    let vectors: Vec<&[f32]> = examples.samples.iter().map(|title| &title.embedding[..]).collect();
+    let background = Arc::new(background::fit(&vectors, &encoder)?);
     let unit = background.unit;
+
     let (references, neighbours) = references::select(&examples, dataset, host)?;
     let (ngram_svm, joined_embedding) = average_titles(&examples)?;
     let count = plan.outputs.count();
@@ -119,6 +123,28 @@ pub fn train(
     Ok(Trained::new(Model::new(manifest, head), report, held_out))
 }
 
+/// Returns a head from titles of an earlier release in the form that labels can correct, with the
+/// same probabilities. Returns `None` for any other model.
+///
+/// # Errors
+/// Those of the model's encoder.
+pub fn upgrade_titles(model: &Model) -> Result<Option<Model>, NeuralError> {
+    // Only a head from titles has a placeholder for its network.
+    let is_earlier = |head: &&Head| {
+        head.titles.is_none()
+            && head.members.hidden.outputs() == 1
+            && model.manifest().columns.len() == 1
+    };
+    let Some(head) = model.engine_as::<Head>().filter(is_earlier) else { return Ok(None) };
+
+    let stored = head.members.references.weights();
+    let vectors: Vec<&[f32]> = stored.chunks(head.encoder.width()).collect();
+    let background = Arc::new(background::fit(&vectors, &head.encoder)?);
+
+    let titles = Some(Titles { background, given: None, learnt: None });
+    Ok(Some(Model::new(model.manifest().clone(), Head { titles, ..head.clone() })))
+}
+
 /// Returns the correction by all labelled rows, and each row's probabilities from the other folds.
 fn correct(
     head: &Head,
@@ -167,6 +193,13 @@ fn correct(
                 u32::from(highest(&corrector.score(row, None)?) == labels[row] as usize);
             right_after += u32::from(highest(&scores[row]) == labels[row] as usize);
         }
+    }
+
+    if right_after < right_before {
+        host.note(format!(
+            "the titles alone get {right_before} of {count} rows right, and with labels only \
+             {right_after}: check the codes, or add more rows"
+        ));
     }
 
     let shares =
