@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use verdict_config::model::{ColumnKind, ModelScores, ModelValue};
+use verdict_config::model::{ColumnKind, ModelRow, ModelScores, ModelValue};
 use verdict_engines::model::highest;
 use verdict_engines::{Dataset, Lane, Model};
 use verdict_stats::random::SeededRandom;
@@ -12,6 +12,8 @@ use verdict_stats::random::SeededRandom;
 const ROWS_MAX: usize = 100;
 /// The same for other models, which need up to seconds for one explanation.
 const SLOW_ROWS_MAX: usize = 20;
+/// Tokens above which an encoder's explanation has runs of words, which the card does not list.
+const WORDWISE_TOKENS_MAX: u32 = 80;
 /// Minimum number of distinct texts that contain a listed word. A rarer word may be a name.
 const WORD_TEXTS_MIN: usize = 5;
 /// Maximum number of listed columns, and of words.
@@ -48,6 +50,10 @@ impl Explanations {
         };
         let (mut columns, mut words, mut rows) = (BTreeMap::new(), BTreeMap::new(), 0);
         for index in SeededRandom::new(0, 0).sample(dataset.rows.len(), rows_max) {
+            if is_long_text(model, &dataset.rows[index]) {
+                continue;
+            }
+
             let label = outputs.get(index).map_or(0, |output| highest(&output.scores));
             let Ok(parts) = model.explain(&dataset.rows[index], label, usize::MAX) else {
                 continue;
@@ -66,6 +72,14 @@ impl Explanations {
         }
         Self { rows, columns: largest_means(columns, rows), words: largest_means(words, rows) }
     }
+}
+
+/// Returns whether a row is one long text for an encoder. Its explanation takes seconds, and names no
+/// other column and no single word.
+pub(super) fn is_long_text(model: &Model, row: &ModelRow) -> bool {
+    row.len() == 1
+        && (model.has_head() || model.encoder().is_some())
+        && model.prepare(row).is_ok_and(|row| row.cost().units > WORDWISE_TOKENS_MAX)
 }
 
 fn common_words(dataset: &Dataset) -> BTreeSet<String> {

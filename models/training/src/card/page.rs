@@ -69,7 +69,7 @@ pub(super) fn render(card: &ModelCard, model: &Model) -> String {
                 (bars("Explanations: columns", &explanations.columns, &hint))
             }
             (bars("Explanations: common words", &explanations.words, &hint))
-            @if let Some(measured) = &card.quality { (worst_errors(&measured.errors)) }
+            @if let Some(measured) = &card.quality { (worst_errors(&measured.errors, model)) }
             @for data in card.data.iter().chain(&card.training) { (table(data, "")) }
             (table(&origin(model), ""))
         }
@@ -176,7 +176,7 @@ fn learning_curve(curve: &[CurvePoint]) -> Markup {
     ])
 }
 
-fn worst_errors(errors: &[WrongRow]) -> Markup {
+fn worst_errors(errors: &[WrongRow], model: &Model) -> Markup {
     const TITLE: &str = "Worst errors";
     let Some(first) = errors.first() else {
         let hint = "The model predicts every measured row correctly.";
@@ -186,7 +186,9 @@ fn worst_errors(errors: &[WrongRow]) -> Markup {
         let predicted = format!("{} ({:.3})", error.predicted, error.confidence);
         let mut cells = vec![error.line.to_string(), error.label.clone(), predicted];
         match &error.details {
-            Some(details) => cells.extend([details.reasons.clone(), details.cells.clone()]),
+            Some(details) => {
+                cells.extend([details.describe_reasons(model), details.cells.clone()]);
+            }
             None => cells.push(error.columns.join(", ")),
         }
         cells

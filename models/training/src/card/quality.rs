@@ -3,13 +3,14 @@
 use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
-use verdict_config::model::{ModelScores, ModelValue};
+use verdict_config::model::{Contribution, ModelRow, ModelScores, ModelValue};
 use verdict_engines::model::{highest, label_positions};
 use verdict_engines::{Dataset, Model};
 use verdict_stats::abstention::{AbstentionCurve, AbstentionPoint};
 use verdict_stats::calibration::{ReliabilityBin, reliability};
 
 use super::chart::Series;
+use super::explanations::is_long_text;
 use super::summary;
 use crate::trainers::ReportTable;
 
@@ -58,7 +59,25 @@ pub(super) struct WrongRow {
 #[derive(Debug, Clone)]
 pub(super) struct RowDetails {
     pub cells: String,
-    pub reasons: String,
+    row: ModelRow,
+    predicted: usize,
+}
+
+impl RowDetails {
+    /// Explains the row. Only a page with rows needs that, and an encoder takes seconds for it.
+    pub fn describe_reasons(&self, model: &Model) -> String {
+        let reasons = find_reasons(model, &self.row, self.predicted).into_iter();
+        let texts = reasons
+            .map(|reason| format!("{}: {} ({:+.2})", reason.column, reason.feature, reason.value));
+        texts.collect::<Vec<_>>().join("; ")
+    }
+}
+
+fn find_reasons(model: &Model, row: &ModelRow, label: usize) -> Vec<Contribution> {
+    let mut reasons = model.explain(row, label, usize::MAX).unwrap_or_default();
+    reasons.retain(|reason| reason.value > 0.0);
+    reasons.truncate(REASONS_MAX);
+    reasons
 }
 
 /// Rows with their true and predicted labels, as positions among the model's labels.
@@ -224,28 +243,29 @@ impl Predictions<'_> {
 
     fn describe_error(&self, index: usize) -> WrongRow {
         let (row, predicted) = (&self.dataset.rows[index], self.predicted[index]);
-        let mut reasons = self.model.explain(row, predicted, usize::MAX).unwrap_or_default();
-        reasons.retain(|reason| reason.value > 0.0);
-        reasons.truncate(REASONS_MAX);
-        let columns: indexmap::IndexSet<&String> =
-            reasons.iter().map(|reason| &reason.column).collect();
+        let columns: indexmap::IndexSet<String> = if is_long_text(self.model, row) {
+            self.dataset.columns.iter().map(|column| column.name.clone()).collect()
+        } else {
+            find_reasons(self.model, row, predicted)
+                .into_iter()
+                .map(|reason| reason.column)
+                .collect()
+        };
         let cells = self.dataset.columns.iter().zip(row).filter_map(|(column, cell)| match cell {
             ModelValue::Text(text) => Some(format!("{}: {text}", column.name)),
             ModelValue::Number(number) => Some(format!("{}: {number}", column.name)),
             ModelValue::Missing => None,
         });
-        let reasons = reasons
-            .iter()
-            .map(|reason| format!("{}: {} ({:+.2})", reason.column, reason.feature, reason.value));
         WrongRow {
             line: self.dataset.line(index),
             label: self.dataset.label_names[self.dataset.labels[index] as usize].clone(),
             predicted: self.name(predicted),
             confidence: self.outputs[index].scores[predicted],
-            columns: columns.into_iter().cloned().collect(),
+            columns: columns.into_iter().collect(),
             details: Some(RowDetails {
                 cells: cells.collect::<Vec<_>>().join("; "),
-                reasons: reasons.collect::<Vec<_>>().join("; "),
+                row: row.clone(),
+                predicted,
             }),
         }
     }

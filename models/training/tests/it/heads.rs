@@ -9,7 +9,9 @@ use verdict_engines::{
     NEIGHBOUR_COLUMN, NeuralError, Pooling, TextEncoder,
 };
 use verdict_stats::random::SeededRandom;
-use verdict_training::{HeadOptions, Store, TrainHost, TrainOptions, planned_manifest, train_with};
+use verdict_training::{
+    HeadOptions, ModelCard, Store, TrainHost, TrainOptions, planned_manifest, train_with,
+};
 
 /// Host with its storage in memory.
 #[derive(Default)]
@@ -263,6 +265,11 @@ fn one_title_for_each_code_gives_a_model_that_reads_long_texts() {
         assert!(model.evaluate(&texts).unwrap().metrics().contains(&("accuracy", 1.0)));
         let page = "bread ".repeat(2 * encoder().settings.max_tokens);
         assert!(!model.encoder().unwrap().tokenize(&page, None).unwrap().is_cut());
+
+        // The card explains only short texts.
+        let pages = read(&format!("11,{page}\n12,{page}\n")).unwrap();
+        assert!(ModelCard::importances(&model, &pages, &[]).is_empty());
+        assert!(!ModelCard::importances(&model, &texts, &[]).is_empty());
     }
 }
 
