@@ -18,6 +18,9 @@ pub struct FlowTests {
     pub flow: String,
     /// Results.
     pub report: FlowTestReport,
+    /// Whether tests ran without a threshold by which a node abstains.
+    #[serde(skip)]
+    pub ignore_accuracy: bool,
     /// Parts of the flow that neither these tests nor those of its rule sets reach.
     #[serde(skip)]
     pub unreached: FlowCoverage,
@@ -72,5 +75,8 @@ fn run(
         reached.rows.extend(tests.report.rows.iter().cloned());
     }
     let unreached = served.flow.coverable(&state.flags).without(&reached);
-    FlowTests { flow: name.to_owned(), report, unreached }
+
+    let abstains = served.flow.definition().accuracy().is_some_and(|wanted| wanted.abstain);
+    let ignore_accuracy = abstains && !report.results.is_empty();
+    FlowTests { flow: name.to_owned(), report, ignore_accuracy, unreached }
 }

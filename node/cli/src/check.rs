@@ -70,6 +70,14 @@ fn check_folder(
         &|_| true,
     ));
     bar.finish_and_clear();
+
+    for tests in report.flow_tests.iter().filter(|tests| tests.ignore_accuracy) {
+        output.warn(format!(
+            "the tests of the flow {} ignore `classify.accuracy`. A node also abstains below its \
+             threshold, which `verdict cases report` shows",
+            tests.flow
+        ));
+    }
     Ok((text, report, models))
 }
 

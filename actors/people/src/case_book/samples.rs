@@ -51,7 +51,7 @@ impl Book {
 
             // Two cases of one unit are not independent.
             if case.unit_hash.is_none_or(|unit| units.insert(unit)) {
-                codes.insert(decision.0, code.trim().to_owned());
+                codes.entry(decision.0).or_insert_with(|| code.trim().to_owned());
             }
         }
         Sample { codes, waiting: waiting.len() }

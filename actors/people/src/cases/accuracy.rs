@@ -65,6 +65,8 @@ pub(crate) struct ChooseThresholds {
 #[derive(Default)]
 struct Measurement {
     rows: BTreeMap<SetupHash, CheckedRows>,
+    /// The reviewers' codes with which the rows were compared.
+    codes: BTreeMap<u128, String>,
     /// The number of the book's writes and the versions for which the thresholds are current.
     done: Option<(u64, Vec<SetupHash>)>,
 }
@@ -125,6 +127,12 @@ impl Round<'_> {
         let sample = compute(move || book.sample(&flow)).await?;
         known.rows.retain(|setup, _| setups.contains(setup));
 
+        // A decision can leave the sample, or get another code in a second case.
+        for checked in known.rows.values_mut() {
+            checked.retain(|id, _| known.codes.get(id) == sample.codes.get(id));
+        }
+        known.codes.clone_from(&sample.codes);
+
         // Two versions with one classifier must not count a decision twice.
         let mut seen = BTreeSet::new();
         let mut rows = Vec::new();
@@ -159,7 +167,6 @@ impl Round<'_> {
         codes: &BTreeMap<u128, String>,
         checked: &mut CheckedRows,
     ) -> Result<(), ClusterError> {
-        checked.retain(|id, _| codes.contains_key(id));
         let new: Vec<u128> = codes.keys().copied().filter(|id| !checked.contains_key(id)).collect();
 
         let ask = |source: Source, ids: Vec<u128>| {

@@ -48,6 +48,11 @@ impl Session {
         }
     }
 
+    /// Returns whether the flow abstains where the model gives only a short list.
+    pub(super) fn abstains_by_threshold(&self) -> bool {
+        self.inputs.flow.definition.accuracy().is_some_and(|wanted| wanted.abstain)
+    }
+
     /// Judges a classification in which a model took part.
     pub(super) fn judge_accuracy(
         &self,

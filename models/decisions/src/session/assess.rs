@@ -244,7 +244,7 @@ impl Session {
             let class = assessment.class.as_ref();
             when(class.is_some_and(|class| self.is_ambiguous(stage, class)), Abstention::Ambiguous);
             let is_unanswered = assessment.accuracy.as_ref().is_some_and(|report| !report.answered)
-                && inputs.flow.definition.accuracy().is_some_and(|wanted| wanted.abstain);
+                && self.abstains_by_threshold();
             when(is_unanswered || self.lacks_confidence(stage, class), Abstention::LowConfidence);
         }
         let class_ood =

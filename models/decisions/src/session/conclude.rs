@@ -237,8 +237,12 @@ impl Session {
                                 }
                             }
                         }
-                        let assessment = self.assess(&with, Some(used.stage), scratch);
-                        report.outcome = Some(assessment.outcome);
+
+                        // A threshold belongs to the model that decided, and a shadow has none.
+                        if used.stage != Stage::Classify || !self.abstains_by_threshold() {
+                            report.outcome =
+                                Some(self.assess(&with, Some(used.stage), scratch).outcome);
+                        }
                     }
                 }
                 report

@@ -64,3 +64,14 @@ fn the_sample_does_not_depend_on_the_confidence() {
     assert_eq!(sure, unsure);
     assert!((15..=45).contains(&sure.len()), "{sure:?}");
 }
+
+#[test]
+fn a_shadow_model_borrows_no_threshold() {
+    let model = json!({ "model": "first", "shadow": ["second"] });
+    let classify = json!({ "scheme": "sector", "model": model, "accuracy": { "target": 0.9 } });
+    let world = world("first", SURE).model("second", &["44", "42", "23"], &SURE);
+
+    let response = world.with("classify", classify).full_answer_to(json!({ "text": "roofing" }));
+    assert_eq!(response["shadow"][0]["label"], "44", "{response}");
+    assert!(response["shadow"][0]["outcome"].is_null(), "{response}");
+}

@@ -101,6 +101,7 @@ async fn serve(
     definition.fields = definition.all_fields();
     let mut run = run.start(definition, &served.flow.key_fields())?;
     warn_of_empty_windows(&served.flow, output);
+    warn_of_accuracy(&served.flow, output);
     if !run.has_times() && !served.flow.windows().is_empty() {
         output.note("Note: without --as-of, windows count all rows as if they arrived now.");
     }
@@ -151,6 +152,16 @@ fn warn_of_empty_windows(flow: &CompiledFlow, output: &Output) {
             empty.join(", ")
         ));
     }
+}
+
+/// Explains why the classifier of a flow with a target accuracy answers nothing.
+fn warn_of_accuracy(flow: &CompiledFlow, output: &Output) {
+    let Some(wanted) = flow.definition().accuracy() else { return };
+    let effect = if wanted.abstain { ", and the flow abstains" } else { "" };
+    output.warn(format!(
+        "`classify.accuracy` has no threshold without a node, so the model gives only short \
+         lists{effect}. Decide at a node, or try `verdict eval --target-accuracy`"
+    ));
 }
 
 /// Changes the flow so that its decisions contain all labels, because the measures need all

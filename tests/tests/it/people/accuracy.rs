@@ -1,4 +1,4 @@
-//! A target accuracy, from the first sampled case to the promotion of another model.
+//! A target accuracy, from the first sampled case to the promotion of another model and its rollback.
 
 use std::collections::BTreeMap;
 
@@ -99,6 +99,22 @@ fn a_reviewed_sample_gives_each_model_version_its_threshold() {
     let own = all.find(|it| it["classifier"] == accuracy_of(&promoted)["classifier"]).unwrap();
     for field in ["threshold", "list_threshold", "labels_missing"] {
         assert_eq!(accuracy_of(&promoted)[field], own[field], "{field}");
+    }
+
+    // After a rollback, the first model has no threshold until it has its own again.
+    let rollback = json!({ "request_id": "back", "why": "a test", "to_revision": revision,
+        "objects": [{ "kind": "alias", "name": "kind" }] });
+    team.ok("operator", "POST /v1/rollback", &rollback);
+    for node in 0..2 {
+        eventually(
+            || accuracy_of(&decide(&team, node, &probe)).clone(),
+            |report| {
+                let is_restored = report == accuracy_of(&first);
+                let is_other = report["classifier"] == own["classifier"];
+                assert!(is_restored || is_other || report["threshold"].is_null(), "{report}");
+                is_restored
+            },
+        );
     }
 
     for decision in [early, first, promoted] {
