@@ -86,14 +86,16 @@ fn is_title_case(sentence: &[Word]) -> bool {
         && sentence.iter().all(|word| word.case != Case::Lower || word.bytes <= PARTICLE_BYTES_MAX)
 }
 
-/// Drops short unknown words in capitals, unless their phrase in capitals has a longer one too.
+/// Drops short unknown words in capitals, unless their phrase in capitals has a longer one too or
+/// is the whole text.
 fn drop_abbreviations(words: &[Word]) -> Vec<Word> {
     let mut kept = Vec::with_capacity(words.len());
     for phrase in
         words.chunk_by(|left, right| left.clause == right.clause && left.case == right.case)
     {
-        let are_abbreviations = unknown(phrase)
-            .all(|word| word.case == Case::Capitals && word.bytes <= ABBREVIATION_BYTES_MAX);
+        let are_abbreviations = phrase.len() < words.len()
+            && unknown(phrase)
+                .all(|word| word.case == Case::Capitals && word.bytes <= ABBREVIATION_BYTES_MAX);
         kept.extend(phrase.iter().filter(|word| word.unknown == 0 || !are_abbreviations));
     }
     kept
@@ -194,6 +196,7 @@ mod tests {
         ] {
             assert!(share(&format!("{KNOWN} {KNOWN}{end}")) < 0.1, "{end}");
         }
+        assert!(super::known_share("BAN SUNG DAN", &|word| word == "BAN") < 0.5);
         for text in ["", "12 345 !", "Мы продаём"] {
             assert!(share(text) < 0.1, "{text}");
         }
