@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import ParamSpec
 
 from . import (
+    accuracy,
     checks,
     drafts,
     events,
@@ -73,6 +74,7 @@ def calendar_of(day: int, days: int) -> list[tuple[int, bool, Event]]:
         (18, is_after(0.8), mistakes.outdate_test),
         (12, day == round(days * 0.6) - 2, imports.interrupt_import),
         (18, abs(day - round(days * 0.6)) == 2, imports.repeat_import),
+        (18, is_after(0.6), accuracy.review_sample),
         (18, True, Firm.review_cases),
         (18, day % 3 == 0, team.block_devices),
         (24, True, merchants.review_hits),
@@ -81,6 +83,7 @@ def calendar_of(day: int, days: int) -> list[tuple[int, bool, Event]]:
         (24, is_after(0.55), drafts.propose_rule),
         (24, is_after(0.6), events.replace_volume),
         (24, is_after(0.6), events.try_window),
+        (24, is_after(0.6), accuracy.swap_classifier),
         (24, is_after(0.85), restores.restore_beside_production),
     ]
 
