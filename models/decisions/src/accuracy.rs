@@ -145,7 +145,7 @@ pub struct FlowAccuracy {
     pub labels: usize,
     /// The number of sampled cases without a resolution. They can hold back newer resolved cases.
     pub waiting: usize,
-    /// The further labels that even a classifier without errors needs.
+    /// The further labels that even a classifier without errors needs. Each classifier has its own estimate.
     pub labels_missing: usize,
     /// The classifiers in use, and that of a rollout.
     pub classifiers: Vec<ClassifierAccuracy>,

@@ -100,3 +100,31 @@ fn a_graph_with_a_prefix_carries_heads_from_labels_and_from_titles() {
     assert!(trained["notes"].to_string().contains("60 of 240 rows"), "{trained}");
     assert_eq!(run("eval --model head --label code").unwrap()["accuracy"], 0.75);
 }
+
+#[test]
+fn commands_without_a_node_say_that_a_target_accuracy_has_no_threshold() {
+    let folder = write_rows();
+    let flow = json!({ "flow": "apply", "review": { "queue": "desk" },
+        "fields": { "text": { "type": "string" } },
+        "classify": { "scheme": "trade", "model": "trade", "accuracy": { "target": 0.9 } },
+        "tests": [{ "input": { "text": "1 bread" }, "expect": { "outcome": "approve" } }] });
+    for (name, value) in
+        [("flows/apply.yaml", flow), ("queues/desk.yaml", json!({ "queue": "desk" }))]
+    {
+        let path = folder.path().join("shop").join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, value.to_string()).unwrap();
+    }
+    run(folder.path(), "train --label code --text text --network bag --out shop/models/trade")
+        .unwrap();
+
+    for line in ["test shop", "decide --catalogue shop --flow apply --data rows.csv --out out.csv"]
+    {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_verdict"));
+        let output = command.args(line.split(' ')).current_dir(folder.path()).output().unwrap();
+        assert!(
+            String::from_utf8_lossy(&output.stderr).contains("`classify.accuracy`"),
+            "{output:?}"
+        );
+    }
+}

@@ -45,3 +45,32 @@ pub fn refusal(job: &LearningJob, set: &TrainingSet) -> Option<String> {
         )
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::{LearningJob, TrainingSet, refusal};
+
+    #[test]
+    fn after_a_rollback_titles_wait_for_as_many_codes_as_at_first() {
+        let at = "2026-01-01T00:00:00Z";
+        let job = json!({ "definition": { "learning": "industry", "flow": "apply" },
+            "cause": "", "started_by": "ann", "as_of": at, "labels_after": at, "parent": "02",
+            "number": 2, "seed": 1, "phase": "queued", "attempt": 0,
+            "last": { "action": "start", "reason": "", "by": "ann", "at": at } });
+        let job: LearningJob = from_value(job).unwrap();
+
+        for (is_final, expected) in [(true, "needed 80"), (false, "needed 500")] {
+            let label = json!({ "classes": [], "codes_are_final": is_final,
+                "definition": { "label": "fraud", "mature_after": "30d", "outcomes": [] } });
+            let query = json!({ "flow": "apply", "as_of": at, "columns": [], "data": {},
+                "training": {}, "label": label });
+            let manifest =
+                from_value(json!({ "query": query, "content_hash": "", "rows": 0 })).unwrap();
+
+            let set = TrainingSet { manifest, rows: Vec::new(), unlabelled: Vec::new() };
+            assert!(refusal(&job, &set).unwrap().contains(expected));
+        }
+    }
+}

@@ -51,7 +51,7 @@ impl Book {
 
             // Two cases of one unit are not independent.
             if case.unit_hash.is_none_or(|unit| units.insert(unit)) {
-                codes.entry(decision.0).or_insert_with(|| code.trim().to_owned());
+                codes.entry(decision.0).or_insert_with(|| code.clone());
             }
         }
         Sample { codes, waiting: waiting.len() }

@@ -165,8 +165,10 @@ impl Asked<'_> {
     }
 
     pub(crate) async fn resolve_case(&self) -> Answer {
-        let (request, catalogue): (api::ResolveRequest, _) =
-            (self.body()?, self.cluster.log().catalogue());
+        let mut request: api::ResolveRequest = self.body()?;
+        request.code = request.code.map(|code| code.trim().to_owned());
+
+        let catalogue = self.cluster.log().catalogue();
         self.caller.require_reviews()?;
         let seen = self.case(&self.cluster.book().await?)?;
         self.check_findings(&seen, &request).await?;

@@ -267,7 +267,8 @@ fn one_title_for_each_code_gives_a_model_that_reads_long_texts() {
         assert!(!model.encoder().unwrap().tokenize(&page, None).unwrap().is_cut());
 
         // The card explains only short texts.
-        let pages = read(&format!("11,{page}\n12,{page}\n")).unwrap();
+        let long = "bread ".repeat(100);
+        let pages = read(&format!("11,{long}\n12,casino {long}\n")).unwrap();
         assert!(ModelCard::importances(&model, &pages, &[]).is_empty());
         assert!(!ModelCard::importances(&model, &texts, &[]).is_empty());
     }

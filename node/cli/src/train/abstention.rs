@@ -92,11 +92,10 @@ impl AbstentionReport {
         match (self.target, self.labels_missing) {
             (Some(point), _) => output.print(format!(
                 "For an accuracy of {wanted}, set `classify.min_confidence: {}` in the flow. That \
-                 decides {:.1} % of these rows, with accuracy {:.4} (95 % lower bound {:.4}).",
+                 decides {:.1} % of these rows, with accuracy {:.4}. Its 99 % lower bound reaches {wanted}.",
                 point.threshold as f32,
                 100.0 * point.coverage,
-                point.accuracy,
-                point.accuracy_low
+                point.accuracy
             )),
             (None, Some(missing)) => output.warn(format!(
                 "these rows prove an accuracy of {wanted} at no threshold: about {missing} labels \

@@ -50,7 +50,8 @@ fn review_a_sample(team: &Team) {
         let resolve = format!("POST /v1/cases/{}:resolve", case["id"]);
         team.refused("ann", &resolve, &json!({ "reason": "legitimate" }));
         let code = &labels[&case["decisions"][0].to_string()];
-        team.ok("ann", &resolve, &json!({ "reason": "legitimate", "code": code }));
+        let pasted = format!(" {}", code.as_str().unwrap());
+        team.ok("ann", &resolve, &json!({ "reason": "legitimate", "code": pasted }));
     }
 }
 
