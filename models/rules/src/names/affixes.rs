@@ -3,6 +3,7 @@
 //! The tables are model-labelled, and add to those of [`super::words`].
 
 use std::borrow::Cow;
+use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use super::folded_name::{FoldedName, READ_CHARS_MAX};
@@ -17,24 +18,42 @@ const FORMS: &str = "federal state unitary enterprise,federal state budgetary in
     sole proprietorship,sanayi ve ticaret,san ve tic,anonim sirketi,kabushiki kaisha,\
     spolka akcyjna,berhad,cjsc,dmcc,dooel,dwc,eireli,eirl,eood,fgbu,fgup,fkp,fop,fsbi,fsue,fz,\
     fzllc,ggmbh,gup,jlt,jscb,ksc,kscp,lda,limitada,mchj,nyrt,osoo,pjs,prjsc,psc,qpsc,qsc,sagl,\
-    saog,sasu,sendirian,shpk,sirketi,spc,srls,sti,tbk,tnhh,vof,wll";
+    saog,sasu,sendirian,shpk,sirketi,spc,srls,sti,tbk,tnhh,vof,wll,\
+    societe par actions simplifiee,societa a responsabilita limitata,sociedad limitada,\
+    de capital variable,s de r l,sp k,spolka komandytowa,spolka jawna,akciova spolecnost,\
+    godo kaisha,yugen kaisha,gufen youxian gongsi,youxian gongsi,perseroan terbatas,sh a,\
+    in liquidation,en liquidation,en liquidacion,haftungsbeschrankt,unipessoal,unipersonal,smpc,\
+    chtup,chup,ipjsc,mkao,mkooo,mkpao,njsc,obshchestvo,obschestvo,obshestvo,aktsionernoe,\
+    aktsionernoye,akcionernoe,aktsionerne,otkrytoe,otkrytoye,zakrytoe,zakrytoye,publichnoe,\
+    publichnoye,nepublichnoe,ogranichennoi,ogranichennoy,ogranichennoj,otvetstvennostyu,\
+    otvetstvennostiu,otvetstvennostju,tovarishchestvo,tovarystvo";
 
 /// Legal forms and kinds of firms that may also be words or names. They stay, and clear no firm.
 pub const AMBIGUOUS_FORMS: &str = "ad ae ano bsc bt chvk cia cic cie dac dd ead ec ei ek epe est ev \
     ie ike ip kb kda ks ky nao nii npc npf npk npo npp ntc odo okb ou pat pc pe pmc \
-    prat rl sac sapi sau sc sci sia sp spol sue too ulc";
+    prat rl sac sapi sau sc sci sia sp spol sue too ulc asbl epp gie gk kdt mmc opc proprietary rup scrl \
+    spv suarl";
 
 /// Words that stand before or after the name of a ship.
 const SHIP_WORDS: &str = "barge boat bulk bulker cargo carrier chemical container crude ferry fpso \
     fso fv gas imo lng lngc lpg motor mts mv my oil product products rv ship sv sy tanker \
-    teplokhod trawler tug vessel vlcc yacht";
+    teplokhod trawler tug vessel vlcc yacht aframax ahts bateau buque catamaran containership \
+    dredger drillship freighter fsru gemisi icebreaker kh lpgc mfv motonave motorschiff nave navio \
+    navire osv panamax psv reefer ro roro schiff sudno suezmax sukhogruz superyacht tugboat ulcc";
 
 /// The token between two names of one party.
 pub const OTHER_NAME: &str = "aka";
 const OTHER_NAME_MARKS: &str =
     "t/a,t/as,d/b/a,dba,o/a,c/o,f/k/a,fka,formerly,trading as,doing business as";
 
-static FORM_WORDS: LazyLock<Vec<Vec<&str>>> = LazyLock::new(|| split_phrases(FORMS));
+/// The legal forms by their first word.
+static FORM_WORDS: LazyLock<HashMap<&str, Vec<Vec<&str>>>> = LazyLock::new(|| {
+    let mut forms = HashMap::<_, Vec<_>>::new();
+    for phrase in split_phrases(FORMS) {
+        forms.entry(phrase[0]).or_default().push(phrase);
+    }
+    forms
+});
 static MARK_WORDS: LazyLock<Vec<Vec<&str>>> = LazyLock::new(|| split_phrases(OTHER_NAME_MARKS));
 
 fn split_phrases(table: &str) -> Vec<Vec<&str>> {
@@ -89,7 +108,7 @@ pub fn remove_forms(mut folded: FoldedName) -> FoldedName {
     let mut kept = Vec::new();
     let mut rest = &folded.tokens[..];
     while let Some(token) = rest.first() {
-        let form = find_phrase(&FORM_WORDS, rest);
+        let form = FORM_WORDS.get(&**token).and_then(|phrases| find_phrase(phrases, rest));
         if form.is_none() {
             kept.push(token.clone());
         }

@@ -20,6 +20,14 @@ pub const POSTING_COST: u64 = 12;
 /// Cost of counting the edits between two words: the base, and for each letter.
 const EDITS_COST: u64 = 100;
 const EDITS_COST_PER_LETTER: u64 = 6;
+/// Cost of finding a word of the query in the tables of rarity, and of weighing a candidate's words.
+const USAGE_COST: u64 = 1_000;
+const WEIGHING_COST: u64 = 200;
+
+/// Returns the cost of the rarity of words, from evaluation version 5 on.
+pub const fn rarity_cost(words: usize, candidates: usize) -> u64 {
+    USAGE_COST * words as u64 + WEIGHING_COST * candidates as u64
+}
 
 /// Returns the maximum cost of the comparisons with a number of candidates.
 pub const fn work_max(candidates: usize) -> u64 {

@@ -65,6 +65,22 @@ struct Spelling {
     /// Numbers of the words in the index, in the order of the text.
     words: Box<[u32]>,
     is_weak: bool,
+    sketch: Sketch,
+}
+
+/// The numbers of a name's words and its years of birth, each as one of 64 bits. A look-up ranks
+/// thousands of spellings, and these bits save it from reading the words and births of most.
+#[derive(Debug, Clone, Copy, Default)]
+struct Sketch {
+    words: u64,
+    years: u64,
+}
+
+impl Sketch {
+    fn new(words: &[u32], particulars: &Particulars) -> Self {
+        let add = |bits: u64, number: u32| bits | 1 << (number % u64::BITS);
+        Self { words: words.iter().copied().fold(0, add), years: particulars.years().fold(0, add) }
+    }
 }
 
 /// Expiry times by script. They show whether a valid entry has no spelling in a script, so that a
@@ -134,6 +150,7 @@ impl NameList {
                             text,
                             words: Box::default(),
                             is_weak,
+                            sketch: Sketch::default(),
                         });
                         reads.push((index, folded.read));
                         words.push(folded.tokens);
@@ -148,6 +165,8 @@ impl NameList {
         list.index = SpellingIndex::build(&words, version);
         for (spelling, words) in list.spellings.iter_mut().zip(&words) {
             spelling.words = words.iter().filter_map(|word| list.index.number(word)).collect();
+            let entry = &list.entries[spelling.entry as usize];
+            spelling.sketch = Sketch::new(&spelling.words, &entry.particulars);
         }
         list.scripts = ScriptExpiries::new(&list.entries, &reads);
         Ok(list)
@@ -282,7 +301,14 @@ impl NameList {
         let postings = budget::POSTING_COST * scratch.candidates.visited() as u64;
         let letters = folded.letters as u64;
         let words = folded.tokens.len() as u64;
-        fixed_units(letters, words) + postings + scratch.pairs.work.spent()
+        let spent = fixed_units(letters, words) + postings + scratch.pairs.work.spent();
+        if self.version < EvaluationVersion::V5 {
+            return spent;
+        }
+
+        // The worst case stays that of version 4, so every published rule set keeps its limit.
+        let rarity = budget::rarity_cost(folded.tokens.len(), scratch.candidates.chosen().len());
+        (spent + rarity).min(self.cost_units(letters))
     }
 
     /// Returns findings about entries that cannot be compared completely.

@@ -20,6 +20,8 @@ const WALLET_CHARS_MIN: usize = 25;
 /// Registers count from 1, so many of them give out the same few digits.
 const LONG_DIGITS: usize = 9;
 const LONG_CHARS: usize = 7;
+/// The most words of a text that may be numbers by themselves.
+const WORDS_MAX: usize = 64;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -96,6 +98,8 @@ impl Number {
 
     /// Reads a number. Its label, its form and the type of its owner give the kind.
     pub fn parse(text: &str, owner: Option<PartyType>) -> Option<Self> {
+        // A spreadsheet makes a decimal of a number.
+        let text = text.strip_suffix(".0").filter(|digits| is_digits(digits)).unwrap_or(text);
         let words = text.split(|sign: char| !sign.is_alphanumeric());
         if let Some(address) = words.clone().find(|word| is_wallet(word)) {
             return Some(Self { kind: Kind::Wallet, ..Self::plain(address)? });
@@ -125,6 +129,36 @@ impl Number {
             (Kind::National, &*folded)
         };
         Some(Self { text: text.into(), kind, may_be_imo: has_imo_digits && owner.is_none() })
+    }
+
+    /// Reads a party's text as one number, and also each word that is a number by itself, as in
+    /// `1234567 (IMO) / MMSI 123456789`.
+    pub fn parse_all(text: &str, owner: Option<PartyType>) -> Vec<Self> {
+        let mut numbers = Vec::from_iter(Self::parse(text, owner));
+        let upper = text.to_uppercase().replace("ИМО", "IMO");
+        let is_of_ship = upper.contains("IMO");
+        let is_of_bank = upper.contains("BIC") || upper.contains("SWIFT");
+        let owner = if is_of_ship { Some(PartyType::Vessel) } else { owner };
+
+        let words = upper.split(|sign: char| !sign.is_alphanumeric());
+        let mut label = "";
+        for word in words.filter(|word| !word.is_empty()).take(WORDS_MAX) {
+            let stands_alone = |number: &Self| match number.kind {
+                Kind::Imo => is_of_ship || label.is_empty(),
+                Kind::Bic => is_of_bank,
+                Kind::Isin | Kind::Wallet => true,
+                Kind::National => {
+                    let is_whole = word.len() > LONG_DIGITS || label == "MMSI";
+                    is_whole && is_digits(word) && !SHARED_CODES.contains(&label)
+                }
+            };
+            if let Some(number) = Self::parse(word, owner).filter(stands_alone) {
+                numbers.retain(|known| known.text != number.text);
+                numbers.push(number);
+            }
+            label = word;
+        }
+        numbers
     }
 
     /// Returns `None` if the two numbers say nothing about each other.

@@ -166,7 +166,7 @@ impl Particulars {
         let parts =
             texts.clone().filter(|text| text.contains(',')).flat_map(|text| text.split(','));
         let texts = texts.chain(parts.filter(|part| part.len() > 3));
-        let numbers = texts.filter_map(|text| Number::parse(text, query.party_type));
+        let numbers = texts.flat_map(|text| Number::parse_all(text, query.party_type));
         self.identifiers = numbers.take(NUMBERS_MAX + 1).collect();
 
         // A party without the arrays keeps its hash, and so its dismissals.
@@ -258,6 +258,12 @@ impl Particulars {
         })
     }
 
+    /// Returns each year in which the birth may be.
+    pub fn years(&self) -> impl Iterator<Item = u32> {
+        let years = self.births.iter().flat_map(|birth| birth.years.0..=birth.years.1);
+        years.map(|year| u32::from(year.unsigned_abs()))
+    }
+
     /// Returns the factor by which an entry's birth raises its rank as a candidate.
     pub fn rank_birth(&self, entry: &Self) -> f32 {
         let may_be = |own: &Birth| entry.births.iter().any(|listed| own.may_be(*listed));
@@ -271,11 +277,12 @@ impl Particulars {
     }
 
     /// Returns the points of evidence that births and countries add to a common name.
-    fn count_points(&self, entry: &Self) -> i32 {
+    fn count_points(&self, entry: &Self, rarity: Rarity) -> i32 {
         let country = i32::from(self.shares_country(entry) == Some(true));
-        let Some(own) = self.births.first() else {
-            // Leaving out the birth must not clear a listed person.
-            return country + i32::from(self.party_type != Some(PartyType::Company));
+        let Some(own) = self.births.first().filter(|_| !entry.births.is_empty()) else {
+            // Leaving out the birth or a middle name must not clear a listed person.
+            let omits_birth = self.births.is_empty() && self.party_type != Some(PartyType::Company);
+            return country + i32::from(omits_birth || rarity.lacks_only_middle);
         };
 
         let points = |listed: &Birth| {
@@ -308,7 +315,7 @@ impl Particulars {
             return is_raised.then_some((REVIEW, "the birthday and a part of the name are equal"));
         }
 
-        let points = names.rarity.common_points? + self.count_points(entry);
+        let points = names.rarity.common_points? + self.count_points(entry, names.rarity);
         let (most, detail) = if points < COMMON_POINTS_MIN {
             (DOUBTFUL, "a common name needs more evidence")
         } else {

@@ -7,6 +7,7 @@ use verdict_config::party::PartyType::{self, Company, Person, Vessel};
 
 use super::affixes::{OTHER_NAME, is_ship_word};
 use super::pairs::{MatchKind, Pair, PairScratch, REFINED, Word, pair_words};
+use super::refinement::SERVANT_OF;
 use super::vocabulary::Class;
 use super::words::WordKind;
 
@@ -35,6 +36,14 @@ const BRANCH_WORDS_MAX: usize = 5;
 /// Three words with fewer letters are syllables, which say as much as two words.
 const THREE_NAMES_CHARS_MIN: usize = 14;
 
+/// Maximum number of middle names that a person leaves out.
+const MIDDLE_NAMES_MAX: usize = 2;
+/// Shorter rare words are often ordinary in another language, as `Novus` is.
+const HEAD_CHARS_MIN: usize = 6;
+
+/// Words that name a branch only beside places, unlike in `Atlas Office Supplies`.
+const OFFICES: [&str; 9] =
+    ["br", "division", "head", "headquarters", "hq", "liaison", "office", "regional", "rep"];
 /// Words of official names, which one publisher writes and another leaves out.
 const INSTITUTIONS: [&str; 7] =
     ["bureau", "concern", "institute", "nauchno", "plant", "scientific", "zavod"];
@@ -46,6 +55,8 @@ pub struct Rarity {
     pub correction: Option<(f64, &'static str)>,
     /// The points of evidence in a person's name, if all shared words are common names.
     pub common_points: Option<i32>,
+    /// Whether a person's name is that of the entry without its middle names.
+    pub lacks_only_middle: bool,
     /// Whether the shared words ask for a review together with an equal birthday.
     pub suffices_with_birthday: bool,
 }
@@ -136,7 +147,25 @@ impl<'w> Side<'w> {
         let head = self.words.iter().position(|word| weigh_word(word) > 1);
         let has_long_end =
             self.words.last().is_some_and(|word| word.text.len() >= COINED_CHARS_MIN);
-        head.is_some_and(|at| self.shared & (1 << at) != 0) || (has_long_end && self.has_last())
+        let is_shared =
+            |at: usize| self.shared & (1 << at) != 0 && self.words[at].text.len() >= HEAD_CHARS_MIN;
+        head.is_some_and(is_shared) || (has_long_end && self.has_last())
+    }
+
+    /// Returns the words before the first shared one.
+    fn prefix(self) -> &'w [Word<'w>] {
+        &self.words[..self.words.len().min(self.shared.trailing_zeros() as usize)]
+    }
+
+    /// Returns whether only a ship's kind is added, as in `LPG/C` or `Deep Sea Fishing Vessel`.
+    fn has_ship_prefix(self) -> bool {
+        let prefix = self.prefix();
+        let is_kind =
+            |word: &Word<'_>| is_ship_word(word.text) || (prefix.len() > 1 && word.text.len() == 1);
+        let covered = (0..prefix.len()).fold(self.shared, |bits, at| bits | 1 << at);
+
+        prefix.last().is_some_and(is_kind)
+            && Self { shared: covered, ..self }.rest().all(|word| is_ship_word(word.text))
     }
 
     fn has_last(self) -> bool {
@@ -146,8 +175,9 @@ impl<'w> Side<'w> {
     /// Returns whether the first word of a person is shared, and one of the family names.
     fn has_ends(self, family_names: usize) -> bool {
         let names = self.words.iter().enumerate().filter(|(at, word)| {
+            let is_repeated = *at > 0 && self.words[at - 1].text == word.text;
             self.shared & (1 << at) != 0
-                || !(word.kind == WordKind::Particle || is_patronymic(word))
+                || !(word.kind == WordKind::Particle || is_patronymic(word) || is_repeated)
         });
         let mut shared = names.map(|(at, _)| self.shared & (1 << at) != 0);
         shared.next() == Some(true) && shared.rev().take(family_names).any(|is_shared| is_shared)
@@ -159,8 +189,8 @@ struct Overlap<'w> {
     query: Side<'w>,
     entry: Side<'w>,
     pairs: &'w [Pair],
-    /// The number of last words of the entry that may be family names.
-    family_names: usize,
+    /// The entry's name as the list writes it.
+    spelling: &'w str,
     /// The weight of the shared words.
     weight: u32,
     /// The cost of their differences.
@@ -178,24 +208,47 @@ impl<'w> Overlap<'w> {
     fn new(
         query: &'w [Word<'w>],
         entry: &'w [Word<'w>],
-        spelling: &str,
+        spelling: &'w str,
         pairs: &'w [Pair],
     ) -> Self {
-        // Without a comma, a person may have two family names.
-        let family_names =
-            spelling.split_once(',').map_or(2, |(family, _)| family.split([' ', '-']).count());
-
         let mut overlap = Self {
             query: Side { words: query, shared: 0 },
             entry: Side { words: entry, shared: 0 },
             pairs,
-            family_names,
+            spelling,
             weight: 0,
             loss: 0.0,
             has_other_word: false,
         };
         pairs.iter().for_each(|pair| overlap.add(pair));
         overlap
+    }
+
+    /// Returns the number of the entry's family names, if a comma marks them.
+    fn count_family_names(&self) -> Option<usize> {
+        self.spelling.split_once(',').map(|(family, _)| family.split([' ', '-']).count())
+    }
+
+    /// Returns whether the entry's first name is shared, and a word that may be a family name.
+    fn may_have_ends(&self, entry: Side<'_>) -> bool {
+        // Without a comma, a person may have two family names.
+        entry.has_ends(self.count_family_names().unwrap_or(2))
+    }
+
+    fn lacks_only_middle(&self, is_trader: bool) -> bool {
+        // `Abdul` is only the first half of a given name.
+        let is_whole = |word: &&Word<'_>| !SERVANT_OF.contains(&word.text);
+        // Of two family names, a person uses the first.
+        let Side { words, shared } = self.entry;
+        let family_names = self.count_family_names();
+        let mut family = words.len().saturating_sub(family_names.unwrap_or(0))..words.len();
+        let main = family.find(|at| words[*at].kind != WordKind::Particle);
+
+        select(words, shared).filter(is_whole).count() >= 2
+            && self.entry.rest().count() <= MIDDLE_NAMES_MAX
+            && (is_trader || self.query.rest().all(|word| word.kind == WordKind::Particle))
+            && self.entry.has_ends(family_names.unwrap_or(1))
+            && main.is_none_or(|at| shared & (1 << at) != 0)
     }
 
     fn first_words(&self, pair: &Pair) -> (&'w Word<'w>, &'w Word<'w>) {
@@ -248,7 +301,7 @@ impl<'w> Overlap<'w> {
             // Bare names can bring no further evidence, so they need a point less.
             let points = self.count_common_points(false).filter(|_| may_be_person);
             let common_points = points.map(|points| points + 1);
-            return Rarity { correction, common_points, suffices_with_birthday: false };
+            return Rarity { correction, common_points, ..Rarity::default() };
         }
 
         let shared = || select(self.entry.words, self.entry.shared).filter(is_name);
@@ -260,6 +313,7 @@ impl<'w> Overlap<'w> {
             correction: (is_trader && self.is_sole_trader())
                 .then_some((trader_score, "the company bears the name of a listed person")),
             common_points: self.count_common_points(is_trader),
+            lacks_only_middle: self.lacks_only_middle(is_trader),
             suffices_with_birthday: shared().count() >= 2 || shared().any(is_uncommon),
         }
     }
@@ -290,14 +344,16 @@ impl<'w> Overlap<'w> {
 
         if has_whole_entry && (self.loss == 0.0 || self.weight >= DESCRIBED_MIN) {
             let is_ship = kind != Some(Company) && query.rest().all(|word| is_ship_word(word.text));
-            if is_ship || query.rest().next().is_none() {
+            let is_prefixed = kind == Some(Vessel) && query.has_ship_prefix();
+            if is_ship || is_prefixed || query.rest().next().is_none() {
                 return Some("only a legal form, a prefix or a second name is added");
             }
 
             // A place before a word is mostly a part of another name, as in `Boston Market`.
-            let is_placed = query.rest().all(|word| word.usage.class == Class::Place)
-                && select(query.words, (1 << query.shared.trailing_zeros()) - 1)
-                    .all(|word| word.usage.class == Class::Form);
+            let is_seat =
+                |word: &Word<'_>| word.usage.class == Class::Place || OFFICES.contains(&word.text);
+            let is_placed = query.rest().all(is_seat)
+                && query.prefix().iter().all(|word| word.usage.class == Class::Form);
             let is_branch = query.rest().any(|word| word.usage.class == Class::Branch)
                 && query.rest().count() <= BRANCH_WORDS_MAX
                 && query.weigh_rest() <= IDENTIFYING + 3;
@@ -361,8 +417,8 @@ impl<'w> Overlap<'w> {
             && query.rest().any(|word| word.usage.is_common_name || is_patronymic(word));
         let is_exact = self.loss == 0.0 && self.entry.rest().next().is_none();
 
-        self.entry.has_ends(self.family_names)
-            && query.shared.count_ones() >= 2
+        query.shared.count_ones() >= 2
+            && self.may_have_ends(self.entry)
             && !has_other_name
             && (is_exact || select(query.words, query.shared).any(is_personal))
     }
@@ -404,6 +460,6 @@ impl<'w> Overlap<'w> {
 
         let is_whole = entry.rest().all(|word| word.kind == WordKind::Particle)
             && (is_trader || query.rest().all(|word| word.kind != WordKind::Distinctive));
-        Some(points + if is_whole { 2 } else { i32::from(entry.has_ends(self.family_names)) })
+        Some(points + if is_whole { 2 } else { i32::from(self.may_have_ends(entry)) })
     }
 }

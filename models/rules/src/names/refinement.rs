@@ -13,7 +13,7 @@ const ADDED_WORDS: &str = "ceo cfo chairman coo cpa cto dame dipl director docto
     rev secretary senor senora shareholder signor signora snr sr sra treasurer ubo";
 
 /// Spellings of `abd` with the article of the next word.
-const SERVANT_OF: [&str; 4] = ["abdul", "abdel", "abdal", "abdol"];
+pub const SERVANT_OF: [&str; 4] = ["abdul", "abdel", "abdal", "abdol"];
 
 /// Converts a name to tokens.
 pub fn refine(name: &str, version: EvaluationVersion) -> FoldedName {
@@ -92,13 +92,34 @@ pub struct Skeleton {
 }
 
 /// Spellings of one sound, in the order in which they are replaced. `_` is the border of the word.
-const TRANSCRIPTIONS: &str = "tsch:ch tch:ch sch:ch sh:ch zh:ch kh:ch ou:u gue:ge gui:gi w:v x:ks y:i \
-    ine_:in_ ff_:v_ oji:ochi aji:achi j:i _ie:_e aie:ae eie:e oie:oe";
+const TRANSCRIPTIONS: [(&str, &str); 21] = [
+    ("tsch", "ch"),
+    ("tch", "ch"),
+    ("sch", "ch"),
+    ("sh", "ch"),
+    ("zh", "ch"),
+    ("kh", "ch"),
+    ("ou", "u"),
+    ("gue", "ge"),
+    ("gui", "gi"),
+    ("w", "v"),
+    ("x", "ks"),
+    ("y", "i"),
+    ("ine_", "in_"),
+    ("ff_", "v_"),
+    ("oji", "ochi"),
+    ("aji", "achi"),
+    ("j", "i"),
+    ("_ie", "_e"),
+    ("aie", "ae"),
+    ("eie", "e"),
+    ("oie", "oe"),
+];
 
 /// Returns a word with one spelling for each sound.
 pub fn transcribe(word: &str) -> String {
     let mut text = format!("_{word}_");
-    for (written, sound) in TRANSCRIPTIONS.split(' ').filter_map(|pair| pair.split_once(':')) {
+    for (written, sound) in TRANSCRIPTIONS {
         if text.contains(written) {
             text = text.replace(written, sound);
         }

@@ -530,10 +530,15 @@ fn added_words_and_other_spellings_match_from_version_5_on() {
         ("company", "PJSC VOLKRANEFT", "Volkraneft DMCC|Volkraneft UK|TOO Volkraneft"),
         ("company", "JSC ARGUMENT", "Argument Dubai Branch|Argument t/a Blue Harbour"),
         ("company", "QUORVANTEX EUROPE OU", "Quorvantex"),
+        ("company", "HERON AIR", "Heron Airlines"),
         ("company", "ZERAVAN AIR", "Zeravan Airlines"),
         ("company", "AO NPP TOPAZ", "Scientific Production Enterprise Topaz"),
         ("vessel", "HERON", "M/T Heron|M.V. Heron|LNG Carrier Heron|Heron (IMO 9000003)"),
         ("person", "Alexander Petrovich VESTRAKOV", "VESTRAKOV ALEKSANDR|Oleksandr Vestrakov"),
+        ("vessel", "HERON", "LPG/C Heron|R/V Heron|т/х Heron|Deep Sea Fishing Vessel Heron"),
+        ("company", "JSC ARGUMENT", "Argument Liaison Office India|Argument Wien"),
+        ("company", "JSC ARGUMENT", "Aktsionernoye Obshchestvo Argument|Argument Sp. z o.o. Sp.k."),
+        ("person", "Sergei Petrovich SHUSHKOV", "Sergej Šuškov|Siergiej Szuszkow"),
         ("person", "Yuri Petrovich VESTRAKOV", "VESTRAKOV IURII"),
     ] {
         for name in names.split('|') {
@@ -551,6 +556,8 @@ fn added_words_and_other_spellings_match_from_version_5_on() {
 fn a_company_needs_a_rare_word_or_the_name_of_a_person() {
     for (kind, value, name, matches) in [
         ("company", "JSC ARGUMENT", "Closing Argument Cafe", false),
+        ("company", "JSC ARGUMENT", "Argument Office Supplies", false),
+        ("company", "NOVUS ENERGY DMCC", "Novus Glass", false),
         ("company", "Rock Fish Export", "Fish Dock", false),
         ("person", "Orlan Petrovich VESTRAKOV", "IP Vestrakov Orlan", true),
         ("person", "Orlan Vestrakov", "Orlan Vestrakov", true),
@@ -583,6 +590,41 @@ fn common_names_of_each_tradition_need_the_same_evidence() {
             assert_eq!(score_in_versions(listed, &party)[1], expected, "{name} {born}");
         }
     }
+}
+
+#[test]
+fn a_common_name_without_its_middle_matches_an_entry_without_a_birth() {
+    for (value, name, matches) in [
+        ("John Paul Smith", "John Smith", true),
+        ("Sergei Petrovich IVANOV", "IVANOV SERGEI", true),
+        ("KHAN, Mohammed Yusuf", "Mohammed Khan", true),
+        ("Omar Khalil Khalil", "Omar Khalil", true),
+        ("GARCIA LOPEZ, Jose Luis", "Jose Garcia", true),
+        ("GARCIA LOPEZ, Jose Luis", "Jose Lopez", false),
+        ("Mohammed Ali Vestrakov", "Mohammed Ali", false),
+        ("Abdul Karim Shah", "Abdul Shah", false),
+    ] {
+        let listed = entry(value, &[("type", "person"), ("country", "SY")], None);
+        let party = NameQuery { born: Some("1970-03-09"), country: Some("GB"), ..query(name) };
+
+        assert_eq!(score_in_versions(listed, &party)[1] >= MATCH_FROM, matches, "{name}");
+    }
+}
+
+#[test]
+fn rarity_is_charged_within_the_same_worst_case() {
+    let entries = vec![entry("Orlan Vestrakov", &[], None)].into();
+    let definition = ListDefinition { entries, ..ListDefinition::default() };
+    let [before, now] = [EvaluationVersion::V4, EvaluationVersion::V5]
+        .map(|version| NameList::build_for(&definition, version).unwrap());
+    let charge = |list: &NameList| {
+        let mut scratch = NameScratch::default();
+        assert_eq!(list.score(&query("Orlan Vestrakov"), TimestampMs(0), &mut scratch).gap, None);
+        list.spent_units(&scratch)
+    };
+
+    assert!(charge(&now) > charge(&before));
+    assert_eq!(now.cost_units(300), before.cost_units(300));
 }
 
 #[test]

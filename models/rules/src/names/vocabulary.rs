@@ -6,17 +6,20 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
+use unicode_normalization::UnicodeNormalization;
 use verdict_config::EvaluationVersion;
 
 use super::affixes;
-use super::refinement::{Skeleton, hash_letters, transcribe};
+use super::folded_name::READ_CHARS_MAX;
+use super::pairs::Word;
+use super::refinement::{Skeleton, hash_letters, refine, transcribe};
 use super::words::{self, WordKind};
 
 /// Shorter words are equal or sound alike by chance.
 const DISTINCT_CHARS_MIN: usize = 5;
 
 /// Further spellings of one sound, in which passports and publishers differ.
-const PASSPORT_SPELLINGS: [(&str, &str); 7] = [
+const PASSPORT_SPELLINGS: [(&str, &str); 9] = [
     ("ii", "i"),
     ("iom", "em"),
     ("ion", "en"),
@@ -24,7 +27,11 @@ const PASSPORT_SPELLINGS: [(&str, &str); 7] = [
     ("iov", "ev"),
     ("ie", "e"),
     ("tc", "ts"),
+    ("sz", "ch"),
+    ("cz", "ch"),
 ];
+
+const CARON: char = '\u{30c}';
 
 const TRADES: &str = include_str!("vocabulary/trades.txt");
 
@@ -33,11 +40,15 @@ const REGIONS: &str = "africa america americas apac asia baltic benelux britain 
     deutschland difc east emea england espana eu eurasia europa europe far geneva gulf hellas hk \
     iberia in italia labuan larnaca latam limassol lugano mena middle nederland nordic north \
     offshore overseas pacific polska rus scandinavia schweiz scotland south suisse turkiye uae uk \
-    us usa west zug";
+    us usa west zug anatolia balkans bavaria belgie belgique brasil caspian catalonia caucasus \
+    crimea danmark flanders fujairah gcc geneve jafza koln latin levant lisboa maghreb maroc milano \
+    moskva munchen norge oceania osterreich praha roma rossiya siberia southeast suomi sverige \
+    ulster wales warszawa wien";
 
 /// Words for a part of a firm.
 const BRANCHES: &str = "branch filial filiale niederlassung predstavitelstvo representative \
-    subsidiary succursale sucursal subesi zweigniederlassung";
+    subsidiary succursale sucursal subesi zweigniederlassung filiaal filiala filiali fioktelepe \
+    oddzial pobocka podruznica reprasentanz sucursala";
 
 /// The meaning of a word in the name of a firm.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -142,6 +153,28 @@ pub fn look_up(word: &str, is_arabic: bool, version: EvaluationVersion) -> (Skel
     (Skeleton::with_spoken(word, is_arabic, usage.spoken), usage)
 }
 
+/// Gives the words of a name the sounds of their carons, which folding drops: `Šuškov` is `Shushkov`.
+pub fn restore_carons(name: &str, words: &mut [Word<'_>], version: EvaluationVersion) {
+    if version < EvaluationVersion::V5 || name.is_ascii() {
+        return;
+    }
+    let letters: String = name.nfd().take(READ_CHARS_MAX).collect();
+    if !letters.contains(CARON) {
+        return;
+    }
+
+    let tokens = refine(&letters.replace(CARON, "h"), version).tokens;
+    if tokens.len() != words.len() {
+        return;
+    }
+    for (word, token) in words.iter_mut().zip(&tokens) {
+        if *word.text != **token {
+            word.usage.spoken = Usage::of(token).spoken;
+            word.skeleton.spoken = word.usage.spoken;
+        }
+    }
+}
+
 impl Usage {
     fn of(word: &str) -> Self {
         let hash = hash_spelling(word);
@@ -173,7 +206,9 @@ mod tests {
     fn tables_are_consistent() {
         assert!(TABLES.ordinary.is_sorted());
 
-        for name in split_table(include_str!("vocabulary/common_names.txt")) {
+        for name in
+            split_table(include_str!("vocabulary/common_names.txt")).chain(split_table(TRADES))
+        {
             let mut hashes = name.split('=').map(|spelling| Usage::of(spelling).spoken);
             let first = hashes.next();
             assert!(hashes.all(|hash| Some(hash) == first), "{name}");

@@ -4,13 +4,13 @@ use unicode_script::Script;
 use verdict_config::party::PartyType;
 use verdict_config::{EvaluationVersion, TimestampMs};
 
-use super::{Entry, NameList, NameScratch, Words, words_of};
+use super::{Entry, NameList, NameScratch, Sketch, Words, words_of};
 use crate::names::budget::{self, WorkBudget};
 use crate::names::pairs::{PairScratch, REFINED};
 use crate::names::particulars::{Likeness, Particulars, hash};
 use crate::names::rarity::{Rarity, judge};
 use crate::names::refinement::refine;
-use crate::names::vocabulary::look_up;
+use crate::names::vocabulary::{look_up, restore_carons};
 use crate::names::words::WordKind;
 use crate::names::{NameGap, NameMatch, NamePart, NameQuery, NameScore, score};
 
@@ -57,11 +57,13 @@ impl NameList {
         for word in &mut words {
             (word.skeleton, word.usage) = look_up(word.text, is_arabic, self.version);
         }
+        restore_carons(query.name, &mut words, self.version);
         let NameScratch { candidates, pairs, .. } = scratch;
         pairs.work = WorkBudget::new(self.work_max());
         let numbers: Vec<u32> =
             words.iter().filter_map(|word| self.index.number(word.text)).collect();
-        let priority = |spelling: u32| self.prioritise(spelling, &numbers, &own, as_of);
+        let sketch = Sketch::new(&numbers, &own);
+        let priority = |spelling: u32| self.prioritise(spelling, &numbers, sketch, &own, as_of);
         let is_whole = self.index.candidates(&words, candidates, &mut pairs.work, priority);
         let numbered = self.find_by_numbers(&own, as_of);
         let mut found = Vec::new();
@@ -117,6 +119,7 @@ impl NameList {
         &self,
         spelling: u32,
         asked: &[u32],
+        sketch: Sketch,
         own: &Particulars,
         as_of: TimestampMs,
     ) -> Option<f32> {
@@ -133,10 +136,12 @@ impl NameList {
         // Hundreds of spellings may share a common name. The right birth and few other words go first.
         let spelling = &self.spellings[spelling as usize];
         let words = u8::try_from(spelling.words.len()).unwrap_or(u8::MAX);
-        let is_contained = spelling.words.iter().all(|word| asked.contains(word));
+        let is_contained = spelling.sketch.words & !sketch.words == 0
+            && spelling.words.iter().all(|word| asked.contains(word));
         let fit =
             if is_contained { RANK_CONTAINED } else { 1.0 - RANK_PER_WORD * f32::from(words) };
-        let factor = own.rank_birth(listed) * fit;
+        let may_share_year = spelling.sketch.years & sketch.years != 0;
+        let factor = if may_share_year { own.rank_birth(listed) * fit } else { fit };
 
         let is_trader = own.party_type == Some(PartyType::Company)
             && listed.party_type == Some(PartyType::Person)
