@@ -6,6 +6,7 @@ mod download;
 mod entries;
 mod numbers;
 mod open_sanctions;
+mod table;
 #[cfg(test)]
 mod tests;
 mod us_screening_list;
@@ -98,8 +99,11 @@ struct Report {
 
 /// Reads one file, and returns the date that it states.
 fn read_text(text: &str, reading: &mut Reading) -> Result<Option<Date>, String> {
-    let text =
-        text.trim_matches(|it: char| it.is_whitespace() || ['\u{feff}', '\u{1a}'].contains(&it));
+    let is_padding = |sign: char| sign.is_whitespace() || ['\u{feff}', '\u{1a}'].contains(&sign);
+    // A tab at the end stands before an empty cell.
+    let text = text
+        .trim_start_matches(is_padding)
+        .trim_end_matches(|sign: char| sign != '\t' && is_padding(sign));
     match text.bytes().next() {
         None => Err("the file is empty: download it again".to_owned()),
         Some(b'<') => xml_files::read(text, reading),

@@ -7,15 +7,12 @@ use csv::StringRecord;
 use verdict_config::Date;
 
 use super::entries::{Part, Reading, UNKNOWN_FORMAT, date, eu_id, find_number_part};
+use super::table::{OFAC_FILES, Publisher, Table};
 use super::us_screening_list;
 
-/// OFAC's files have no header, so their numbers of columns tell them apart.
-const OFAC_FILES: [(usize, &str); 4] = [
-    (12, "sdn.csv, which has the entries"),
-    (5, "alt.csv, which has the aliases"),
-    (6, "add.csv, which has the countries of companies"),
-    (2, "sdn_comments.csv, which has the ends of long remarks"),
-];
+/// The columns in which the US and the EU write plain numbers, and dates with the year first.
+const ID_COLUMNS: [&str; 3] = ["entity_number", "entity_logicalid", "namealias_logicalid"];
+const BIRTH_COLUMNS: [&str; 2] = ["dates_of_birth", "birthdate_birthdate"];
 
 /// The columns of `sdn.csv` that screening does not compare.
 const UNREAD_COLUMNS: [(usize, &str); 6] = [
@@ -28,87 +25,65 @@ const UNREAD_COLUMNS: [(usize, &str); 6] = [
 ];
 
 /// The cell of a row in a column, whatever the case of its name.
-type Cells<'r> = &'r dyn Fn(&str) -> &'r str;
+pub type Cells<'r> = &'r dyn Fn(&str) -> &'r str;
 
 /// The rows of OFAC's files, which are read together.
 #[derive(Default)]
 pub struct OfacFiles(Vec<StringRecord>);
 
-fn rows(text: &str, separator: u8) -> impl Iterator<Item = Result<StringRecord, String>> {
-    let reader = csv::ReaderBuilder::new()
-        .has_headers(false)
-        .delimiter(separator)
-        .from_reader(text.as_bytes());
-    reader.into_records().map(|row| {
-        row.map_err(|error| {
-            let line = error.position().map_or(0, csv::Position::line);
-            format!(
-                "line {line} has another number of cells than the first: the file is cut or changed"
-            )
-        })
-    })
-}
-
-/// Returns the separator of a header. OFAC's files have none, and semicolons in their remarks.
-fn find_separator(text: &str) -> u8 {
-    if text.trim_start_matches('"').starts_with(|sign: char| sign.is_ascii_digit()) {
-        return b',';
-    }
-    let header = text.trim_start().split(['\n', '\r']).next().unwrap_or_default();
-    let count = |sign: &u8| header.matches(char::from(*sign)).count();
-    b"\t;,".iter().copied().max_by_key(count).unwrap_or(b',')
-}
-
 pub fn read(text: &str, reading: &mut Reading) -> Result<Option<Date>, String> {
-    let (first, rest) = text.split_once(['\n', '\r']).unwrap_or((text, ""));
-    let is_dated = first.contains("Report Date");
-    let (text, mut published) = if is_dated { (rest, date(first)) } else { (text, None) };
-    let is_eu = first.contains("Entity_LogicalId");
-    let mut rows = rows(text, find_separator(text));
-    let header = rows.next().ok_or(UNKNOWN_FORMAT)??;
-    let is_numbered = |row: &StringRecord| row[0].trim().parse::<u32>().is_ok();
-    let has_blanks = header.len() == 2 || text.contains("-0-");
-    if is_numbered(&header)
-        && has_blanks
-        && OFAC_FILES.iter().any(|(columns, _)| *columns == header.len())
-    {
-        let all: Vec<StringRecord> =
-            [Ok(header)].into_iter().chain(rows).collect::<Result<_, _>>()?;
-        let is_whole = text.ends_with(['"', '-']) || text.matches('"').count().is_multiple_of(2);
-        if !is_whole || !all.iter().all(is_numbered) {
-            return Err(
-                "a quote is open, or a row lacks its number: the file is cut or changed".to_owned()
-            );
+    let table = Table::find(text)?;
+    match table.publisher {
+        Publisher::Us => read_rows(&table, us_screening_list::read_row, reading),
+        Publisher::Eu => read_rows(&table, read_eu, reading),
+        Publisher::Uk => read_rows(&table, read_uk, reading),
+        Publisher::Ofac => {
+            for row in table.rows() {
+                let row = row?;
+                table.check_id(&row, 0)?;
+                reading.ofac.0.push(row);
+            }
+
+            let is_whole =
+                text.ends_with(['"', '-']) || text.matches('"').count().is_multiple_of(2);
+            if !is_whole {
+                return Err("a quote is open: the file is cut or changed".to_owned());
+            }
+            Ok(None)
         }
-        reading.ofac.0.extend(all);
-        return Ok(None);
     }
+}
+
+/// Reads a table with a header, and returns the date that it states.
+fn read_rows(
+    table: &Table<'_>,
+    read_row: fn(Cells<'_>, &mut Reading),
+    reading: &mut Reading,
+) -> Result<Option<Date>, String> {
+    let dated = table.title.rsplit(['\n', '\r']).find(|line| line.contains("Report Date"));
+    let mut published = dated.and_then(date);
+
+    let mut rows = table.rows();
+    let header = rows.next().ok_or(UNKNOWN_FORMAT)??;
     // The EU repeats the names of some columns, and only the first is always filled.
     let names: Vec<_> = header.iter().map(|name| name.trim().to_lowercase()).zip(0..).collect();
     let columns: HashMap<String, usize> = names.into_iter().rev().collect();
-    let needed: &[&str] =
-        if is_eu { &["namealias_wholename"] } else { &["unique id", "name 1", "name 6"] };
-    let is_us = us_screening_list::COLUMNS.iter().all(|name| columns.contains_key(*name));
-    if !is_us && !needed.iter().all(|name| columns.contains_key(*name)) {
-        return Err(UNKNOWN_FORMAT.to_owned());
-    }
 
     let is_read = vec![Cell::new(false); header.len()];
     for row in rows {
         let row = row?;
+        for at in ID_COLUMNS.iter().filter_map(|name| columns.get(*name)) {
+            table.check_id(&row, *at)?;
+        }
+
         let cell = |name: &str| {
             let Some(&at) = columns.get(&name.to_lowercase()) else { return "" };
             is_read[at].set(true);
             row[at].trim()
         };
         published = published.or_else(|| date(cell("fileGenerationDate")));
-        if is_us {
-            us_screening_list::read_row(&cell, reading);
-        } else if is_eu {
-            read_eu(&cell, reading);
-        } else {
-            read_uk(&cell, reading);
-        }
+        reading.has_turned_births |= BIRTH_COLUMNS.iter().any(|name| cell(name).contains('/'));
+        read_row(&cell, reading);
 
         for (at, text) in row.iter().enumerate() {
             if !text.is_empty() && !is_read[at].get() {

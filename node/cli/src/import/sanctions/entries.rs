@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use indexmap::{IndexMap, IndexSet};
 use verdict_config::Date;
 use verdict_config::countries::country_code;
+use verdict_config::csv::describe_spreadsheet_error;
 use verdict_config::definition::ListEntry;
 use verdict_config::party::{Birth, PartyType};
 use verdict_rules::names::{NAME_BYTES_MAX, is_bic, is_wallet};
@@ -57,6 +58,8 @@ struct NameRank {
 pub struct Reading {
     /// The CSV files whose last line has no end.
     pub unfinished: Vec<String>,
+    /// Whether births have slashes, although their publisher writes the year first.
+    pub has_turned_births: bool,
     /// The earliest time of generation that a file states.
     pub generated_at: Option<verdict_config::TimestampMs>,
     entries: IndexMap<String, BTreeMap<Part, IndexSet<String>>>,
@@ -103,6 +106,14 @@ fn birth(text: &str) -> Option<String> {
         _ => first.to_string(),
     };
     Birth::parse(&written).map(|_| written)
+}
+
+/// Returns whether a spreadsheet has made a decimal or an error of a document's number.
+fn is_spoilt_number(text: &str) -> bool {
+    let is_decimal = text.ends_with(".0") || text.contains("e+");
+    text.contains("E+")
+        || (is_decimal && text.parse::<f64>().is_ok())
+        || describe_spreadsheet_error(text).is_some()
 }
 
 impl Reading {
@@ -206,7 +217,7 @@ impl Reading {
 
         let is_number = matches!(part, Part::Number | Part::FurtherNumber);
         for text in text.split(|it| part != Part::Name && [';', '|'].contains(&it)) {
-            if text.contains("???") || (is_number && text.contains("E+")) {
+            if text.contains("???") || (is_number && is_spoilt_number(text)) {
                 self.ignore(
                     "values that a spreadsheet has spoilt (it may also have turned dates)",
                     text,
@@ -279,6 +290,11 @@ impl Reading {
             |(what, (count, example))| format!("left out: {count} {what}, such as {example:?}");
         let warn = |file| format!("{file} ends inside a line, so it may be cut: download it again");
         notes.extend(self.unfinished.iter().map(warn));
+        if self.has_turned_births {
+            let note = "births with slashes are read with the day first, and a spreadsheet may have \
+                turned them: give the file as it was downloaded";
+            notes.push(note.to_owned());
+        }
         notes.extend(std::mem::take(&mut self.ignored).into_iter().map(describe));
         Ok((entries, notes))
     }

@@ -93,6 +93,11 @@ fn numbers_find_an_entry_by_their_kind() {
         (Some("company"), "imo no. 1234567", true),
         (Some("company"), "SWIFT: vlkb xx mm 001", true),
         (Some("company"), "XS0000000009", true),
+        (None, "1234567 (IMO)", true),
+        (None, "ИМО 1234567 / MMSI 123456789", true),
+        (Some("vessel"), "1234567.0", true),
+        (None, "AB 1234567", false),
+        (None, "VLKBXXMM (SWIFT)", true),
         (Some("person"), wallet, true),
         (None, "770001001", false),
         (None, "KPP 770001001", false),
@@ -165,6 +170,35 @@ fn the_us_screening_list_is_read_and_the_rest_is_counted() {
     );
     assert!(notes[0].contains("Gender Male"), "{notes:?}");
     assert_eq!(reading.unread["title"], 1);
+}
+
+#[test]
+fn a_file_from_a_spreadsheet_gives_the_same_entries_or_the_cause() {
+    let clean = "source,entity_number,name,alt_names,ids\r\nEL,21944,Ora,,\r\n";
+    for text in [
+        format!("sep=,\nOur list,,\n\n{clean}"),
+        clean.replace("\nEL", "\n  \r\n,,,,\r\nEL"),
+        clean.replace(',', "\t"),
+    ] {
+        assert_eq!(read(&[&text]).unwrap(), read(&[clean]).unwrap(), "{text}");
+    }
+
+    for (text, cause) in [
+        (clean.replace("21944", "\"21,944\""), "line 2, column 2: the id \"21,944\""),
+        (format!("Our list\n{}", clean.replace("21944", "21944.0")), "line 3, column 2"),
+        (clean.replace("alt_names", "Aliases"), "the header lacks alt_names"),
+        (format!("Our list\n{SDN}"), "have no title"),
+    ] {
+        let error = read(&[&text]).unwrap_err();
+        assert!(error.contains(cause), "{error}");
+    }
+
+    let text = "Entity_LogicalId;NameAlias_WholeName;BirthDate_BirthDate;Identification_Number\n\
+        7;Ora;2/3/1970;12345.0";
+    let mut reading = Reading::default();
+    read_text(text, &mut reading).unwrap();
+    let notes = reading.finish().unwrap().1;
+    assert!(notes[0].contains("slashes") && notes[1].contains("12345.0"), "{notes:?}");
 }
 
 #[test]

@@ -1,10 +1,9 @@
 //! The rows of the US Consolidated Screening List, which joins lists of Commerce, State and OFAC.
 
+use super::csv_files::Cells;
 use super::entries::{Part, Reading, date, find_number_part};
 use super::numbers::has_digit;
 
-/// The columns without which a file would lose names or numbers.
-pub const COLUMNS: [&str; 5] = ["source", "entity_number", "name", "alt_names", "ids"];
 /// The words that the State Department appends to names.
 const SUCCESSORS: &str = " and any successor";
 
@@ -12,7 +11,7 @@ fn is_country_code(text: &str) -> bool {
     text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_uppercase())
 }
 
-pub fn read_row<'r>(cell: &dyn Fn(&str) -> &'r str, reading: &mut Reading) {
+pub fn read_row(cell: Cells<'_>, reading: &mut Reading) {
     let name = cell("name").split(SUCCESSORS).next().unwrap_or_default().trim_end_matches(',');
     if name.strip_prefix("Address ").is_some_and(|number| number.parse::<u32>().is_ok()) {
         reading.ignore("entries that are only an address", name);
