@@ -4,6 +4,7 @@
 //! alter them (`validate/lists.rs`). The request id and the reason mark imports and requests for older
 //! editions, because these fields pass through signatures, drafts and the log as they are.
 
+mod comparison;
 mod order;
 mod restore;
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use verdict_config::TimestampMs;
 use verdict_config::definition::{ListDefinition, Maintainer};
 
+use super::comparison::has_same_entries;
 use super::{EDITION_PREFIX, OLDER_EDITION_PREFIX, is_import};
 use crate::catalogue::{Catalogue, HistoryEntry, Object, Version};
 
@@ -75,7 +76,7 @@ pub(crate) fn is_outdated(
         (Some(Stated(_)), Some(Stated(_))) | (Some(Downloaded(_)), _) => true,
         _ => false,
     };
-    if !(is_of_same_day || compares_all_days) || wanted.entries == present.entries {
+    if !(is_of_same_day || compares_all_days) || has_same_entries(wanted, &present) {
         return false;
     }
 
@@ -84,7 +85,7 @@ pub(crate) fn is_outdated(
         let text = catalogue.rebuild_value(&stored.id, version, Some(&newest));
         text.and_then(|text| ListDefinition::read(&text).ok()).is_some_and(|earlier| {
             (compares_all_days || earlier.published == wanted.published)
-                && earlier.entries == wanted.entries
+                && has_same_entries(&earlier, wanted)
         })
     };
 

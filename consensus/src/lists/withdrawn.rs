@@ -9,8 +9,9 @@ use verdict_config::ObjectKind;
 use verdict_config::definition::{ListDefinition, Maintainer};
 
 use super::EditionTime::{self, Downloaded, Stated};
+use super::comparison::{has_same_entries, has_same_parties};
 use super::order::{count_compared, goes_back};
-use super::{ListNote, WITHDRAWN_EDITION, asks_for_older, is_import};
+use super::{EDITION_PREFIX, ListNote, WITHDRAWN_EDITION, asks_for_older, is_import};
 use crate::catalogue::{Catalogue, HistoryEntry, Object, Version};
 use crate::command::{Change, ChangeSet, Op};
 
@@ -23,10 +24,13 @@ pub(crate) struct Withdrawal {
 }
 
 /// An edition that a list has had.
+#[derive(Clone, Copy)]
 struct PastEdition<'a> {
     version: &'a Version,
     time: Option<EditionTime>,
     withdrawn_by: Option<&'a HistoryEntry>,
+    /// Whether an earlier release imported it, which reads the same files into other entries.
+    is_of_old_reader: bool,
 }
 
 /// Returns a warning for each put that brings withdrawn entries back without asking for them.
@@ -60,8 +64,13 @@ pub(crate) fn find_withdrawal(
     wanted: &Object,
 ) -> Option<Withdrawal> {
     let mut editions = list_editions(catalogue, stored);
+    // Its length says little about its files, so it is always compared.
+    let of_old_reader =
+        editions.iter().copied().find(|past| past.is_of_old_reader && past.withdrawn_by.is_some());
+
     editions.sort_by_key(|past| past.version.bytes.abs_diff(wanted.body.len() as u64));
     editions.truncate(count_compared(wanted.body.len()));
+    editions.extend(of_old_reader);
     if editions.iter().all(|past| past.withdrawn_by.is_none()) {
         return None;
     }
@@ -69,23 +78,27 @@ pub(crate) fn find_withdrawal(
     let list = wanted.list().ok()?;
     let has_editions = list.managed_by == Some(Maintainer::Publisher)
         || (list.managed_by.is_none() && list.published.is_some());
-    if !has_editions || list.entries == stored.list().ok()?.entries {
+    let present = stored.list().ok()?;
+    if !has_editions || has_same_entries(&list, &present) {
         return None;
     }
 
     let newest = Version::from(stored);
-    let find_date_if_same = |version: &Version| {
+    let find_date_if_same = |past: &PastEdition<'_>| {
+        let version = past.version;
         // The history keeps a hash for longer than its value.
         if version.hash == wanted.hash {
             return Some(list.published);
         }
         let text = catalogue.rebuild_value(&stored.id, version, Some(&newest))?;
         let earlier = ListDefinition::read(&text).ok()?;
-        (earlier.entries == list.entries).then_some(earlier.published)
+        let is_reread = || has_same_parties(&earlier, &list) && !has_same_parties(&present, &list);
+        let is_same = has_same_entries(&earlier, &list) || (past.is_of_old_reader && is_reread());
+        is_same.then_some(earlier.published)
     };
     editions.sort_by_key(|past| Reverse(past.version.revision));
     let (same, published) =
-        editions.iter().find_map(|past| Some((past, find_date_if_same(past.version)?)))?;
+        editions.iter().find_map(|past| Some((past, find_date_if_same(past)?)))?;
 
     let head = &same.withdrawn_by?.head;
     let description = format!(
@@ -122,7 +135,8 @@ fn list_editions<'a>(catalogue: &'a Catalogue, stored: &'a Object) -> Vec<PastEd
             withdrawn_by = None;
         }
         let time = EditionTime::read(&entry.head.request_id);
-        editions.push(PastEdition { version, time, withdrawn_by });
+        let is_of_old_reader = is_imported && !entry.head.request_id.starts_with(EDITION_PREFIX);
+        editions.push(PastEdition { version, time, withdrawn_by, is_of_old_reader });
 
         if goes_back(entry) {
             withdrawn_by = Some(entry);

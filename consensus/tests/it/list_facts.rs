@@ -5,7 +5,7 @@ use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::catalogue::{ListValues, decode_snapshot, encode_snapshot};
 use verdict_consensus::experiments::{Intent, PlanTime};
 use verdict_consensus::lists::EditionTime::{self, Downloaded, Stated};
-use verdict_consensus::lists::note_withdrawn;
+use verdict_consensus::lists::{IMPORT_REASON, note_withdrawn};
 use verdict_consensus::{
     Catalogue, Change, ChangeSet, DefinitionValidator, Limits, Version, apply, plan_rollback,
     plan_rollback_with_notes,
@@ -106,6 +106,32 @@ fn a_withdrawn_edition_returns_only_on_request() {
             let patched = after(&commit(&back, asked), "again", patch());
             assert!(run(&patched, "edition-5", file(2, "cut")).is_ok());
         }
+    }
+}
+
+#[test]
+fn a_withdrawn_edition_is_known_in_another_reading() {
+    let file = |day: u32, name: &str, qualifiers: Json| {
+        let mut value = edition(day, &[name]);
+        value["managed_by"] = json!("publisher");
+        value["entries"][0]["qualifiers"] = qualifiers;
+        vec![list(&value)]
+    };
+    let good = after(&Catalogue::default(), "edition-1", file(1, "good", json!({ "id": "1" })));
+
+    for (request_id, is_of_old_reader) in [("old", true), ("edition-2", false)] {
+        let cut = file(2, "Fox", json!({ "aliases": "Ora" }));
+        let broken = commit(&good, ChangeSet::new(request_id, IMPORT_REASON, cut));
+        let rollback = plan_rollback(&broken, "back", "cut", 1, &[id(ObjectKind::List, "l")]);
+        let back = commit(&broken, rollback.unwrap());
+        let is_refused = |name: &str, qualifiers: Json| {
+            run(&back, "edition-4", file(2, name, qualifiers)).is_err()
+        };
+
+        let fuller = json!({ "weak_aliases": "Fox", "identifier": "VLKBXXMM" });
+        assert_eq!(is_refused("Ora", fuller), is_of_old_reader);
+        assert!(is_refused("Fox", json!({ "aliases": "Ora", "dismissal_link": "7" })));
+        assert!(!is_refused("Fox", json!({ "aliases": "Ora;Vest" })));
     }
 }
 
