@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use verdict_actors::links::LinkFields;
-use verdict_api::{LinkedCases, Termination};
+use verdict_api::{Case, LinkedCases, Termination};
 use verdict_journal::DecisionId;
 
 use super::{Book, Index, parse};
@@ -47,6 +47,16 @@ impl Book {
             .filter_map(|(_, id, _)| self.case(id));
         let linked = cases.filter(|case| case.cause.is_some() && case.sequence.is_none());
         linked.flat_map(|case| case.decisions).filter_map(|id| id.parse().ok()).collect()
+    }
+
+    /// Returns whether a link could go unseen in a unit's unresolved case: a reviewer has read that
+    /// case, or it names another link.
+    pub fn needs_own_case(&self, unit_hash: &str, flow: &str) -> bool {
+        let would_hide = |case: &Case| {
+            case.sequence.is_none()
+                && (case.lease.is_some() || !case.reviews.is_empty() || case.cause.is_some())
+        };
+        self.cases_of_unit(unit_hash, flow).iter().any(would_hide)
     }
 
     pub fn link_search(&self, unit_hash: &str, flow: &str) -> Option<LinkSearch> {

@@ -24,6 +24,10 @@ pub(crate) fn show_file_hits(hits: &[FileHit], output: &Output) {
             hit.party, hit.entry_id, hit.field, hit.list, hit.id
         ));
 
+        if *current && hit.entry_id == "name_script" {
+            output.print("       Later editions cannot be compared with this name: send its Latin spelling too.");
+        }
+
         let Some(found) = comparison else { continue };
         output.print(format!("       entry: {:?}, score {:.3}", found.entry, found.score));
         for (detail, text) in &found.details {
@@ -55,9 +59,12 @@ pub(super) fn show_file(file: &UnitFile, output: &Output) {
     output.print(format!("{} in {}: {status}, {monitored}", file.unit, file.flow));
 
     if let Some(termination) = &file.termination {
-        output.print(format!("terminated by {} at {}", termination.by, termination.at));
+        output.print(format!(
+            "terminated by {} at {}: {}",
+            termination.by, termination.at, termination.reason
+        ));
         if let Some(end) = &termination.reinstated {
-            output.print(format!("reinstated by {} at {}", end.by, end.at));
+            output.print(format!("reinstated by {} at {}: {}", end.by, end.at, end.reason));
         }
     }
     if !file.cases.is_empty() {

@@ -132,4 +132,10 @@ fn a_resolved_merchant_gets_another_case_and_searches_find_each_spelling() {
     eventually(outcome, |found| found == "block");
     team.text("ann", "screening reinstate join a");
     eventually(outcome, |found| found == "approve");
+
+    // The holder of a case has read it without the link.
+    team.text("operator", "cases open desk --flow join --unit b");
+    team.text("ann", "cases take 3");
+    team.text("bo", "screening terminate join a --fields phone");
+    team.wait_for_open(2);
 }

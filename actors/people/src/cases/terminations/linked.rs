@@ -159,9 +159,13 @@ impl FindLinked {
 
             let mut cases = search.cases.clone();
             drop_erased(&self.0, &mut decisions);
-            for decision in decisions {
+            for mut decision in decisions {
                 let link = decision.unit_hash.as_ref().and_then(|unit| links.units.get(unit));
                 let Some((queue, link)) = queue.as_ref().zip(link) else { continue };
+
+                // Such a link joins no case, just like a new hit.
+                decision.is_new_hit =
+                    decision.unit_hash.as_ref().is_some_and(|unit| book.needs_own_case(unit, flow));
                 let id = book.open_again(queue, decision, (Some(&termination.by), clock::now()));
                 let Some(mut case) = id.and_then(|id| book.case(id)) else { continue };
 
