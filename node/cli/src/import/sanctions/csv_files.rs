@@ -69,6 +69,13 @@ fn read_rows(
     let names: Vec<_> = header.iter().map(|name| name.trim().to_lowercase()).zip(0..).collect();
     let columns: HashMap<String, usize> = names.into_iter().rev().collect();
 
+    let mut absent = table.publisher.compared_columns().to_vec();
+    absent.retain(|name| !columns.contains_key(&name.to_lowercase()));
+    if !absent.is_empty() {
+        let names = absent.join(", ");
+        reading.edits.insert(format!("the header lacks {names}, which screening compares"));
+    }
+
     let is_read = vec![Cell::new(false); header.len()];
     for row in rows {
         let row = row?;
@@ -82,7 +89,10 @@ fn read_rows(
             row[at].trim()
         };
         published = published.or_else(|| date(cell("fileGenerationDate")));
-        reading.has_turned_births |= BIRTH_COLUMNS.iter().any(|name| cell(name).contains('/'));
+        if BIRTH_COLUMNS.iter().any(|name| cell(name).contains('/')) {
+            let edit = "births have slashes, so a spreadsheet may have put their month first";
+            reading.edits.insert(edit.to_owned());
+        }
         read_row(&cell, reading);
 
         for (at, text) in row.iter().enumerate() {

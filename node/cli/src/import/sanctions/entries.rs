@@ -58,8 +58,8 @@ struct NameRank {
 pub struct Reading {
     /// The CSV files whose last line has no end.
     pub unfinished: Vec<String>,
-    /// Whether births have slashes, although their publisher writes the year first.
-    pub has_turned_births: bool,
+    /// The signs that somebody has edited a file.
+    pub edits: IndexSet<String>,
     /// The earliest time of generation that a file states.
     pub generated_at: Option<verdict_config::TimestampMs>,
     entries: IndexMap<String, BTreeMap<Part, IndexSet<String>>>,
@@ -290,12 +290,9 @@ impl Reading {
             |(what, (count, example))| format!("left out: {count} {what}, such as {example:?}");
         let warn = |file| format!("{file} ends inside a line, so it may be cut: download it again");
         notes.extend(self.unfinished.iter().map(warn));
-        if self.has_turned_births {
-            let note = "births with slashes are read with the day first, and a spreadsheet may have \
-                turned them: give the file as it was downloaded";
-            notes.push(note.to_owned());
-        }
         notes.extend(std::mem::take(&mut self.ignored).into_iter().map(describe));
+        let advise = |edit| format!("{edit}: give the file as it was downloaded");
+        notes.extend(self.edits.iter().map(advise));
         Ok((entries, notes))
     }
 

@@ -32,6 +32,38 @@ pub enum Publisher {
     Uk,
 }
 
+impl Publisher {
+    /// Returns the further columns that screening compares. A file without one gets a warning.
+    pub const fn compared_columns(self) -> &'static [&'static str] {
+        match self {
+            Self::Ofac => &[],
+            Self::Us => &["type", "addresses", "dates_of_birth", "citizenships", "nationalities"],
+            Self::Eu => &[
+                "Entity_SubjectType",
+                "BirthDate_BirthDate",
+                "Citizenship_CountryIso2Code",
+                "Identification_Number",
+            ],
+            Self::Uk => &[
+                "Name 2",
+                "Name 3",
+                "Name 4",
+                "Name 5",
+                "Name non-latin script",
+                "Alias strength",
+                "Designation Type",
+                "D.O.B",
+                "Nationality(/ies)",
+                "Address Country",
+                "National Identifier number",
+                "Passport number",
+                "Business registration number (s)",
+                "IMO number",
+            ],
+        }
+    }
+}
+
 pub struct Table<'t> {
     pub publisher: Publisher,
     /// The lines above the header.

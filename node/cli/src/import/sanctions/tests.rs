@@ -198,7 +198,9 @@ fn a_file_from_a_spreadsheet_gives_the_same_entries_or_the_cause() {
     let mut reading = Reading::default();
     read_text(text, &mut reading).unwrap();
     let notes = reading.finish().unwrap().1;
-    assert!(notes[0].contains("slashes") && notes[1].contains("12345.0"), "{notes:?}");
+    for cause in ["slashes", "12345.0", "lacks Entity_SubjectType"] {
+        assert!(notes.iter().any(|note| note.contains(cause)), "{notes:?}");
+    }
 }
 
 #[test]
