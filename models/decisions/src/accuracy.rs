@@ -1,6 +1,6 @@
 //! The thresholds by which a classifier keeps a target accuracy, and their choice from a sample.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use schemars::JsonSchema;
@@ -10,6 +10,8 @@ use verdict_stats::short_lists::{RankedRow, ShortLists};
 
 /// The confidence of a row that the flow answers at no threshold.
 const NEVER_ANSWERED: f64 = -1.0;
+/// The most unknown codes that a report names.
+const EXAMPLES_MAX: usize = 5;
 
 /// What the sample has shown about one classifier.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -70,6 +72,8 @@ pub struct CheckedRow {
     pub(crate) target: f64,
     /// `None` if the flow doubts the label for another reason than the threshold.
     pub(crate) confidence: Option<f64>,
+    /// The reviewer's code; empty if the reviewer could give none.
+    pub(crate) code: String,
     pub(crate) is_right: bool,
     pub(crate) ranked: RankedRow,
 }
@@ -93,6 +97,10 @@ pub struct ClassifierAccuracy {
     pub labels: usize,
     /// Those whose code is none of its labels. They count as errors.
     pub unknown_codes: usize,
+    /// Up to five of these codes.
+    pub unknown_examples: Vec<String>,
+    /// The decisions for which the reviewer gave no code. An answer to them counts as an error.
+    pub without_code: usize,
     /// The share of its answers in the sample that are right.
     pub accuracy: Option<f64>,
     /// The mean length of its short lists.
@@ -114,14 +122,21 @@ impl ClassifierAccuracy {
         let curve = AbstentionCurve::new(&confidence, &right).above(NEVER_ANSWERED);
         let point = curve.threshold_for(target);
 
-        let ranked: Vec<&RankedRow> = rows.iter().map(|row| &row.ranked).collect();
+        // No list can hold a code that nobody knows.
+        let coded = || rows.iter().filter(|row| !row.code.is_empty());
+        let ranked: Vec<&RankedRow> = coded().map(|row| &row.ranked).collect();
         let lists = ShortLists::fit(&ranked, target);
+
+        let unknown = || coded().filter(|row| row.ranked.right.is_none());
+        let examples: BTreeSet<&String> = unknown().map(|row| &row.code).collect();
 
         Some(Self {
             classifier: first.classifier.clone(),
             models: first.models.clone(),
             labels: rows.len(),
-            unknown_codes: ranked.iter().filter(|row| row.right.is_none()).count(),
+            unknown_codes: unknown().count(),
+            unknown_examples: examples.into_iter().take(EXAMPLES_MAX).cloned().collect(),
+            without_code: rows.len() - ranked.len(),
             accuracy: point.map(|point| rounded(point.accuracy)),
             list_length: lists.map(|lists| rounded(lists.mean_length)),
             thresholds: AccuracyThresholds {

@@ -22,6 +22,12 @@ fn run(folder: &Path, arguments: &str) -> Result<Json, String> {
     }
 }
 
+fn assert_warns(folder: &Path, line: &str, text: &str) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_verdict"));
+    let output = command.args(line.split(' ')).current_dir(folder).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains(text), "{output:?}");
+}
+
 fn write_rows() -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     let kinds = ["bread,11,food", "coffee cakes,12,food", "casino,21,play", "lazy dog,other,"];
@@ -46,6 +52,9 @@ fn a_head_reports_levels_rows_out_of_scope_and_neighbours() {
     assert_eq!(report["scope"]["in_scope_accuracy"], 1.0);
     assert_eq!(report["scope"]["out_of_scope_recall"], 1.0);
     assert_eq!(report["levels"][0]["accuracy"], 0.75);
+
+    let line = "eval --model head --label code --data rows.csv --target-accuracy 0.7";
+    assert_warns(folder.path(), line, "trained on these rows");
 
     run("predict --model head --neighbours 1 --out scored.jsonl");
     let scored = std::fs::read_to_string(folder.path().join("scored.jsonl")).unwrap();
@@ -120,11 +129,6 @@ fn commands_without_a_node_say_that_a_target_accuracy_has_no_threshold() {
 
     for line in ["test shop", "decide --catalogue shop --flow apply --data rows.csv --out out.csv"]
     {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_verdict"));
-        let output = command.args(line.split(' ')).current_dir(folder.path()).output().unwrap();
-        assert!(
-            String::from_utf8_lossy(&output.stderr).contains("`classify.accuracy`"),
-            "{output:?}"
-        );
+        assert_warns(folder.path(), line, "`classify.accuracy`");
     }
 }

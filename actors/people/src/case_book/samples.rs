@@ -15,7 +15,7 @@ const RESOLVED_PER_WAITING: usize = 50;
 
 /// The reviewed part of a flow's sample.
 pub(crate) struct Sample {
-    /// The reviewer's code, by the id of the decision.
+    /// The reviewer's code, by the id of the decision. It is empty if the reviewer could give none.
     pub codes: BTreeMap<u128, String>,
     pub waiting: usize,
 }
@@ -45,16 +45,22 @@ impl Book {
         let mut codes = BTreeMap::new();
         let mut units = BTreeSet::new();
         for case in newest_first.filter_map(|id| self.case(*id)) {
-            let code = case.reviews.last().and_then(|review| review.code.as_ref());
             let decision = case.decisions.last().and_then(|id| id.parse::<DecisionId>().ok());
-            let Some((code, decision)) = code.zip(decision) else { continue };
+            let Some(decision) = decision else { continue };
 
             // Two cases of one unit are not independent.
             if case.unit_hash.is_none_or(|unit| units.insert(unit)) {
-                codes.entry(decision.0).or_insert_with(|| code.clone());
+                codes.insert(decision.0, self.find_code(decision).unwrap_or_default());
             }
         }
         Sample { codes, waiting: waiting.len() }
+    }
+
+    /// Returns the newest code among the resolved cases of a decision, so a second case corrects a typo.
+    fn find_code(&self, decision: DecisionId) -> Option<String> {
+        let decision = decision.to_string();
+        let mut resolved = self.descending((Index::Decision, &decision), 0);
+        resolved.find_map(|(_, id)| self.case(id)?.reviews.pop()?.code)
     }
 
     pub fn accuracy(&self, flow: &str) -> Option<FlowAccuracy> {

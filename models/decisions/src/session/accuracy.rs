@@ -102,6 +102,7 @@ impl Session {
             models: models.join(", "),
             target: self.inputs.flow.definition.accuracy()?.target,
             confidence: self.undoubted_confidence(&class, &output),
+            code: code.to_owned(),
             is_right: *class.best.label == *code,
             ranked: RankedRow::new(labels.map(|(label, share)| (share, *label == *code))),
         })

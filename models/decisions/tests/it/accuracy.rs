@@ -75,3 +75,17 @@ fn a_shadow_model_borrows_no_threshold() {
     assert_eq!(response["shadow"][0]["label"], "44", "{response}");
     assert!(response["shadow"][0]["outcome"].is_null(), "{response}");
 }
+
+#[test]
+fn texts_that_no_reviewer_can_classify_stay_below_the_threshold() {
+    let rows =
+        [check(SURE, "44"), check(UNSURE, "44"), check(UNSURE, ""), check(UNSURE, "")].concat();
+    let measured = FlowAccuracy::measure("test", 0.9, rows.len(), &rows).classifiers.remove(0);
+
+    assert_eq!((measured.without_code, measured.unknown_codes), (100, 0));
+    assert_eq!(
+        (measured.thresholds.threshold, measured.thresholds.answered_share),
+        (Some(0.9), 0.25)
+    );
+    assert_eq!(measured.list_length, Some(1.0));
+}

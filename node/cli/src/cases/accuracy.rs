@@ -17,14 +17,23 @@ pub(super) fn print(accuracy: &FlowAccuracy, output: &Output) {
     }
 
     for classifier in classifiers {
-        let ClassifierAccuracy { models, unknown_codes, list_length, .. } = classifier;
+        let ClassifierAccuracy { models, unknown_codes, without_code, list_length, .. } =
+            classifier;
         output.print(format!("{models} {}.", describe(classifier)));
         if let Some(length) = list_length {
             output.print(format!("Its short lists have {length:.1} labels on average."));
         }
         if *unknown_codes > 0 {
             output.warn(format!(
-                "{unknown_codes} codes of reviewers are no labels of {models}, and count as errors"
+                "{unknown_codes} codes of reviewers are no labels of {models}, and count as errors: \
+                 {:?}. A second case corrects a code: `verdict cases open --unit`",
+                classifier.unknown_examples
+            ));
+        }
+        if *without_code > 0 {
+            output.warn(format!(
+                "reviewers gave {without_code} sampled cases no code. An answer to them counts as an \
+                 error, and short lists promise nothing for such texts"
             ));
         }
     }

@@ -238,6 +238,12 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
     let further = ScopeMeasures::new(&model, dataset, &outputs, arguments.outlier_label.as_deref());
     let abstention = AbstentionReport::new(&model, dataset, &outputs, arguments.target_accuracy);
     note_unread(&unread, output);
+    let is_learnt = dataset.sha256.is_some() && dataset.sha256 == manifest.training_data_sha256;
+    if is_learnt && arguments.target_accuracy.is_some() {
+        output.warn(
+            "the model was trained on these rows, so they prove no threshold: give new rows.",
+        );
+    }
     let unknown: usize = report.unknown_labels.values().sum();
     let has_scope = manifest.ood_threshold.is_some() && dataset.label_names.len() == 1;
     if unknown == dataset.rows.len() && !has_scope {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use verdict_config::csv::CsvText;
-use verdict_config::model::{ModelManifest, ModelTask, ModelValue, sha256_hex};
+use verdict_config::model::{ModelManifest, ModelTask, ModelValue};
 use verdict_config::{Code, Fault};
 use verdict_engines::{Dataset, DatasetOptions};
 use verdict_training::TrainOptions;
@@ -76,8 +76,9 @@ pub(super) fn read(
     options.head.from_titles = true;
     let titles = Dataset::from_table(&table.content, &columns);
     let mut titles = titles.map_err(|faults| data::in_file(faults, path))?;
-    let hash = table.hash(arguments)?;
-    let Some(labelled) = labelled else { return Ok(Dataset { sha256: Some(hash), ..titles }) };
+    let Some(labelled) = labelled else {
+        return Ok(Dataset { sha256: Some(table.hash(arguments)?), ..titles });
+    };
 
     for note in titles.notes.drain(..) {
         output.warn(format!("{}: {note}.", path.display()));
@@ -92,7 +93,7 @@ pub(super) fn read(
     titles.columns.iter_mut().for_each(|column| column.name.clone_from(text));
 
     let mut dataset = read_labelled(&labelled, &titles, label.map(String::as_str))?;
-    dataset.sha256 = Some(sha256_hex(format!("{hash}{}", labelled.hash(arguments)?).as_bytes()));
+    dataset.sha256 = Some(labelled.hash(arguments)?);
     options.head.titles = Some(titles.into());
     Ok(dataset)
 }

@@ -55,6 +55,26 @@ fn review_a_sample(team: &Team) {
     }
 }
 
+/// A case without a code counts, and a second case of its decision gives it one.
+fn correct_an_unclear_case(team: &Team) {
+    let resolve = |review: Json| {
+        team.wait_for_open(1);
+        let case = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"].clone();
+        team.ok("ann", &format!("POST /v1/cases/{}:resolve", case["id"]), &review);
+    };
+    let measured =
+        || team.get("viewer", "/v1/queues/desk")["accuracy"][0]["classifiers"][0].clone();
+
+    let decision = decide(team, 0, &Payment::numbered(LABELS).request());
+    resolve(json!({ "reason": "unclear" }));
+    eventually(measured, |classifier| classifier["without_code"] == 1);
+
+    let again = json!({ "decision_ids": [decision["decision_id"]], "again": true });
+    team.ok("operator", "POST /v1/queues/desk/cases", &again);
+    resolve(json!({ "reason": "legitimate", "code": "27" }));
+    eventually(measured, |classifier| classifier["unknown_examples"] == json!(["27"]));
+}
+
 #[test]
 fn a_reviewed_sample_gives_each_model_version_its_threshold() {
     let team = Team::new(&["eu", "eu"], "", json!({}));
@@ -123,4 +143,5 @@ fn a_reviewed_sample_gives_each_model_version_its_threshold() {
             format!("POST /v1/decisions/{}:replay", decision["decision_id"].as_str().unwrap());
         assert_eq!(team.ok("operator", &line, &json!({}))["differences"], json!([]));
     }
+    correct_an_unclear_case(&team);
 }
