@@ -1,7 +1,6 @@
 //! Normal forms of the values that link units, so that two spellings of one value are equal.
 
 mod html;
-mod punycode;
 mod spellings;
 
 use serde::{Deserialize, Serialize};

@@ -4,8 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use super::punycode::encode_label;
-
 /// The parameters that say how a visitor came to a page, or how it is shown.
 const TRACKING_NAMES: &str = "gclid gclsrc dclid gbraid wbraid srsltid fbclid mibextid rdid \
     share_url fref sfnsn sk igsh igshid msclkid yclid ysclid ttclid twclid li_fat_id trk epik \
@@ -22,6 +20,8 @@ const URL_BYTES_MAX: usize = 1_024;
 /// The most parameters of an address that a look-up tries alone.
 const SINGLE_PARAMETERS_MAX: usize = 4;
 
+/// The longest part of a host between two dots.
+const LABEL_CHARS_MAX: usize = 63;
 /// The last parts of a path that lead to the same site: start pages and usual languages.
 const START_PAGES: &str = "index.html index.htm index.php default.aspx home en en-us en-gb de fr \
     es it nl pt pl ru tr ar zh ja";
@@ -79,6 +79,13 @@ pub(crate) fn is_placeholder(text: &str) -> bool {
     let plain = text.replace(|sign: char| !sign.is_alphanumeric(), "");
     plain.chars().all(|sign| sign == '0')
         || PLACEHOLDERS.split(' ').any(|known| known.eq_ignore_ascii_case(&plain))
+}
+
+fn encode_label(label: &str) -> String {
+    if label.is_ascii() || label.chars().count() > LABEL_CHARS_MAX {
+        return label.to_owned();
+    }
+    idna::punycode::encode_str(label).map_or_else(|| label.to_owned(), |code| format!("xn--{code}"))
 }
 
 /// Returns a normal address with its host in ASCII, and without `m.`, start page and language.
