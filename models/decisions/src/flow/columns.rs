@@ -1,6 +1,6 @@
 //! The columns of a flow: its fields, named windows and features under the names that models use.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use indexmap::IndexMap;
@@ -186,6 +186,19 @@ impl CompiledFlow {
             .chain(features.map(|it| format!("; {FEATURE_PREFIX}{} = {}", it.name, it.text)))
             .collect();
         Some(std::iter::once(feature.text.clone()).chain(parts).collect())
+    }
+
+    /// Returns the settings by which a request's values become that of a column.
+    pub(crate) fn describe_column(&self, column: &FlowColumn) -> serde_json::Value {
+        let slots = self.column_fields(column).into_iter();
+        let fields: BTreeMap<_, _> = slots
+            .filter_map(|slot| self.schema.field(slot))
+            .map(|(name, it)| {
+                let in_files = (&it.column, &it.spelling, &it.unit);
+                (name, (&it.field_type, &it.normalise, &it.empty, &it.absent, in_files))
+            })
+            .collect();
+        serde_json::json!([self.column_definition(column), fields])
     }
 
     /// Returns a short hash of a window's name and definition. It tells the reader of an export

@@ -113,8 +113,8 @@ impl Session {
         uses.filter_map(|used| self.output(used).ok()).map(|(model, _)| model)
     }
 
-    /// Hashes the models that responded and the settings on which a threshold depends. Names and
-    /// aliases are left out, so that a challenger keeps its threshold through its promotion.
+    /// Hashes the models that responded, their inputs and the settings on which a threshold depends.
+    /// Names and aliases are left out, so that a promoted challenger keeps its threshold.
     fn hash_classifier(&self) -> Option<String> {
         let models: Vec<&str> =
             self.classifying_models().map(|model| &*model.interface.content_hash).collect();
@@ -122,11 +122,19 @@ impl Session {
             return None;
         }
 
+        let flow = &self.inputs.flow;
+        let columns = self.classifying_models().flat_map(|model| &model.columns);
+        let inputs: Vec<_> = columns.map(|read| flow.describe_column(&read.column)).collect();
+
+        let abstain = &flow.definition.abstain;
+        let doubts = (abstain.out_of_distribution, abstain.rule_model_conflict);
+
         let uses = self.effective_uses(Stage::Classify);
         let ensemble = uses.first()?.member_of.as_ref().map(|(ensemble, _)| &**ensemble);
         let ClassifyDefinition { delta, min_confidence, levels, accuracy, .. } =
-            self.inputs.flow.definition.classify.as_ref()?;
-        let parts = (models, ensemble, delta, min_confidence, levels, accuracy.as_ref()?.target);
+            flow.definition.classify.as_ref()?;
+        let target = accuracy.as_ref()?.target;
+        let parts = (models, inputs, doubts, ensemble, delta, min_confidence, levels, target);
 
         let hash = canonical::sha256(&serde_json::to_vec(&parts).ok()?);
         Some(format!("{:016x}", u64::from_be_bytes(*hash.first_chunk()?)))

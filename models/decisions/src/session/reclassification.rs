@@ -73,12 +73,15 @@ impl CompiledFlow {
         let sets = self.sets.iter().filter(|set| set.classify || set.member_only);
         let rules: Vec<_> = sets.map(|set| set.compiled.content_hash()).collect();
 
+        let columns: Vec<_> = self.columns.iter().map(|it| self.describe_column(it)).collect();
+
         let definition = &self.definition;
         let levels = self.classify.as_ref().map(|stage| &stage.hierarchy.levels);
         serde_json::json!([
             definition.classify,
             definition.fields,
             definition.features,
+            columns,
             definition.abstain,
             self.called_models(flags),
             format!("{rules:?} {levels:?}"),

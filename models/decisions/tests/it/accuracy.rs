@@ -1,6 +1,9 @@
 //! Tests of a target accuracy in sessions.
 
+use std::sync::Arc;
+
 use serde_json::json;
+use verdict_config::EvaluationVersion;
 use verdict_config::definition::Outcome;
 use verdict_decisions::accuracy::{AccuracyReport, CheckedRow, FlowAccuracy};
 use verdict_rules::Scratch;
@@ -52,6 +55,30 @@ fn a_threshold_parts_answers_from_short_lists_for_one_model() {
 
     let (outcome, report) = decide(&world("second", SURE), &accuracy, 0);
     assert_eq!((outcome, report.thresholds.threshold), (Outcome::Review, None));
+}
+
+#[test]
+fn a_threshold_serves_only_the_input_for_which_it_was_chosen() {
+    let accuracy = FlowAccuracy::measure("test", 0.9, 50, &check(SURE, "44"));
+    let threshold = |changed: &World| decide(changed, &accuracy, 0).1.thresholds.threshold;
+
+    let mut changed = world("first", SURE);
+    changed.flow["fields"]["text"]["description"] = json!("What the firm does.");
+    changed.flow["fields"]["city"] = json!({ "type": "string" });
+    assert_eq!(threshold(&changed), Some(0.9));
+
+    changed.flow["fields"]["text"]["type"] = json!("symbol");
+    assert_eq!(threshold(&changed), None);
+
+    let [of_text, of_name] = ["text", "name"].map(|field| {
+        let mut derived = world("first", SURE).with("features", json!({ "about": field }));
+        derived.evaluation = EvaluationVersion::V5;
+
+        let model = Arc::get_mut(derived.models.get_mut("first").unwrap()).unwrap();
+        model.columns[0].name = "about".into();
+        decide(&derived, &accuracy, 0).1.classifier
+    });
+    assert_ne!(of_text, of_name);
 }
 
 #[test]
