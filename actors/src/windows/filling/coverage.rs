@@ -84,6 +84,8 @@ pub(super) enum Note {
     Backlog = 15,
     /// For a position, from 0 on: the id of a journal from which the node backfills Valkey.
     Backfills = 16,
+    /// For a removed member: its sequence number in a relay that has added counts, and has not ended.
+    Relay = 17,
 }
 
 impl Note {

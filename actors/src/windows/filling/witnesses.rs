@@ -16,6 +16,19 @@ use super::inherited::{Announced, WHOLE, raise_note};
 use super::ledger::{Entry, Ledger, WindowId};
 use super::scan::Job;
 
+/// Returns whether an unfinished relay is newer than the heir's coverage, and may have lost its sender.
+fn is_relay_lost(
+    departures: &[Departure],
+    gone: &Departure,
+    relayed: Option<u64>,
+    covered: u64,
+) -> bool {
+    let may_be_sender = |other: &Departure| {
+        other.node_id != gone.node_id && other.removed_at.0 >= gone.removed_at.0
+    };
+    relayed > Some(covered) && departures.iter().any(may_be_sender)
+}
+
 /// Returns whether a lost owner of a journal may have published counts of the frames from `offset` on.
 pub(super) fn may_be_published(
     announced: &Announced,
@@ -83,10 +96,14 @@ impl Book {
             let is_in_backlog = own.windows().cursor(gone.node_id).is_in_backlog();
             (Note::Backlog.id(gone.node_id, 0), Part::note(is_in_backlog.into()))
         };
-        self.departures.iter().map(report).collect()
+        let relays = self.departures.iter().filter_map(|gone| {
+            let sequence = own.windows().unfinished_relay(gone.node_id)?;
+            Some((Note::Relay.id(gone.node_id, 0), Part::note(sequence.cast_signed())))
+        });
+        self.departures.iter().map(report).chain(relays).collect()
     }
 
-    /// Returns whether any node has a part of a backlog from a member that may have owned a journal.
+    /// Returns whether any node has counts without their coverage from a member that may have owned a journal.
     pub fn has_backlog(&self, own: &Journal, announced: &Announced, journal: u64) -> bool {
         let is_writer = |gone: &&Departure| {
             written_journal(&coverage_of(own, Some(gone.node_id))) == Some(journal)
@@ -97,7 +114,13 @@ impl Book {
         // A member that left before the writer cannot have inherited the journal.
         let mut owners = self.departures.iter().filter(|gone| Some(gone.removed_at.0) >= closed_ms);
         owners.any(|gone| {
-            own.windows().cursor(gone.node_id).is_in_backlog()
+            let cursor = own.windows().cursor(gone.node_id);
+            let reported =
+                announced.values(Note::Relay.id(gone.node_id, 0)).map(i64::cast_unsigned);
+            let relayed = reported.chain(own.windows().unfinished_relay(gone.node_id)).max();
+
+            cursor.is_in_backlog()
+                || is_relay_lost(&self.departures, gone, relayed, cursor.sequence())
                 || announced.values(Note::Backlog.id(gone.node_id, 0)).any(|value| value != 0)
         })
     }
@@ -188,6 +211,8 @@ impl Filling {
 mod tests {
     use std::collections::BTreeMap;
 
+    use verdict_config::TimestampMs;
+
     use super::*;
 
     const JOURNAL: u64 = 7;
@@ -195,6 +220,21 @@ mod tests {
 
     fn ledger_of(entry: &Entry) -> Ledger {
         Ledger { windows: BTreeMap::from([(WINDOW, entry.clone())]), ..Ledger::default() }
+    }
+
+    #[test]
+    fn an_heir_doubts_only_a_newer_relay_whose_sender_may_be_gone() {
+        let departures = [(1, 10), (2, 20)].map(|(node_id, at_ms)| Departure {
+            node_id,
+            removed_at: TimestampMs(at_ms),
+            flows: BTreeMap::new(),
+        });
+        let [first, last] = &departures;
+
+        assert!(is_relay_lost(&departures, first, Some(6), 5));
+        assert!(!is_relay_lost(&departures, first, None, 0));
+        assert!(!is_relay_lost(&departures, first, Some(6), 6), "the heir has that coverage");
+        assert!(!is_relay_lost(&departures, last, Some(6), 5), "the sender is still a member");
     }
 
     #[test]

@@ -20,6 +20,8 @@ use crate::{Batch, BatchError, Cursor, NodeId, Scope};
 const UNKNOWN_EPOCH: u64 = u64::MAX;
 /// The key in [`Peer::newest_ms`] of the epoch of an origin that has sent this store no batch.
 const RELAYED_EPOCH: Scope = Scope::reserved(3);
+/// The key in [`Peer::newest_ms`] of the value of [`WindowStore::unfinished_relay`].
+const UNFINISHED_RELAY: Scope = Scope::reserved(4);
 
 impl Peer {
     /// Returns the epoch of the cursor's sequence numbers, also if relays have brought them.
@@ -33,6 +35,19 @@ impl Peer {
             self.newest_ms.insert(RELAYED_EPOCH, epoch.cast_signed());
         } else {
             self.cursor.epoch = epoch;
+        }
+    }
+
+    /// Keeps the sequence number of a relay that has added counts, until one that is as new ends.
+    fn follow_relay(&mut self, sequence: u64, has_added: bool, is_last: bool) {
+        if self.offset(UNFINISHED_RELAY) > Some(sequence) {
+            return;
+        }
+
+        if is_last {
+            self.newest_ms.remove(&UNFINISHED_RELAY);
+        } else if has_added {
+            self.newest_ms.insert(UNFINISHED_RELAY, sequence.cast_signed());
         }
     }
 }
@@ -157,13 +172,21 @@ impl WindowStore {
         peer.transfers = peer.transfers.max(1);
         peer.is_rebuilding = next.is_some() && !was_whole;
         self.mark_lost(batch);
+
+        let mut has_added = false;
         for delta in &batch.deltas {
             if let Some(kind) = batch.kinds.get(usize::from(delta.kind)) {
                 let larger =
                     self.larger_buckets(Stamp::new(peer.part, peer.transfers), delta, *kind);
+                has_added |= !larger.cells.is_empty();
                 self.apply_delta(state, &mut peer, &larger, *kind, now);
             }
         }
+
+        // The counts of another epoch may be newer, whatever their sequence number is.
+        let lowest = if is_other_epoch { peer.cursor.complete.saturating_add(1) } else { 0 };
+        peer.follow_relay(batch.to.paged.max(lowest), has_added, next.is_none());
+
         // With an older coverage, an heir would backfill the buckets that have just arrived.
         if batch.coverage.is_some() && (peer.coverage.is_none() || (is_whole && is_ahead)) {
             // The pages of a backlog may be newer than this coverage too.
@@ -187,6 +210,14 @@ impl WindowStore {
         state.progress.peers.insert(origin, peer);
         self.received.fetch_add(1, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// Returns the origin's sequence number in the newest relay that has added counts, but whose last
+    /// page is missing. Only that page has the coverage.
+    #[must_use]
+    pub fn unfinished_relay(&self, origin: NodeId) -> Option<u64> {
+        let state = self.state.lock();
+        state.progress.peers.get(&origin)?.offset(UNFINISHED_RELAY)
     }
 
     /// Adds a removed origin without parts, so that relays report that nothing is left to fetch.

@@ -82,6 +82,36 @@ fn a_relayed_coverage_does_not_hide_the_later_pages_of_a_backlog() {
 }
 
 #[test]
+fn a_relay_that_has_added_counts_is_unfinished_until_their_coverage_arrives() {
+    let [lost, heir, behind, ahead, current] = [1, 2, 3, 4, 5].map(store);
+    lost.start_offsets(10);
+    lost.set_coverage(vec![1]);
+    catch_up(&heir, 1, &lost, PAGE_BYTES);
+    catch_up(&behind, 1, &lost, PAGE_BYTES);
+
+    (0..200).for_each(|key| count_one(&lost, key * 331, NOW));
+    lost.set_coverage(vec![2]);
+    catch_up(&ahead, 1, &lost, PAGE_BYTES);
+    catch_up(&current, 1, &lost, PAGE_BYTES);
+
+    let mut page = ahead.relay(1, RelayCursor::default(), &|_| true, PAGE_BYTES).unwrap();
+    while let Some(from) = page.next {
+        heir.apply_relay(1, &page, NOW).unwrap();
+        current.apply_relay(1, &page, NOW).unwrap();
+        page = ahead.relay(1, from, &|_| true, PAGE_BYTES).unwrap();
+    }
+    assert_eq!(current.unfinished_relay(1), None);
+
+    let heir = restored(&snapshot_bytes(&heir), 10_000, 6);
+    relay(&behind, &heir);
+    assert_eq!(*heir.coverage_of(Origin::Member(1)).unwrap(), [1]);
+    assert!(heir.unfinished_relay(1) > Some(heir.cursor(1).sequence()));
+
+    relay(&current, &heir);
+    assert_eq!(heir.unfinished_relay(1), None);
+}
+
+#[test]
 fn a_relay_from_before_a_crash_does_not_hide_later_counts() {
     // The heir has one page of the counts after the crash, or all of them.
     for bytes_max in [1, PAGE_BYTES] {
