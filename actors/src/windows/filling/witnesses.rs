@@ -16,6 +16,9 @@ use super::inherited::{Announced, WHOLE, raise_note};
 use super::ledger::{Entry, Ledger, WindowId};
 use super::scan::Job;
 
+/// Removals that a node notices within this time may have happened in either order.
+const SIMULTANEOUS_MS: i64 = 10_000;
+
 /// Returns whether an unfinished relay is newer than the heir's coverage, and may have lost its sender.
 fn is_relay_lost(
     departures: &[Departure],
@@ -23,9 +26,9 @@ fn is_relay_lost(
     relayed: Option<u64>,
     covered: u64,
 ) -> bool {
-    let may_be_sender = |other: &Departure| {
-        other.node_id != gone.node_id && other.removed_at.0 >= gone.removed_at.0
-    };
+    let since_ms = gone.removed_at.0.saturating_sub(SIMULTANEOUS_MS);
+    let may_be_sender =
+        |other: &Departure| other.node_id != gone.node_id && other.removed_at.0 >= since_ms;
     relayed > Some(covered) && departures.iter().any(may_be_sender)
 }
 
@@ -224,7 +227,7 @@ mod tests {
 
     #[test]
     fn an_heir_doubts_only_a_newer_relay_whose_sender_may_be_gone() {
-        let departures = [(1, 10), (2, 20)].map(|(node_id, at_ms)| Departure {
+        let departures = [(1, 10), (2, 60_000)].map(|(node_id, at_ms)| Departure {
             node_id,
             removed_at: TimestampMs(at_ms),
             flows: BTreeMap::new(),
@@ -235,6 +238,10 @@ mod tests {
         assert!(!is_relay_lost(&departures, first, None, 0));
         assert!(!is_relay_lost(&departures, first, Some(6), 6), "the heir has that coverage");
         assert!(!is_relay_lost(&departures, last, Some(6), 5), "the sender is still a member");
+
+        let at_once =
+            Departure { node_id: 3, removed_at: TimestampMs(60_001), flows: BTreeMap::new() };
+        assert!(is_relay_lost(&departures, &at_once, Some(6), 5));
     }
 
     #[test]

@@ -185,7 +185,15 @@ impl WindowStore {
 
         // The counts of another epoch may be newer, whatever their sequence number is.
         let lowest = if is_other_epoch { peer.cursor.complete.saturating_add(1) } else { 0 };
-        peer.follow_relay(batch.to.paged.max(lowest), has_added, next.is_none());
+        let sequence = batch.to.paged.max(lowest);
+
+        // The coverage of a relay that withholds scopes is not taken, so its counts are a backlog.
+        let has_new_counts = has_added || peer.offset(UNFINISHED_RELAY).is_some();
+        let has_other_coverage = batch.coverage.is_some() && batch.coverage != peer.coverage;
+        if !has_all_scopes && has_new_counts && has_other_coverage {
+            peer.cursor.paged = peer.cursor.paged.max(sequence);
+        }
+        peer.follow_relay(sequence, has_added, next.is_none());
 
         // With an older coverage, an heir would backfill the buckets that have just arrived.
         if batch.coverage.is_some() && (peer.coverage.is_none() || (is_whole && is_ahead)) {

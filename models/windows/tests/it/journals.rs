@@ -1,7 +1,9 @@
 //! The counts that come from another node's journal: offsets for its heir, and its replicas.
 
 use verdict_rules::window::WindowMeasure;
-use verdict_windows::{Origin, RelayCursor, RestoredParts, SentOffsets, WindowStore};
+use verdict_windows::{
+    Change, Origin, RelayCursor, RestoredParts, Scope, SentOffsets, WindowStore,
+};
 
 use crate::support::{
     NOW, PAGE_BYTES, catch_up, count, count_one, event, payment, restored, snapshot_bytes, store,
@@ -193,4 +195,30 @@ fn an_heir_with_only_relays_detects_counts_from_both_sides_of_a_crash() {
     assert!(doubts(&before, &after));
     assert!(doubts(&after, &before));
     assert!(!doubts(&behind, &before));
+}
+
+#[test]
+fn a_relay_from_another_region_leaves_a_backlog_only_with_a_new_coverage() {
+    for coverage in [1, 2] {
+        let [lost, heir, abroad, current] = [1, 2, 3, 4].map(store);
+        lost.start_offsets(10);
+        lost.set_coverage(vec![1]);
+        let events = &[event(1, WindowMeasure::Events, NOW, 0)];
+        lost.record(&Change { scope: Scope::of_flow("login"), events, request: None }, NOW);
+        catch_up(&heir, 1, &lost, PAGE_BYTES);
+
+        count_one(&lost, 0, NOW);
+        lost.set_coverage(vec![coverage]);
+        let batch = lost.batch(&abroad.cursor(1), &|scope| scope == payment(), PAGE_BYTES);
+        assert!(batch.is_end);
+        abroad.apply(1, &batch, NOW).unwrap();
+
+        relay(&abroad, &heir);
+        assert_eq!(count(&heir, 0, NOW).0, 1);
+        assert_eq!(heir.cursor(1).is_in_backlog(), coverage == 2);
+
+        catch_up(&current, 1, &lost, PAGE_BYTES);
+        relay(&current, &heir);
+        assert!(!heir.cursor(1).is_in_backlog());
+    }
 }
