@@ -366,7 +366,11 @@ impl ClusterStart<'_> {
             ca: None,
         };
         let quiet = Output::silent();
-        objects::apply(&ApplyArgs::new(catalogue, "the demo", target), &quiet).map(|_| ())
+        let arguments = ApplyArgs::new(catalogue, "the demo", target);
+        let apply = || objects::apply(&arguments, &quiet).map(|_| ());
+
+        // On a busy machine the first try can time out. A repetition changes nothing twice.
+        apply().or_else(|_| apply())
     }
 
     fn wait_same_revision(&self, members: &[Member]) -> Result<(), Failure> {
