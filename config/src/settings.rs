@@ -260,9 +260,8 @@ impl Settings {
         self.validate_cluster(&mut fault);
         self.telemetry.validate(&mut fault);
         self.alerts.validate(&mut fault);
-        for (name, _) in self.sources.iter().filter(|it| !(10..=60_000).contains(&it.1.timeout_ms))
-        {
-            fault(&format!("sources.{name}.timeout_ms"), "write 10 to 60000".to_owned());
+        for (name, source) in &self.sources {
+            source.validate(name, &mut fault);
         }
         self.sign_on.validate(&mut fault);
         self.audit.validate(&mut fault);

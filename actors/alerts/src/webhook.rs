@@ -15,8 +15,8 @@ use verdict_config::settings::{
 };
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_outbound::{
-    AllowList, Authorities, CallError, Cause, Client, ClientOptions, Proxy, Response, Uri,
-    read_secret,
+    AllowList, Authorities, CallError, Cause, Client, ClientCertificate, ClientOptions, Proxy,
+    Response, Uri, read_secret,
 };
 
 use crate::alert::{Notification, Sender};
@@ -81,6 +81,11 @@ impl Webhook {
         let client = Client::new(&ClientOptions {
             proxy: Proxy::read("proxy", target.proxy.as_ref())?,
             authorities: Authorities::read("ca_file", target.ca_file.as_deref())?,
+            certificate: ClientCertificate::read(
+                "cert_file",
+                target.cert_file.as_deref(),
+                target.key_file.as_deref(),
+            )?,
             only_to: Some(url.clone()),
             keeps_connections: false,
             ..ClientOptions::within(Duration::from_millis(settings.timeout_ms))

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use ureq::config::RedirectAuthHeaders;
 use ureq::http::{HeaderMap, Method, Request, request};
+use ureq::tls::{RootCerts, TlsConfig};
 use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, AsSendBody, SendBody};
 
 use crate::address::CheckedResolver;
 use crate::allow_list::AllowedUrl;
+use crate::certificate::ClientCertificate;
 use crate::error::CallError;
 use crate::files::{Authorities, Proxy};
 use crate::response::Response;
@@ -27,6 +29,8 @@ pub struct ClientOptions {
     pub proxy: Option<Proxy>,
     /// The certificate authorities to trust. `None` means the public ones.
     pub authorities: Option<Authorities>,
+    /// The certificate for a server that asks for one.
+    pub certificate: Option<ClientCertificate>,
     /// The URL whose scheme, host and port all calls must have. Such a client connects only to
     /// allowed addresses, and follows no redirect.
     pub only_to: Option<AllowedUrl>,
@@ -49,6 +53,7 @@ impl ClientOptions {
             read_timeout: None,
             proxy: None,
             authorities: None,
+            certificate: None,
             only_to: None,
             redirects_max: 0,
             keeps_connections: true,
@@ -78,9 +83,14 @@ impl Client {
             .timeout_global(Some(options.timeout))
             .timeout_connect(options.connect_timeout)
             .timeout_per_read(options.read_timeout);
+
+        let certificate = options.certificate.as_ref().and_then(ClientCertificate::to_client_cert);
+        let mut tls = TlsConfig::builder().client_cert(certificate);
         if let Some(authorities) = &options.authorities {
-            config = config.tls_config(authorities.to_tls_config());
+            tls = tls.root_certs(RootCerts::from(authorities.to_certificates()));
         }
+        config = config.tls_config(tls.build());
+
         if let Some(user_agent) = options.user_agent {
             config = config.user_agent(user_agent);
         }

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{self, Read};
 
 use ureq::ProxyProtocol;
-use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
+use ureq::tls::{Certificate, PemItem, parse_pem};
 use verdict_config::settings::SecretText;
 use verdict_config::{Code, Fault};
 
@@ -147,8 +147,7 @@ impl Authorities {
         self.certificates.is_empty()
     }
 
-    pub(crate) fn to_tls_config(&self) -> TlsConfig {
-        let roots = self.certificates.iter().map(|der| Certificate::from_der(der).to_owned());
-        TlsConfig::builder().root_certs(RootCerts::from(roots)).build()
+    pub(crate) fn to_certificates(&self) -> Vec<Certificate<'static>> {
+        self.certificates.iter().map(|der| Certificate::from_der(der).to_owned()).collect()
     }
 }

@@ -15,6 +15,7 @@
 
 mod address;
 mod allow_list;
+mod certificate;
 mod client;
 mod error;
 mod files;
@@ -22,9 +23,10 @@ mod response;
 mod retry;
 
 pub use allow_list::{AllowList, AllowedUrl};
+pub use certificate::ClientCertificate;
 pub use client::{Call, Client, ClientOptions};
 pub use error::{CallError, Cause};
 pub use files::{Authorities, Proxy, read_file, read_secret};
 pub use response::Response;
-pub use retry::{RetryPauses, read_retry_after};
+pub use retry::{RETRY_AFTER_MAX, RetryPauses, read_retry_after};
 pub use ureq::http::{HeaderMap, Method, StatusCode, Uri};

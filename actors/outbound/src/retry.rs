@@ -9,7 +9,7 @@ use verdict_backoff::BackOff;
 /// The longest pause as a multiple of the first one.
 const GROWTH_MAX: u32 = 64;
 /// The longest pause that a receiver can ask for. A wrong header must not end all deliveries.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
+pub const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
 
 /// A back-off that obeys `Retry-After`, and varies so that senders do not retry in step.
 #[derive(Debug, Clone, Copy)]

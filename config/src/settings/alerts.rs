@@ -77,6 +77,12 @@ pub struct AlertTarget {
     /// A PEM file with the certificate authority of the receiver, in place of the public ones.
     #[serde(default)]
     pub ca_file: Option<String>,
+    /// A PEM file with the certificate that the node presents, for mutual TLS.
+    #[serde(default)]
+    pub cert_file: Option<String>,
+    /// A PEM file with the key of that certificate.
+    #[serde(default)]
+    pub key_file: Option<String>,
     /// The URL of an HTTP proxy for this target, such as `http://proxy.internal:3128`.
     #[serde(default)]
     pub proxy: Option<SecretText>,
