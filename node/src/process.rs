@@ -92,6 +92,9 @@ pub struct NodeStart {
     pub live: Option<LiveDemo>,
 }
 
+/// The threads for blocking work, as tokio has them by default.
+const BLOCKING_THREADS: usize = 512;
+
 /// Runs a node until it receives a stop signal.
 ///
 /// # Errors
@@ -104,7 +107,11 @@ pub fn run(
     checks::select_device(&start.settings).map_err(|fault| NodeError::Settings(vec![fault]))?;
     runtime::trim_journal(&start.settings)?;
     let restart = Restart::prepare(&mut start.settings);
+
+    // Each call of a source takes a thread. Services that hang must leave those of the disk free.
+    let calls_max: usize = start.settings.sources.values().map(|source| source.calls_max).sum();
     let runtime = tokio::runtime::Builder::new_multi_thread()
+        .max_blocking_threads(BLOCKING_THREADS + calls_max)
         .enable_all()
         .thread_name("verdict-http")
         .build()

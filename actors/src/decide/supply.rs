@@ -14,6 +14,7 @@ use verdict_journal::DecisionId;
 use super::Decision;
 use crate::dismissals::dismissed_keys;
 use crate::error::RuntimeError;
+use crate::sources::AskOptions;
 
 pub(super) fn needs_supply(flow: &CompiledFlow) -> bool {
     flow.schema().fields().len() > flow.definition().fields.len()
@@ -65,14 +66,22 @@ impl Decision<'_> {
         let (flow, journal) = (session.flow(), &self.core.recording.journal);
         let calls = flow.definition().sources.iter().zip(session.source_calls());
         let asking = calls.map(|((name, written), call)| async move {
-            let is_fresh = |at: TimestampMs, answer: &Json| {
-                (self.timing.received_at.0 - at.0).abs()
-                    < written.cache.map_or(MINUTE_MS, |it| it.0)
-                    && flow.read_answer(name, Ok(answer))[&format!("sources.{name}")] == ANSWERED
+            let cache_ms = written.cache.map_or(MINUTE_MS, |cache| cache.0);
+            let is_fresh = |at: TimestampMs, answer: Option<&Json>| {
+                let age_ms = (self.timing.received_at.0 - at.0).abs();
+                // A registry may add a missing entry at any time.
+                let is_usable = answer.map_or(age_ms < MINUTE_MS, |answer| {
+                    flow.read_answer(name, Ok(answer))[&format!("sources.{name}")] == ANSWERED
+                });
+                age_ms < cache_ms
+                    && is_usable
                     && !session.unit().is_some_and(|unit| journal.is_name_erased(unit, at))
             };
+
+            let options =
+                AskOptions { deadline, is_batch: self.timing.is_patient, may_join: cache_ms > 0 };
             let answer = match (call, self.core.sources.find(flow.definition(), name)) {
-                (Ok(call), Ok(source)) => source.ask(call, deadline, is_fresh).await,
+                (Ok(call), Ok(source)) => source.ask(call, options, is_fresh).await,
                 (call, _) => Err(call.err().unwrap_or(FAILED)),
             };
             flow.read_answer(name, answer.as_ref().map_err(|state| *state))

@@ -20,6 +20,7 @@ const MEASURING_INTERVAL: Duration = Duration::from_secs(5);
 const DEGRADED_ALERT: &str = "decisions_degraded";
 const LIMIT_ALERT: &str = "limit_near";
 const EVICTION_ALERT: &str = "windows_evicted";
+const SOURCE_ALERT: &str = "source_failing";
 const VALKEY_ALERT: &str = "valkey_failing";
 
 /// Measures the limits, if that is due. Blocking.
@@ -101,7 +102,7 @@ fn valkey_trouble(core: &RuntimeCore) -> Option<String> {
     valkey.trouble().or_else(|| absent.map(|peer| describe(peer.node_id)))
 }
 
-/// Returns each warning with the name of its alert. A limit or a flow follows that name after a slash.
+/// Returns each warning with the name of its alert. A limit, flow or source follows that name after a slash.
 pub(super) fn troubles(core: &RuntimeCore) -> Vec<(String, String)> {
     let describe = |LimitUse { limit: Limit { name, remedy }, used, max, .. }| {
         (
@@ -116,7 +117,10 @@ pub(super) fn troubles(core: &RuntimeCore) -> Vec<(String, String)> {
     let degraded =
         core.monitoring.degraded_flows(clock::now()).into_iter().filter(|_| !core.is_drill);
     let degraded = degraded.map(|(flow, text)| (format!("{DEGRADED_ALERT}/{flow}"), text));
+    let sources =
+        core.sources.failing().map(|(name, text)| (format!("{SOURCE_ALERT}/{name}"), text));
     near.chain(degraded)
+        .chain(sources)
         .chain(others.into_iter().filter_map(|(alert, text)| Some((alert.to_owned(), text?))))
         .collect()
 }

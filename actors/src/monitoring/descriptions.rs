@@ -49,6 +49,7 @@ const COUNTERS: &[(&str, &str)] = &[
     ("verdict_restarts_total", "Restarts of supervised members."),
     ("verdict_shadow_runs_total", "Shadow runs of rollouts, completed or dropped."),
     ("verdict_shed_total", "Work refused because a queue was full."),
+    ("verdict_source_calls_total", "Calls that decisions needed, by source and result."),
     ("verdict_task_panics_total", "Panics in tasks; each cost one request or one restart."),
     ("verdict_test_decisions_total", "Decisions marked as tests, by flow."),
     ("verdict_window_doubles_total", "Requests decided twice that this node took out of windows."),
@@ -100,6 +101,8 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_queue_depth", Unit::Count, "Work in a queue, by member."),
     ("verdict_queue_limit", Unit::Count, "Most work that a queue takes, by member."),
     ("verdict_serving_revision", Unit::Count, "Revision that decisions are made under."),
+    ("verdict_source_calls_max", Unit::Count, "Most calls of a source at a time."),
+    ("verdict_source_calls_running", Unit::Count, "Calls of a source that are under way."),
     ("verdict_window_series", Unit::Count, "Keys of velocity windows that are remembered."),
     ("verdict_windows_lag_seconds", Unit::Seconds, "Age of the last complete batch, by member."),
     ("verdict_windows_provisional_events", Unit::Count, "Reservations that this home holds."),
@@ -110,6 +113,7 @@ const HISTOGRAMS: &[(&str, Unit, &str)] = &[
     ("verdict_inference_batch_rows", Unit::Count, "Rows of a model's batch."),
     ("verdict_inference_batch_seconds", Unit::Seconds, "Time of a model's batch."),
     ("verdict_publish_seconds", Unit::Seconds, "Time to compile, load and swap a catalogue."),
+    ("verdict_source_call_seconds", Unit::Seconds, "Time of a call, by source."),
     ("verdict_stage_seconds", Unit::Seconds, "Time of one stage of a decision."),
 ];
 
