@@ -67,6 +67,7 @@ const HANDLERS: &[(&Route, Handler)] = &[
     (&api::PUBLISH_DRAFT.route, |it| Box::pin(it.publish_draft())),
     (&api::UNSCHEDULE_DRAFT.route, |it| Box::pin(it.unschedule_draft())),
     (&api::SAVE_FOLDER.route, |it| Box::pin(it.save_folder())),
+    (&api::SAVE_OFFSETS.route, |it| Box::pin(it.save_offsets())),
     (&api::SIGN_OUT.route, |it| Box::pin(it.sign_out())),
 ];
 
@@ -83,9 +84,13 @@ const LONG_ROUTES: &[&Route] = &[
     &api::PUBLISH_DRAFT.route,
 ];
 
-/// The routes of units' files, which a leader below [`FATES_SINCE`] does not know.
-const FILE_ROUTES: &[&Route] =
-    &[&api::UNIT_FILE.route, &api::TERMINATE_UNIT.route, &api::REINSTATE_UNIT.route];
+/// The routes that a leader below [`FATES_SINCE`] does not know.
+const NEWER_ROUTES: &[&Route] = &[
+    &api::UNIT_FILE.route,
+    &api::TERMINATE_UNIT.route,
+    &api::REINSTATE_UNIT.route,
+    &api::SAVE_OFFSETS.route,
+];
 
 /// A call of a route.
 #[derive(Clone, Serialize, Deserialize)]
@@ -172,7 +177,7 @@ impl People {
         caller: Option<&Caller>,
         call: LeaderCall,
     ) -> Answer {
-        if FILE_ROUTES.iter().any(|route| route.operation == call.operation) {
+        if NEWER_ROUTES.iter().any(|route| route.operation == call.operation) {
             self.require_version(FATES_SINCE)?;
         }
 

@@ -9,6 +9,7 @@ mod folders;
 mod handle;
 mod identity_provider;
 pub mod leader_calls;
+mod offsets;
 mod sign_on;
 
 use verdict_cluster::duty::leading;

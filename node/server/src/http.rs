@@ -21,6 +21,7 @@ mod models;
 mod monitoring;
 mod node_status;
 mod objects;
+mod offsets;
 mod openapi;
 mod operations;
 mod recent_requests;

@@ -31,6 +31,8 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("get", "/v1/decisions/{key}", role(Viewer)),
     ("post", "/v1/decisions/{key}", role(Decider)),
     ("post", "/v1/outcomes", role(Decider)),
+    ("get", "/v1/offsets/{key}", role(Decider)),
+    ("post", "/v1/offsets/{key}", role(Decider)),
     ("delete", "/v1/units/{key}", WholeScope(Operator)),
     ("get", "/v1/units/{key}", role(Viewer)),
     ("get", "/v1/holds", WholeScope(Viewer)),
@@ -154,7 +156,9 @@ fn path_of(route: &str) -> String {
         "/v1/experiments/{key}" => "/v1/experiments/e:start".to_owned(),
         "/v1/flows/{name}/readiness" => "/v1/flows/payment/readiness".to_owned(),
         "/v1/flows/{name}/monitoring" => "/v1/flows/payment/monitoring".to_owned(),
-        "/v1/events/{key}" | "/v1/past-decisions/{key}" => route.replace("{key}", "payment"),
+        "/v1/events/{key}" | "/v1/offsets/{key}" | "/v1/past-decisions/{key}" => {
+            route.replace("{key}", "payment")
+        }
         "/v1/decisions/{key}" => "/v1/decisions/payment".to_owned(),
         _ => route.split('/').map(segment).collect::<Vec<_>>().join("/"),
     }

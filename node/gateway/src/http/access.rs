@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::Request;
 use verdict_api::{
-    ANSWER_GATE, Access, BACKUPS, DECIDE, REPORT_OUTCOMES, Role, Route, START_BACKUP,
+    ANSWER_GATE, Access, BACKUPS, DECIDE, REPORT_OUTCOMES, Role, Route, SAVE_OFFSETS, START_BACKUP,
 };
 use verdict_config::Code;
 
@@ -48,7 +48,12 @@ pub fn check_access(
         return Ok(());
     }
     caller.require(role)?;
-    let changes_data = [DECIDE.operation, REPORT_OUTCOMES.operation, ANSWER_GATE.operation];
+    let changes_data = [
+        DECIDE.operation,
+        REPORT_OUTCOMES.operation,
+        ANSWER_GATE.operation,
+        SAVE_OFFSETS.operation,
+    ];
     if caller.role == Role::Reviewer
         && changes_data.contains(&route.operation)
         && !is_replay(request)

@@ -32,6 +32,8 @@ pub fn table() -> RouteTable {
         .add(&api::TRY_FLOW, super::trials::post_flow)
         .add_endpoint(inline::infer())
         .add_endpoint(inline::report_outcomes())
+        .add(&api::LIST_OFFSETS, super::offsets::list)
+        .add(&api::SAVE_OFFSETS, leader::post)
         .add(&api::GET_UNIT, super::units::get)
         .add(&api::ERASE_UNIT, super::units::delete_unit)
         .add(&api::LIST_HOLDS, super::units::list_holds)

@@ -40,6 +40,12 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("POST /sign-on/finish", r#"{"redirect_uri":"x","verifier":"x","code":"x"}"#, "xxxxxxxx"),
     ("POST /v1/decisions/pay", r#"{"input":{}}"#, "xxx.xxxx"),
     ("POST /v1/outcomes", r#"{"outcomes":[]}"#, "xxx.xxxx"),
+    ("GET /v1/offsets/pay", "", "xxxxxxxx"),
+    (
+        "POST /v1/offsets/pay",
+        r#"{"topic":"t","topic_id":"i","is_recreated":false,"partitions":[]}"#,
+        "xxx.xxxx",
+    ),
 ];
 
 #[test]
