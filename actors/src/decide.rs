@@ -229,6 +229,7 @@ impl<'a> Decision<'a> {
         let mut session = self.begin(id, request)?;
         let mut origin = RecordOrigin { request: guard, ..RecordOrigin::default() };
         self.read_windows(id, &mut session, Some(&mut origin)).await;
+        self.require_windows()?;
         let features = session.features();
         let decided = self.evaluate(session).await?;
         self.respond(id, decided, features, origin).await

@@ -33,6 +33,9 @@ pub enum RuntimeError {
         /// Why it gave no response.
         detail: String,
     },
+    /// Valkey did not respond, and the sender of an ordered batch waits for it.
+    #[error("Valkey has the windows of this flow, and is unavailable")]
+    WindowsUnavailable,
     /// A queue is full.
     #[error("too much waits at {0}: try again later")]
     Overloaded(&'static str),
@@ -131,7 +134,7 @@ impl RuntimeError {
             Self::WrongRegion(_) => Code::WrongRegion,
             Self::Rejected(rejected) => rejected.code(),
             Self::RequestIdConflict(_) => Code::RequestIdConflict,
-            Self::FirstDecisionAway { .. } => Code::PeerUnreachable,
+            Self::FirstDecisionAway { .. } | Self::WindowsUnavailable => Code::PeerUnreachable,
             Self::Overloaded(_) => Code::Overloaded,
             Self::DeadlineExceeded => Code::DeadlineExceeded,
             Self::RevisionNotReached { .. } => Code::RevisionNotReached,
@@ -159,6 +162,7 @@ impl RuntimeError {
             Self::Overloaded(_)
             | Self::DeadlineExceeded
             | Self::FirstDecisionAway { .. }
+            | Self::WindowsUnavailable
             | Self::RevisionNotReached { .. }
             | Self::NotReady(_)
             | Self::OutOfService(_)

@@ -14,11 +14,12 @@ mod models;
 mod outcomes;
 mod parts;
 mod records;
+mod redelivery;
 mod regions;
 mod rollouts;
 mod windows;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -180,6 +181,7 @@ impl Handle {
         let other = rollout.and_then(|it| it.other_flow()).filter(|it| !served.has_windows_of(it));
         let other = other.as_ref().map(|other| &*other.flow);
         let mut order = BatchOrder::new(&core.recording.journal, &served.flow, other);
+        let refusal = &OnceLock::<RuntimeError>::new();
         let deciding = requests.into_iter().map(|request| {
             let turn = request.as_ref().map(|request| order.add(request)).unwrap_or_default();
             async move {
@@ -190,7 +192,20 @@ impl Handle {
                 // An item's time starts with its turn. The deadline applies to the whole batch.
                 let received = std::time::Instant::now();
                 let timing = Timing { received, is_patient: true, ..options.timing };
-                catch_panic(decide(core, state, flow, request?, timing)).await
+                let request = request?;
+                // This item would overtake the refused one, and its windows would lack that.
+                if let Some(error) = refusal.get() {
+                    return Err(error.clone());
+                }
+
+                let result = catch_panic(decide(core, state, flow, request, timing)).await;
+                if let Err(error) = &result
+                    && timing.is_ordered
+                    && error.is_retryable()
+                {
+                    refusal.get_or_init(|| error.clone());
+                }
+                result
             }
         });
         let canary = rollout.filter(|it| it.splits()).and_then(|it| it.overlay.get());

@@ -176,7 +176,7 @@ impl Recording {
         }
     }
 
-    fn first_response(&self, id: DecisionId) -> Result<DecisionResponse, RuntimeError> {
+    pub(crate) fn first_response(&self, id: DecisionId) -> Result<DecisionResponse, RuntimeError> {
         let missing = || RuntimeError::DecisionNotFound(id.to_string());
         let stored = self.journal.get(id)?.ok_or_else(missing)?;
         let open = self.decode_open(&stored.open)?;

@@ -257,7 +257,7 @@ pub struct DecisionParameters {
 }
 
 /// The target of [`DECIDE`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DecideParameters {
     /// A flow, a flow and `:batch`, or a decision's id and `:replay`.
     #[schemars(regex(pattern = "^[A-Za-z0-9._-]{1,64}(:batch|:replay)?$"))]
@@ -265,6 +265,16 @@ pub struct DecideParameters {
     /// `full` lists all unknown rules. Not for `:replay`.
     #[serde(default)]
     pub detail: Option<Detail>,
+    /// Only for `:batch`: the sender can wait. An item is refused while its windows are unavailable.
+    /// After any refusal that can pass, so are the items that have not begun.
+    #[serde(default)]
+    pub ordered: Option<bool>,
+    /// Only for `:batch`: earlier requests may be undecided, so windows say `windows_partial`.
+    #[serde(default)]
+    pub out_of_order: Option<bool>,
+    /// Only for `:batch`: a repeated item gets its first decision for as long as that record is kept.
+    #[serde(default)]
+    pub redelivered: Option<bool>,
 }
 
 /// Headers of [`DECIDE`].

@@ -66,6 +66,7 @@ mod query;
 mod recent;
 mod record;
 mod recovery;
+mod redelivery;
 mod release;
 mod repair;
 mod repair_list;

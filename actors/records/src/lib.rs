@@ -19,6 +19,7 @@ pub mod outbox;
 pub mod outcomes;
 mod protection;
 pub mod recovery;
+pub mod redelivery;
 pub mod search;
 pub mod streams;
 mod unfinished_recovery;
@@ -67,6 +68,7 @@ pub const TABLES: Tables<Records> = Tables {
         row::<legal_retention::LastDecided>(),
         row::<losses::LossRequest>(),
         row::<outcomes::IdRequest>(),
+        row::<redelivery::RedeliveryRequest>(),
         row::<outcomes::OutcomeRequest>(),
         row::<protection::ProtectionRequest>(),
         row::<search::FateRequest>(),

@@ -27,7 +27,7 @@ impl Attempt {
     }
 
     pub const fn is_rejected(&self) -> bool {
-        matches!(self.decided, Err(RuntimeError::Rejected(_)))
+        matches!(self.decided, Err(RuntimeError::Rejected(_) | RuntimeError::WindowsUnavailable))
     }
 }
 

@@ -229,10 +229,13 @@ impl<'a> RolloutRequest<'a> {
         if self.leave_if_masked(overlay, &request) {
             return self.decide_unsampled(request, None).await;
         }
+        // Nobody waits for a shadow.
+        other.timing.is_ordered = false;
         // The record of this request changes the windows, so the other flow reads them before it.
         let mut session = begin(&mut other, self.id, request.clone(), None, None).await.ok();
         let origin = Some(&mut self.origin);
         let own = begin(&mut self.own, self.id, request, self.exposure.clone(), origin).await;
+        self.own.require_windows()?;
         if let (Some(session), Ok(own)) = (&mut session, &own) {
             session.share_windows(own);
         }
@@ -320,5 +323,6 @@ async fn begin(
     }
 
     decision.read_windows(id, &mut session, origin).await;
+    decision.require_windows()?;
     Ok(session)
 }

@@ -15,6 +15,10 @@ pub struct Timing {
     pub deadline: Instant,
     /// Whether the request waits for an overloaded model. A batch does: it limits its own rows.
     pub is_patient: bool,
+    /// Whether the sender has a queue, and prefers a refusal to a decision without windows.
+    pub is_ordered: bool,
+    /// Whether the sender reports that earlier requests may be undecided.
+    pub is_out_of_order: bool,
 }
 
 impl Timing {
@@ -27,6 +31,8 @@ impl Timing {
             received,
             deadline: received + limit,
             is_patient: false,
+            is_ordered: false,
+            is_out_of_order: false,
         }
     }
 

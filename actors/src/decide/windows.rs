@@ -10,6 +10,7 @@ use verdict_journal::DecisionId;
 use verdict_rules::Scratch;
 
 use super::Decision;
+use crate::error::RuntimeError;
 use crate::recording::{ReadSeries, RecordOrigin};
 use crate::windows::causes::{Cause, Causes};
 use crate::windows::filling::BeforeRead;
@@ -69,6 +70,14 @@ impl Decision<'_> {
         self.finish_read(session, read);
         self.durations.windows = Some(started.elapsed());
         self.durations.starts_us.windows = self.timing.microseconds_until(started) as u32;
+    }
+
+    /// Refuses a request without windows if its sender can wait for them.
+    pub(super) fn require_windows(&self) -> Result<(), RuntimeError> {
+        if self.timing.is_ordered && self.window_causes.has(Cause::Unavailable) {
+            return Err(RuntimeError::WindowsUnavailable);
+        }
+        Ok(())
     }
 
     /// Takes lag and coverage before any value, so that they claim nothing that the values lack.
@@ -131,6 +140,7 @@ impl Decision<'_> {
             causes.add(self.core.filling.cause_of_partial(self.served));
         }
         causes.add_if(Cause::Time, self.is_ahead(session));
+        causes.add_if(Cause::Order, self.timing.is_out_of_order);
         self.window_causes = causes;
 
         let marks = causes.marks();

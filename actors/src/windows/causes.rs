@@ -11,6 +11,8 @@ pub(crate) enum Cause {
     MissingEvents,
     /// The request's time is too far ahead or behind.
     Time,
+    /// The sender may have earlier requests that are undecided.
+    Order,
     /// A window may include the first attempt of this retry.
     Retry,
     /// A full store or Valkey has dropped counts.
@@ -24,11 +26,12 @@ pub(crate) enum Cause {
 }
 
 /// The causes of `windows_partial`, with their names in the metric and the status.
-const PARTIAL: [(Cause, &str); 6] = [
+const PARTIAL: [(Cause, &str); 7] = [
     (Cause::Lag, "windows_lag"),
     (Cause::Backfill, "windows_backfill"),
     (Cause::MissingEvents, "windows_missing_events"),
     (Cause::Time, "windows_time"),
+    (Cause::Order, "windows_order"),
     (Cause::Retry, "windows_retry"),
     (Cause::Evicted, "windows_evicted"),
 ];

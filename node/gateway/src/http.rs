@@ -53,6 +53,7 @@ pub mod open_inference;
 pub mod openai;
 pub mod problem;
 pub mod query;
+mod redelivery;
 pub mod route_table;
 pub mod runtime_errors;
 pub mod sessions;

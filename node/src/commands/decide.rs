@@ -219,7 +219,8 @@ fn decide_on_node(client: &mut HttpClient, run: Run<'_>) -> Result<Summary, Fail
     }
     // The node checks the time of each record, and a record that fails does not end the run. So the
     // batch and its response have looser types than the route.
-    let parameters = DecideParameters { key: arguments.flow.clone(), detail: None };
+    let parameters =
+        DecideParameters { key: arguments.flow.clone(), ..DecideParameters::default() };
     let route = RouteCall::from(DECIDE.call(&parameters).verb("batch"));
     let mut size = FIRST_BATCH_RECORDS;
     while let Some(items) = run.next_requests(size)? {

@@ -33,6 +33,24 @@ async fn a_decision_is_made_explained_found_and_replayed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_redelivered_batch_repeats_only_the_decisions_of_equal_requests() {
+    let world = World::start(|_| {}).await;
+    let item =
+        |id: &str, amount: u32| json!({"request_id": id, "input": {"card": "c", "amount": amount}});
+    let first = world.post("/v1/decisions/payment", item("old", 1)).await.json();
+
+    let items = json!({"items": [item("new", 1), item("old", 1), item("old", 2), item("last", 1)]});
+    let path = "/v1/decisions/payment:batch?ordered=true&redelivered=true";
+    let results = world.post(path, items).await.json();
+    assert_eq!(results["items"][0]["request_id"], "new");
+    assert_eq!(results["items"][1], first);
+    assert_eq!(results["items"][2]["code"], "VD0405");
+    assert_eq!(results["items"][3]["request_id"], "last");
+
+    assert_eq!(world.post("/v1/decisions/payment?ordered=true", payment(1.0)).await.status, 400);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn batch_results_are_in_order_and_faults_affect_one_item() {
     let world = World::start(|_| {}).await;
     let items = json!({"items": [payment(1.0), {"input": {"card": "c"}}, payment(9000.0)]});

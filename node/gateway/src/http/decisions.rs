@@ -77,7 +77,12 @@ fn read_detail(request: &DecideCall) -> HandlerResult<Detail> {
     if request.uri().query().is_none() {
         return Ok(Detail::default());
     }
-    Ok(request.parameters()?.detail.unwrap_or_default())
+    let parameters = request.parameters()?;
+    if parameters.ordered.or(parameters.out_of_order).or(parameters.redelivered).is_some() {
+        let detail = "ordered, out_of_order and redelivered are only for :batch.";
+        return Err(Problem::new(Code::RequestInvalid, detail));
+    }
+    Ok(parameters.detail.unwrap_or_default())
 }
 
 /// Returns the timeout for the runtime. It is slightly shorter than the gateway's timeout, because
@@ -120,10 +125,15 @@ async fn decide_batch(
     request: DecideCall,
     flow: &str,
 ) -> Handled<api::DecideResponse> {
-    let options = DecideOptions::within(runtime_timeout(services));
+    let mut options = DecideOptions::within(runtime_timeout(services));
     let state = services.runtime.serving();
     require_known_flow(services, &state, flow)?;
-    let detail = read_detail(&request)?;
+
+    let parameters = request.parameters()?;
+    let detail = parameters.detail.unwrap_or_default();
+    options.timing.is_ordered = parameters.ordered == Some(true);
+    options.timing.is_out_of_order = parameters.out_of_order == Some(true);
+
     let (parts, content) = request.into_parts();
     let lines = is_lines(&parts.headers)?;
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
@@ -137,7 +147,11 @@ async fn decide_batch(
         key.name_item(position, request);
     }
     drop(bytes);
-    let decided = services.runtime.decide_batch(flow, items, options).await;
+    let decided = if parameters.redelivered == Some(true) {
+        Box::pin(super::redelivery::decide_batch(services, flow, items, options)).await
+    } else {
+        services.runtime.decide_batch(flow, items, options).await
+    };
     if let Some(trace) = DecisionTrace::sample(services, &parts.headers, flow, options) {
         trace.finish_batch(&decided);
     }
