@@ -122,17 +122,16 @@ pub fn entries_of_record(
     Entry::of_frame(Source::new(head.id, request, head.written_ms()), events)
 }
 
-/// Returns `None` if the events cannot be decoded.
-pub fn entries_of_events(keys: &Keys, head: &WindowEventsHead) -> Option<Vec<(Key, Entry)>> {
+/// Returns `None` if the events cannot be decoded. A removal has the `received_ms` of what it undoes.
+pub fn entries_of_events(
+    keys: &Keys,
+    head: &WindowEventsHead,
+    received_ms: i64,
+) -> Option<Vec<(Key, Entry)>> {
     if head.flow == ERASURE_FLOW {
         let erasure = Entry::erasure(TimestampMs(head.id as i64));
         return Some(vec![(Key::of_unit(UnitTag::of(head.id)), erasure)]);
     }
-    // A removal has the date of its decision, so that an erasure drops both. Other ids are hashes.
-    let decided_ms = crate::DecisionId(head.id).at().0;
-    let last_day = head.received_ms - verdict_config::time::DAY_MS..head.received_ms;
-    let removes_decision = head.takes_out && last_day.contains(&decided_ms);
-    let received_ms = if removes_decision { decided_ms } else { head.received_ms };
     let source = Source { takes_out: head.takes_out, ..Source::new(head.id, None, received_ms) };
     Some(Entry::of_frame(source, &events::decode(keys, head.id, &head.windows)?))
 }

@@ -5,6 +5,7 @@
 
 use verdict_config::TimestampMs;
 use verdict_decisions::WindowEvent;
+use verdict_windows::valkey::{Entry, Key};
 use verdict_windows::{Event, UnitTag};
 
 use super::core::JournalCore;
@@ -24,6 +25,13 @@ const EVENTS_MAX: usize = 16_384;
 
 /// A source of the events that a record adds to windows.
 type EventsOf<'a> = &'a dyn Fn(&StoredRecord) -> Vec<WindowEvent>;
+
+/// Returns the bytes after the head of a removal: the decision that counts instead, and the time at which
+/// the node received the removed events. By that time, an erasure in Valkey drops both or neither.
+fn removal_note(instead: Option<DecisionId>, received_ms: i64) -> Vec<u8> {
+    let id = instead.into_iter().flat_map(|id| id.0.to_le_bytes());
+    id.chain(received_ms.to_le_bytes()).collect()
+}
 
 impl Journal {
     /// Writes and counts events of windows that count `flow`, one for each series. Returns `None` and
@@ -86,8 +94,9 @@ impl Journal {
         if events.is_empty() || core.has_window_events(once, true)? {
             return Ok(());
         }
+        let note = removal_note(None, head.received_ms);
         let head = WindowEventsHead { takes_out: true, received_ms: core.now().0, ..head };
-        core.write_window_events(&head, &[], || core.windows.store.take_out(once, &events))
+        core.write_window_events(&head, &note, || core.windows.store.take_out(once, &events))
             .map(drop)
     }
 
@@ -131,7 +140,8 @@ impl Journal {
             windows: events::encode(&core.keys, stored.id.0, &events, &[]),
         };
         let take_out = || core.windows.store.take_out(head.id, &events);
-        core.write_window_events(&head, &correction.0.to_le_bytes(), take_out).map(drop)
+        let note = removal_note(Some(correction), stored.imported_at.unwrap_or(stored.at).0);
+        core.write_window_events(&head, &note, take_out).map(drop)
     }
 
     /// Returns whether the events of a decision were taken out as a double. Blocking.
@@ -201,16 +211,43 @@ impl JournalCore {
         Ok(None)
     }
 
+    /// Returns the entries that a frame has for Valkey; `None` if they cannot be read.
+    pub(super) fn entries_of_events(
+        &self,
+        head: &WindowEventsHead,
+        rest: &[u8],
+    ) -> Option<Vec<(Key, Entry)>> {
+        let removed_ms =
+            if head.takes_out { self.removed_receipt(head.id, rest).ok()? } else { None };
+        super::valkey_outbox::entries_of_events(
+            &self.keys,
+            head,
+            removed_ms.unwrap_or(head.received_ms),
+        )
+    }
+
+    /// Returns the time in a [`removal_note`]. Earlier releases wrote none, so the removed frame gives it.
+    fn removed_receipt(&self, id: u128, note: &[u8]) -> Result<Option<i64>, JournalError> {
+        let (_, time) = note.as_chunks::<16>();
+        if let Some(time) = time.first_chunk() {
+            return Ok(Some(i64::from_le_bytes(*time)));
+        }
+
+        if let Some((label, _)) = self.counted_once(id)? {
+            return Ok(Some(label.received_ms));
+        }
+        Ok(self.record_head(DecisionId(id))?.map(|record| record.written_ms()))
+    }
+
     /// Writes a frame, and runs `count` before another frame is written. `rest` follows the head,
-    /// where older programs ignore it: the id of a double's first decision, or the cursor of a fill.
+    /// where older programs ignore it: a [`removal_note`], or the cursor of a fill.
     pub(super) fn write_window_events(
         &self,
         head: &WindowEventsHead,
         rest: &[u8],
         count: impl FnOnce(),
     ) -> Result<Appended, JournalError> {
-        let for_valkey =
-            super::valkey_outbox::entries_of_events(&self.keys, head).unwrap_or_default();
+        let for_valkey = self.entries_of_events(head, rest).unwrap_or_default();
         let none = NewEvents { received_ms: head.received_ms, events: &[] };
         let position = self.write(
             KIND_WINDOW_EVENTS,
@@ -232,10 +269,13 @@ impl JournalCore {
         let _turn = self.windows.frame_turn.lock();
         let store = &self.windows.store;
         let record = if self.has_window_events(id.0, true)? { None } else { self.record_head(id)? };
-        let Some(RecordHead { flow, mut windows, .. }) = record else {
+        let Some(record) = record else {
             store.take_out(id.0, &[]);
             return Ok(false);
         };
+
+        let note = removal_note(self.announced_first(id), record.written_ms());
+        let RecordHead { flow, mut windows, .. } = record;
         if let Some(counted) = events::stripped_windows(&windows) {
             let mut found = self.get(id)?.map(|stored| events_of(&stored)).unwrap_or_default();
             found.retain(|event| counted.contains(&events::window_id(&flow, &event.read)));
@@ -246,10 +286,7 @@ impl JournalCore {
         let events = events::decode(&self.keys, id.0, &windows).unwrap_or_default();
         let (received_ms, flow) = (self.now().0, flow.into_owned());
         let head = WindowEventsHead { id: id.0, takes_out: true, received_ms, flow, windows };
-        let first = self.announced_first(id).map(|first| first.0.to_le_bytes());
-        self.write_window_events(&head, first.as_slice().as_flattened(), || {
-            store.take_out(id.0, &events)
-        })?;
+        self.write_window_events(&head, &note, || store.take_out(id.0, &events))?;
         Ok(!events.is_empty())
     }
 
