@@ -10,15 +10,22 @@ pub struct Bloom {
 }
 
 impl Bloom {
+    /// Creates an empty filter with room for some keys.
+    pub fn new(keys: usize) -> Self {
+        Self { words: vec![0; (keys * BITS_PER_KEY).div_ceil(64)] }
+    }
+
     pub fn from_keys(keys: impl ExactSizeIterator<Item = u128>) -> Self {
-        let words = (keys.len() * BITS_PER_KEY).div_ceil(64);
-        let mut bloom = Self { words: vec![0; words] };
-        for key in keys {
-            for (word, bit) in bloom.bit_positions(key) {
-                bloom.words[word] |= bit;
-            }
-        }
+        let mut bloom = Self::new(keys.len());
+        keys.for_each(|key| bloom.insert(key));
         bloom
+    }
+
+    /// Adds a key. The filter must have room for at least one.
+    pub fn insert(&mut self, key: u128) {
+        for (word, bit) in self.bit_positions(key) {
+            self.words[word] |= bit;
+        }
     }
 
     /// Returns whether a key may be present; `false` is certain.
@@ -29,8 +36,7 @@ impl Bloom {
 
     fn bit_positions(&self, key: u128) -> impl Iterator<Item = (usize, u64)> + use<> {
         let bits = (self.words.len() as u64).saturating_mul(64).max(1);
-        // Ids begin with a time, so both halves are mixed before use (splitmix64).
-        let first = mix((key >> 64) as u64 ^ mix(key as u64));
+        let first = hash_key(key);
         let second = mix(first) | 1;
         (0..PROBES).map(move |probe| {
             let place = first.wrapping_add(second.wrapping_mul(probe)) % bits;
@@ -46,6 +52,11 @@ impl Bloom {
         let word = |chunk: &[u8; 8]| u64::from_le_bytes(*chunk);
         Self { words: bytes.as_chunks::<8>().0.iter().map(word).collect() }
     }
+}
+
+/// Returns an even hash of a key. Ids begin with a time, so both halves are mixed.
+pub const fn hash_key(key: u128) -> u64 {
+    mix((key >> 64) as u64 ^ mix(key as u64))
 }
 
 /// Mixes a word with splitmix64's finalizer (Steele, Lea and Flood 2014).

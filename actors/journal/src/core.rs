@@ -20,16 +20,18 @@ use super::events::{self, SeriesEvent};
 use super::flows::FlowStore;
 use super::frame::{self, FILE_HEAD_BYTES, KIND_RECORD, PAYLOAD_BYTES_MAX, WITH_EVENTS};
 use super::head::{RecordHead, push_head, push_part};
+use super::id_file::merge::Merge;
 use super::index::Index;
 use super::keys::Keys;
 use super::maintenance_queue::MaintenanceQueue;
 use super::pack::Shelf;
-use super::policy::RetentionFile;
+use super::policy::{Retention, RetentionFile};
 use super::recent::Recent;
 use super::release::Release;
 use super::repair_list::RepairsFile;
 use super::requests::InFlight;
 use super::segment::{Segment, SegmentIndex};
+use super::segment_list::SegmentList;
 use super::series_names::SeriesNames;
 use super::sync::GroupCommit;
 use super::tombstones::Tombstones;
@@ -58,10 +60,16 @@ pub struct JournalCore {
     pub valkey: super::valkey_outbox::ValkeyOutbox,
     pub series_names: SeriesNames,
     /// Segments, oldest first. The last one is active.
-    pub segments: RwLock<Vec<Arc<Segment>>>,
+    pub segments: RwLock<SegmentList>,
     pub writer: Mutex<Writer>,
     pub sync: GroupCommit,
     pub maintenance: MaintenanceQueue,
+    /// The signals for the thread of the id index.
+    pub indexing: MaintenanceQueue,
+    pub indexing_states: Mutex<[IndexingState; 2]>,
+    /// The policy and the erasures for which the due times of segments hold.
+    pub examined: Mutex<Arc<Retention>>,
+    pub estimate: Mutex<Option<KeptEstimate>>,
     pub in_flight: Arc<InFlight>,
     /// Lock for batches of reported outcomes, so that each id is stored once.
     pub outcome_turn: Mutex<()>,
@@ -97,6 +105,21 @@ pub struct JournalCore {
 
 /// When each failed compaction is tried again. Its lock lets one thread change closed segments.
 pub type Failures = BTreeMap<u64, Instant>;
+
+/// The work in progress on the index of one kind of ids.
+#[derive(Default)]
+pub struct IndexingState {
+    pub merges: Vec<Merge>,
+    /// The version of the list of segments at the last search for outdated files.
+    pub searched_version: u64,
+}
+
+/// The last estimate of the retention, with its time and its policy.
+pub struct KeptEstimate {
+    pub at_ms: i64,
+    pub retention: Arc<Retention>,
+    pub days: (Option<f64>, u32, Option<f64>),
+}
 
 /// Counts since the start.
 #[derive(Debug, Default)]
@@ -357,6 +380,7 @@ impl JournalCore {
         self.segments.read().last().map_or(0, |segment| segment.number)
     }
 
+    /// Returns all segments. Frequent work must choose among them: see `segment_choice`.
     pub fn newest_first(&self) -> Vec<Arc<Segment>> {
         self.segments.read().iter().rev().cloned().collect()
     }
@@ -372,6 +396,7 @@ impl JournalCore {
             self.sync.close();
         }
         self.maintenance.close();
+        self.indexing.close();
         for thread in self.threads.lock().drain(..) {
             let _ = thread.join();
         }

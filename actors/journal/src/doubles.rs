@@ -63,13 +63,9 @@ impl Journal {
             return Ok(self.core().announced_first(id));
         }
         let key = window_events_key(id.0, true);
-        for segment in self.core().newest_first() {
-            if let Some(row) = segment.find_outcome(key)? {
-                let double = self.double_at(Place::new(segment.number, row.offset))?;
-                return Ok(double.and_then(|(_, first)| first));
-            }
-        }
-        Ok(None)
+        let Some((segment, row)) = self.core().find_outcome(key)? else { return Ok(None) };
+        let double = self.double_at(Place::new(segment.number, row.offset))?;
+        Ok(double.and_then(|(_, first)| first))
     }
 
     /// Adds the ids of the doubles that the frames of a range mark.

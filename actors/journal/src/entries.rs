@@ -164,10 +164,9 @@ impl Journal {
         let Some(segment) = self.first_segment(&(start..start.after())) else {
             return Ok(outdated);
         };
-        let mut older = core.newest_first();
-        older.retain(|other| other.number < number);
-        let mut doubles = BTreeSet::new();
-        self.add_doubles(start..self.places().end, &mut doubles)?;
+        let older_with = |key| {
+            core.segments_with_outcome(key).into_iter().filter(move |other| other.number < number)
+        };
         core.each_frame(&segment, &mut |frame| {
             let at = frame.offsets.start.into();
             let damaged = |detail: &str| JournalError::corrupted(&segment.path, at, detail);
@@ -175,7 +174,9 @@ impl Journal {
             match parts.kind {
                 KIND_RECORD => {
                     let stored = core.read_record(frame.kind, &frame.payload, &damaged)?;
-                    if !stored.is_import() && !doubles.contains(&stored.id.0) {
+                    let is_double =
+                        core.has_window_events(stored.id.0, true)? && self.is_double(stored.id)?;
+                    if !stored.is_import() && !is_double {
                         core.visit_record(&stored, &mut *visit)?;
                     }
                 }
@@ -185,14 +186,14 @@ impl Journal {
                     let id = content_hash(outcome.id.as_bytes());
                     // A repeat gets a second frame only if it adds events.
                     let mut is_new = ids.insert(id);
-                    for other in older.iter().filter(|_| parts.recorded_ms.is_some()) {
+                    for other in older_with(id).filter(|_| parts.recorded_ms.is_some()) {
                         is_new &= other.find_outcome(id)?.is_none();
                     }
                     outcomes.extend(is_new.then_some(outcome));
                 }
                 KIND_ERASURE => {
                     let head = read_head::<ErasureHead>(parts.plain).map_err(|it| damaged(&it))?.0;
-                    for other in &older {
+                    for other in older_with(head.unit) {
                         let has_unit = !other.outcomes_of(head.unit, 1)?.is_empty();
                         outdated.extend(has_unit.then_some(other.number));
                     }

@@ -15,6 +15,7 @@ use super::frame::FILE_HEAD_BYTES;
 use super::index::{OutcomeRow, WINDOW_EVENTS_BODY, is_reported};
 use super::places::{PAGE_ROWS_MAX, PlacePage};
 use super::segment::Segment;
+use super::segment_tree::{Extent, Order};
 use super::{CheckedEnd, Cursor, Journal, JournalError, JournalRole, Place, StoredOutcome};
 
 /// The rows after which a read returns to its caller.
@@ -213,8 +214,7 @@ impl Reading<'_> {
     /// Returns a cursor that goes on from a place, and names the last row before it.
     fn cursor_at(&self, place: Place) -> Result<Cursor, JournalError> {
         let mut cursor = Cursor::at(place);
-        let segments = self.journal.core().newest_first();
-        for segment in segments.iter().filter(|segment| segment.number <= place.segment()) {
+        for segment in self.journal.core().segments_until(place.segment()) {
             let start = Place::new(segment.number, 0);
             let mut range = start..place.min(Place::new(segment.number + 1, 0));
             let mut last = None;
@@ -228,7 +228,7 @@ impl Reading<'_> {
                 range.start = page.next;
             }
             if let Some(last) = last {
-                self.pass(&mut cursor, segment, last);
+                self.pass(&mut cursor, &segment, last);
                 break;
             }
             cursor.place = start;
@@ -329,8 +329,21 @@ impl Reading<'_> {
             if *more {
                 break;
             }
-            range.start = page.next;
+            range.start = self.skip_empty(page.next, next.reached.into());
         }
         Ok(())
+    }
+
+    /// Moves a place past segments without rows. A cursor stays at its last row, so each read would
+    /// pass them again. It stops at `reached`, from which a missing segment is a gap.
+    fn skip_empty(&self, place: Place, reached: u64) -> Place {
+        if matches!(self.items, Items::Records(_)) {
+            return place;
+        }
+
+        let has_rows = |extent: &Extent| extent.has_outcomes;
+        let segments = self.journal.core().segments.read();
+        let found = segments.tree.find(place.segment()..=reached, Order::OldestFirst, &has_rows);
+        place.max(Place::new(found.unwrap_or(reached), 0))
     }
 }

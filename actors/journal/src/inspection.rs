@@ -61,9 +61,8 @@ impl Journal {
     /// Returns the flows that are limited to regions and may have records here, with their regions.
     #[must_use]
     pub fn limited_flows(&self) -> Vec<(String, Vec<String>)> {
-        let segments = self.core().newest_first();
         let flows = self.policy().flows.into_iter().map(|(name, flow)| (name, flow.regions));
-        let has_records = |name: &str| segments.iter().any(|segment| segment.may_have_flow(name));
+        let has_records = |name: &str| self.core().may_have_flow(name);
         flows.filter(|(name, regions)| !regions.is_empty() && has_records(name)).collect()
     }
 }

@@ -196,10 +196,8 @@ impl Journal {
         }
         let parts = [&unit.0[..], &event.id.0.to_le_bytes(), &event.received_ms.to_le_bytes()];
         let id = core.keys.hash(b"outcome copy", &parts);
-        for segment in core.newest_first() {
-            if segment.find_outcome(id)?.is_some() {
-                return Ok(());
-            }
+        if core.find_outcome(id)?.is_some() {
+            return Ok(());
         }
         // Retention goes by this time, so it must not come from another node.
         let received_ms = core.now().0;

@@ -40,8 +40,10 @@ mod follow;
 pub mod frame;
 mod head;
 mod id;
+mod id_file;
 mod imported;
 mod index;
+mod indexing;
 mod inspection;
 mod journal_id;
 mod keys;
@@ -78,6 +80,9 @@ mod samples;
 mod sealing;
 mod search;
 mod segment;
+mod segment_choice;
+mod segment_list;
+mod segment_tree;
 mod sender;
 mod series_names;
 mod share;
@@ -259,10 +264,14 @@ impl Journal {
             series_names: series_names::SeriesNames::new(
                 options.window_series_max.min(series_names::NAMES_MAX),
             ),
-            segments: RwLock::new(recovered.segments),
+            segments: RwLock::new(segment_list::SegmentList::open(folder, recovered.segments)?),
             writer: Mutex::new(writer),
             sync: sync::GroupCommit::new(folder, &options)?,
             maintenance: maintenance_queue::MaintenanceQueue::default(),
+            indexing: maintenance_queue::MaintenanceQueue::default(),
+            indexing_states: Mutex::default(),
+            examined: Mutex::default(),
+            estimate: Mutex::default(),
             in_flight: Arc::default(),
             outcome_turn: Mutex::new(()),
             columns: Default::default(),
@@ -297,6 +306,7 @@ impl Journal {
         }
         let journal = Self { handle: Arc::new(JournalHandle { core }) };
         journal.start("verdict-sync", |core| core.sync.run(&core.folder, &core.keys))?;
+        journal.start("verdict-ids", JournalCore::run_indexing)?;
         if role != JournalRole::Copy {
             journal.start("verdict-keeper", |core| core.run_maintenance())?;
         }

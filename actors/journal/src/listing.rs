@@ -1,5 +1,6 @@
 //! The files of a journal, for its copy, its archive and its backups.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use serde::{Deserialize, Serialize};
@@ -54,10 +55,16 @@ impl Journal {
         self.core().shelf.journal
     }
 
+    /// Returns the number of segments.
+    #[must_use]
+    pub fn segment_count(&self) -> usize {
+        self.core().segments.read().len()
+    }
+
     /// Returns whether this handle has a clone.
     #[must_use]
     pub fn is_shared(&self) -> bool {
-        std::sync::Arc::strong_count(&self.handle) > 1
+        Arc::strong_count(&self.handle) > 1
     }
 
     /// Returns a place before which everything survives a machine crash. It was the end at the call.
@@ -84,7 +91,16 @@ impl Journal {
     /// # Errors
     /// The folder cannot be read.
     pub fn files(&self, end: Place) -> Result<Vec<JournalFile>, JournalError> {
-        let (folder, segments) = (self.folder(), self.core().newest_first());
+        self.files_of(&self.core().newest_first(), end)
+    }
+
+    /// Returns what [`Self::files`] does, but only of some segments.
+    pub(crate) fn files_of(
+        &self,
+        segments: &[Arc<segment::Segment>],
+        end: Place,
+    ) -> Result<Vec<JournalFile>, JournalError> {
+        let folder = self.folder();
         // A manifest that is renamed meanwhile would be missing.
         let frozen = self.flows().freeze();
         let flows = files::names(&folder.join("flows"))?.into_iter();

@@ -15,20 +15,14 @@ use super::segment::{Segment, SegmentIndex};
 
 use super::{DecisionId, JournalError, Reservation, Sensitive, StoredRecord, content_hash};
 
-/// Old segments in a row after which no newer request is expected. A clock may have gone back.
-const OLD_SEGMENTS_MAX: usize = 16;
 const NO_RECORD: &str = "another record stands there";
 
 impl JournalCore {
     pub fn get(&self, id: DecisionId) -> Result<Option<StoredRecord>, JournalError> {
-        for segment in self.newest_first() {
-            if let Some(offset) = segment.find_id(id)? {
-                let stored = self.record_at(&segment, offset)?;
-                let other = || JournalError::corrupted(&segment.path, offset.into(), NO_RECORD);
-                return if stored.id == id { Ok(Some(stored)) } else { Err(other()) };
-            }
-        }
-        Ok(None)
+        let Some((segment, offset)) = self.find_record(id)? else { return Ok(None) };
+        let stored = self.record_at(&segment, offset)?;
+        let other = || JournalError::corrupted(&segment.path, offset.into(), NO_RECORD);
+        if stored.id == id { Ok(Some(stored)) } else { Err(other()) }
     }
 
     pub fn record_at(&self, segment: &Segment, offset: u32) -> Result<StoredRecord, JournalError> {
@@ -80,12 +74,7 @@ impl JournalCore {
     }
 
     pub fn contains(&self, id: DecisionId) -> Result<bool, JournalError> {
-        for segment in self.newest_first() {
-            if segment.find_id(id)?.is_some() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        Ok(self.find_record(id)?.is_some())
     }
 
     /// Reserves a request id, or returns the request or decision that has it. Bodies are compared
@@ -113,17 +102,10 @@ impl JournalCore {
     fn find_request(&self, request: u128) -> Result<Option<(DecisionId, u64)>, JournalError> {
         let hours = i64::from(self.options.request_hours);
         let since = self.now().0.saturating_sub(hours.saturating_mul(HOUR_MS));
-        // A known request may be read from the archive, so the list must not stay locked.
-        let (mut recent, mut old) = (smallvec::SmallVec::<[_; 16]>::new(), 0);
-        for segment in self.segments.read().iter().rev() {
-            old = if segment.span().at_max < since { old + 1 } else { 0 };
-            match old {
-                0 => recent.push(std::sync::Arc::clone(segment)),
-                1..=OLD_SEGMENTS_MAX => {}
-                _ => break,
-            }
-        }
-        for segment in recent {
+
+        // An older segment may be in the archive only, and its requests no longer count.
+        let candidates = self.segments_with_request(request, since);
+        for segment in candidates.iter().filter(|segment| segment.span().at_max >= since) {
             if let Some(row) = segment.find_request(request)?.filter(|row| row.at_ms >= since) {
                 return Ok(Some((DecisionId(row.id), row.body)));
             }

@@ -3,9 +3,9 @@
 //! Segments have consecutive numbers. The file `dropped` lists the ranges of numbers that are absent
 //! for a known reason, one `FIRST LAST` in each line. Without the file, a start detects nothing.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use verdict_disk::parse_text;
@@ -19,13 +19,27 @@ use super::{CorruptedRange, Journal, JournalError, JournalPart, JournalRole, seg
 /// The most lost segments that a start lists.
 const LOST_MAX: usize = 1 << 17;
 
-/// Returns the ranges from 1 on that sorted numbers leave out.
-fn find_gaps(numbers: impl Iterator<Item = u64>) -> Vec<RangeInclusive<u64>> {
+/// Returns the ranges from 1 on that sorted runs of numbers leave out.
+fn find_gaps(runs: impl Iterator<Item = RangeInclusive<u64>>) -> Vec<RangeInclusive<u64>> {
     let mut previous = 0_u64;
-    let gap_before = |number: u64| {
-        std::mem::replace(&mut previous, number).saturating_add(1)..=number.saturating_sub(1)
+    let gap_before = |run: RangeInclusive<u64>| {
+        let gap = previous.saturating_add(1)..=run.start().saturating_sub(1);
+        previous = previous.max(*run.end());
+        gap
     };
-    numbers.map(gap_before).filter(|gap| !gap.is_empty()).collect()
+    runs.map(gap_before).filter(|gap| !gap.is_empty()).collect()
+}
+
+/// Adds the numbers of segments as runs of consecutive ones. Gaps are rare, so it bisects.
+fn add_runs(segments: &[Arc<segment::Segment>], runs: &mut Vec<RangeInclusive<u64>>) {
+    let Some((first, last)) = segments.first().zip(segments.last()) else { return };
+    if last.number - first.number < segments.len() as u64 {
+        runs.push(first.number..=last.number);
+    } else {
+        let (older, newer) = segments.split_at(segments.len() / 2);
+        add_runs(older, runs);
+        add_runs(newer, runs);
+    }
 }
 
 fn parse_ranges(body: &[u8]) -> Result<Vec<RangeInclusive<u64>>, String> {
@@ -45,7 +59,7 @@ pub fn find_lost(folder: &Path, numbers: &[u64], synced: u64) -> Vec<u64> {
 
     let end = numbers.iter().copied().fold(synced, u64::max).saturating_add(1);
     let mut lost = Vec::new();
-    for gap in find_gaps(numbers.iter().copied().chain([end])) {
+    for gap in find_gaps(numbers.iter().copied().chain([end]).map(|number| number..=number)) {
         let mut next = *gap.start();
         while gap.contains(&next) && lost.len() < LOST_MAX {
             let known = dropped.iter().find(|range| range.contains(&next));
@@ -81,13 +95,15 @@ impl JournalCore {
             return;
         }
         let repairs = self.repairs();
-        let mut numbers: BTreeSet<u64> = self.segments.read().iter().map(|it| it.number).collect();
+        let mut runs = Vec::new();
+        add_runs(&self.segments.read(), &mut runs);
         for part in repairs.pending.keys().chain(repairs.lost.keys()) {
             if let JournalPart::Segment(number) = part {
-                numbers.insert(*number);
+                runs.push(*number..=*number);
             }
         }
-        let gaps = find_gaps(numbers.into_iter());
+        runs.sort_by_key(|run| *run.start());
+        let gaps = find_gaps(runs.into_iter());
         let lines = gaps.iter().map(|gap| format!("{} {}\n", gap.start(), gap.end()));
         let stored = DROPPED.write(&self.folder, lines.collect::<String>().as_bytes());
         if stored.is_err() {

@@ -41,6 +41,8 @@ impl JournalCore {
                 .and(self.apply_retention())
                 .and_then(|()| self.close_old_segment(open_ms));
 
+            self.indexing.wake();
+
             pause = if maintained.is_ok() { interval } else { interval.min(RETRY_INTERVAL) };
             self.record_pass(maintained.err());
             is_short = self.warn_of_small_disk(is_short);
@@ -104,7 +106,7 @@ impl JournalCore {
     fn seal(&self, segment: &Segment) -> Result<(), JournalError> {
         let _turn = self.upkeep.lock();
         // The segment may be compacted or dropped already.
-        if !self.segments.read().iter().any(|other| std::ptr::eq(&**other, segment)) {
+        if !self.find_segment(segment.number).is_some_and(|other| std::ptr::eq(&*other, segment)) {
             return Ok(());
         }
         let bytes = segment.length();
@@ -114,6 +116,7 @@ impl JournalCore {
         }
         if let Some(sidecar) = Sidecar::open(&self.folder, segment.number, bytes) {
             *segment.index.write() = SegmentIndex::Sealed(sidecar);
+            self.segments.write().refresh(segment.number);
         }
         self.finish_checkpoint()
     }

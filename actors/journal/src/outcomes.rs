@@ -140,21 +140,17 @@ impl JournalCore {
     /// Compares an outcome with the newest stored one of the same id.
     pub fn known_outcome(&self, outcome: &NewOutcome) -> Result<KnownOutcome, JournalError> {
         let id = content_hash(outcome.id.as_bytes());
-        for segment in self.newest_first() {
-            let Some(row) = segment.find_outcome(id)? else { continue };
-            if row.body != content_hash(&outcome.body) && row.body != self.keyed_body_hash(outcome)
-            {
-                return Ok(KnownOutcome::Other);
-            }
-            let known = match segment.frame(row.offset) {
-                Ok((kind, payload)) => self.read_known(kind, &payload),
-                // The index proves the repeat. An error would block the sender's outbox for good.
-                Err(JournalError::Corrupted { .. }) => None,
-                Err(error) => return Err(error),
-            };
-            return Ok(known.unwrap_or(KnownOutcome::Same(Vec::new())));
+        let Some((segment, row)) = self.find_outcome(id)? else { return Ok(KnownOutcome::Absent) };
+        if row.body != content_hash(&outcome.body) && row.body != self.keyed_body_hash(outcome) {
+            return Ok(KnownOutcome::Other);
         }
-        Ok(KnownOutcome::Absent)
+        let known = match segment.frame(row.offset) {
+            Ok((kind, payload)) => self.read_known(kind, &payload),
+            // The index proves the repeat. An error would block the sender's outbox for good.
+            Err(JournalError::Corrupted { .. }) => None,
+            Err(error) => return Err(error),
+        };
+        Ok(known.unwrap_or(KnownOutcome::Same(Vec::new())))
     }
 
     /// Reads the frame of a repeated outcome; `None` if it is erased or corrupted.
@@ -169,7 +165,10 @@ impl JournalCore {
     /// Returns the reported outcomes of a target that are not erased, oldest first.
     pub fn outcomes_of(&self, target: u128) -> Result<Vec<StoredOutcome>, JournalError> {
         let (mut outcomes, mut ids, mut left) = (Vec::new(), HashSet::new(), OUTCOMES_MAX);
-        for segment in self.newest_first().into_iter().rev() {
+        for segment in self.segments_with_outcome(target).into_iter().rev() {
+            if left == 0 {
+                break;
+            }
             for offset in segment.outcomes_of(target, left)?.into_iter().take(left) {
                 left -= 1;
                 let (kind, payload) = segment.frame(offset)?;

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! Both files never change, so a copy or an archive compares only names. A frame keeps the offset that
-//! it had in its segment, so every stored place and cursor stays valid. In memory are only a summary
-//! and the filters of outcomes and of recent requests, and no file stays open.
+//! it had in its segment, so every stored place and cursor stays valid. Only a summary stays in
+//! memory, and no file stays open.
 
 pub mod blocks;
 mod groups;
@@ -15,7 +15,7 @@ pub mod outline;
 mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -56,6 +56,8 @@ pub struct Shelf {
     pub archive: Option<Arc<dyn Archive>>,
     /// The parts in which a read has failed since their last check.
     pub suspects: Mutex<BTreeSet<JournalPart>>,
+    /// Whether an index has proved damaged since compaction last looked for work.
+    pub has_damaged_index: Arc<AtomicBool>,
     tables: Recent<u64, Vec<Block>, 64>,
     records: Recent<(u64, u64), Vec<Frame>, 4>,
     others: Recent<(u64, u64), Vec<Frame>, 16>,
@@ -66,7 +68,18 @@ impl Shelf {
     pub fn new(folder: &Path, journal: JournalId, archive: Option<Arc<dyn Archive>>) -> Self {
         let (suspects, tables, records, others, fetched) = Default::default();
         let folder = folder.to_owned();
-        Self { folder, journal, archive, suspects, tables, records, others, fetched }
+        let has_damaged_index = Arc::default();
+        Self {
+            folder,
+            journal,
+            archive,
+            suspects,
+            has_damaged_index,
+            tables,
+            records,
+            others,
+            fetched,
+        }
     }
 
     /// Notes that a read of a segment has failed.
@@ -168,7 +181,8 @@ pub struct Pack {
     is_local: AtomicBool,
     /// Whether this run has seen intact blocks in the archive.
     is_archived: AtomicBool,
-    requests: RwLock<Option<Bloom>>,
+    /// The times in the ids of the records that are not imported.
+    pub id_times: RangeInclusive<i64>,
     /// Files to delete after the last reader.
     obsolete: RwLock<Vec<String>>,
 }
@@ -245,21 +259,31 @@ impl Pack {
         let open = |version| Sidecar::open_file(shelf.folder.join(name.index()), version);
         let index = open(INDEX_VERSION);
         let has_outline = index.is_some();
-        let index = index.or_else(|| open(WHOLE_ROWS_VERSION))?;
+        let mut index = index.or_else(|| open(WHOLE_ROWS_VERSION))?;
+        index.damage_signal = Some(Arc::clone(&shelf.has_damaged_index));
         let (summary, _) = read_head(&index.section(SUMMARY).ok()?).ok()?;
         let is_local = shelf.folder.join(name.blocks()).exists().into();
-        let (shelf, (is_archived, requests, obsolete)) = (Arc::clone(shelf), Default::default());
-        Some(Self {
+        let mut pack = Self {
             name,
+            id_times: index.span.id_min..=index.span.id_max,
             index,
             summary,
             has_outline,
-            shelf,
+            shelf: Arc::clone(shelf),
             is_local,
-            is_archived,
-            requests,
-            obsolete,
-        })
+            is_archived: AtomicBool::new(false),
+            obsolete: RwLock::default(),
+        };
+
+        // The span of a segment with imports excludes no older id.
+        if pack.index.span.has_imports()
+            && let Ok(table) = pack.read::<Vec<Block>>(BLOCKS)
+        {
+            let first = table.iter().map(|block| block.id_min).fold(i64::MAX, i64::min);
+            let last = table.iter().map(|block| block.id_max).fold(i64::MIN, i64::max);
+            pack.id_times = first..=last;
+        }
+        Some(pack)
     }
 
     pub fn is_local(&self) -> bool {
@@ -385,18 +409,14 @@ impl Pack {
     /// Returns the offsets of a request's records, oldest first.
     pub fn offsets_of_request(&self, request: u128) -> Result<Vec<u32>, JournalError> {
         let wanted = term(request, TermKind::Request);
-        let known = self.requests.read().as_ref().map(|filter| filter.may_contain(wanted.into()));
-        if known.is_none() {
-            // Without its filter a damaged index would refuse every decision with a request id.
-            let filter = self.index.section(REQUEST_FILTER).ok();
-            *self.requests.write() = filter.map(|bytes| Bloom::from_bytes(&bytes));
-        }
-        if known == Some(false) { Ok(Vec::new()) } else { self.offsets_of(wanted) }
+        let may_have = self.index.may_contain(REQUEST_FILTER, wanted.into());
+        if may_have { self.offsets_of(wanted) } else { Ok(Vec::new()) }
     }
 
-    /// Frees the filter of requests until its next use.
-    pub fn forget_requests(&self) {
-        *self.requests.write() = None;
+    /// Reads the terms of all requests.
+    pub fn request_terms(&self) -> Result<Vec<u128>, JournalError> {
+        let terms = self.terms()?.into_iter().map(|(term, _)| term);
+        Ok(terms.filter(|term| TermKind::Request.is_of(*term)).map(u128::from).collect())
     }
 
     pub fn table(&self) -> Result<Arc<Vec<Block>>, JournalError> {

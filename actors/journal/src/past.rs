@@ -150,8 +150,9 @@ impl Journal {
 
     /// Returns the number of retained segments that a range touches.
     pub fn segments_in(&self, range: &Range<Place>) -> usize {
-        let numbers = range.start.segment()..=range.end.segment();
-        self.core().segments.read().iter().filter(|it| numbers.contains(&it.number)).count()
+        let segments = self.core().segments.read();
+        let first = segments.partition_point(|segment| segment.number < range.start.segment());
+        segments[first..].partition_point(|segment| segment.number <= range.end.segment())
     }
 
     /// Returns the id of an imported event's record. It is keyed, because the client's id may be a
@@ -165,7 +166,10 @@ impl Journal {
     pub fn records_of_request(&self, request: u128) -> Result<Vec<DecisionId>, JournalError> {
         let keys = [request, import_key(self.import_id(request, TimestampMs(0)).0)];
         let mut ids = Vec::new();
-        for segment in self.core().newest_first() {
+        let mut candidates = self.core().segments_with_request(keys[0], i64::MIN);
+        candidates.extend(self.core().segments_with_request(keys[1], i64::MIN));
+        super::segment_choice::sort_newest_first(&mut candidates);
+        for segment in candidates {
             for key in keys {
                 let found = segment.ids_of_request(key, REQUEST_RECORDS_MAX - ids.len())?;
                 ids.extend(found.into_iter().map(DecisionId));
@@ -176,7 +180,7 @@ impl Journal {
 
     /// Returns whether any retained decision has a request's hash, however old it is.
     pub fn has_request(&self, request: u128) -> Result<bool, JournalError> {
-        for segment in self.core().newest_first() {
+        for segment in self.core().segments_with_request(request, i64::MIN) {
             if segment.find_request(request)?.is_some() {
                 return Ok(true);
             }

@@ -11,6 +11,7 @@ use super::frame::KIND_SAMPLE;
 use super::head::sample_key;
 use super::index::OutcomeRow;
 use super::segment::{Segment, SegmentIndex};
+use super::segment_tree::Order;
 use super::{DecisionId, Journal, JournalError, JournalPart, Place, RolloutSample, StoredRecord};
 
 /// The most rows of an index that one read returns.
@@ -61,9 +62,10 @@ impl Journal {
 
     /// Returns a place before which all frames are older than a time.
     pub fn place_before(&self, at_ms: i64) -> Place {
-        let segments = self.core().newest_first();
-        let first = segments.iter().rfind(|segment| segment.span().at_max >= at_ms);
-        Place::new(first.or(segments.first()).map_or(0, |segment| segment.number), 0)
+        let segments = self.core().segments.read();
+        let first =
+            segments.tree.find(0..=u64::MAX, Order::OldestFirst, &|extent| extent.at_max >= at_ms);
+        Place::new(first.unwrap_or(0), 0)
     }
 
     pub(super) fn first_segment(&self, range: &Range<Place>) -> Option<Arc<Segment>> {
@@ -117,7 +119,7 @@ impl Journal {
         flow: &str,
         end: Place,
     ) -> Result<Option<PlacePage<Row>>, JournalError> {
-        let mut segments = self.core().newest_first().into_iter();
+        let mut segments = self.core().segments_until(end.segment());
         let Some(segment) = segments.find(|segment| Place::new(segment.number, 0) < end) else {
             return Ok(None);
         };
@@ -135,12 +137,8 @@ impl Journal {
 
     /// Returns the place of a decision's record.
     pub fn place_of(&self, id: DecisionId) -> Result<Option<Place>, JournalError> {
-        for segment in self.core().newest_first() {
-            if let Some(offset) = segment.find_id(id)? {
-                return Ok(Some(Place::new(segment.number, offset)));
-            }
-        }
-        Ok(None)
+        let found = self.core().find_record(id)?;
+        Ok(found.map(|(segment, offset)| Place::new(segment.number, offset)))
     }
 
     /// Returns the record at a place that a search has found; `None` if its segment is dropped.
@@ -174,9 +172,13 @@ impl Journal {
         from: Place,
         limit: usize,
     ) -> Result<Vec<Place>, JournalError> {
-        let (mut places, segments) = (Vec::new(), self.core().newest_first());
+        let segments = self.core().segments_with_outcome(target);
+        let mut places = Vec::new();
         for segment in segments.iter().rev().filter(|segment| segment.number >= from.segment()) {
             let left = limit - places.len();
+            if left == 0 {
+                break;
+            }
             let offsets = segment.outcomes_of(target, left)?.into_iter().take(left);
             places.extend(offsets.map(|offset| Place::new(segment.number, offset)));
         }
@@ -199,13 +201,8 @@ impl Journal {
 
     /// Returns the place of a decision's sample.
     pub fn sample_place(&self, id: DecisionId) -> Result<Option<Place>, JournalError> {
-        let key = sample_key(id.0);
-        for segment in self.core().newest_first() {
-            if let Some(row) = segment.find_outcome(key)? {
-                return Ok(Some(Place::new(segment.number, row.offset)));
-            }
-        }
-        Ok(None)
+        let found = self.core().find_outcome(sample_key(id.0))?;
+        Ok(found.map(|(segment, row)| Place::new(segment.number, row.offset)))
     }
 
     /// Reads a sample; `None` if it is dropped or corrupted.

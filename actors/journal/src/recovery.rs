@@ -92,7 +92,7 @@ pub fn recover(
         synced_length::restore_length_of_keys(folder)?;
     }
     for orphan in files::numbered(folder, "segment", ".vx")? {
-        if !plain.contains(&orphan) {
+        if plain.binary_search(&orphan).is_err() {
             let path = folder.join(sidecar::name(orphan));
             std::fs::remove_file(&path).map_err(|error| JournalError::io(&path, &error))?;
         }

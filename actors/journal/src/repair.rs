@@ -78,9 +78,7 @@ impl JournalCore {
     }
 
     pub fn find_segment(&self, number: u64) -> Option<Arc<Segment>> {
-        let segments = self.segments.read();
-        let position = segments.binary_search_by_key(&number, |segment| segment.number).ok()?;
-        segments.get(position).cloned()
+        self.segments.read().by_number(number).cloned()
     }
 }
 

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use verdict_config::time::HOUR_MS;
+use verdict_config::time::DAY_MS;
 use verdict_consensus::is_disk_full;
 
 use super::compaction::Cut;
 use super::core::JournalCore;
 use super::pack::Pack;
-use super::policy::Policy;
+use super::policy::{Policy, Retention};
 use super::segment::{Segment, SegmentIndex};
+use super::segment_tree::{Extent, Order};
 use super::tail::unread_range;
 use super::{DecisionId, Journal, JournalError, JournalPart, JournalRole, files, sidecar};
 
@@ -23,13 +24,21 @@ const FULL_RETRY_AFTER: Duration = Duration::from_secs(20);
 
 impl JournalCore {
     /// Returns the closed segments, oldest first.
-    pub fn closed_segments(&self) -> Vec<Arc<Segment>> {
-        self.segments.read().split_last().map(|(_, closed)| closed.to_vec()).unwrap_or_default()
+    fn closed_segments(&self) -> impl Iterator<Item = Arc<Segment>> {
+        self.segments_where(0..self.newest(), Order::OldestFirst, |_| true)
+    }
+
+    /// Returns the closed segments that may free space on the disk, oldest first.
+    pub fn local_segments(&self) -> impl Iterator<Item = Arc<Segment>> {
+        let has_archive = self.shelf.archive.is_some();
+        let is_local = move |extent: &Extent| extent.has_local || !has_archive;
+        self.segments_where(0..self.newest(), Order::OldestFirst, is_local)
     }
 
     /// Returns the bytes of all segments and stored flows on the disk.
     pub fn disk_bytes(&self) -> u64 {
-        self.segments.read().iter().map(|it| it.disk_bytes()).sum::<u64>() + self.flows.bytes()
+        let segments = self.segments.read().disk_bytes();
+        segments + self.flows.bytes()
     }
 
     /// Returns what may be dropped from a segment by age. Events that are not released keep it.
@@ -52,6 +61,7 @@ impl JournalCore {
         let (policy, mut bytes) = (&retention.policy, self.disk_bytes());
         self.flows.collect(first)?;
         let has_archive = self.shelf.archive.is_some();
+        let holds_mark = policy.holds_mark();
         for segment in self.closed_segments() {
             let is_too_large =
                 (bytes > self.options.bytes_max || self.is_displaced(&segment)) && !has_archive;
@@ -61,17 +71,18 @@ impl JournalCore {
                     break;
                 }
                 let is_cut = |pack: &Pack| {
-                    pack.summary.holds == policy.holds_mark()
+                    pack.summary.holds == holds_mark
                         && pack.summary.flows.iter().all(|flow| flow.is_held)
                 };
-                if segment.with_pack(is_cut) != Some(true) {
-                    self.count_undelivered(&segment);
-                    self.require_checkpoint(&segment)?;
-                    // A corrupted segment stays, and the next one makes room.
-                    match self.compact(&segment, Cut::All) {
-                        Err(JournalError::Corrupted { .. }) => {}
-                        cut => cut?,
-                    }
+                if segment.with_pack(is_cut) == Some(true) {
+                    continue;
+                }
+                self.count_undelivered(&segment);
+                self.require_checkpoint(&segment)?;
+                // A corrupted segment stays, and the next one makes room.
+                match self.compact(&segment, Cut::All) {
+                    Err(JournalError::Corrupted { .. }) => {}
+                    cut => cut?,
                 }
             } else {
                 let longest = policy.keep_days("", self.options.days_max);
@@ -118,11 +129,8 @@ impl JournalCore {
     pub fn replace_segment(&self, old: &Segment, pack: Option<Pack>) -> Result<(), JournalError> {
         let successor = pack.as_ref().map(|pack| pack.name);
         let new = pack.map(|pack| Arc::new(Segment::packed(&self.shelf, pack)));
-        {
-            let mut segments = self.segments.write();
-            if let Some(at) = segments.iter().position(|it| it.number == old.number) {
-                segments.splice(at..=at, new);
-            }
+        if self.find_segment(old.number).is_some() {
+            self.segments.write().replace(old.number, new);
         }
         self.described.clear();
         self.note_change();
@@ -163,21 +171,49 @@ impl JournalCore {
         })
     }
 
+    /// Returns the closed segments in which compaction may have work, newest first. After a new policy,
+    /// an erasure or damage, that is each one.
+    fn due_segments(&self, retention: &Arc<Retention>) -> impl Iterator<Item = Arc<Segment>> {
+        let examined = std::mem::replace(&mut *self.examined.lock(), Arc::clone(retention));
+        let mut erasures = retention.unscrubbed.iter();
+        let has_erasure = erasures.any(|(unit, at)| examined.unscrubbed.get(unit) != Some(at));
+        let has_damage = self.shelf.has_damaged_index.swap(false, Ordering::AcqRel);
+        if has_erasure || has_damage || examined.policy != retention.policy {
+            self.segments.write().tree.make_all_due();
+        }
+
+        let now_ms = self.now().0;
+        let is_due = move |extent: &Extent| extent.due_ms <= now_ms;
+        self.segments_where(0..self.newest(), Order::NewestFirst, is_due)
+    }
+
+    /// Returns the time after which all frames of some flow in a segment are too old.
+    fn expiry_ms(&self, pack: &Pack, policy: &Policy) -> i64 {
+        let mut expiry_ms = i64::MAX;
+        for flow in &pack.summary.flows {
+            if !flow.is_held || pack.summary.holds != policy.holds_mark() {
+                let days = i64::from(policy.keep_days(&flow.name, self.options.days_max));
+                expiry_ms = expiry_ms.min(flow.at_max.saturating_add(days * DAY_MS));
+            }
+        }
+        expiry_ms
+    }
+
     /// Does the most urgent compaction. Returns whether there was one.
     pub fn compact_next(&self) -> Result<bool, JournalError> {
         let mut failures = self.upkeep.lock();
         failures.retain(|_, retry_at| Instant::now() < *retry_at);
         let retention = self.retention();
-        let (policy, closed) = (&retention.policy, self.closed_segments());
+        let policy = &retention.policy;
         // A record's window events go only if a lost checkpoint can be filled again.
         let can_fill = self.role != JournalRole::Own || self.keys.window_key().is_some();
         let may_compact = policy.may_compact && can_fill;
         // After a start, compacted segments may have an erased unit before the policy allows work.
-        let mut is_scrubbed = may_compact || closed.iter().all(|it| it.with_pack(|_| ()).is_none());
+        let mut is_scrubbed = may_compact || self.segments.read().packed_flows().is_empty();
         let may_wait = self.windows.is_resting() && retention.unscrubbed.is_empty();
-        let is_ready =
-            |segment: &&Arc<Segment>| may_compact && (!may_wait || self.is_checkpointed(segment));
-        for segment in closed.iter().rev().filter(is_ready) {
+        let is_ready = |segment: &Arc<Segment>| !may_wait || self.is_checkpointed(segment);
+        for segment in self.due_segments(&retention).take_while(|_| may_compact).filter(is_ready) {
+            let segment = &segment;
             let has_erased = |pack: &Pack| {
                 retention.unscrubbed.iter().any(|(unit, until_ms)| {
                     // Later records of the unit keep their terms.
@@ -214,6 +250,8 @@ impl JournalCore {
                     failures.insert(segment.number, Instant::now() + pause);
                 }
                 return done.map(|()| true);
+            } else if let Some(due_ms) = segment.with_pack(|pack| self.expiry_ms(pack, policy)) {
+                self.segments.write().tree.set_due(segment.number, due_ms);
             }
         }
         if is_scrubbed && !retention.unscrubbed.is_empty() {
@@ -223,32 +261,25 @@ impl JournalCore {
                 it.unscrubbed.retain(|unit, at| done.get(unit) != Some(at))
             })?;
         }
-        self.forget_unused(&closed).map(|()| false)
+        self.forget_unused().map(|()| false)
     }
 
     /// Drops the facts in memory. Searches read them again, and leave out those of erased units.
     fn forget_facts(&self) {
         let _turn = self.describing.lock();
         self.described.clear();
-        for segment in self.newest_first().iter().filter(|it| it.with_pack(|_| ()).is_none()) {
+        for segment in self.plain_segments() {
             if let SegmentIndex::Live(index) = &mut *segment.index.write() {
                 index.columns.forget_facts();
             }
         }
     }
 
-    /// Frees the filters of old requests, and the policies of deleted flows without records.
-    fn forget_unused(&self, closed: &[Arc<Segment>]) -> Result<(), JournalError> {
-        let since = self.now().0.saturating_sub(i64::from(self.options.request_hours) * HOUR_MS);
-        for segment in closed.iter().filter(|segment| segment.span().at_max < since) {
-            segment.with_pack(Pack::forget_requests);
-        }
+    /// Frees the policies of deleted flows without records.
+    fn forget_unused(&self) -> Result<(), JournalError> {
         let retention = self.retention();
         let deleted = retention.policy.flows.keys().filter(|it| !retention.served.contains(*it));
-        let mut unused: BTreeSet<&String> = deleted.collect();
-        for segment in self.newest_first() {
-            unused.retain(|flow| !segment.may_have_flow(flow));
-        }
+        let unused: BTreeSet<&String> = deleted.filter(|flow| !self.may_have_flow(flow)).collect();
         if unused.is_empty() {
             return Ok(());
         }
@@ -276,11 +307,11 @@ impl Journal {
         }
         let core = self.core();
         let _turn = core.upkeep.lock();
-        for segment in core.closed_segments().iter().filter(|it| numbers.contains(&it.number)) {
-            let cut = core.cut_by_age(segment, &core.retention().policy);
+        for segment in numbers.into_iter().filter_map(|number| core.find_segment(number)) {
+            let cut = core.cut_by_age(&segment, &core.retention().policy);
             let is_corrupted = core.is_pending(&JournalPart::Segment(segment.number));
             if cut != Cut::Nothing && !is_corrupted && segment.with_pack(|_| ()).is_some() {
-                core.compact_without(segment, cut, ids)?;
+                core.compact_without(&segment, cut, ids)?;
             }
         }
         Ok(())
@@ -293,7 +324,8 @@ impl Journal {
     pub fn compact(&self) -> Result<(), JournalError> {
         self.core().close_segment(|_| true)?;
         while self.core().compact_next()? {}
-        self.core().apply_retention()
+        self.core().apply_retention()?;
+        self.core().index_ids()
     }
 
     /// Deletes the oldest blocks from the disk while the journal exceeds its bound, if `is_archived`
@@ -304,22 +336,19 @@ impl Journal {
     pub fn evict(&self, is_archived: &dyn Fn(&str) -> bool) -> Result<bool, JournalError> {
         let core = self.core();
         let _turn = core.upkeep.lock();
-        let mut bytes = core.disk_bytes();
-        for segment in core.closed_segments() {
-            let evict = |pack: &Pack| {
-                if (bytes > core.options.bytes_max || core.is_displaced(&segment))
-                    && pack.is_local()
-                    && is_archived(&pack.name.blocks())
-                {
-                    core.update_retention(|retention| retention.has_evicted = true)?;
-                    pack.evict()?;
-                    core.note_change();
-                    bytes = bytes.saturating_sub(pack.summary.bytes);
-                }
-                Ok::<(), JournalError>(())
-            };
-            segment.with_pack(evict).transpose()?;
+        let is_too_large = || core.disk_bytes() > core.options.bytes_max;
+        let must_leave = |segment: &Arc<Segment>| is_too_large() || core.is_displaced(segment);
+        let may_leave = |pack: &Pack| pack.is_local() && is_archived(&pack.name.blocks());
+
+        for segment in core.local_segments().take_while(must_leave) {
+            if segment.with_pack(may_leave) == Some(true) {
+                core.update_retention(|retention| retention.has_evicted = true)?;
+                let evicted = segment.with_pack(Pack::evict);
+                core.segments.write().refresh(segment.number);
+                core.note_change();
+                evicted.transpose()?;
+            }
         }
-        Ok(bytes <= core.options.bytes_max)
+        Ok(!is_too_large())
     }
 }

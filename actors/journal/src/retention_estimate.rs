@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::core::JournalCore;
+use super::core::{JournalCore, KeptEstimate};
 use super::segment::Segment;
 
 /// The least factor by which compaction shrinks the records of decisions.
@@ -14,6 +14,9 @@ const COMPACTION_RATIO: u64 = 4;
 const MEASURED_MIN_MS: i64 = 60_000;
 /// Maximum time over which the rate is measured, in milliseconds: a day including its night.
 const MEASURED_MAX_MS: i64 = 86_400_000;
+/// An estimate reads the segments of a day, so it stays for a second for each so many segments.
+const SEGMENTS_PER_KEPT_SECOND: usize = 250;
+const KEPT_SECONDS_MAX: usize = 60;
 const DAY_MS: f64 = verdict_config::time::DAY_MS as f64;
 
 /// Size and start time of a segment.
@@ -57,14 +60,32 @@ pub fn estimate_days(
 impl JournalCore {
     /// Returns the days that the bound in bytes leaves, the longest retention that is wanted, and the
     /// days until the bound begins to cut it short.
-    #[expect(clippy::cast_precision_loss, reason = "an estimate")]
     pub fn estimate_retention(&self) -> (Option<f64>, u32, Option<f64>) {
+        let retention = self.retention();
+        let at_ms = self.now().0;
+        let kept_seconds =
+            KEPT_SECONDS_MAX.min(self.segments.read().len() / SEGMENTS_PER_KEPT_SECOND);
+        if let Some(kept) = &*self.estimate.lock()
+            && kept.at_ms.abs_diff(at_ms) < kept_seconds as u64 * 1_000
+            && kept.retention.policy.flows == retention.policy.flows
+        {
+            return kept.days;
+        }
+
+        let days = self.compute_estimate();
+        *self.estimate.lock() = Some(KeptEstimate { at_ms, retention, days });
+        days
+    }
+
+    #[expect(clippy::cast_precision_loss, reason = "an estimate")]
+    fn compute_estimate(&self) -> (Option<f64>, u32, Option<f64>) {
         let (retention, now_ms) = (self.retention(), self.now().0);
         let keep_days = |flow: &str| retention.policy.keep_days(flow, self.options.days_max);
         // The rate is measured over the last day.
-        let mut segments = self.newest_first();
-        let older = segments.iter().position(|it| it.span().at_min < now_ms - MEASURED_MAX_MS);
-        segments.truncate(older.map_or(usize::MAX, |older| older + 2));
+        let list = self.segments.read();
+        let older = list.iter().rposition(|it| it.span().at_min < now_ms - MEASURED_MAX_MS);
+        let segments = list[older.unwrap_or(0).saturating_sub(1)..].to_vec();
+        drop(list);
         let mut frames: BTreeMap<u32, f64> = BTreeMap::new();
         let piece = |segment: &Arc<Segment>| {
             let packed = segment.with_pack(|pack| {
@@ -77,7 +98,7 @@ impl JournalCore {
             let (bytes, span) = (packed.unwrap_or(segment.length() / shrinks), segment.span());
             SegmentSize { bytes, first_ms: span.at_min, has_imports: span.has_imports() }
         };
-        let pieces: Vec<SegmentSize> = segments.iter().rev().map(piece).collect();
+        let pieces: Vec<SegmentSize> = segments.iter().map(piece).collect();
         let longest = frames.keys().next_back().copied().unwrap_or_else(|| keep_days(""));
         let bytes_max = self.options.bytes_max.saturating_sub(self.flows.bytes());
         let Some(full_days) = estimate_days(&pieces, now_ms, bytes_max, u32::MAX) else {

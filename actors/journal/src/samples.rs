@@ -32,13 +32,10 @@ impl Journal {
         id: DecisionId,
     ) -> Result<Option<(EventCursor, RolloutSample)>, JournalError> {
         let key = sample_key(id.0);
-        for segment in self.core().newest_first() {
-            let Some(row) = segment.find_outcome(key)? else { continue };
-            let start = EventCursor { segment: segment.number, offset: row.offset.into() };
-            let sample = RolloutSample::decode(&segment.frame(row.offset)?.1)
-                .map_err(|detail| JournalError::corrupted(&segment.path, start.offset, detail))?;
-            return Ok(Some((start, sample)));
-        }
-        Ok(None)
+        let Some((segment, row)) = self.core().find_outcome(key)? else { return Ok(None) };
+        let start = EventCursor { segment: segment.number, offset: row.offset.into() };
+        let sample = RolloutSample::decode(&segment.frame(row.offset)?.1)
+            .map_err(|detail| JournalError::corrupted(&segment.path, start.offset, detail))?;
+        Ok(Some((start, sample)))
     }
 }

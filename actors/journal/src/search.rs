@@ -14,6 +14,7 @@ use super::policy::Marks;
 use super::policy::Retention;
 use super::query::{FLAG_PREFIX, IMPORT_PREFIX, Page, Rank, SearchQuery};
 use super::segment::{Segment, SegmentIndex};
+use super::segment_choice::{self, sort_newest_first};
 use super::{JournalError, Place, request_hash};
 
 const PAGE_DEFAULT: usize = 50;
@@ -102,7 +103,10 @@ impl<'a> Filter<'a> {
 
     /// Returns the segments that may have rows of the period, the one with the newest row first.
     pub fn segments(&self) -> Vec<Arc<Segment>> {
-        let mut segments = self.core.newest_first();
+        let mut segments = match &self.query.request_id {
+            Some(id) => self.segments_with_request(id),
+            None => self.core.newest_first(),
+        };
         segments.retain(|segment| {
             let span = segment.span().of_records();
             span.at_min <= span.at_max
@@ -112,6 +116,19 @@ impl<'a> Filter<'a> {
         segments
             .sort_by_cached_key(|segment| std::cmp::Reverse(segment.span().of_records().at_max));
         segments
+    }
+
+    /// Returns the segments that may have a request id in any wanted flow, newest first.
+    fn segments_with_request(&self, id: &str) -> Vec<Arc<Segment>> {
+        // Only compacted segments list their flows. In this order, one that is compacted meanwhile counts.
+        let mut found: segment_choice::Candidates = self.core.plain_segments().collect();
+        let flows = self.core.segments.read().packed_flows();
+        for flow in flows.iter().filter(|flow| self.wants_flow(flow)) {
+            found.extend(self.core.segments_with_request(request_hash(flow, id), i64::MIN));
+        }
+
+        sort_newest_first(&mut found);
+        found.into_vec()
     }
 
     /// Visits the matching rows of a segment. Returns the work that it took, in rows.

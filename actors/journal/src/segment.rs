@@ -14,7 +14,8 @@ use super::frame::{self, HEADER_BYTES, Header};
 use super::head::{RecordHead, read_head};
 use super::index::{Index, OutcomeRow, Span};
 use super::pack::{Pack, Shelf};
-use super::sidecar::Sidecar;
+use super::segment_tree::Extent;
+use super::sidecar::{IdKind, Sidecar};
 use super::{DecisionId, JournalError};
 
 /// `ENFILE` and `EMFILE`. They say nothing about the disk, and end when files are closed.
@@ -145,6 +146,52 @@ impl Segment {
         match &*self.index.read() {
             SegmentIndex::Packed(pack) => Some(read(pack)),
             SegmentIndex::Live(_) | SegmentIndex::Sealed(_) => None,
+        }
+    }
+
+    /// Calls `read` if the segment's index is in a file.
+    pub fn with_sidecar<T>(&self, read: impl FnOnce(&Sidecar) -> T) -> Option<T> {
+        match &*self.index.read() {
+            SegmentIndex::Live(_) => None,
+            SegmentIndex::Sealed(sidecar) => Some(read(sidecar)),
+            SegmentIndex::Packed(pack) => Some(read(&pack.index)),
+        }
+    }
+
+    /// Returns the [`Sidecar::stamp`] of its index file.
+    pub fn stamp(&self, kind: IdKind) -> Option<u64> {
+        self.with_sidecar(|sidecar| sidecar.stamp(kind))?
+    }
+
+    /// Reads its keys for the id index; `None` without an intact index file.
+    pub fn id_keys(&self, kind: IdKind) -> Option<Vec<u128>> {
+        let keys = match kind {
+            IdKind::Request => self
+                .with_pack(Pack::request_terms)
+                .or_else(|| self.with_sidecar(Sidecar::request_terms)),
+            IdKind::Outcome => self.with_sidecar(Sidecar::outcome_keys),
+        };
+        keys?.ok()
+    }
+
+    /// Returns the summary of a closed segment, which compaction has yet to examine.
+    pub fn extent(&self) -> Extent {
+        let span = self.span();
+        let id_times = self.with_pack(|pack| pack.id_times.clone());
+        let (id_min, id_max) = id_times.unwrap_or(span.id_min..=span.id_max).into_inner();
+        let has_outcomes = self.with_sidecar(|sidecar| sidecar.stamp(IdKind::Outcome).is_some());
+
+        Extent {
+            disk_bytes: self.disk_bytes(),
+            at_max: span.at_max,
+            id_min,
+            id_max,
+            due_ms: i64::MIN,
+            has_imports: span.has_imports(),
+            has_outcomes: has_outcomes.unwrap_or(true),
+            has_events: self.events_end() > 0,
+            has_local: self.with_pack(Pack::is_local).unwrap_or(true),
+            has_plain: self.file.is_some(),
         }
     }
 

@@ -29,9 +29,8 @@ impl JournalCore {
 
     /// Returns the bytes that must leave the disk.
     pub fn excess_bytes(&self) -> u64 {
-        let closed = self.closed_segments();
-        let displaced = closed.iter().filter(|it| self.is_displaced(it));
-        let shared: u64 = displaced.map(|segment| self.freed_bytes(segment)).sum();
+        let displaced = self.local_segments().take_while(|segment| self.is_displaced(segment));
+        let shared: u64 = displaced.map(|segment| self.freed_bytes(&segment)).sum();
         shared.max(self.disk_bytes().saturating_sub(self.options.bytes_max))
     }
 }
@@ -46,19 +45,30 @@ impl Journal {
     /// Keeps some journals together within the bound of the first. The caller repeats it as they grow.
     pub fn share_bound(journals: &[Self]) {
         let Some(first) = journals.first() else { return };
-        let (mut total, mut leaving) = (0, Vec::new());
+        let measure_excess = || {
+            let total: u64 = journals.iter().map(|journal| journal.core().disk_bytes()).sum();
+            total.saturating_sub(first.core().options.bytes_max)
+        };
+
+        let wanted = measure_excess();
+        let mut leaving = Vec::new();
         for (position, core) in journals.iter().map(Self::core).enumerate() {
-            // In this order, a segment that leaves meanwhile makes no other one leave.
-            let closed = core.closed_segments();
             let mut at_ms = i64::MIN;
-            for segment in closed {
+            let mut freed = 0;
+            for segment in core.local_segments() {
+                if freed >= wanted {
+                    break;
+                }
+                let bytes = core.freed_bytes(&segment);
                 at_ms = at_ms.max(segment.span().at_max);
-                leaving.push((at_ms, position, segment.number, core.freed_bytes(&segment)));
+                freed += bytes;
+                leaving.push((at_ms, position, segment.number, bytes));
             }
-            total += core.disk_bytes();
         }
         leaving.sort_unstable();
-        let mut excess = total.saturating_sub(first.core().options.bytes_max);
+
+        // With the second measurement, a segment that has left meanwhile makes no other one leave.
+        let mut excess = wanted.min(measure_excess());
         let mut displaced = vec![0; journals.len()];
         for (_, position, number, bytes) in leaving {
             if excess == 0 {

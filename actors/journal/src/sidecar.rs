@@ -1,4 +1,4 @@
-//! Index file of a sealed segment. Only its head and its filters stay in memory.
+//! Index file of a sealed segment. Its head stays in memory, and its filters until the id index has it.
 //!
 //! `[head][crc32 of the head]`, then sections whose place, length and checksum are in the head.
 //! They are filters of decision ids, requests, outcome ids and outcome targets; the same keys
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 use super::bloom::Bloom;
 use super::columns::{Columns, Row, TermKind, import_key, term};
@@ -49,6 +49,41 @@ struct Section {
     checksum: u32,
 }
 
+/// The ids that have an index across segments. Outcomes are far fewer, so they have their own.
+#[derive(Debug, Clone, Copy)]
+pub enum IdKind {
+    Request,
+    /// The ids and the targets in the index of outcomes.
+    Outcome,
+}
+
+impl IdKind {
+    pub const ALL: [Self; 2] = [Self::Request, Self::Outcome];
+
+    pub const fn file_prefix(self) -> &'static str {
+        match self {
+            Self::Request => "requests-",
+            Self::Outcome => "outcomes-",
+        }
+    }
+
+    const fn filters(self) -> &'static [usize] {
+        match self {
+            Self::Request => &[REQUEST_FILTER],
+            Self::Outcome => &[OUTCOME_FILTER, TARGET_FILTER],
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+enum Filter {
+    #[default]
+    Unread,
+    Loaded(Bloom),
+    /// The id index sends only such lookups to the segment that it can answer.
+    Unneeded,
+}
+
 #[derive(Debug)]
 pub struct Sidecar {
     /// The file, while a reader holds it open.
@@ -56,11 +91,13 @@ pub struct Sidecar {
     /// The sidecar of a plain segment stays open. Compacted segments are too many for that.
     kept: Option<Arc<File>>,
     is_damaged: AtomicBool,
+    /// A flag of the journal, which the first damage sets.
+    pub damage_signal: Option<Arc<AtomicBool>>,
     /// The length of the segment.
     pub segment_bytes: u64,
     path: PathBuf,
     sections: [Section; SECTIONS],
-    filters: [Bloom; 4],
+    filters: [RwLock<Filter>; 4],
     pub span: Span,
     /// End of the last frame with events; 0 without one.
     pub events_end: u32,
@@ -282,8 +319,9 @@ impl Sidecar {
         let mut sidecar = Self::open_file(folder.join(name(number)), VERSION)
             .filter(|sidecar| sidecar.segment_bytes == segment_bytes)?;
         sidecar.kept = Some(sidecar.hold().ok()?);
-        for filter in [ID_FILTER, REQUEST_FILTER] {
-            sidecar.filters[filter] = Bloom::from_bytes(&sidecar.section(filter).ok()?);
+        for filter in [ID_FILTER, REQUEST_FILTER, OUTCOME_FILTER, TARGET_FILTER] {
+            let bloom = Bloom::from_bytes(&sidecar.section(filter).ok()?);
+            *sidecar.filters[filter].get_mut() = Filter::Loaded(bloom);
         }
         sidecar.indexes_imports()?.then_some(sidecar)
     }
@@ -308,10 +346,11 @@ impl Sidecar {
         });
         let (file, (kept, is_damaged, filters)) =
             (Mutex::new(Arc::downgrade(&open)), Default::default());
-        let mut sidecar = Self {
+        let sidecar = Self {
             file,
             kept,
             is_damaged,
+            damage_signal: None,
             segment_bytes,
             path,
             sections,
@@ -319,9 +358,6 @@ impl Sidecar {
             span,
             events_end,
         };
-        for filter in [OUTCOME_FILTER, TARGET_FILTER] {
-            sidecar.filters[filter] = Bloom::from_bytes(&sidecar.section(filter).ok()?);
-        }
         Some(sidecar).filter(|it| open.metadata().is_ok_and(|file| file.len() >= it.file_bytes()))
     }
 
@@ -335,7 +371,69 @@ impl Sidecar {
     }
 
     pub fn note_damaged(&self) {
-        self.is_damaged.store(true, Ordering::Relaxed);
+        if !self.is_damaged.swap(true, Ordering::Relaxed)
+            && let Some(signal) = &self.damage_signal
+        {
+            signal.store(true, Ordering::Release);
+        }
+    }
+
+    /// Returns a number that changes with the segment's ids of a kind; `None` if it has none.
+    pub fn stamp(&self, kind: IdKind) -> Option<u64> {
+        // A compacted segment has all its terms in the section of requests.
+        let Section { length, checksum, .. } = match kind {
+            IdKind::Request => self.sections[REQUESTS],
+            IdKind::Outcome => self.sections[OUTCOMES],
+        };
+        let has_ids = kind.filters().iter().any(|filter| self.sections[*filter].length > 0);
+        has_ids.then_some((u64::from(checksum) << 32) | u64::from(length))
+    }
+
+    /// Frees the filters of a kind while the id index covers the segment.
+    pub fn set_indexed(&self, kind: IdKind, is_indexed: bool) {
+        for &section in kind.filters() {
+            let mut filter = self.filters[section].write();
+            if is_indexed {
+                *filter = Filter::Unneeded;
+            } else if matches!(*filter, Filter::Unneeded) {
+                *filter = Filter::Unread;
+            }
+        }
+    }
+
+    /// Returns whether a key may be present, by the filter in a section; `false` is certain.
+    pub fn may_contain(&self, section: usize, key: u128) -> bool {
+        match &*self.filters[section].read() {
+            Filter::Loaded(bloom) => return bloom.may_contain(key),
+            Filter::Unneeded => return self.sections[section].length > 0,
+            Filter::Unread => {}
+        }
+
+        // A damaged filter must not refuse every decision with a request id.
+        let Ok(bytes) = self.section(section) else { return true };
+        let bloom = Bloom::from_bytes(&bytes);
+        let may_contain = bloom.may_contain(key);
+
+        let mut filter = self.filters[section].write();
+        if matches!(*filter, Filter::Unread) {
+            *filter = Filter::Loaded(bloom);
+        }
+        may_contain
+    }
+
+    /// Reads the terms of all requests of a segment that is not compacted.
+    pub fn request_terms(&self) -> Result<Vec<u128>, JournalError> {
+        let term_of = |entry: &[u8; ENTRY_BYTES]| {
+            u128::from(term(u128::from_le_bytes(Fields(entry).take()), TermKind::Request))
+        };
+        Ok(self.section(REQUESTS)?.as_chunks().0.iter().map(term_of).collect())
+    }
+
+    /// Reads the ids and the targets of all outcomes.
+    pub fn outcome_keys(&self) -> Result<Vec<u128>, JournalError> {
+        let bytes = self.section(OUTCOMES)?;
+        let rows = bytes.as_chunks().0.iter().map(decode_outcome);
+        Ok(rows.flat_map(|row| [row.id, row.target]).collect())
     }
 
     /// Opens the file. Reads use it for as long as the result exists.
@@ -384,7 +482,7 @@ impl Sidecar {
         if crc32fast::hash(&bytes) != checksum {
             let detail =
                 format!("section {section} of the index; it is built again at the next start");
-            self.is_damaged.store(true, Ordering::Relaxed);
+            self.note_damaged();
             if self.kept.is_some() {
                 // Move the file away, so that the next start rebuilds it.
                 let _ = std::fs::rename(&self.path, self.path.with_extension("vx.damaged"));
@@ -417,7 +515,7 @@ impl Sidecar {
         key: u128,
         limit: usize,
     ) -> Result<Vec<usize>, JournalError> {
-        if !self.filters[filter].may_contain(key) {
+        if !self.may_contain(filter, key) {
             return Ok(Vec::new());
         }
         let (_open, count) = (self.hold()?, self.count(section, ENTRY_BYTES));
@@ -488,7 +586,7 @@ impl Sidecar {
         offset: u32,
         limit: usize,
     ) -> Result<Vec<OutcomeRow>, JournalError> {
-        // At each read, a follower passes all segments after its last row. That must open no file.
+        // A reader may pass many segments without outcomes. That must open no file.
         let count = self.count(OUTCOMES, OUTCOME_BYTES);
         if count == 0 {
             return Ok(Vec::new());

@@ -16,6 +16,7 @@ use super::head::{RecordHead, read_head};
 use super::pack::Pack;
 use super::pack::blocks::Part;
 use super::segment::Segment;
+use super::segment_tree::{Extent, Order};
 use super::{Appended, EventCursor, Journal, JournalError, StoredOutcome};
 
 /// Bytes of one read, unless a frame is larger.
@@ -87,8 +88,10 @@ impl Journal {
     /// Returns the bytes that a reader at `cursor` still has to read.
     #[must_use]
     pub fn event_bytes_after(&self, cursor: EventCursor) -> u64 {
-        let segments = self.core().newest_first();
-        let unread = segments.iter().filter_map(|segment| unread_range(segment, cursor));
+        let numbers = cursor.segment..u64::MAX;
+        let segments =
+            self.core().segments_where(numbers, Order::OldestFirst, |extent| extent.has_events);
+        let unread = segments.filter_map(|segment| unread_range(&segment, cursor));
         unread.map(|range| range.end - range.start).sum()
     }
 
@@ -172,13 +175,15 @@ impl Journal {
         };
         // Segments before that of `end` are complete. A later one could follow one that grew
         // during this scan.
-        for segment in core.newest_first().iter().rev().filter(|one| one.number <= end.segment) {
+        let numbers = cursor.segment..end.segment + 1;
+        let has_events = |extent: &Extent| extent.has_events && extent.at_max >= period.start;
+        for segment in core.segments_where(numbers, Order::OldestFirst, has_events) {
             let span = segment.span();
             if span.at_max < period.start || span.at_min >= period.end {
                 continue;
             }
             let skipped = scan.unreadable;
-            let flow = core.scan_segment(segment, &mut scan, &mut visit_in_period)?;
+            let flow = core.scan_segment(&segment, &mut scan, &mut visit_in_period)?;
             if scan.unreadable > skipped {
                 core.await_repair(&super::JournalPart::Segment(segment.number))?;
             }

@@ -182,7 +182,10 @@ impl CopyFolder {
             self.corrupted.remove(name);
             self.remove(name).and(self.remove(&format!("{name}{PART_ENDING}")))?;
         }
-        if !push.removed.is_empty() {
+        let may_be_last = |name: &String| {
+            kind_of(name).is_some_and(|kind| end_of(name, kind, || u64::MAX) >= self.end)
+        };
+        if push.removed.iter().any(may_be_last) {
             self.end = read_end(&self.path)?;
         }
         if push.is_complete {

@@ -48,6 +48,9 @@ pub struct CopyLink {
     surplus: Vec<String>,
     /// The version of the files and the active segment at the last listing.
     listed: Option<(u64, u64)>,
+    /// The version of the list of segments and the active segment at the last listing, unless the next
+    /// one must compare all segments.
+    compared: Option<(u64, u64)>,
     /// The first segment with new frames. These go first and in order, and older ones newest first.
     tail: u64,
     progress: LinkProgress,
@@ -164,12 +167,44 @@ impl CopyLink {
         Ok(Push { turn, pieces: load.pieces, removed, is_complete })
     }
 
+    /// Returns the segments whose files may differ from the holder's; `None` for all.
+    fn take_unsettled(&mut self, core: &JournalCore, end: Place) -> Option<BTreeSet<u64>> {
+        let segments = core.segments.read();
+        let (version, active) = self.compared.replace((segments.version(), end.segment()))?;
+        let mut numbers = segments.changed_since(version)?;
+        drop(segments);
+
+        numbers.extend(active..=end.segment());
+        let missing = self.missing.iter().map(|file| &file.name);
+        let names = missing.chain(&self.surplus).chain(self.parts.keys());
+        numbers.extend(names.filter_map(|name| segment_of(name)));
+        Some(numbers)
+    }
+
+    /// Returns the names of the holder's files of flows, and of some segments.
+    fn held_names(&self, numbers: &BTreeSet<u64>) -> Vec<String> {
+        let prefixes = numbers.iter().map(|number| format!("segment-{number:010}"));
+        let mut names = Vec::new();
+        for prefix in std::iter::once("flows/".to_owned()).chain(prefixes) {
+            let following = self.held.range(prefix.clone()..).map(|(name, _)| name);
+            names.extend(following.take_while(|name| name.starts_with(&prefix)).cloned());
+        }
+        names
+    }
+
     /// Compares the journal's files with the holder's.
     fn list(&mut self, journal: &Journal, end: Place) -> Result<(), JournalError> {
-        let mut listed = journal.files(end)?;
+        let (mut listed, held) = match self.take_unsettled(journal.core(), end) {
+            Some(numbers) => {
+                let find = |number: &u64| journal.core().find_segment(*number);
+                let segments: Vec<_> = numbers.iter().rev().filter_map(find).collect();
+                (journal.files_of(&segments, end)?, self.held_names(&numbers))
+            }
+            None => (journal.files(end)?, self.held.keys().cloned().collect()),
+        };
         listed.retain(|file| file.kind != FileKind::Evicted && kind_of(&file.name).is_some());
         let names: BTreeSet<&String> = listed.iter().map(|file| &file.name).collect();
-        self.surplus = self.held.keys().filter(|name| !names.contains(name)).cloned().collect();
+        self.surplus = held.into_iter().filter(|name| !names.contains(&name)).collect();
         // An heir takes a manifest without its chunks for damage, so manifests go first.
         self.surplus.sort_by_key(|name| !name.ends_with(".flow"));
         for name in &self.surplus {
@@ -264,6 +299,7 @@ impl CopyLink {
             let is_due = !is_blocked && load.left > 0;
             if is_due && !self.may_send(core, &file)? {
                 // The end of the repair lists it again.
+                self.compared = None;
                 continue;
             }
             if is_blocked || !self.load_file(core, &file, load) {

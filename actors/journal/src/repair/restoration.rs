@@ -103,8 +103,10 @@ impl JournalCore {
                 }
                 pack.restore(bytes)
             };
+            old.with_pack(restore).transpose()?;
+            self.segments.write().refresh(old.number);
             // The blocks of a rebuilt index lack frames although they match their hash.
-            return old.with_pack(restore).transpose().map(|_| false);
+            return Ok(false);
         }
         files::allow_packs(&self.folder)?;
         files::replace_file(&self.folder, &name.blocks(), bytes)?;
@@ -125,13 +127,7 @@ impl JournalCore {
 
     /// Puts a closed segment into the list, in place of one with its number.
     fn install(&self, new: Arc<Segment>) {
-        {
-            let mut segments = self.segments.write();
-            match segments.binary_search_by_key(&new.number, |segment| segment.number) {
-                Ok(position) => segments[position] = new,
-                Err(position) => segments.insert(position, new),
-            }
-        }
+        let _old = self.segments.write().replace(new.number, Some(new));
         self.columns.clear();
         self.described.clear();
         self.note_change();
