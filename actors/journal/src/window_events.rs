@@ -179,22 +179,17 @@ impl JournalCore {
         &self,
         once: u128,
     ) -> Result<Option<(WindowEventsHead, Vec<Event>)>, JournalError> {
-        for segment in self.newest_first() {
-            let Some(row) = segment.find_outcome(window_events_key(once, false))? else { continue };
-            let corrupted = || {
-                let detail = "its window events cannot be read";
-                JournalError::corrupted(&segment.path, row.offset.into(), detail)
-            };
-            let (_, payload) = segment.frame(row.offset)?;
-            let (head, _) = read_head::<WindowEventsHead>(&payload).map_err(|_| corrupted())?;
-            let events = events::decode(&self.keys, once, &head.windows).ok_or_else(corrupted)?;
-            let is_counted = segment.number >= self.windows.counted_from;
-            return Ok(Some((
-                head,
-                events.into_iter().filter(|it| is_counted || it.in_valkey).collect(),
-            )));
-        }
-        Ok(None)
+        let key = window_events_key(once, false);
+        let Some((segment, row)) = self.find_outcome(key)? else { return Ok(None) };
+        let corrupted = || {
+            let detail = "its window events cannot be read";
+            JournalError::corrupted(&segment.path, row.offset.into(), detail)
+        };
+        let (_, payload) = segment.frame(row.offset)?;
+        let (head, _) = read_head::<WindowEventsHead>(&payload).map_err(|_| corrupted())?;
+        let events = events::decode(&self.keys, once, &head.windows).ok_or_else(corrupted)?;
+        let is_counted = segment.number >= self.windows.counted_from;
+        Ok(Some((head, events.into_iter().filter(|it| is_counted || it.in_valkey).collect())))
     }
 
     pub fn has_window_events(&self, id: u128, takes_out: bool) -> Result<bool, JournalError> {
@@ -203,40 +198,7 @@ impl JournalCore {
 
     fn find_window_events(&self, id: u128, takes_out: bool) -> Result<Option<Place>, JournalError> {
         let key = window_events_key(id, takes_out);
-        for segment in self.newest_first() {
-            if let Some(row) = segment.find_outcome(key)? {
-                return Ok(Some(Place::new(segment.number, row.offset)));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Returns the entries that a frame has for Valkey; `None` if they cannot be read.
-    pub(super) fn entries_of_events(
-        &self,
-        head: &WindowEventsHead,
-        rest: &[u8],
-    ) -> Option<Vec<(Key, Entry)>> {
-        let removed_ms =
-            if head.takes_out { self.removed_receipt(head.id, rest).ok()? } else { None };
-        super::valkey_outbox::entries_of_events(
-            &self.keys,
-            head,
-            removed_ms.unwrap_or(head.received_ms),
-        )
-    }
-
-    /// Returns the time in a [`removal_note`]. Earlier releases wrote none, so the removed frame gives it.
-    fn removed_receipt(&self, id: u128, note: &[u8]) -> Result<Option<i64>, JournalError> {
-        let (_, time) = note.as_chunks::<16>();
-        if let Some(time) = time.first_chunk() {
-            return Ok(Some(i64::from_le_bytes(*time)));
-        }
-
-        if let Some((label, _)) = self.counted_once(id)? {
-            return Ok(Some(label.received_ms));
-        }
-        Ok(self.record_head(DecisionId(id))?.map(|record| record.written_ms()))
+        Ok(self.find_outcome(key)?.map(|(segment, row)| Place::new(segment.number, row.offset)))
     }
 
     /// Writes a frame, and runs `count` before another frame is written. `rest` follows the head,
@@ -293,24 +255,21 @@ impl JournalCore {
     /// Returns the head of a record; `None` if it is gone. A corrupted record is reported and counts
     /// as gone, because it would otherwise block all later doubles.
     fn record_head(&self, id: DecisionId) -> Result<Option<RecordHead<'static>>, JournalError> {
-        for segment in self.newest_first() {
-            let Some(offset) = segment.find_id(id)? else { continue };
-            let head = segment.frame(offset).and_then(|(kind, payload)| {
-                let head = Parts::split(kind, &payload).and_then(|parts| read_head(parts.plain));
-                head.map(|(head, _)| head)
-                    .map_err(|detail| JournalError::corrupted(&segment.path, offset.into(), detail))
-            });
-            if let Err(error @ JournalError::Corrupted { .. }) = &head {
-                tracing::warn!(
-                    code = %error.code(),
-                    %error,
-                    decision = %id,
-                    "a request that was decided twice stays counted twice: check the disk"
-                );
-                return Ok(None);
-            }
-            return head.map(Some);
+        let Some((segment, offset)) = self.find_record(id)? else { return Ok(None) };
+        let head = segment.frame(offset).and_then(|(kind, payload)| {
+            let head = Parts::split(kind, &payload).and_then(|parts| read_head(parts.plain));
+            head.map(|(head, _)| head)
+                .map_err(|detail| JournalError::corrupted(&segment.path, offset.into(), detail))
+        });
+        if let Err(error @ JournalError::Corrupted { .. }) = &head {
+            tracing::warn!(
+                code = %error.code(),
+                %error,
+                decision = %id,
+                "a request that was decided twice stays counted twice: check the disk"
+            );
+            return Ok(None);
         }
-        Ok(None)
+        head.map(Some)
     }
 }
