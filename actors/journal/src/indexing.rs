@@ -13,7 +13,7 @@ use super::id_file::writer::IdWriter;
 use super::id_file::{Covered, ENTRY_BYTES, Entry, IdFile};
 use super::segment::Segment;
 use super::sidecar::IdKind;
-use super::{Journal, JournalError, files, low_priority, space};
+use super::{Journal, JournalError, JournalRole, files, low_priority, space};
 
 /// Fewer segments than these cost a lookup less than a file does.
 const BATCH_SEGMENTS_MIN: usize = 8;
@@ -35,8 +35,10 @@ impl JournalCore {
 
         while self.indexing.next(RETRY_INTERVAL).is_some() {
             let indexed = self.index_ids();
+            // The folder of a replica may move or go while it is open.
             if let Err(error) = &indexed
                 && !has_failed
+                && self.role != JournalRole::Copy
             {
                 tracing::warn!(
                     code = %error.code(),

@@ -20,7 +20,7 @@ impl Journal {
         let keyed = core.keys.hash(b"request body", &[body_sha256]);
         let bodies = [keyed as u64, content_hash(body_sha256) as u64];
 
-        for segment in core.newest_first() {
+        for segment in core.segments_with_request(request, i64::MIN) {
             if let Some(row) = segment.find_request(request)?
                 && bodies.contains(&row.body)
             {
