@@ -102,13 +102,10 @@ impl Journal {
         from: Place,
     ) -> Result<Option<(Place, Vec<u8>)>, JournalError> {
         let key = window_events_key(self.fill_id(window, from), false);
-        for segment in self.core().newest_first() {
-            let Some(row) = segment.find_outcome(key)? else { continue };
-            let (_, payload) = segment.frame(row.offset)?;
-            let place = Place::new(segment.number, row.offset);
-            return Ok(split_part(&payload).map(|(_, cursor)| (place, cursor.to_vec())));
-        }
-        Ok(None)
+        let Some((segment, row)) = self.core().find_outcome(key)? else { return Ok(None) };
+        let (_, payload) = segment.frame(row.offset)?;
+        let place = Place::new(segment.number, row.offset);
+        Ok(split_part(&payload).map(|(_, cursor)| (place, cursor.to_vec())))
     }
 
     /// Returns the first page of the entries in a range. Blocking.
