@@ -10,6 +10,7 @@ use verdict_windows::Scope;
 use super::columns::Columns;
 use super::core::JournalCore;
 use super::segment::Segment;
+use super::segment_tree::Order;
 use super::windows::checkpoint::{FILE_NAME, encode};
 use super::{IMPORT_PREFIX, JournalError, JournalRole, files};
 
@@ -68,8 +69,10 @@ impl JournalCore {
             packed.unwrap_or_else(|| self.with_columns(segment, named).unwrap_or(true))
         };
         let is_recent = |segment: &Segment| segment.span().at_max >= since_ms;
+        let mut recent = self
+            .segments_where(0..u64::MAX, Order::NewestFirst, |extent| extent.at_max >= since_ms);
         self.opened_at.0 < since_ms
-            && !self.newest_first().iter().any(|segment| is_recent(segment) && has_flow(segment))
+            && !recent.any(|segment| is_recent(&segment) && has_flow(&segment))
     }
 
     /// Writes the checkpoint that has begun, if any.
@@ -86,8 +89,7 @@ impl JournalCore {
         let bytes = encode(header, snapshot)
             .map_err(|detail| JournalError::Io { file: FILE_NAME.to_owned(), detail })?;
         // After a power loss, no new frame may get a position that the checkpoint covers.
-        let segments = self.newest_first();
-        if let Some(segment) = segments.iter().find(|one| one.number == header.position.0) {
+        if let Some(segment) = self.find_segment(header.position.0) {
             segment.sync().map_err(|error| {
                 // The kernel reports a failed write once, so the sync thread would not see it.
                 self.sync.fail(&format!("{}: {error}", segment.path.display()));
