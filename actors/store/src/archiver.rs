@@ -81,6 +81,12 @@ impl Archiver {
         self.pending_bytes
     }
 
+    /// Returns the number of segments that a pass lists.
+    #[must_use]
+    pub fn segment_count(&self) -> usize {
+        self.journal.segment_count()
+    }
+
     /// Does a bounded part of what is due. `region` is that of this node.
     ///
     /// # Errors
@@ -180,7 +186,7 @@ impl Archiver {
         false
     }
 
-    /// Writes the tables of the oldest segment that lacks them.
+    /// Writes the tables of the oldest segments that lack them.
     fn write_tables(
         &self,
         known: &mut Known,
@@ -192,14 +198,18 @@ impl Archiver {
                 && !known.tables.is_current(segment)
                 && !known.unreadable.contains_key(&segment.index)
         };
-        let Some(segment) = segments.iter().find(is_due) else { return Ok(false) };
-        match build_tables(&self.journal, segment.number) {
-            Err(error @ JournalError::Corrupted { .. }) => {
-                known.unreadable.insert(segment.index.clone(), error.to_string());
+        let due: Vec<&CompactedSegment> = segments.iter().filter(is_due).collect();
+
+        let started = Instant::now();
+        for segment in due.iter().take_while(|_| started.elapsed() < STEP_TIME) {
+            match build_tables(&self.journal, segment.number) {
+                Err(error @ JournalError::Corrupted { .. }) => {
+                    known.unreadable.insert(segment.index.clone(), error.to_string());
+                }
+                tables => known.tables.replace(&self.table_store, segment, tables?)?,
             }
-            tables => known.tables.replace(&self.table_store, segment, tables?)?,
         }
-        Ok(true)
+        Ok(!due.is_empty())
     }
 
     /// Deletes the oldest blocks from the disk while the journal exceeds its bound.

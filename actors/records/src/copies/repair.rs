@@ -19,6 +19,8 @@ use crate::losses::Loss;
 
 /// The interval in which the duty looks for files that are gone.
 const PRESENCE_INTERVAL: Duration = Duration::from_secs(10);
+/// That check lists every file, so it waits one more interval for each so many segments.
+const SEGMENTS_PER_INTERVAL: usize = 500;
 /// The pause after a repair that has failed. It doubles up to a limit.
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(16);
@@ -85,7 +87,9 @@ impl RepairJournals {
     /// Checks what readers have found corrupted, and at times that no file is gone.
     async fn detect(&mut self, agent: &Agent) -> Result<(), ClusterError> {
         let (owned, copies) = (agent.runtime.journals().owned(), agent.runtime.journals().copies());
-        let lists = self.listed_at.elapsed() >= PRESENCE_INTERVAL;
+        let segments: usize = owned.iter().map(Journal::segment_count).sum();
+        let interval = PRESENCE_INTERVAL * (1 + segments / SEGMENTS_PER_INTERVAL) as u32;
+        let lists = self.listed_at.elapsed() >= interval;
         if lists {
             self.listed_at = Instant::now();
         } else if !owned.iter().any(Journal::has_suspects) {

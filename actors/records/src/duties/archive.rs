@@ -22,6 +22,9 @@ const START_POLL: Duration = Duration::from_millis(100);
 const GRACE: Duration = Duration::from_secs(600);
 /// Intervals after which an unchanged journal gets a pass, which also notices a store that is down.
 const IDLE_INTERVALS: u32 = 60;
+/// A pass lists all segments, so changes wait a second for each so many of them, up to a limit.
+const SEGMENTS_PER_SECOND_OF_REST: usize = 500;
+const REST_MAX: Duration = Duration::from_secs(30);
 /// Failed passes in a row from which the alert fires. With their pauses they take 30 intervals.
 const FAILURES_ALERTED: u32 = 5;
 
@@ -58,8 +61,11 @@ fn delete_old_tables(store: &Store, own: &Ownership) -> Result<(), StoreError> {
 
 impl Archived {
     fn run(&mut self, version: u64, region: &str, idle: Duration) -> Result<(), StoreError> {
-        let is_current =
-            self.passed.is_some_and(|(seen, at)| seen == version && at.elapsed() < idle);
+        let rest_s = self.archiver.segment_count() / SEGMENTS_PER_SECOND_OF_REST;
+        let rest = REST_MAX.min(Duration::from_secs(rest_s as u64));
+        let is_current = self
+            .passed
+            .is_some_and(|(seen, at)| at.elapsed() < if seen == version { idle } else { rest });
         if !is_current || self.progress.has_more {
             self.passed = None;
             self.progress = self.archiver.run_pass(region)?;
