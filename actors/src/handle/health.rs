@@ -69,7 +69,7 @@ impl<'a> Health<'a> {
         if self.core.gate.is_closed() {
             reasons.push("the node is shutting down".to_owned());
         }
-        if let Some(failed) = self.core.recording.journal.status().failed {
+        if let Some(failed) = self.core.recording.journal.failure() {
             reasons.push(format!("the journal takes no more: {failed}"));
         }
         let (log, mut marked) = (self.core.log.status(), Vec::new());
@@ -179,7 +179,7 @@ impl<'a> Health<'a> {
     #[must_use]
     pub fn storage_failure(self) -> Option<String> {
         let log = self.core.log.status().failed;
-        log.or_else(|| self.core.recording.journal.status().failed)
+        log.or_else(|| self.core.recording.journal.failure())
     }
 
     /// Returns whether the node has been disconnected from its cluster for longer than the settings

@@ -87,6 +87,11 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_journal_failed", Unit::Count, "1 once the disk refused a write to the journal."),
     ("verdict_journal_lost", Unit::Count, "1 if the journal's folder or a segment is gone."),
     ("verdict_journal_segments", Unit::Count, "Segment files of the journal."),
+    (
+        "verdict_journal_unindexed_segments",
+        Unit::Count,
+        "Closed segments that the id index lacks, so that each lookup asks them.",
+    ),
     ("verdict_journal_sync_lag_seconds", Unit::Seconds, "Age of the oldest unsynced record."),
     ("verdict_journal_unsynced_bytes", Unit::Bytes, "Journal bytes written and not yet synced."),
     ("verdict_labels_beyond_retention", Unit::Count, "Flows whose records expire while immature."),

@@ -61,6 +61,7 @@ impl MetricsReporter {
         }
         self.warn(&journal);
         gauge!("verdict_journal_segments").set(journal.segments as f64);
+        gauge!("verdict_journal_unindexed_segments").set(self.journal.unindexed_segments() as f64);
         gauge!("verdict_window_series").set(journal.window_series as f64);
         metrics::counter!("verdict_windows_evicted_total").absolute(journal.window_series_evicted);
         metrics::counter!("verdict_windows_unavailable_total").increment(0);
