@@ -170,20 +170,18 @@ impl Comparison {
         };
         let versions = [&draft, &base];
         let computed = compute_windows(work, &mut backtest, versions, &records, &is_recorded)?;
-        let mut computed =
-            computed.each_ref().map(|it| it.as_ref().map(ComputedWindows::by_record));
+        let mut computed = computed.each_ref().map(ComputedWindows::by_record);
         work.begin_pass(records.count);
         for record in records.all() {
             work.advance()?;
-            let [of_draft, of_base] = computed.each_mut().map(|values| values.as_mut()?.next());
+            let [of_draft, of_base] = computed.each_mut().map(Iterator::next);
             let values = [of_draft.transpose()?, of_base.transpose()?];
             let record = record?;
             let entry = &record.entry;
             let past = record.to_past();
             let Some((origin, decided)) = records.selected(&record).zip(entry.decided.as_ref())
             else {
-                let sides = backtest.timelines().into_iter().zip(&values);
-                for (timeline, _) in sides.filter(|(_, values)| values.is_none()) {
+                for timeline in backtest.timelines() {
                     timeline.count_only(&record.flow, &past);
                 }
                 continue;
@@ -196,6 +194,9 @@ impl Comparison {
                     return records.recorded(entry, &versions[side].definitions[at]);
                 }
                 is_computed.set(true);
+                if flow.counts_outcomes(&flow.windows()[at]) {
+                    return None;
+                }
                 let found = values[side].as_ref()?.iter().find(|(window, _)| *window == at);
                 Some(found.map(|(_, value)| value.clone()))
             };
@@ -268,27 +269,30 @@ fn facts_of_older(entry: &Entry) -> Facts {
     }
 }
 
-/// Computes the windows of each side that allows it. Such a side then counts nothing in memory.
+/// Computes the windows of both sides. Those over outcomes depend on the decisions of the backtest,
+/// so they stay in memory.
 fn compute_windows(
     work: &mut Work<'_>,
     backtest: &mut Backtest,
     versions: [&Version; 2],
     records: &Records,
     is_recorded: &dyn Fn(&Version, &Origin, usize) -> bool,
-) -> Result<[Option<ComputedWindows>; 2], RuntimeError> {
+) -> Result<[ComputedWindows; 2], RuntimeError> {
     let first = records.all().next().transpose()?.map(|record| record.entry.as_of);
-    let mut computed = [None, None];
-    for (side, timeline) in backtest.timelines().into_iter().enumerate() {
-        let version = versions[side];
-        let needs = |origin: &Origin| {
-            (0..version.definitions.len()).any(|at| !is_recorded(version, origin, at))
-        };
-        computed[side] = ComputedWindows::new(work, version, records, needs)?;
-        if computed[side].is_some() {
-            *timeline = version.timeline().with_given_windows(true).starting_at(first);
-        }
+    for (timeline, version) in backtest.timelines().into_iter().zip(versions) {
+        *timeline = version.timeline().counting_only_outcomes().starting_at(first);
     }
-    Ok(computed)
+
+    let mut compute = |version: &Version| {
+        let needs = |origin: &Origin| {
+            let mut windows = version.flow.windows().iter().enumerate();
+            windows.any(|(at, read)| {
+                !version.flow.counts_outcomes(read) && !is_recorded(version, origin, at)
+            })
+        };
+        ComputedWindows::new(work, version, records, needs)
+    };
+    Ok([compute(versions[0])?, compute(versions[1])?])
 }
 
 /// The columns of the rows.

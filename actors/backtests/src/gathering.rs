@@ -194,6 +194,8 @@ impl Records {
             work.admit_flow(&flow)?;
             records.gather_flow(work, &flow, label, Period { since, ..period })?;
         }
+        records.sorted.finish()?;
+
         for node in work.peers.removed_since(since.unwrap_or_default()) {
             work.note(format!(
                 "Node {node} was removed with its journal, so its decisions are missing."

@@ -20,17 +20,13 @@ type Values = Sorter<(u64, u128), Vec<(usize, StoredValue)>>;
 pub(super) struct ComputedWindows(Values);
 
 impl ComputedWindows {
-    /// Computes the windows for the decisions of the origins that `needs` accepts. Returns `None` if
-    /// they must stay in memory: they count the version's own outcomes, or what it cannot decide.
+    /// Computes the windows for the decisions of the origins that `needs` accepts.
     pub fn new(
         work: &mut Work<'_>,
         version: &Version,
         records: &Records,
         needs: impl Fn(&Origin) -> bool,
-    ) -> Result<Option<Self>, RuntimeError> {
-        if version.flow.windows().iter().any(|read| version.flow.counts_outcomes(read)) {
-            return Ok(None);
-        }
+    ) -> Result<Self, RuntimeError> {
         let folder = work.handle.job_access().journal().folder().to_owned();
         let needed = records.origins.iter().filter(|(origin, _)| needs(origin));
         let last = needed.map(|(_, extent)| extent.last).max();
@@ -45,17 +41,18 @@ impl ComputedWindows {
             }
             let origin = records.selected(&record);
             let past = record.to_past();
-            let keys = timeline.split(&past, origin.as_ref().is_some_and(&needs));
-            let is_rejected = origin.is_none() && keys.is_empty() && timeline.begin(&past).is_err();
-            if is_rejected || *record.flow != *work.flow {
-                return Ok(None);
-            }
+            let keys = match &origin {
+                Some(origin) => timeline.split(&past, needs(origin)),
+                None => timeline.split_counted(&record.flow, &past),
+            };
             for (key, step) in keys {
                 by_key.push((key, position), &(past.as_of, step))?;
                 steps += 1;
             }
             work.advance()?;
         }
+        by_key.finish()?;
+
         let mut values = Values::new(&folder);
         let mut current = None;
         work.begin_pass(steps);
@@ -70,7 +67,8 @@ impl ComputedWindows {
             }
             work.advance()?;
         }
-        Ok(Some(Self(values)))
+        values.finish()?;
+        Ok(Self(values))
     }
 
     /// Returns for each record in turn its known values, with the positions of their windows.

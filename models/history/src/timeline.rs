@@ -76,6 +76,8 @@ pub struct Timeline {
     store: WindowStore,
     /// For each window, the part of its series' names that no key changes; `None` if it is unknown.
     series: Vec<Option<u128>>,
+    /// The positions of the windows whose values the caller gives, so that nothing counts their events.
+    given: Vec<usize>,
     /// The events of labels that have not arrived, by their arrival.
     waiting: BTreeMap<TimestampMs, Vec<Event>>,
     first: Option<TimestampMs>,
@@ -121,6 +123,7 @@ impl Timeline {
         Self {
             unanswered: 0,
             series: flow.windows().iter().map(name).collect(),
+            given: Vec::new(),
             store: empty_store(),
             waiting: BTreeMap::new(),
             first: None,
@@ -245,6 +248,9 @@ impl Timeline {
     /// Counts a request of any flow with its own outcome, and does not decide it.
     pub fn count_only(&mut self, flow: &str, past: &PastDecision) {
         self.advance(past.as_of);
+        if self.given.len() == self.series.len() {
+            return;
+        }
         let events = self.flow.window_events_of(&counted(flow, past, past.outcome));
         self.add(&self.stored(&events), past.as_of);
         self.await_labels(flow, past, past.outcome);
@@ -287,7 +293,8 @@ impl Timeline {
         let mut stored: Vec<Event> = Vec::with_capacity(events.len());
         let mut keys = KeyHashes::default();
         for WindowEvent { read, key, value, at } in events {
-            let name = self.position(read).and_then(|position| self.series[position]);
+            let position = self.position(read).filter(|position| !self.given.contains(position));
+            let name = position.and_then(|position| self.series[position]);
             let Some((name, span)) = name.zip(read.span()) else { continue };
             let (series, measure) = (name ^ keys.of(key), WindowMeasure::of(read.function));
             let value = value.as_ref().and_then(|value| match measure {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use verdict_config::{TimestampMs, Value};
 use verdict_decisions::record::StoredValue;
-use verdict_decisions::{CountedDecision, WindowEvent};
+use verdict_decisions::{CountedDecision, Session, WindowEvent};
 use verdict_windows::{Query, canonical_bytes};
 
 use super::{KeyHashes, PastDecision, Timeline, counted, empty_store, hash};
@@ -63,18 +63,46 @@ impl Timeline {
         Self { is_split, ..self }
     }
 
+    /// Counts only the windows over outcomes. The caller gives the others to [`Self::begin_with`].
+    #[must_use]
+    pub fn counting_only_outcomes(self) -> Self {
+        let windows = self.flow.windows();
+        let is_given = |position: &usize| !self.flow.counts_outcomes(&windows[*position]);
+        let given: Vec<usize> = (0..windows.len()).filter(is_given).collect();
+        let is_split = given.len() == windows.len();
+        Self { given, is_split, ..self }
+    }
+
     /// Returns the work of a decision, by the hash of each key. A rejected request has none.
     pub fn split(&mut self, past: &PastDecision, is_read: bool) -> Vec<(u128, KeyWork)> {
         let Ok(session) = self.open_session(past) else { return Vec::new() };
-        let mut causes = vec![(None, session.window_events(past.outcome, &mut self.scratch))];
+        let events = session.window_events(past.outcome, &mut self.scratch);
+        self.split_events(self.flow.name(), past, events, is_read.then_some(&session))
+    }
+
+    /// Returns the work that [`Self::count_only`] would do, by the hash of each key.
+    #[must_use]
+    pub fn split_counted(&self, flow: &str, past: &PastDecision) -> Vec<(u128, KeyWork)> {
+        let events = self.flow.window_events_of(&counted(flow, past, past.outcome));
+        self.split_events(flow, past, events, None)
+    }
+
+    fn split_events(
+        &self,
+        flow: &str,
+        past: &PastDecision,
+        events: Vec<WindowEvent>,
+        reader: Option<&Session>,
+    ) -> Vec<(u128, KeyWork)> {
+        let mut causes = vec![(None, events)];
         for (number, &(value, arrival)) in past.labels.iter().enumerate() {
-            let decision = counted(self.flow.name(), past, past.outcome);
+            let decision = counted(flow, past, past.outcome);
             let label = CountedDecision { label: Some((value, arrival)), ..decision };
             causes.push((Some((number, arrival.0)), self.flow.window_events_of(&label)));
         }
         let mut all = Vec::new();
         let mut keys = KeyHashes::default();
-        for query in session.window_queries().iter().filter(|_| is_read) {
+        for query in reader.into_iter().flat_map(Session::window_queries) {
             let work = find_work(&mut all, keys.of(&query.key), &query.key);
             work.reads.extend(self.position(&query.read));
         }
