@@ -5,23 +5,35 @@
 //! have the same bits.
 
 mod attempts;
+mod buckets;
 mod content;
 mod outbox;
+mod tail;
+mod varint;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::time::DAY_MS;
 use verdict_rules::window::{WindowMeasure, WindowSpan};
 
-use crate::shard::encode_into;
 use crate::{Event, EventValue, UnitTag};
 pub use content::{Content, Folded, Parts};
 pub use outbox::{Outbox, Placed};
+pub use tail::Encoded;
 
 /// The number of groups of keys. Each is in one slot of a cluster, with its own cursors.
 pub const LANES: usize = 64;
 /// The bit of a series whose key has a unit and another field.
 const PAIR: u128 = 1 << 64;
+
+/// The form in which a node writes. It reads both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Layout {
+    /// That of cluster version 12: each event names its series, and has its own copy of the value.
+    First,
+    /// From cluster version 13 on: a key names its series once, and an entry has each value once.
+    Compact,
+}
 
 /// Returns the name of a series. `tag` is that of its unit, or else of its whole key.
 #[must_use]
@@ -52,6 +64,12 @@ impl Key {
         Self(tag.put_on(0))
     }
 
+    /// Returns the key of a pair's unit, or else this key.
+    #[must_use]
+    pub const fn unit(self) -> Self {
+        Self::of_unit(UnitTag::of(self.0))
+    }
+
     /// Returns its lane, which all keys of a unit share.
     #[must_use]
     pub const fn lane(self) -> usize {
@@ -76,7 +94,7 @@ pub struct Source {
     pub id: u64,
     /// A hash of its request id, which all nodes share.
     pub request: Option<u64>,
-    /// The time at which a node received it.
+    /// The time at which a node received it. A removal has the time of the frame that it undoes.
     pub received_ms: i64,
     /// Whether its events leave their buckets.
     pub takes_out: bool,
@@ -150,28 +168,22 @@ impl Entry {
         Self { source: Source::new(0, None, until.0), events: Vec::new() }
     }
 
+    /// Returns whether it is an erasure.
+    #[must_use]
+    pub const fn is_erasure(&self) -> bool {
+        self.events.is_empty()
+    }
+
+    /// Returns the time of its newest event minus that of its receipt; 0 for an erasure.
+    #[must_use]
+    pub fn ahead_ms(&self) -> i64 {
+        self.events.iter().map(|event| event.ahead_ms).max().unwrap_or(0)
+    }
+
     /// Returns the wall time until which its key must stay; `None` for an erasure.
     #[must_use]
     pub fn expiry_ms(&self) -> Option<i64> {
         self.events.iter().map(|event| event.expiry_ms(&self.source)).max()
-    }
-
-    /// Returns its bytes in a tail.
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(128);
-        encode_into(&mut bytes, self);
-        bytes
-    }
-
-    /// Reads a tail; `None` for invalid bytes.
-    #[must_use]
-    pub fn decode_all(mut bytes: &[u8]) -> Option<Vec<Self>> {
-        let mut entries = Vec::new();
-        while !bytes.is_empty() {
-            entries.push(decode(&mut bytes)?);
-        }
-        Some(entries)
     }
 }
 

@@ -36,6 +36,18 @@ impl Amounts {
         (*self == Self::one(self.sum)).then_some(self.sum)
     }
 
+    /// Returns the scaled sum, minimum and maximum; `None` if an amount was too large to store.
+    #[must_use]
+    pub fn totals(&self) -> Option<[i128; 3]> {
+        (self.beyond == 0).then_some([self.sum, self.min, self.max])
+    }
+
+    /// Creates the amounts from their number and their [`Self::totals`].
+    #[must_use]
+    pub const fn of_totals(count: u64, [sum, min, max]: [i128; 3]) -> Self {
+        Self { count, beyond: 0, sum, min, max }
+    }
+
     /// Adds one amount. Returns `false` if the value is not a number.
     pub fn add(&mut self, value: &Value) -> bool {
         let one = match scaled(value) {

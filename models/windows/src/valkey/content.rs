@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
-use verdict_rules::window::{WindowMeasure, WindowReading, WindowSeries, WindowSpan};
+use verdict_rules::window::{Bucket, WindowMeasure, WindowReading, WindowSeries, WindowSpan};
 
 use super::attempts::{ATTEMPTS_MS, Attempts};
-use super::{Entry, Source, StoredEvent, decode};
+use super::buckets::FoldedSeries;
+use super::tail::Tail;
+use super::{Entry, Layout, Source, StoredEvent, decode};
 use crate::marks::NEVER;
 use crate::series::{Cell, Kind, OWN, Series, Slot, Stamp, View};
 use crate::shard::{HashedMap, encode_into};
@@ -16,6 +18,8 @@ use crate::{EventValue, Query, Scope};
 /// The age and the number of entries that a fold leaves in the tail, where a retry finds them.
 const YOUNG_MS: i64 = 1_000;
 const YOUNG_MAX: usize = 8;
+/// The first byte of compact buckets. Those of the first layout begin with 0 or 1.
+const COMPACT: u8 = 2;
 
 /// The bytes of a key.
 #[derive(Debug, Default)]
@@ -43,9 +47,10 @@ impl<'a> Parts<'a> {
 
     /// Returns the same bytes with the tail folded, and without the series that have expired.
     #[must_use]
-    pub fn fold(&self, version: [u8; 6], now: TimestampMs) -> Option<Vec<u8>> {
+    pub fn fold(&self, version: [u8; 6], now: TimestampMs, layout: Layout) -> Option<Vec<u8>> {
         let mut folded = Folded::decode(self.folded)?;
-        let mut entries = without_taken_out(Entry::decode_all(self.tail)?);
+        let Tail { entries, last_table } = Tail::decode(self.tail)?;
+        let mut entries = without_taken_out(entries);
         let is_young =
             |it: &&Entry| it.source.request.is_some() && it.source.received_ms > now.0 - YOUNG_MS;
         let young = entries.iter().rev().take(YOUNG_MAX).take_while(is_young).count();
@@ -62,20 +67,14 @@ impl<'a> Parts<'a> {
         }
         folded.attempts.forget(now.0);
         folded.series.retain(|it| it.expiry_ms > now.0);
-        let mut buckets = Vec::new();
-        encode_into(&mut buckets, &folded);
+
+        let buckets = folded.encode(layout);
         let length = u32::try_from(buckets.len()).ok()?.to_le_bytes();
         let mut bytes = [&version[..], &length, &buckets].concat();
-        doubles.iter().chain(&young).for_each(|entry| encode_into(&mut bytes, entry));
+        doubles.extend(young);
+        Tail { entries: doubles, last_table }.encode_into(&mut bytes, layout);
         Some(bytes)
     }
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-struct FoldedSeries {
-    name: u64,
-    expiry_ms: i64,
-    series: Series,
 }
 
 /// The buckets of a key.
@@ -90,7 +89,38 @@ impl Folded {
     /// Reads the buckets; `None` for invalid bytes.
     #[must_use]
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
-        if bytes.is_empty() { Some(Self::default()) } else { decode(&mut bytes) }
+        let Some(mut bytes) = bytes.strip_prefix(&[COMPACT]) else {
+            return if bytes.is_empty() { Some(Self::default()) } else { decode(&mut bytes) };
+        };
+
+        let missing_until_ms = decode(&mut bytes)?;
+        let attempts = decode(&mut bytes)?;
+        let mut series = Vec::new();
+        while !bytes.is_empty() {
+            series.push(FoldedSeries::take(&mut bytes)?);
+        }
+        Some(Self { missing_until_ms, series, attempts })
+    }
+
+    fn encode(&self, layout: Layout) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        if layout == Layout::First {
+            encode_into(&mut bytes, self);
+            return bytes;
+        }
+
+        bytes.push(COMPACT);
+        encode_into(&mut bytes, &self.missing_until_ms);
+        encode_into(&mut bytes, &self.attempts);
+        self.series.iter().for_each(|series| series.put(&mut bytes));
+        bytes
+    }
+
+    /// Returns an estimate of the memory that decoding adds to the stored bytes.
+    #[must_use]
+    pub fn added_bytes(&self) -> usize {
+        let slots: usize = self.series.iter().map(|folded| folded.series.slots().len()).sum();
+        slots * (size_of::<Slot>() + size_of::<Bucket>())
     }
 
     fn add(&mut self, Entry { source, events }: &Entry) {

@@ -3,19 +3,45 @@
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use verdict_config::Value;
-use verdict_rules::window::WindowFunction::{Count, Distinct, Last, Max, Sum};
-use verdict_windows::Event;
-use verdict_windows::valkey::{Content, Entry, Folded, Parts, Source};
+use rust_decimal::Decimal;
+use verdict_config::{FieldType, Value};
+use verdict_rules::window::WindowFunction::{Count, Distinct, Last, Max, Stddev, Sum};
+use verdict_rules::window::WindowMeasure;
+use verdict_windows::valkey::{Content, Entry, Folded, Layout, Parts, Source};
+use verdict_windows::{Event, EventValue, Query};
 
 use crate::support::*;
 
-fn append(bytes: &mut Vec<u8>, source: Source, events: [Event; 4]) {
-    for (_, entry) in
-        Entry::of_frame(source, &events.map(|event| Event { in_valkey: true, ..event }))
-    {
-        bytes.extend(entry.encode());
+fn entries(source: Source, events: &[Event]) -> Vec<Entry> {
+    let events: Vec<_> =
+        events.iter().map(|event| Event { in_valkey: true, ..event.clone() }).collect();
+    Entry::of_frame(source, &events).into_iter().map(|(_, entry)| entry).collect()
+}
+
+fn append_as(layout: Layout, bytes: &mut Vec<u8>, source: Source, events: &[Event]) {
+    for entry in entries(source, events) {
+        let encoded = entry.encode(layout);
+        bytes.extend(encoded.table);
+        bytes.extend(encoded.entry);
     }
+}
+
+fn append(bytes: &mut Vec<u8>, source: Source, events: [Event; 4]) {
+    append_as(Layout::Compact, bytes, source, &events);
+}
+
+fn any_layout() -> impl Strategy<Value = Layout> {
+    prop_oneof![Just(Layout::First), Just(Layout::Compact)]
+}
+
+fn any_amount() -> impl Strategy<Value = Value> {
+    let decimal = |(digits, scale)| Value::Decimal(Decimal::new(digits, scale));
+    prop_oneof![
+        8 => (-9_999..9_999_i64, 0..15_u32).prop_map(decimal),
+        2 => any::<i64>().prop_map(Value::Int),
+        2 => (-1e9..1e9).prop_map(Value::Float),
+        1 => Just(Value::Decimal(Decimal::MAX)),
+    ]
 }
 
 fn content(bytes: &[u8], request: Option<u128>) -> Option<Content> {
@@ -30,15 +56,15 @@ fn content(bytes: &[u8], request: Option<u128>) -> Option<Content> {
 proptest! {
     #[test]
     fn any_folds_give_the_values_of_the_embedded_store(
-        steps in prop::collection::vec((-3_000..9_000_i64, 0..90_i64, any::<bool>()), 1..80),
+        steps in prop::collection::vec((-3_000..9_000_i64, 0..90_i64, any::<bool>(), any_layout()), 1..80),
     ) {
         let (store, mut bytes, mut ms) = (store(1), vec![0; 10], 0);
-        for (id, (step_ms, value, folds)) in (1..).zip(steps) {
+        for (id, (step_ms, value, folds, layout)) in (1..).zip(steps) {
             ms += step_ms;
             record(&store, &events(1, after(ms), value), None);
-            append(&mut bytes, Source::new(id, Some(id), NOW.0), events(1, after(ms), value));
+            append_as(layout, &mut bytes, Source::new(id, Some(id), NOW.0), &events(1, after(ms), value));
             if folds {
-                bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
+                bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, layout).unwrap();
             }
             for query in [Count, Sum, Max, Distinct, Last].map(|it| query(1, it, after(ms))) {
                 let read = content(&bytes, None).unwrap().read(query, None, false);
@@ -46,6 +72,53 @@ proptest! {
             }
         }
         prop_assert!(content(&bytes[..bytes.len() - 1], None).is_none());
+    }
+
+    #[test]
+    fn the_compact_layout_keeps_every_amount_and_survives_any_wrong_byte(
+        amounts in prop::collection::vec((-5_000..0_i64, any_amount()), 1..12),
+        position: prop::sample::Index,
+        wrong: u8,
+    ) {
+        let mut events = Vec::new();
+        for (ms, amount) in amounts {
+            for measure in [WindowMeasure::Amounts, WindowMeasure::Squares] {
+                let value = EventValue::of(measure, &amount);
+                events.push(Event { value, ..event(1, measure, after(ms), 0) });
+            }
+        }
+
+        let source = Source::new(1, None, NOW.0);
+        let mut loose = vec![0; 10];
+        append_as(Layout::Compact, &mut loose, source, &events);
+        prop_assert_eq!(Entry::decode_all(&loose[10..]), Some(entries(source, &events)));
+
+        let folded = Parts::split(&loose).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+        for function in [Sum, Max, Stddev] {
+            let result = if function == Stddev { FieldType::Float } else { FieldType::Decimal };
+            let query = Query { result, ..query(1, function, NOW) };
+            let read = |bytes: &[u8]| content(bytes, None).unwrap().read(query, None, false);
+            prop_assert_eq!(read(&folded), read(&loose));
+        }
+
+        for mut bytes in [loose, folded] {
+            *position.get_mut(&mut bytes) = wrong;
+            drop(content(&bytes, None));
+        }
+    }
+}
+
+#[test]
+fn an_entry_that_arrives_during_a_fold_keeps_its_table() {
+    for layout in [Layout::First, Layout::Compact] {
+        let mut bytes = vec![0; 10];
+        append(&mut bytes, Source::new(1, None, NOW.0), events(1, NOW, 5));
+        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, layout).unwrap();
+
+        let late = entries(Source::new(2, None, NOW.0), &events(1, NOW, 7));
+        bytes.extend(late[0].encode(Layout::Compact).entry);
+        let sum = content(&bytes, None).unwrap().read(query(1, Sum, NOW), None, true);
+        assert_eq!(sum.value, Ok(Value::Int(12)));
     }
 }
 
@@ -66,7 +139,7 @@ fn fold_requests(bytes: &mut Vec<u8>, requests: std::ops::Range<u128>, ms: i64) 
     for id in requests {
         append(bytes, Source::new(id, Some(id), after(ms).0), events(1, NOW, 1));
     }
-    *bytes = Parts::split(bytes).unwrap().fold([1; 6], after(ms)).unwrap();
+    *bytes = Parts::split(bytes).unwrap().fold([1; 6], after(ms), Layout::Compact).unwrap();
 }
 
 #[test]
