@@ -9,7 +9,8 @@ use verdict_rules::window::WindowSeries;
 use verdict_windows::valkey::{Key, LANES};
 
 use super::Valkey;
-use super::client::{CLAIM, Client, SENDERS};
+use super::client::Client;
+use super::scripts::{CLAIM, SENDERS};
 use crate::windows::filling::{BackfillClaim, BackfillClaims};
 
 impl BackfillClaims for Valkey {
@@ -24,10 +25,13 @@ impl BackfillClaims for Valkey {
         }
 
         let add_arguments = |command: &mut Cmd| {
-            command.arg(claim.window).arg(claim.journal).arg(self.journal.id().0);
+            command.arg(claim.journal).arg(self.journal.id().0);
             command.arg(claim.range.start.0).arg(claim.range.end.0).arg(claim.lifetime_ms);
         };
-        let claims = (0..LANES).map(|lane| client.run::<bool>(&CLAIM, lane, add_arguments));
+        let keys: [_; LANES] =
+            std::array::from_fn(|lane| [client.lane_keys(lane).claims(claim.window)]);
+        let claims =
+            (0..LANES).map(|lane| client.run::<bool>(&CLAIM, lane, &keys[lane], add_arguments));
 
         match tokio::runtime::Handle::current().block_on(try_join_all(claims)) {
             Ok(granted) => Some(!granted.contains(&false)),
@@ -55,7 +59,8 @@ impl Valkey {
         }
 
         let lane = Key::of(series).lane();
-        let request = client.run::<Vec<u64>>(&SENDERS, lane, |command| _ = command.arg(window));
+        let keys = [client.lane_keys(lane).claims(window)];
+        let request = client.run::<Vec<u64>>(&SENDERS, lane, &keys, |_| {});
         let Ok(Ok(senders)) = tokio::time::timeout_at(deadline.into(), request).await else {
             // The window is partial with or without these events.
             return Vec::new();

@@ -1,7 +1,18 @@
 #!lua
--- Replaces the start of a key by its folded form, unless it has changed. ARGV: key, old bytes, new bytes.
-local key = KEYS[1] .. ARGV[1]
+-- Replaces the buckets of a key and the start of its tail by their folded form. Returns 0 if they have changed.
+-- KEYS: prefix, cursors, undo log, key. ARGV: old version, old tail, new bytes.
+local undo_log, key = KEYS[3], KEYS[4]
 local content = redis.call('GET', key)
-if content and content:sub(7, 6 + #ARGV[2]) == ARGV[2] then
-  redis.call('SET', key, content:sub(1, 6) .. ARGV[3] .. content:sub(7 + #ARGV[2]), 'KEEPTTL')
+-- A fold would move the bytes that the undo log points at.
+if not content or redis.call('EXISTS', undo_log) == 1 then
+  return 0
 end
+
+local tail_start = 17 + struct.unpack('<I4', content, 13)
+local rest_start = tail_start + #ARGV[2]
+if content:sub(7, 12) ~= ARGV[1] or content:sub(tail_start, rest_start - 1) ~= ARGV[2] then
+  return 0
+end
+
+redis.call('SET', key, content:sub(1, 6) .. ARGV[3] .. content:sub(rest_start), 'KEEPTTL')
+return 1
