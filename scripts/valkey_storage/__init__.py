@@ -1,0 +1,1 @@
+"""Checks of what Verdict stores in Valkey, which call its Lua scripts directly."""

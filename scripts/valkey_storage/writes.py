@@ -1,0 +1,195 @@
+"""Checks that a write may fail at any command, and that scripts touch only the keys that they declare."""
+
+import itertools
+import struct
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+from deploy_checks.common import require
+
+from .connection import Connection, ServerError, Word, documented_user, empty_server, read_script
+
+PREFIX = "vd{00}"
+CURSORS = f"{PREFIX}:c"
+UNDO_LOG = f"{CURSORS}u"
+ERASES = -1
+CARD, SHOP, NEW, ERASED = (digit * 15 for digit in "1234")
+PAIR = "5" * 16
+# Takes the number of the command that fails from the last argument.
+GUARD = """#!lua
+local real, left, is_declared = redis, tonumber(table.remove(ARGV)), {}
+for _, key in ipairs(KEYS) do is_declared[key] = true end
+local redis = { sha1hex = real.sha1hex }
+function redis.call(...)
+  local command, key = ...
+  assert(not key or is_declared[key], command .. ' of a key that is not declared')
+  left = left - 1
+  assert(left ~= 0, 'planned failure')
+  return real.call(...)
+end
+"""
+
+
+def record(kind: int, content: str) -> bytes:
+    return struct.pack("<I", len(content) << 8 | kind) + content.encode()
+
+
+@dataclass(frozen=True)
+class Entry:
+    key: str
+    text: str
+    received: int = 200
+    lifetime: int = 600_000
+    table: str = "series"
+
+
+BEFORE = [Entry(CARD, "first"), Entry(SHOP, "x" * 5000), Entry(ERASED, "later"), Entry(ERASED + PAIR, "old", 50)]
+BATCH = [
+    *(Entry(key, "payment", 300) for key in [CARD, SHOP, NEW, CARD + PAIR]),
+    Entry(CARD, "label", table="labels"),
+    Entry(ERASED, "mark", 100, ERASES),
+    Entry(ERASED, "too old", 60),
+    Entry(ERASED, "after the erasure", 400),
+]
+OF_OTHER_NODE = [Entry(CARD, "other label", table="labels"), Entry(SHOP, "other"), Entry(NEW, "other")]
+
+
+class Lane:
+    """One lane, written as the manual's user."""
+
+    def __init__(self, admin: Connection) -> None:
+        self.admin = admin
+        self.start_ms = int(admin.call("TIME")[0]) * 1000
+        admin.call("ACL", "SETUSER", *documented_user("secret"))
+        self.user = Connection(admin.port)
+        self.user.call("AUTH", "verdict", "secret")
+
+    def run(self, name: str, keys: Sequence[Word], *arguments: Word, fails_at: int = 0) -> Any:
+        script = GUARD + read_script(name).partition("\n")[2]
+        return self.user.call("EVAL", script, 2 + len(keys), PREFIX, CURSORS, *keys, *arguments, fails_at)
+
+    def send(self, journal: str, entries: list[Entry], fails_at: int = 0, failing_call: int = 0) -> bool:
+        """Sends the first batch of a journal. Returns False after a planned failure."""
+        keys = [f"{CURSORS}e", f"{CURSORS}b", UNDO_LOG]
+        arguments: list[Word] = [journal, bytes(16), b"n" * 24 + b"suffix", ""]
+        for entry in entries:
+            arguments += [3 + len(keys), entry.text, self.start_ms + entry.received, entry.lifetime]
+            arguments += [record(254, entry.table), record(255, entry.text)]
+            keys += [PREFIX + entry.key, f"{PREFIX}{entry.key}r", f"{PREFIX}{entry.key[:15]}p"]
+
+        wanted: list[bytes] = []
+        for call in range(10):
+            try:
+                wanted = self.run("send", [*keys, *wanted], *arguments, fails_at=fails_at * (call == failing_call))[4]
+            except ServerError as error:
+                if "planned failure" in str(error):
+                    return False
+                raise
+            if not wanted:
+                break
+        require(not wanted, "a write does not end")
+        return True
+
+    def content(self, key: str) -> bytes:
+        return bytes(self.admin.call("GET", PREFIX + key))
+
+    def fold(self, key: str, tail: bytes) -> bool:
+        return bool(self.run("fold", [UNDO_LOG, PREFIX + key], bytes(6), tail, b"v" * 6 + b"\7\0\0\0buckets"))
+
+    def prepare(self) -> None:
+        self.admin.call("FLUSHALL")
+        self.send("before", BEFORE)
+        keys = [PREFIX + CARD, f"{PREFIX}{CARD}r", f"{CURSORS}e"]
+        self.run("read", keys, "own", "", "payment", "reserved", 600_000)
+
+    def state(self) -> dict[bytes, object]:
+        """Returns each key's content, and whether it expires."""
+        state: dict[bytes, object] = {}
+        for key in self.admin.call("KEYS", "*[^b]"):
+            reads = {b"string": ["GET", key], b"hash": ["HGETALL", key], b"zset": ["ZRANGE", key, 0, -1]}
+            state[key] = (self.admin.call(*reads[self.admin.call("TYPE", key)]), self.admin.call("PTTL", key) > 0)
+        return state
+
+    def finish(self) -> dict[bytes, object]:
+        self.send("other", OF_OTHER_NODE)
+        self.send("own", BATCH)
+        return self.state()
+
+
+def check_failed_commands(lane: Lane) -> None:
+    # The batch lands after that of the other node, or before it if its cursor has moved.
+    lane.prepare()
+    right = [lane.finish()]
+    lane.prepare()
+    lane.send("own", BATCH)
+    right.append(lane.finish())
+    require(lane.content(CARD).count(b"series") == lane.content(SHOP).count(b"series") == 1, "a table is repeated")
+    require(lane.content(CARD).count(b"payment") == 1 and b"old" not in lane.content(ERASED), "a wrong content")
+
+    # The second call has the keys that the first has asked for.
+    for call in range(2):
+        for command in itertools.count(1):
+            lane.prepare()
+            if lane.send("own", BATCH, command, call):
+                break
+            require(lane.finish() in right, f"command {command} of call {call} cannot be repeated")
+
+    # This failure leaves every append, and then each command of the undoing fails.
+    before_commit = command - 4
+    for command in itertools.count(1):
+        lane.prepare()
+        lane.send("own", BATCH, before_commit, 1)
+        require(b"payment" in lane.content(SHOP), "the failure has left no append")
+        require(not lane.fold(CARD, lane.content(CARD)[16:]), "a fold takes entries that are not committed")
+        has_ended = lane.send("other", OF_OTHER_NODE, command, 1)
+        require(lane.finish() == right[0], f"command {command} of the undoing cannot be repeated")
+        if has_ended:
+            break
+
+    for rule in filter(lambda rule: rule.startswith("+"), documented_user("")):
+        lane.prepare()
+        lane.admin.call("ACL", "SETUSER", "verdict", f"-{rule[1:]}")
+        for _ in range(3):
+            with suppress(ServerError):
+                lane.send("own", BATCH)
+        lane.admin.call("ACL", "SETUSER", "verdict", rule)
+        require(lane.finish() in right, f"a write without {rule} cannot be repeated")
+
+
+def check_folds(lane: Lane) -> None:
+    lane.prepare()
+    tail = lane.content(CARD)[16:]
+    lane.send("own", [Entry(CARD, "meanwhile")])
+    require(lane.fold(CARD, tail) and not lane.fold(CARD, tail), "a fold does not happen once")
+    require(lane.content(CARD)[16:] == b"buckets" + record(255, "meanwhile"), "a fold loses an entry")
+
+
+def check_erasures(lane: Lane) -> None:
+    """After a loss, each member sends an erasure again, and a later payment can arrive before them."""
+    lane.prepare()
+    lane.send("pairs", [Entry(f"{ERASED}{number:016x}", "old", 50) for number in range(2500)])
+    for member in ["one", "two"]:
+        lane.send(member, [Entry(ERASED, "mark", 100, ERASES)])
+    require(b"mark" in lane.content(ERASED), "a second erasure hides the loss of a payment")
+    require(not lane.admin.call("KEYS", f"{PREFIX}{ERASED}?*"), "an erasure leaves pairs")
+
+
+def check_claims(lane: Lane) -> None:
+    """An heir without witnesses continues only beyond the range that the lost owner has claimed."""
+    keys = [f"{CURSORS}f1"]
+    for sender, start, end, granted in [(1, 0, 50, 1), (1, 20, 50, 1), (2, 20, 90, 0), (2, 50, 90, 1)]:
+        response = lane.run("claim", keys, "journal", sender, start, end, 600_000)
+        require(response == granted, f"the claim of sender {sender} from {start} gives {response}")
+    require(lane.run("senders", keys) == [b"2"], "a reader does not find the sender")
+
+
+def check_scripts() -> None:
+    with empty_server() as admin:
+        lane = Lane(admin)
+        check_failed_commands(lane)
+        check_folds(lane)
+        check_erasures(lane)
+        check_claims(lane)
+    print("ok: a write can be repeated after each of its commands", flush=True)
