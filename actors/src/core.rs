@@ -87,7 +87,7 @@ impl std::ops::Deref for RuntimeCore {
 
 /// What the cores of all journals on a node have in common.
 pub(crate) struct SharedCore {
-    pub journals: KeptJournals,
+    pub journals: Arc<KeptJournals>,
     pub copying: crate::journals::Copying,
     /// Whether the cluster refuses the region in this node's settings.
     pub is_misplaced: AtomicBool,

@@ -233,7 +233,9 @@ impl Runtime {
         let sources =
             sources.map_err(|it| StartError::Journal { code: it.code, detail: it.to_string() })?;
         let journal = journals.own.clone();
-        let valkey = crate::windows::valkey::Valkey::new(journal.clone(), Arc::clone(&filling));
+        let journals = Arc::new(journals);
+        let valkey =
+            crate::windows::valkey::Valkey::new(Arc::clone(&journals), Arc::clone(&filling));
         let valkey =
             valkey.map_err(|it| StartError::Journal { code: it.code, detail: it.to_string() })?;
         let rules = Pool::new(PoolOptions {

@@ -155,6 +155,7 @@ pub use series_names::KeyWindows;
 pub use space::{default_bytes_max, disk_space, room_to_resume, stored_bytes, trim_if_full};
 pub use tail::{EventBatch, EventFrame};
 pub use tombstones::TOMBSTONES_MAX;
+pub use valkey_access::{ValkeyExtent, ValkeySegment};
 pub use valkey_outbox::{ValkeyOutbox, ValkeyStart};
 
 use self::core::{Counts, JournalCore, Writer};

@@ -13,8 +13,8 @@ use super::frame::KIND_WINDOW_EVENTS;
 use super::head::{RecordHead, WindowEventsHead, read_head, split_part, window_events_key};
 use super::index::WINDOW_EVENTS_BODY;
 use super::places::PlacePage;
-use super::valkey_outbox::{ValkeyOutbox, ValkeyStart, entries_of_events, entries_of_record};
-use super::{Journal, JournalError, NewWindowEvent, PastEvents, Place, events};
+use super::valkey_outbox::{ValkeyOutbox, ValkeyStart, entries_of_record};
+use super::{Journal, JournalError, JournalRole, NewWindowEvent, PastEvents, Place, events};
 
 /// The entries of some frames.
 #[derive(Debug, Default)]
@@ -26,7 +26,68 @@ pub struct ValkeyPage {
     pub has_loss: bool,
 }
 
+/// One segment in a [`ValkeyExtent`].
+#[derive(Debug, Clone, Copy)]
+pub struct ValkeySegment {
+    /// Its number.
+    pub number: u64,
+    /// The bytes of all earlier segments, before compaction.
+    pub bytes_before: u64,
+    /// The newest time of receipt in it or in an earlier segment.
+    pub newest_ms: i64,
+}
+
+/// The sizes and times of a journal, from which a refill of Valkey is planned.
+#[derive(Debug)]
+pub struct ValkeyExtent {
+    /// The oldest first.
+    pub segments: Vec<ValkeySegment>,
+    /// The offset up to which it describes the journal.
+    pub end: Place,
+    /// The most by which an event of this process was ahead of its receipt.
+    pub ahead_ms: i64,
+    /// The most by which any event may be ahead.
+    pub ahead_ms_max: i64,
+    /// The time until which other processes have written frames, if any has.
+    pub opened_ms: Option<i64>,
+}
+
 impl Journal {
+    /// Describes the frames before an offset.
+    #[must_use]
+    pub fn valkey_extent(&self, end: Place) -> ValkeyExtent {
+        let outbox = self.valkey();
+        let mut has_earlier_frames = self.role() != JournalRole::Own;
+        let mut segments = Vec::new();
+        let mut bytes_before = 0;
+        let mut newest_ms = 0;
+
+        let all = self.core().newest_first();
+        for segment in all.iter().rev().take_while(|segment| segment.number <= end.segment()) {
+            let span = segment.span();
+            has_earlier_frames |= span.at_min < outbox.opened_at.0;
+            newest_ms = span.at_max.max(newest_ms);
+            segments.push(ValkeySegment { number: segment.number, bytes_before, newest_ms });
+            bytes_before += segment.length();
+        }
+
+        ValkeyExtent {
+            segments,
+            end,
+            ahead_ms: outbox.waiting.ahead_ms(),
+            ahead_ms_max: self.core().options.window_ahead_ms_max.cast_signed(),
+            opened_ms: has_earlier_frames.then_some(outbox.opened_at.0),
+        }
+    }
+
+    /// Returns the time of the newest frame in the segments up to an offset.
+    #[must_use]
+    pub fn last_frame_ms(&self, end: Place) -> Option<i64> {
+        let all = self.core().newest_first();
+        let before = all.iter().filter(|segment| segment.number <= end.segment());
+        before.map(|segment| segment.span().at_max).find(|at_ms| *at_ms > 0)
+    }
+
     /// Returns the entries that wait for Valkey.
     #[must_use]
     pub fn valkey(&self) -> &ValkeyOutbox {
@@ -137,7 +198,8 @@ impl Journal {
     fn entries_of(&self, kind: u8, payload: &[u8]) -> Option<Vec<(Key, Entry)>> {
         let keys = &self.core().keys;
         if kind == KIND_WINDOW_EVENTS {
-            return entries_of_events(keys, &read_head(payload).ok()?.0);
+            let (head, rest) = read_head::<WindowEventsHead>(payload).ok()?;
+            return self.core().entries_of_events(&head, rest);
         }
         let (head, _) = read_head::<RecordHead>(Parts::split(kind, payload).ok()?.plain).ok()?;
         if events::stripped_windows(&head.windows).is_some() {

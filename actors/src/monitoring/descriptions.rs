@@ -63,6 +63,7 @@ const COUNTERS: &[(&str, &str)] = &[
         "verdict_valkey_lanes_down",
         "Of the 64 groups of keys in Valkey, those that this node cannot use.",
     ),
+    ("verdict_valkey_refill_seconds_left", "Estimated time until this node has refilled Valkey."),
     (
         "verdict_valkey_resent_total",
         "Entries that this node read from a journal, because Valkey lacked them.",

@@ -63,6 +63,7 @@ pub(crate) use published::{BackfillClaim, BackfillClaims};
 pub use recovered::{has_counts_of, note_recovered};
 pub(crate) use scan::Sources;
 pub use scan::is_decided_again;
+pub(crate) use valkey::ValkeyWindows;
 
 /// Interval between two looks at the coverage while a change waits.
 const WAIT_INTERVAL: Duration = Duration::from_millis(1);

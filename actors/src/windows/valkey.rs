@@ -11,9 +11,21 @@
 
 mod claims;
 mod client;
+mod connecting;
+mod cursor;
+mod discovery;
+mod feed;
+mod key_read;
+mod losses;
 mod reading;
+mod refill;
+mod scripts;
 mod sender;
+mod server_state;
+mod stages;
 mod view;
+mod watching;
+mod writing;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,15 +37,17 @@ use parking_lot::Mutex;
 use verdict_config::Fault;
 use verdict_config::settings::WindowsSettings;
 use verdict_journal::Journal;
-use verdict_windows::valkey::{Folded, Key, LANES};
+use verdict_windows::valkey::{Key, LANES, Layout};
 
+use crate::journals::KeptJournals;
 use crate::windows::filling::Filling;
-use client::{Client, ServerState, Servers};
+use client::Client;
+use connecting::{Credentials, read_addresses};
 pub(crate) use reading::Lookup;
+use server_state::ServerState;
 use view::View;
+use writing::Storage;
 
-/// The memory for the buckets of busy keys, which a read then leaves on the server.
-const CACHE_BYTES: u64 = 32 << 20;
 /// The longest wait of a start for Valkey.
 const START_WAIT: Duration = Duration::from_secs(3);
 
@@ -50,20 +64,16 @@ struct Lane {
     turn: tokio::sync::Mutex<()>,
 }
 
-#[derive(Clone)]
-struct Cached {
-    version: [u8; 6],
-    folded: Arc<Folded>,
-    bytes: u32,
-}
-
 /// This node's access to Valkey.
 pub(crate) struct Valkey {
     journal: Journal,
+    kept: Arc<KeptJournals>,
     filling: Arc<Filling>,
     client: ArcSwapOption<Client>,
     lanes: Vec<Lane>,
-    cache: moka::sync::Cache<Key, Cached>,
+    storage: Storage,
+    /// The estimates of the refills from this node's journals, and from replicas.
+    seconds_left: Mutex<[Option<u64>; 2]>,
     /// The cause of the last failure.
     failure: Mutex<Option<String>>,
     /// The servers by the name of their process, each with the time of its check.
@@ -72,23 +82,28 @@ pub(crate) struct Valkey {
 
 impl Valkey {
     /// Checks the settings. Returns `None` if they name no server.
-    pub fn new(journal: Journal, filling: Arc<Filling>) -> Result<Option<Arc<Self>>, Fault> {
+    pub fn new(kept: Arc<KeptJournals>, filling: Arc<Filling>) -> Result<Option<Arc<Self>>, Fault> {
         if filling.peers.settings().valkey.is_empty() {
             return Ok(None);
         }
-        Servers::read(filling.peers.settings())?;
+        read_addresses(filling.peers.settings())?;
+        Credentials::read(filling.peers.settings())?;
+
+        let journal = kept.own.clone();
         journal.start_valkey(journal.places().end);
-        let cache = moka::sync::Cache::builder()
-            .max_capacity(CACHE_BYTES)
-            .time_to_idle(Duration::from_secs(60))
-            .weigher(|_, it: &Cached| it.bytes)
-            .build();
+        let lanes: Vec<Lane> = (0..LANES).map(|_| Lane::default()).collect();
+        for (lane, seen) in lanes.iter().zip(losses::read_seen(&journal)) {
+            lane.view.store(Arc::new(View::after_restart(seen)));
+        }
+
         Ok(Some(Arc::new(Self {
             journal,
+            kept,
             filling,
-            cache,
             client: ArcSwapOption::empty(),
-            lanes: (0..LANES).map(|_| Lane::default()).collect(),
+            lanes,
+            storage: Storage::default(),
+            seconds_left: Mutex::default(),
             failure: Mutex::default(),
             servers: Mutex::default(),
         })))
@@ -96,6 +111,15 @@ impl Valkey {
 
     fn settings(&self) -> &WindowsSettings {
         self.filling.peers.settings()
+    }
+
+    /// Returns whether all members can read a cursor with a gap, or from a replica.
+    fn extends_cursors(&self) -> bool {
+        matches!(self.layout(), Layout::Compact)
+    }
+
+    fn is_up(&self, lane: usize) -> bool {
+        self.lanes[lane].is_up.load(Ordering::Acquire)
     }
 
     fn lanes_down(&self) -> usize {
@@ -119,16 +143,18 @@ impl Valkey {
                 "Valkey cannot be used, so decisions say windows_unavailable: {cause}"
             ));
         }
-        let journals = self.journals();
-        let is_behind =
-            (0..LANES).any(|lane| journals.iter().any(|it| self.backlog(it, lane).is_some()));
-        is_behind.then(|| "Valkey lacks events that this node is sending again: decisions say windows_partial until then".to_owned())
+        if (0..LANES).any(|lane| self.storage.is_full(lane)) {
+            return Some(
+                "Valkey is full, so new events wait in the journals: raise its maxmemory"
+                    .to_owned(),
+            );
+        }
+        self.describe_refill().or_else(|| self.describe_loss())
     }
 
     /// Returns whether a member has not written to this Valkey lately.
     pub fn lacks(&self, node: u64) -> bool {
-        let silence = Duration::from_millis(self.settings().partial_after_ms);
-        self.lanes.iter().all(|lane| lane.view.load().age_of(node).is_none_or(|age| age > silence))
+        self.lanes.iter().all(|lane| self.is_silence(lane.view.load().age_of(node)))
     }
 
     /// Returns the used and the available memory of the fullest server.

@@ -27,12 +27,22 @@ pub struct WindowsSettings {
     /// Most `request_id`s of other members that this node remembers. The oldest is dropped first.
     pub request_ids_max: usize,
     /// Addresses of Valkey or Redis, for flows with `window_store: valkey`: `redis://HOST:PORT`, or
-    /// `rediss://` for TLS.
+    /// `rediss://` for TLS. They may be those of Sentinels.
     pub valkey: Vec<SecretText>,
     /// The password of these servers.
     pub valkey_password: Option<SecretText>,
     /// The certificate authorities of these servers, in place of the system's.
     pub valkey_ca_file: Option<String>,
+    /// The client certificate in PEM, for servers that ask for one.
+    pub valkey_cert_file: Option<String>,
+    /// The key of that certificate in PEM.
+    pub valkey_key_file: Option<String>,
+    /// The name of the primary, if the Sentinels watch several.
+    pub valkey_sentinel_primary: Option<String>,
+    /// The password of the Sentinels, if they have their own.
+    pub valkey_sentinel_password: Option<SecretText>,
+    /// Whether a server that hides its `maxmemory-policy` counts as one that never evicts.
+    pub valkey_assume_noeviction: bool,
     /// Deadline of a decision's round trip to Valkey. After it the windows are unknown.
     pub valkey_timeout_ms: u64,
 }
@@ -51,6 +61,11 @@ impl Default for WindowsSettings {
             valkey: Vec::new(),
             valkey_password: None,
             valkey_ca_file: None,
+            valkey_cert_file: None,
+            valkey_key_file: None,
+            valkey_sentinel_primary: None,
+            valkey_sentinel_password: None,
+            valkey_assume_noeviction: false,
             valkey_timeout_ms: 100,
         }
     }
@@ -81,6 +96,12 @@ impl WindowsSettings {
             fault(
                 "windows.valkey",
                 "write redis://HOST:PORT, or rediss://HOST:PORT for TLS".into(),
+            );
+        }
+        if self.valkey_cert_file.is_some() != self.valkey_key_file.is_some() {
+            fault(
+                "windows.valkey_cert_file",
+                "set it together with windows.valkey_key_file".into(),
             );
         }
         let interval = self.batch_interval_ms.max(self.remote_batch_interval_ms);

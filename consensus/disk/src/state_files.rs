@@ -150,6 +150,10 @@ table! {
     WINDOWS_STARTS = recoverable("journal", "windows.starts", Check::Crc32,
         "cursors in Valkey are checked only against this start");
 
+    /// The highest offsets of other journals that the node has seen in Valkey.
+    WINDOWS_SEEN = recoverable("journal", "windows.seen", Check::Crc32,
+        "an earlier loss in Valkey of an absent member's events gives only windows_partial");
+
     /// The times at which unlisted objects of the archive are deleted.
     ARCHIVE_DUE = recoverable("journal", "archive.due", Check::Syntax,
         "unlisted objects stay in the archive for another 30 days");

@@ -52,6 +52,9 @@ fn the_example_names_every_setting_with_its_default() {
     assert!(
         expected.remove("windows.valkey_password") && expected.remove("windows.valkey_ca_file")
     );
+    for name in ["cert_file", "key_file", "sentinel_primary", "sentinel_password"] {
+        assert!(expected.remove(&format!("windows.valkey_{name}")));
+    }
     assert!(expected.remove("telemetry.proxy") && expected.remove("http.metrics_key"));
     assert!(expected.remove("cluster.secret") && expected.remove("admin.first_key"));
     assert!(

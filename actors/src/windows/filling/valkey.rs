@@ -17,7 +17,30 @@ use crate::error::RuntimeError;
 /// The pause of a fill whose last frame has not reached Valkey, or whose range lacks a witness or a claim.
 const SENDING_PAUSE: Duration = Duration::from_millis(10);
 
+/// The lengths of the windows in Valkey.
+pub(crate) struct ValkeyWindows {
+    /// Those that count, the shortest first.
+    pub counting_ms: Vec<u64>,
+    /// The longest, also of those that have stopped: a rollback expects their events.
+    pub longest_ms: Option<u64>,
+}
+
 impl Filling {
+    pub(crate) fn valkey_windows(&self) -> ValkeyWindows {
+        let known = self.known.lock();
+        let entries = known.book.iter().flat_map(|book| book.ledger.windows.values());
+
+        let mut windows = ValkeyWindows { counting_ms: Vec::new(), longest_ms: None };
+        for entry in entries.filter(|entry| entry.in_valkey) {
+            windows.longest_ms = windows.longest_ms.max(Some(entry.window_ms));
+            if entry.stopped.is_none() {
+                windows.counting_ms.push(entry.window_ms);
+            }
+        }
+        windows.counting_ms.sort_unstable();
+        windows
+    }
+
     pub(super) fn cursor_of(&self, window: WindowId) -> Cursor {
         let known = self.known.lock();
         known.book.as_ref().and_then(|book| book.progress.get(&window).cloned()).unwrap_or_default()

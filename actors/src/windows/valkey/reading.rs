@@ -1,7 +1,6 @@
 //! The round trip of a request: it reads its keys, and reserves its entries.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
@@ -14,19 +13,18 @@ use verdict_rules::window::WindowReading;
 use verdict_supervision::clock;
 use verdict_windows::Query;
 use verdict_windows::lag::{self, LAG_UNKNOWN_MS};
-use verdict_windows::valkey::{Content, Entry, Folded, Key, Parts, Source, grace_ms};
+use verdict_windows::valkey::{Content, Entry, Key, Source, grace_ms};
 
-use super::client::{Client, READ};
-use super::view::{CURSOR_BYTES, Cursor, View};
-use super::{Cached, Valkey};
+use super::Valkey;
+use super::client::Client;
+use super::cursor::Cursor;
+use super::feed::next_place;
+use super::key_read::KeyRequest;
+use super::view::View;
 use crate::windows::filling::window_id;
 use crate::windows::peers::Horizon;
 use crate::windows::reserved::Reservations;
 
-/// The time for which a reservation counts if its node neither records nor cancels it.
-const RESERVATION_MS: i64 = 10_000;
-/// The size from which the buckets of a key stay in memory.
-const CACHED_BYTES_MIN: usize = 1_024;
 const CANCELLED_MAX: usize = 1_024;
 
 /// The windows that one request reads.
@@ -69,7 +67,7 @@ struct KeyRead {
 impl Reservations for Valkey {
     fn cancel(&self, key: Key, id: u64) {
         let mut cancelled = self.lanes[key.lane()].cancelled.lock();
-        if cancelled.len() < CANCELLED_MAX {
+        if cancelled.len() < CANCELLED_MAX && !cancelled.contains(&(key, id)) {
             cancelled.push((key, id));
         }
     }
@@ -146,7 +144,11 @@ impl Valkey {
                 &mut found,
             );
         }
-        found.is_partial |= found.has_lost || found.lag_ms >= self.settings().partial_after_ms;
+
+        // A full server takes no events, so a lag is then a failure of Valkey.
+        let is_lagging = found.lag_ms >= self.settings().partial_after_ms;
+        found.has_lost |= is_lagging && keys.iter().any(|key| self.storage.is_full(key.lane()));
+        found.is_partial |= found.has_lost || is_lagging;
         Some(found)
     }
 
@@ -163,6 +165,11 @@ impl Valkey {
         let kept_from_ms = now_ms - grace_ms(span);
         let first_end = span.leaves_at(TimestampMs(view.started_ms.unwrap_or(now_ms)));
         found.is_partial |= as_of.max(first_end).0 < kept_from_ms;
+
+        let loss = self.loss(view, span, as_of, regions);
+        found.is_partial |= loss.is_partial;
+        found.has_lost |= loss.has_failed;
+
         let peers = &self.filling.peers;
         if peers.is_alone() {
             return;
@@ -176,7 +183,6 @@ impl Valkey {
             let is_known = lag_ms != LAG_UNKNOWN_MS || !peer.quiet.has_stopped();
             let quiet_ms = lag::lag_ms(peer.quiet.until().filter(|_| is_known), peers.now());
             found.lag_ms = found.lag_ms.max(lag_ms.min(quiet_ms));
-            found.has_lost |= view.has_lost(peer.node_id);
         }
         for gone in peers.departures().iter().filter(|it| as_of < span.leaves_at(it.removed_at)) {
             let last_ms = gone.removed_at.0 - peers.last_counts_wait().as_millis() as i64;
@@ -186,76 +192,42 @@ impl Valkey {
     }
 
     async fn read_key(&self, client: &Client, key: Key, lookup: &Lookup<'_>) -> Option<KeyRead> {
-        let lane = &self.lanes[key.lane()];
-        if !lane.is_up.load(Ordering::Acquire) {
+        let lane = key.lane();
+        if !self.is_up(lane) {
             return None;
         }
-        // Both are taken before the read, so that they claim nothing that it lacks.
-        let view = lane.view.load_full();
-        let (floor, mut waiting) = self.journal.valkey().waiting.of_key(key);
-        let cached = self.cache.get(&key);
-        let journal = self.journal.id();
-        let reader = &lookup.reader;
-        // No batch would end the reservations of a lane that is behind.
-        let may_reserve = self.backlog(&self.journal, key.lane()).is_none();
-        let reserved = lookup.reserved.iter().find(|(known, _)| *known == key && may_reserve);
-        let response: Vec<u8> = client
-            .run(&READ, key.lane(), |command| {
-                command.arg(&journal.0.to_le_bytes()[..]).arg(key.text());
-                command.arg(cached.as_ref().map_or(&[][..], |it| &it.version));
-                if let Some((_, entry)) = reserved {
-                    command
-                        .arg(&reader.id.to_le_bytes()[..])
-                        .arg(entry.encode())
-                        .arg(RESERVATION_MS);
-                }
-            })
-            .await
-            .ok()?;
-        let (cursor, rest) = response.split_at_checked(CURSOR_BYTES)?;
-        let (length, rest) = rest.split_first_chunk()?;
-        let (stored, reservations) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-        let cursor = Cursor::decode(cursor)?;
-        let sent = cursor.next_place(&self.journal);
-        let parts = Parts::split(stored)?;
-        let mut folded = self.folded(key, &parts, cached)?;
-        let mut entries = Entry::decode_all(parts.tail)?;
-        waiting.retain(|it| it.place >= sent);
-        for entry in Entry::decode_all(reservations)? {
-            let Source { id, received_ms, .. } = entry.source;
-            if received_ms < clock::now().0 - RESERVATION_MS {
-                self.cancel(key, id);
-            } else if id != reader.id && waiting.iter().all(|it| it.entry.source.id != id) {
-                entries.push(entry);
-            }
-        }
-        for entry in waiting.into_iter().map(|it| Arc::unwrap_or_clone(it.entry)) {
-            if entry.expiry_ms().is_some() {
-                entries.push(entry);
-            } else {
-                folded = Arc::default();
-                entries.retain(|it| it.source.received_ms > entry.source.received_ms);
-            }
-        }
-        let lacks_inherited =
-            self.journals().iter().skip(1).any(|it| self.backlog(it, key.lane()).is_some());
-        let has_lost = sent < floor
-            || lacks_inherited
-            || cursor.complete_ms < view.cursor(journal).complete_ms;
-        Some(KeyRead { content: Content::new(folded, entries, reader), view, has_lost })
-    }
 
-    fn folded(&self, key: Key, parts: &Parts<'_>, cached: Option<Cached>) -> Option<Arc<Folded>> {
-        if let Some(cached) = cached.filter(|it| it.version == parts.version) {
-            return Some(cached.folded);
+        // These are taken before the read, so that they claim nothing that it lacks.
+        let lacks_inherited =
+            self.journals().iter().skip(1).any(|journal| self.is_behind(journal, lane));
+        let view = self.lanes[lane].view.load_full();
+        let (floor, mut waiting) = self.journal.valkey().waiting.of_key(key);
+
+        // No batch would end the reservations of a lane that is behind.
+        let may_reserve = !self.is_behind(&self.journal, lane);
+        let reserved = lookup.reserved.iter().find(|(known, _)| *known == key && may_reserve);
+        let journal = self.journal.id();
+        let request = KeyRequest {
+            key,
+            journal,
+            reader: &lookup.reader,
+            reserved: reserved.map(|(_, entry)| entry),
+            waiting: &waiting,
+            layout: self.layout(),
+        };
+        let stored = self.storage.read(client, request).await?;
+        for id in &stored.expired {
+            self.cancel(key, *id);
         }
-        let folded = Arc::new(Folded::decode(parts.folded)?);
-        if parts.folded.len() >= CACHED_BYTES_MIN {
-            // Decoded buckets take up to three times their bytes.
-            let bytes = u32::try_from(parts.folded.len() * 3).ok()?;
-            self.cache
-                .insert(key, Cached { version: parts.version, folded: Arc::clone(&folded), bytes });
-        }
-        Some(folded)
+
+        let cursor = Cursor::decode(&stored.cursor)?;
+        let sent = next_place(&self.journal, &cursor);
+        waiting.retain(|placed| placed.place >= sent);
+
+        let known = view.cursor(journal);
+        let has_new_gap = cursor.gap.map(|gap| gap.events_ms) > known.gap.map(|gap| gap.events_ms);
+        let is_set_back = cursor.complete_ms < known.complete_ms || has_new_gap;
+        let has_lost = sent < floor || lacks_inherited || is_set_back;
+        Some(KeyRead { content: stored.into_content(waiting, &lookup.reader), view, has_lost })
     }
 }

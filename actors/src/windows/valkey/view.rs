@@ -1,96 +1,108 @@
-//! The cursors of a lane, as this node last saw them. It is pure.
-//!
-//! A cursor is stored with the entries that it covers. So after a failover, a restore or a total loss
-//! it shows exactly what each journal must send again.
+//! The cursors of a lane as this node last saw them, and the most that it has ever seen. It is pure.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use verdict_journal::{Journal, JournalId};
+use serde::{Deserialize, Serialize};
+use verdict_journal::JournalId;
 
-pub(super) const CURSOR_BYTES: usize = 32;
+use super::cursor::Cursor;
 
-/// How much of one journal a lane has. An absent cursor is all zeros.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Cursor {
-    pub place: u64,
-    /// The time at which the sending process opened the journal.
-    pub run: i64,
-    /// The earliest time at which any member is known to have used Valkey.
-    pub started_ms: i64,
-    /// The server's time before which the journal recorded nothing that the lane lacks.
-    pub complete_ms: i64,
+/// The newest entry of a journal that a lane has had.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct SeenEntry {
+    /// The offset after it.
+    end: u64,
+    /// The time at which this node first saw it.
+    at_ms: i64,
 }
 
-impl Cursor {
-    pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let words: [[u8; 8]; 4] = bytes.as_chunks().0.try_into().ok()?;
-        let [place, run, started_ms, complete_ms] = words.map(i64::from_le_bytes);
-        Some(Self { place: place.cast_unsigned(), run, started_ms, complete_ms })
-    }
-
-    /// Returns its words without the last, which the server sets.
-    pub fn words(self) -> [[u8; 8]; 3] {
-        [self.place.cast_signed(), self.run, self.started_ms].map(i64::to_le_bytes)
-    }
-
-    /// Returns the place from which a journal must send. A copy or an old disk ends before the cursor
-    /// of an earlier process, and writes other frames from there.
-    pub fn next_place(self, journal: &Journal) -> u64 {
-        let outbox = journal.valkey();
-        if self.run == outbox.opened_at.0 {
-            return self.place;
-        }
-        self.place.min(outbox.unchanged_until(self.run).0).max(journal.valkey_from().0)
-    }
+/// The high-water marks of a lane. Only they show a loss of a member that is away.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Seen {
+    /// The highest `complete_ms` of each node.
+    heartbeats: BTreeMap<u64, i64>,
+    pub journals: BTreeMap<u64, SeenEntry>,
 }
 
-#[derive(Debug, Clone, Copy, Default)]
-struct Member {
-    complete_ms: i64,
-    /// The highest such time. The lane has lost entries if it is higher.
-    highest_ms: i64,
+/// The times of one response.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Times {
+    pub server_ms: i64,
+    pub node_ms: i64,
+    /// This node's monotonic time of the request.
+    pub asked: Duration,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct View {
     cursors: BTreeMap<JournalId, Cursor>,
-    members: BTreeMap<u64, Member>,
-    /// The server's time, and this node's monotonic time of the request.
+    /// The newest `complete_ms` of each node.
+    heartbeats: BTreeMap<u64, i64>,
+    pub seen: Seen,
     server_ms: i64,
     pub asked: Duration,
     pub started_ms: Option<i64>,
 }
 
 impl View {
+    pub fn after_restart(seen: Seen) -> Self {
+        Self { seen, ..Self::default() }
+    }
+
     /// Returns the view after a response.
-    pub fn next(&self, bytes: &[u8], server_ms: i64, asked: Duration) -> Self {
-        let read = |field: &[u8]| {
-            let (id, cursor) = field.split_first_chunk()?;
-            Some((JournalId(u64::from_le_bytes(*id)), Cursor::decode(cursor)?))
-        };
-        let cursors: BTreeMap<_, _> =
-            bytes.chunks(size_of::<u64>() + CURSOR_BYTES).filter_map(read).collect();
-        let mut members = self.members.clone();
-        members.values_mut().for_each(|member| member.complete_ms = 0);
+    pub fn next(&self, cursors: BTreeMap<JournalId, Cursor>, times: Times) -> Self {
+        let Times { server_ms, node_ms, asked } = times;
+
+        let mut heartbeats: BTreeMap<u64, i64> = BTreeMap::new();
         for (id, cursor) in &cursors {
-            let member = members.entry(id.node().into()).or_default();
-            member.complete_ms = member.complete_ms.max(cursor.complete_ms);
-            // The clock of a new primary may be behind.
-            member.highest_ms = member.highest_ms.min(server_ms).max(member.complete_ms);
+            let newest_ms = heartbeats.entry(id.node().into()).or_default();
+            *newest_ms = cursor.complete_ms.max(*newest_ms);
         }
-        let started_ms = cursors.values().map(|it| it.started_ms).chain(self.started_ms).min();
-        Self { cursors, members, server_ms, asked, started_ms }
+
+        let mut seen = self.seen.clone();
+        for (&node, &complete_ms) in &heartbeats {
+            let highest_ms = seen.heartbeats.entry(node).or_default();
+            // The clock of a new primary may be behind. A later heartbeat must still end the loss.
+            if complete_ms < server_ms {
+                *highest_ms = server_ms.min(*highest_ms);
+            }
+            *highest_ms = complete_ms.max(*highest_ms);
+        }
+
+        for (id, cursor) in &cursors {
+            let node = u64::from(id.node());
+            let is_current = heartbeats.get(&node) == seen.heartbeats.get(&node);
+            let end = cursor.entries_end.unwrap_or(cursor.place);
+
+            let entry = seen.journals.entry(id.0).or_default();
+            if end > entry.end {
+                *entry = SeenEntry { end, at_ms: node_ms };
+            } else if is_current {
+                // The owner has sent all that it has, which is less after a start from an old disk.
+                entry.end = end;
+            }
+        }
+
+        let starts = cursors.values().map(|cursor| cursor.started_ms);
+        let started_ms = starts.chain(self.started_ms).min();
+        Self { cursors, heartbeats, seen, server_ms, asked, started_ms }
     }
 
     pub fn cursor(&self, journal: JournalId) -> Cursor {
         self.cursors.get(&journal).copied().unwrap_or_default()
     }
 
+    /// Returns the nodes whose journal has a gap, each with the time of its newest missing event.
+    pub fn gaps(&self) -> impl Iterator<Item = (u64, i64)> {
+        let cursors = self.cursors.iter();
+        cursors.filter_map(|(id, cursor)| Some((u64::from(id.node()), cursor.gap?.events_ms)))
+    }
+
     /// Returns how far the lane was behind a member at the request.
     pub fn age_of(&self, node: u64) -> Option<Duration> {
-        let member = self.members.get(&node).filter(|it| it.complete_ms > 0)?;
-        Some(self.age(member.complete_ms))
+        let complete_ms = self.heartbeats.get(&node).filter(|at_ms| **at_ms > 0)?;
+        Some(self.age(*complete_ms))
     }
 
     /// Returns the age of a server's time at the request.
@@ -100,12 +112,70 @@ impl View {
 
     /// Returns whether the lane has a node's entries until a wall time.
     pub fn has_until(&self, node: u64, at_ms: i64) -> bool {
-        self.started_ms > Some(at_ms)
-            || self.members.get(&node).is_some_and(|it| it.complete_ms >= at_ms)
+        self.started_ms > Some(at_ms) || self.heartbeats.get(&node) >= Some(&at_ms)
     }
 
-    /// Returns whether the lane has lost entries of a member, who has not sent them again yet.
-    pub fn has_lost(&self, node: u64) -> bool {
-        self.members.get(&node).is_some_and(|it| it.complete_ms < it.highest_ms)
+    /// Returns whether the lane has lost writes of a member, if only heartbeats.
+    pub fn is_set_back(&self, node: u64) -> bool {
+        self.heartbeats.get(&node).unwrap_or(&0) < self.seen.heartbeats.get(&node).unwrap_or(&0)
+    }
+
+    /// Returns the time of the newest entry that the lane has had and lacks, for the journals of some nodes.
+    pub fn lost_entry_ms(&self, includes: impl Fn(u64) -> bool) -> Option<i64> {
+        let lost = self.seen.journals.iter().filter(|(id, entry)| {
+            let id = JournalId(**id);
+            includes(id.node().into()) && self.cursor(id).place < entry.end
+        });
+        lost.map(|(_, entry)| entry.at_ms).max()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NODE: u64 = 3;
+
+    fn observe(view: &View, [place, entries_end]: [u64; 2], complete_ms: i64, now_ms: i64) -> View {
+        let cursor =
+            Cursor { place, entries_end: Some(entries_end), complete_ms, ..Cursor::default() };
+        let times = Times { server_ms: now_ms, node_ms: now_ms, asked: Duration::ZERO };
+        view.next(BTreeMap::from([(JournalId(NODE), cursor)]), times)
+    }
+
+    /// The member has sent an entry at 1,000 ms, and only heartbeats since.
+    fn before_loss() -> View {
+        let first = observe(&View::default(), [60, 51], 1_000, 1_000);
+        observe(&first, [90, 51], 5_000, 5_000)
+    }
+
+    #[test]
+    fn lost_heartbeats_are_no_lost_entries() {
+        let view = observe(&before_loss(), [70, 51], 4_000, 6_000);
+
+        assert!(view.is_set_back(NODE));
+        assert_eq!(view.lost_entry_ms(|_| true), None);
+    }
+
+    #[test]
+    fn a_loss_outlasts_a_restart_and_ends_when_a_replica_has_sent_it() {
+        let stored = serde_json::to_vec(&before_loss().seen).unwrap();
+        let restarted = View::after_restart(serde_json::from_slice(&stored).unwrap());
+
+        // The new primary's clock is behind at first.
+        let lost = observe(&restarted, [40, 0], 900, 800);
+        let lost = observe(&lost, [40, 0], 900, 6_000);
+        assert!(lost.is_set_back(NODE));
+        assert_eq!(lost.lost_entry_ms(|_| true), Some(1_000));
+
+        assert_eq!(observe(&lost, [60, 51], 900, 7_000).lost_entry_ms(|_| true), None);
+    }
+
+    #[test]
+    fn an_owner_with_a_shorter_journal_ends_the_loss() {
+        let view = observe(&before_loss(), [40, 0], 7_000, 7_000);
+
+        assert!(!view.is_set_back(NODE));
+        assert_eq!(view.lost_entry_ms(|_| true), None);
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
@@ -39,6 +39,7 @@ struct Lane {
 pub struct Outbox {
     lanes: [Mutex<Lane>; LANES],
     count: AtomicUsize,
+    ahead_ms: AtomicI64,
 }
 
 impl Outbox {
@@ -46,11 +47,19 @@ impl Outbox {
     #[must_use]
     pub fn new(floor: u64) -> Self {
         let lanes = std::array::from_fn(|_| Mutex::new(Lane { floor, ..Lane::default() }));
-        Self { lanes, count: AtomicUsize::new(0) }
+        Self { lanes, count: AtomicUsize::new(0), ahead_ms: AtomicI64::new(0) }
+    }
+
+    /// Returns the most by which any added event was ahead of its receipt.
+    #[must_use]
+    pub fn ahead_ms(&self) -> i64 {
+        self.ahead_ms.load(Ordering::Relaxed)
     }
 
     /// Adds an entry of the newest frame.
     pub fn push(&self, placed: Placed) {
+        self.ahead_ms.fetch_max(placed.entry.ahead_ms(), Ordering::Relaxed);
+
         let lane = &mut *self.lanes[placed.key.lane()].lock();
         let place = placed.place;
         lane.entries.push_back(placed);
