@@ -1,12 +1,15 @@
 //! Conversion between Parquet and JSON lines.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead, Write};
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::{Arc, Once};
 
-use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical};
+use parquet::basic::{
+    Compression, ConvertedType, LogicalType, Repetition, TimeUnit, Type as Physical,
+};
 use parquet::data_type::{BoolType, ByteArray, ByteArrayType, DataType, DoubleType, Int64Type};
 use parquet::file::properties::WriterProperties;
 use parquet::file::reader::{FileReader, SerializedFileReader};
@@ -32,10 +35,13 @@ pub fn to_json_lines(file: File, limit: u64, to: &mut impl Write) -> io::Result<
             return Err(io::ErrorKind::FileTooLarge.into());
         }
         let columns = reader.metadata().file_metadata().schema().get_fields().to_vec();
+        let binary = find_binary_columns(&reader)?;
         for row in reader.get_row_iter(None)? {
             let cells =
                 row?.into_columns().into_iter().zip(&columns).map(|((name, field), column)| {
-                    (name, to_json(&field, column.get_basic_info().logical_type_ref()))
+                    let logical = column.get_basic_info().logical_type_ref();
+                    let cell = to_json(&field, logical, binary.contains(&name));
+                    (name, cell)
                 });
             writeln!(to, "{}", Json::Object(cells.collect()))?;
         }
@@ -45,6 +51,43 @@ pub fn to_json_lines(file: File, limit: u64, to: &mut impl Write) -> io::Result<
     let unsupported =
         || io::Error::other("the Parquet file is damaged, or has a type such as INTERVAL");
     catch_quietly(convert).unwrap_or_else(|| Err(unsupported()))
+}
+
+/// Returns the columns with bytes that are no text. Older writers do not mark their texts as such.
+fn find_binary_columns(reader: &SerializedFileReader<File>) -> io::Result<BTreeSet<String>> {
+    let mut binary = BTreeSet::new();
+    let has_bytes = reader.metadata().file_metadata().schema_descr().columns().iter().any(|leaf| {
+        matches!(leaf.physical_type(), Physical::BYTE_ARRAY | Physical::FIXED_LEN_BYTE_ARRAY)
+            && matches!(leaf.converted_type(), ConvertedType::NONE | ConvertedType::BSON)
+    });
+
+    if has_bytes {
+        for row in reader.get_row_iter(None)? {
+            let cells = row?.into_columns().into_iter();
+            binary.extend(cells.filter(|(_, field)| has_binary(field)).map(|(name, _)| name));
+        }
+    }
+    Ok(binary)
+}
+
+/// The Python package `verdict.spark` has the same rule.
+fn has_binary(field: &Field) -> bool {
+    match field {
+        Field::Bytes(bytes) => {
+            let is_control = |byte: &u8| *byte < b' ' && !b"\t\n\r".contains(byte);
+            str::from_utf8(bytes.data()).is_err() || bytes.data().iter().any(is_control)
+        }
+        Field::Group(row) => row.get_column_iter().any(|(_, field)| has_binary(field)),
+        Field::ListInternal(list) => list.elements().iter().any(has_binary),
+        Field::MapInternal(map) => {
+            map.entries().iter().any(|(key, field)| has_binary(key) || has_binary(field))
+        }
+        _ => false,
+    }
+}
+
+fn to_hex(bytes: &ByteArray) -> String {
+    bytes.data().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Returns `None` if the work panics, and keeps the panic's message and backtrace off the terminal.
@@ -65,7 +108,7 @@ fn catch_quietly<T>(work: impl FnOnce() -> T) -> Option<T> {
     result.ok()
 }
 
-fn to_json(field: &Field, logical: Option<&LogicalType>) -> Json {
+fn to_json(field: &Field, logical: Option<&LogicalType>, is_binary: bool) -> Json {
     let stamp = match logical {
         Some(LogicalType::Timestamp(stamp)) => Some(stamp),
         _ => None,
@@ -75,15 +118,17 @@ fn to_json(field: &Field, logical: Option<&LogicalType>) -> Json {
         let is_local = stamp.is_some_and(|stamp| !stamp.is_adjusted_to_u_t_c);
         Json::from(if is_local { text.trim_end_matches('Z') } else { &text })
     };
-    let nested = |field: &Field| to_json(field, None);
+    let nested = |field: &Field| to_json(field, None, is_binary);
     match field {
         Field::Null => Json::Null,
         Field::Bool(truth) => (*truth).into(),
         Field::Str(text) => text.as_str().into(),
         Field::Bytes(bytes) if logical == Some(&LogicalType::Uuid) && bytes.len() == 16 => {
-            let hex: String = bytes.data().iter().map(|byte| format!("{byte:02x}")).collect();
+            let hex = to_hex(bytes);
             [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-").into()
         }
+        // Without the prefix, some keys would look like numbers.
+        Field::Bytes(bytes) if is_binary => format!("0x{}", to_hex(bytes)).into(),
         Field::Bytes(bytes) => String::from_utf8_lossy(bytes.data()).into(),
         Field::Long(ns) if stamp.is_some_and(|stamp| stamp.unit == TimeUnit::NANOS) => {
             time(ns.div_euclid(1_000_000))
@@ -209,4 +254,37 @@ fn write<T: DataType>(
     let values: Vec<T::T> =
         cells.inspect(|cell| levels.push(i16::from(cell.is_some()))).flatten().collect();
     Ok(column.typed::<T>().write_batch(&values, Some(&levels), None).map(drop)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use parquet::schema::parser::parse_message_type;
+
+    use super::*;
+
+    fn read_back(keys: &[&[u8]]) -> Vec<Json> {
+        let file = tempfile::tempfile().unwrap();
+        let schema = Arc::new(parse_message_type("message rows { optional binary key; }").unwrap());
+        let mut writer = SerializedFileWriter::new(&file, schema, Arc::default()).unwrap();
+        let mut group = writer.next_row_group().unwrap();
+        let mut column = group.next_column().unwrap().unwrap();
+
+        let cells = keys.iter().map(|key| Some(ByteArray::from(key.to_vec())));
+        write::<ByteArrayType>(&mut column, cells).unwrap();
+        column.close().unwrap();
+        group.close().unwrap();
+        writer.close().unwrap();
+
+        let mut lines = Vec::new();
+        to_json_lines(file, u64::MAX, &mut lines).unwrap();
+        let rows = serde_json::Deserializer::from_slice(&lines).into_iter::<Json>();
+        rows.map(|row| row.unwrap()["key"].take()).collect()
+    }
+
+    #[test]
+    fn binary_keys_stay_distinct_and_unmarked_texts_stay_texts() {
+        assert_eq!(read_back(&[b"-", b"\xfe", b"\xff"]), ["0x2d", "0xfe", "0xff"]);
+        assert_eq!(read_back(&[b"a", b"a\0"]), ["0x61", "0x6100"]);
+        assert_eq!(read_back(&[b"DE", b"a\nb"]), ["DE", "a\nb"]);
+    }
 }
