@@ -24,6 +24,12 @@ const REFUSALS: [&str; 5] =
 
 pub(crate) enum CredentialSource {
     Key(Credentials),
+    /// A key of the settings. Each request reads its files, and takes the last key if that fails.
+    Setting {
+        key: SecretText,
+        secret: SecretText,
+        last: Mutex<Credentials>,
+    },
     Identity(WebIdentity),
 }
 
@@ -46,6 +52,10 @@ fn read_secret(key: &str, secret: &SecretText) -> Result<String, Fault> {
     if text.is_empty() { Err(invalid(key, "the value is empty")) } else { Ok(text) }
 }
 
+fn read_key(key: &SecretText, secret: &SecretText) -> Result<Credentials, Fault> {
+    Ok(Credentials::new(read_secret("access_key", key)?, read_secret("secret_key", secret)?))
+}
+
 /// Returns a setting, or else the first of some environment variables that has a value.
 pub(crate) fn setting_or(setting: &str, variables: &[&str]) -> Option<String> {
     let values = variables.iter().filter_map(|name| std::env::var(name).ok());
@@ -60,8 +70,8 @@ impl CredentialSource {
         region: &str,
     ) -> Result<Self, Fault> {
         if let (Some(key), Some(secret)) = (&settings.access_key, &settings.secret_key) {
-            let key = read_secret("access_key", key)?;
-            return Ok(Self::Key(Credentials::new(key, read_secret("secret_key", secret)?)));
+            let last = Mutex::new(read_key(key, secret)?);
+            return Ok(Self::Setting { key: key.clone(), secret: secret.clone(), last });
         }
         let token_file = &settings.web_identity_token_file;
         if let Some(credentials) = Credentials::from_env().filter(|_| token_file.is_empty()) {
@@ -92,6 +102,12 @@ impl CredentialSource {
     pub fn current(&self, client: &Client) -> Result<Credentials, Failure> {
         match self {
             Self::Key(credentials) => Ok(credentials.clone()),
+            Self::Setting { key, secret, last } => {
+                if let Ok(credentials) = read_key(key, secret) {
+                    *last.lock() = credentials;
+                }
+                Ok(last.lock().clone())
+            }
             Self::Identity(identity) => identity.current(client),
         }
     }
