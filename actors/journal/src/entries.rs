@@ -1,4 +1,4 @@
-//! The content of compacted segments without their sensitive parts, for tables outside the node.
+//! The content of compacted segments, for tables outside the node.
 
 use std::collections::BTreeSet;
 
@@ -32,8 +32,12 @@ pub struct CompactedSegment {
 pub enum SegmentEntry<'a> {
     /// A decision.
     Decision {
-        /// Its open part.
-        record: &'a OpenRecord,
+        /// Its record. No value of the sensitive part may go into a table.
+        record: &'a DecisionRecord,
+        /// The stored flow that the record names.
+        stored_flow: Option<[u8; 32]>,
+        /// Whether its unit is erased.
+        is_erased: bool,
         /// The hash of its unit.
         unit_hash: Option<u128>,
         /// Its exposures, each with the hash if it is of the decision's own unit.
@@ -98,7 +102,17 @@ impl JournalCore {
             (exposure.clone(), unit_hash.filter(|_| is_own))
         };
         let exposures = exposures.iter().map(with_hash).collect();
-        visit(SegmentEntry::Decision { record: &record.open, unit_hash, exposures })
+
+        let stored_flow = OpenRecord::stored_flow(&stored.open);
+        let is_erased =
+            record.is_erased() || unit.is_some_and(|unit| self.is_unit_erased(unit, stored.at.0));
+        visit(SegmentEntry::Decision {
+            record: &record,
+            stored_flow,
+            is_erased,
+            unit_hash,
+            exposures,
+        })
     }
 
     /// Visits outcomes in the order of their decisions, so that each block of those is read once.
@@ -138,6 +152,13 @@ impl JournalCore {
 }
 
 impl Journal {
+    /// Hashes a sensitive value for a table, equally on all nodes. It needs the cluster's window key.
+    #[must_use]
+    pub fn table_hash(&self, value: &str) -> Option<u128> {
+        let keys = &self.core().keys;
+        keys.window_key().map(|_| keys.window_hash(b"table value", &[value.as_bytes()]))
+    }
+
     /// Returns the compacted segments, oldest first.
     #[must_use]
     pub fn compacted_segments(&self) -> Vec<CompactedSegment> {

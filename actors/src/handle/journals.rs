@@ -159,7 +159,13 @@ impl Journals<'_> {
     /// Returns a handle of this node's own journal, whichever journal this handle reads.
     #[must_use]
     pub fn open_own(self) -> Handle {
-        let recording = Recording { journal: self.core.journals.own.clone() };
+        self.open_owned(self.core.journals.own.clone())
+    }
+
+    /// Returns a handle of one of the [owned](Self::owned) journals.
+    #[must_use]
+    pub fn open_owned(self, journal: Journal) -> Handle {
+        let recording = Recording { journal };
         Handle::new(Arc::new(RuntimeCore { recording, shared: Arc::clone(&self.core.shared) }))
     }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use verdict_journal::{CompactedSegment, FileKind, Journal, JournalError, JournalFile, is_intact};
 use verdict_time::CalendarInstant;
 
+use crate::flow_columns::FlowFinder;
 use crate::journals::{journal_object, stored_files};
 use crate::sweep::Sweep;
 use crate::table_files::TableFiles;
@@ -43,6 +44,7 @@ pub struct Archiver {
     /// The place of the Parquet files.
     table_store: Store,
     journal: Journal,
+    find_flow: FlowFinder,
     grace: Duration,
     known: Option<Known>,
     sweep: Sweep,
@@ -61,6 +63,7 @@ impl Archiver {
             table_store: store.clone(),
             store,
             journal,
+            find_flow: Box::new(|_, _| None),
             grace,
             known: None,
             sweep,
@@ -73,6 +76,12 @@ impl Archiver {
     #[must_use]
     pub fn with_tables_in(self, table_store: Store) -> Self {
         Self { table_store, ..self }
+    }
+
+    /// Gives the tables the flows of the records, for their pseudonyms and windows.
+    #[must_use]
+    pub fn with_flows(self, find_flow: FlowFinder) -> Self {
+        Self { find_flow, ..self }
     }
 
     /// Returns the bytes that waited for their upload at the last pass.
@@ -202,7 +211,7 @@ impl Archiver {
 
         let started = Instant::now();
         for segment in due.iter().take_while(|_| started.elapsed() < STEP_TIME) {
-            match build_tables(&self.journal, segment.number) {
+            match build_tables(&self.journal, &self.find_flow, segment.number) {
                 Err(error @ JournalError::Corrupted { .. }) => {
                     known.unreadable.insert(segment.index.clone(), error.to_string());
                 }

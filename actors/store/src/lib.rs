@@ -15,6 +15,7 @@ mod archiver;
 mod bucket;
 mod credentials;
 mod failure;
+mod flow_columns;
 mod folder;
 mod journals;
 mod object;
@@ -27,6 +28,7 @@ mod table_files;
 mod tables;
 
 pub use archiver::{ArchiveProgress, Archiver};
+pub use flow_columns::FlowFinder;
 pub use journals::journal_object;
 pub use object::{Object, StoreError};
 pub use store::Store;

@@ -9,9 +9,10 @@ use parquet::errors::ParquetError;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use verdict_config::TimestampMs;
-use verdict_decisions::OpenRecord;
+use verdict_decisions::{DecisionRecord, OpenRecord};
 use verdict_journal::{Journal, JournalError, Policy, SegmentEntry, StoredOutcome};
 
+use crate::flow_columns::{FlowColumns, FlowFinder};
 use crate::parquet_file::ParquetFile;
 
 /// The partition of rows without a flow. No flow has this name.
@@ -45,6 +46,10 @@ const DECISIONS: Table = (
         optional binary input (STRING);
         optional binary shadow_outcome (STRING);
         optional boolean imported;
+        optional boolean erased;
+        optional binary pseudonyms (STRING);
+        optional binary windows (STRING);
+        required group window_ids (LIST) { repeated group list { required binary element (STRING); } }
     }",
 );
 
@@ -99,7 +104,11 @@ pub(crate) struct SegmentTables {
     pub outdated: BTreeSet<u64>,
 }
 
-struct Builder {
+struct Builder<'a> {
+    journal: &'a Journal,
+    find_flow: &'a FlowFinder,
+    /// By the hash of the flow.
+    flows: BTreeMap<[u8; 32], FlowColumns>,
     /// The last part of each file's name.
     file_name: String,
     policy: Policy,
@@ -111,7 +120,7 @@ fn hex(hash: Option<u128>) -> Json {
     hash.map(|hash| format!("{hash:032x}")).into()
 }
 
-impl Builder {
+impl Builder<'_> {
     /// Adds a row, which is an array in the order of the schema.
     fn push(
         &mut self,
@@ -176,9 +185,35 @@ impl Builder {
         ])
     }
 
+    /// Returns the last cells of a decision. After an erasure, nothing may link it to others.
+    fn flow_cells(
+        &mut self,
+        record: &DecisionRecord,
+        stored_flow: Option<[u8; 32]>,
+        is_erased: bool,
+    ) -> Vec<Json> {
+        if is_erased {
+            return vec![true.into()];
+        }
+
+        let columns = self.flows.entry(record.open.flow_hash).or_insert_with(|| {
+            (self.find_flow)(&record.open, stored_flow).map(FlowColumns::new).unwrap_or_default()
+        });
+        let pseudonyms = columns.pseudonyms(record, self.journal);
+        let windows = columns.windows(record);
+        let window_ids = windows.as_ref().map(|_| columns.window_ids());
+        vec![false.into(), pseudonyms.into(), windows.into(), window_ids.into()]
+    }
+
     fn add(&mut self, entry: SegmentEntry<'_>) -> Result<(), ParquetError> {
         match entry {
-            SegmentEntry::Decision { record, unit_hash, exposures } => {
+            SegmentEntry::Decision { record, stored_flow, is_erased, unit_hash, exposures } => {
+                let mut cells = self.decision_row(&record.open, unit_hash);
+                if let Json::Array(cells) = &mut cells {
+                    cells.extend(self.flow_cells(record, stored_flow, is_erased));
+                }
+
+                let record = &record.open;
                 let (id, at, test) = (&record.decision_id, record.received_at, record.test);
                 for (it, hash) in exposures {
                     let row = json!([
@@ -194,7 +229,7 @@ impl Builder {
                     ]);
                     self.push(EXPOSURES, &record.flow, at, row)?;
                 }
-                self.push(DECISIONS, &record.flow, at, self.decision_row(record, unit_hash))
+                self.push(DECISIONS, &record.flow, at, cells)
             }
             SegmentEntry::Exposure { record: it, unit_hash } => {
                 let (hash, kind) = (hex(unit_hash), "experiment");
@@ -239,11 +274,23 @@ fn outcome_row(outcome: &StoredOutcome, unit_hash: Option<u128>) -> Json {
 
 /// Builds the files of a segment. Their names depend only on the journal and its content, so that a
 /// second try, also by another node, replaces them.
-pub(crate) fn build_tables(journal: &Journal, segment: u64) -> Result<SegmentTables, JournalError> {
+pub(crate) fn build_tables(
+    journal: &Journal,
+    find_flow: &FlowFinder,
+    segment: u64,
+) -> Result<SegmentTables, JournalError> {
     let failed = |error: ParquetError| JournalError::Failed(format!("Parquet: {error}"));
     let file_name = format!("{}-{segment:010}.parquet", journal.id());
     let policy = journal.policy();
-    let mut builder = Builder { file_name, policy, files: BTreeMap::new(), waiting_bytes: 0 };
+    let mut builder = Builder {
+        journal,
+        find_flow,
+        flows: BTreeMap::new(),
+        file_name,
+        policy,
+        files: BTreeMap::new(),
+        waiting_bytes: 0,
+    };
     let outdated =
         journal.read_entries(segment, &mut |entry| builder.add(entry).map_err(failed))?;
     let mut files = BTreeMap::new();

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_config::Code;
 use verdict_journal::JournalId;
-use verdict_store::{ArchiveProgress, Archiver, Store, StoreError};
+use verdict_store::{ArchiveProgress, Archiver, FlowFinder, Store, StoreError};
 use verdict_supervision::spawn;
 use verdict_time::CalendarInstant;
 
@@ -57,6 +58,16 @@ fn delete_old_tables(store: &Store, own: &Ownership) -> Result<(), StoreError> {
         }
     }
     Ok(())
+}
+
+fn flow_finder(handle: Handle) -> FlowFinder {
+    Box::new(move |record, stored| {
+        let found = handle.job_access().flow_of(record, stored);
+        if let Err(error) = &found {
+            tracing::warn!(%error, "rows of the archive lack their pseudonyms and windows");
+        }
+        found.ok()
+    })
 }
 
 impl Archived {
@@ -147,12 +158,14 @@ impl Duty for KeepArchive {
         let state = agent.runtime.serving();
         let region = agent.runtime.regions().region_in(&state).unwrap_or_default().to_owned();
         let (mut before, started) = (std::mem::take(&mut self.journals), Instant::now());
+        let runtime = agent.runtime.clone();
         let passes = spawn::blocking("archive", move || {
             let (mut journals, mut error) = (BTreeMap::new(), None);
             for journal in owned {
                 let (id, version) = (journal.id(), journal.files_version());
                 let mut archived = before.remove(&id).unwrap_or_else(|| Archived {
-                    archiver: Archiver::new(store.clone(), journal, GRACE)
+                    archiver: Archiver::new(store.clone(), journal.clone(), GRACE)
+                        .with_flows(flow_finder(runtime.journals().open_owned(journal)))
                         .with_tables_in(table_store.clone()),
                     passed: None,
                     progress: ArchiveProgress::default(),

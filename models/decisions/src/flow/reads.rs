@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use verdict_rules::WindowFunction;
+use verdict_rules::{WindowFunction, WindowRead};
 
 use super::{ColumnSource, CompiledFlow};
 
@@ -40,13 +40,34 @@ impl CompiledFlow {
             }
         }
         if with_derived {
-            names.extend(self.fields_of_derived());
+            names.extend(self.fields_of_derived(true));
         }
         names
     }
 
+    /// Returns the fields that the flow compares with their own earlier values: the unit, the keys
+    /// of windows, and the values of `distinct`.
+    #[must_use]
+    pub fn compared_fields(&self) -> BTreeSet<String> {
+        let distinct = self.windows.iter().filter(|read| read.function == WindowFunction::Distinct);
+        let counted = distinct.filter_map(|read| self.schema.field(read.value_field?));
+        counted.map(|(name, _)| name.to_owned()).chain(self.key_fields()).collect()
+    }
+
+    /// Returns the fields whose content matters, so that no pseudonym can stand for them.
+    #[must_use]
+    pub fn fields_read_by_value(&self) -> BTreeSet<&str> {
+        let sets = self.sets.iter().chain(self.segments.iter());
+        let rules = sets.flat_map(|set| set.compiled.rules().iter());
+        let slots = rules.flat_map(|rule| rule.reads.iter());
+
+        let mut names = self.fields_of_derived(false);
+        names.extend(slots.filter_map(|slot| Some(self.schema.field(*slot)?.0)));
+        names
+    }
+
     /// It has those of counted flows, too. A window's key alone is not read.
-    fn fields_of_derived(&self) -> BTreeSet<&str> {
+    fn fields_of_derived(&self, with_distinct: bool) -> BTreeSet<&str> {
         let of_features =
             self.features.features.iter().flat_map(|it| it.reads.fields.iter().copied());
         let columns = self.models.values().flat_map(|model| &model.columns);
@@ -54,12 +75,18 @@ impl CompiledFlow {
             ColumnSource::Field(slot) => Some(slot),
             ColumnSource::Window(_) | ColumnSource::Feature(_) => None,
         });
-        let of_windows = self.windows.iter().filter_map(|read| read.value_field);
+        let reads_value =
+            |read: &WindowRead| with_distinct || read.function != WindowFunction::Distinct;
+        let of_windows = self
+            .windows
+            .iter()
+            .filter(|read| reads_value(read))
+            .filter_map(|read| read.value_field);
         let slots = of_features.chain(of_models).chain(of_windows);
         let mut names: BTreeSet<&str> =
             slots.filter_map(|slot| Some(self.schema.field(slot)?.0)).collect();
         for (window, read) in self.definition.windows.values().zip(&self.windows) {
-            names.extend(window.value.as_deref());
+            names.extend(window.value.as_deref().filter(|_| reads_value(read)));
             // Two different keys compare the values of two fields.
             if window.counted_key() != window.key.fields() {
                 let both = window.counted_key().iter().chain(window.key.fields());
