@@ -168,12 +168,8 @@ impl FileBacktest {
         let draft_flow = std::sync::Arc::as_ptr(self.backtest.draft().flow());
         let recorded = &|flow: &CompiledFlow, window| {
             let side = usize::from(!std::ptr::eq(flow, draft_flow));
-            match &row.windows {
-                Some(windows) => Some(windows.value(side, window)),
-                None => {
-                    RecordedWindow::value(self.recorded.get(side)?, window, row.record.as_ref())
-                }
-            }
+            RecordedWindow::value(self.recorded.get(side)?, window, row.record.as_ref())
+                .or_else(|| Some(row.windows.as_ref()?.value(side, window)))
         };
         let control_weight = row.record.as_ref().map(Record).and_then(Record::control_weight);
         let case = Case {

@@ -151,6 +151,11 @@ impl Chronicle {
         self.replaced.sort_unstable();
     }
 
+    /// Reads each time of an hour that occurs twice as the first one, whatever the order of the rows.
+    pub(crate) fn keep_first_hours(&mut self) {
+        self.second_hours.clear();
+    }
+
     /// Returns whether a later row replaces the row of a line.
     #[must_use]
     pub fn is_replaced(&self, line: u32) -> bool {

@@ -192,9 +192,9 @@ impl RowCounter<'_> {
         HistoryRow { row, past, windows, record, .. }: &HistoryRow,
     ) -> Option<Session> {
         let past = past.as_ref()?;
-        let given = |window| match windows {
-            Some(windows) => Some(windows.value(0, window)),
-            None => RecordedWindow::value(&self.recorded, window, record.as_ref()),
+        let given = |window| {
+            RecordedWindow::value(&self.recorded, window, record.as_ref())
+                .or_else(|| Some(windows.as_ref()?.value(0, window)))
         };
         let begun = self.timeline.begin_with(past, given).map_err(|rejected| {
             let first = rejected.faults.into_iter().next();

@@ -16,6 +16,7 @@ mod exchange;
 mod export;
 mod extent;
 mod features;
+mod field_needs;
 pub mod guess;
 mod label_column;
 mod labelled;

@@ -6,7 +6,7 @@
 //!
 //! The engine only moves and sorts lines, and every value comes from the code of one run. A step
 //! reads the files `extents`, `work`, `values` and `counts` in its folder. It writes CSV to `out`
-//! there, and returns a summary.
+//! there, and returns a summary. An empty file `session_zone` says that the time zone is the engine's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -23,7 +23,9 @@ use verdict_tables::Fields;
 
 pub use crate::exchange::{ROW_COLUMN, RowWindows};
 use crate::exchange::{SideValues, decode, encode, invalid, read_lines, split_line};
+use crate::export::RECORD_MEMBER;
 use crate::features::label_cell;
+use crate::field_needs::field_needs;
 use crate::results::typed_cell;
 use crate::{FeatureRow, FeatureRows, FileBacktest, History, HistoryRow, ProblemKind, disk_fault};
 
@@ -151,7 +153,7 @@ fn plan(
     let options = &history.options;
     let named = [&options.id, &options.label, &options.label_time, &options.outcome];
     let mut read: BTreeSet<&str> = named.into_iter().filter_map(Option::as_deref).collect();
-    read.extend([options.time.as_str(), "decision_id", ROW_COLUMN]);
+    read.extend([options.time.as_str(), "decision_id", ROW_COLUMN, RECORD_MEMBER]);
     read.extend(history.table().header().iter().filter(|name| history.table().is_in_reading(name)));
     for flow in sides.iter().map(|side| side.flow()) {
         read.extend(flow.schema().fields().filter_map(|(name, _)| history.table().column_of(name)));
@@ -173,8 +175,13 @@ fn plan(
     });
     let outcome_columns: Vec<&str> =
         options.outcome_columns().into_iter().chain(described).collect();
+    let fields: Vec<Json> = sides.iter().map(|side| field_needs(side.flow())).collect();
+    let spelling = history.table().spelling(&options.time);
     Ok(json!({
         "outcome_columns": outcome_columns,
+        "fields": fields,
+        "needs_zone": spelling.zone.is_none() && spelling.steps.is_none(),
+        "period": { "since": options.since, "until": options.until },
         "read": read, "added": added, "time": options.time, "id": options.id, "value": value,
         "extent": history.extent,
     }))
@@ -186,7 +193,14 @@ fn check_independence(history: &History) -> Result<(), Fault> {
         (ProblemKind::SharedId, "many rows share an id: name a column with one for each decision"),
         (ProblemKind::RepeatedHour, "a local time occurs twice: give times with their zone"),
     ];
-    let found = causes.iter().find(|(kind, _)| history.problems.0.contains_key(kind));
+
+    // Spark takes the first of two equal hours, and so does a part.
+    let folder = history.options.part.as_ref();
+    let follows_engine = folder.is_some_and(|folder| folder.join("session_zone").exists());
+    let found = causes.iter().find(|(kind, _)| {
+        history.problems.0.contains_key(kind)
+            && !(follows_engine && *kind == ProblemKind::RepeatedHour)
+    });
     let Some((_, cause)) = found else { return Ok(()) };
     Err(Fault::new(Code::InvalidValue, "", format!("the history cannot be split, because {cause}")))
 }

@@ -95,6 +95,8 @@ pub struct History {
     label: Option<Column>,
     label_time: Option<Column>,
     outcome: Option<Column>,
+    /// In a part of an archive, the column with what an export has as its attachment.
+    record: Option<Column>,
     pub(crate) options: HistoryOptions,
     pub(crate) extent: Extent,
     /// In a part, the column with the numbers of the rows, and their windows.
@@ -114,6 +116,10 @@ pub struct History {
     pub newest: TimestampMs,
     /// The rows so far that are not used as they are.
     pub problems: Problems,
+}
+
+fn parse_record(column: Option<&Column>, row: &Row) -> Option<Json> {
+    serde_json::from_str(column?.text(row)?).ok()
 }
 
 impl History {
@@ -142,12 +148,15 @@ impl History {
         let label_time = column(&options.label_time, "the times of the labels")?;
         let outcome = column(&options.outcome, "the outcomes of the decisions")?;
         let mut times = outcomes.as_ref().map(|it| it.spread.clone()).unwrap_or_default();
+        let record = Column::find(&table, RECORD_MEMBER);
+        let has_records = table.has_attachment() || record.is_some();
         let reads_observed =
-            table.has_attachment() && definition.is_some() && outcomes.is_none() && label.is_none();
+            has_records && definition.is_some() && outcomes.is_none() && label.is_none();
         let mut window_ids: Option<Vec<String>> = None;
         let mut each = |row: &Row, at| {
             times.add(at);
-            if let Some(record) = Record::of(row) {
+            let in_cell = parse_record(record.as_ref(), row);
+            if let Some(record) = Record::of(row).or(in_cell.as_ref().map(Record)) {
                 let observed = record.outcomes(row.line, "").into_iter().filter(|_| reads_observed);
                 observed.filter_map(|outcome| outcome.at).for_each(|at| times.add(at));
 
@@ -171,6 +180,7 @@ impl History {
         let mut extent = Extent { decisions, all: times, ..Extent::default() };
         let mut given = None;
         if let Some(folder) = &options.part {
+            chronicle.keep_first_hours();
             extent = read_extent(folder)?.unwrap_or(extent);
             let numbers = Column::require(&table, ROW_COLUMN, "the numbers of the rows")?;
             given = Some((numbers, GivenWindows::read(folder)?));
@@ -195,6 +205,7 @@ impl History {
             label,
             label_time,
             outcome,
+            record,
             options: options.clone(),
             extent,
             given,
@@ -374,6 +385,7 @@ impl History {
             let windows = windows.transpose()?;
 
             let record = row.typed.as_mut().and_then(|typed| typed.remove(RECORD_MEMBER));
+            let record = record.or_else(|| parse_record(self.record.as_ref(), &row));
             let mut read = HistoryRow {
                 number,
                 row,

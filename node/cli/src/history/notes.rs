@@ -3,7 +3,7 @@
 use verdict_config::Code;
 use verdict_config::definition::FlowDefinition;
 use verdict_history_files::parts::ROW_COLUMN;
-use verdict_history_files::{HistoryOptions, value_column};
+use verdict_history_files::{HistoryOptions, RECORD_MEMBER, value_column};
 use verdict_tables::TableReader;
 
 use crate::Failure;
@@ -48,7 +48,7 @@ pub(super) fn note_columns(
         read.contains(name)
             || table.is_in_reading(name)
             || flow.ignores_column(name)
-            || *name == ROW_COLUMN
+            || [ROW_COLUMN, RECORD_MEMBER].contains(name)
             || *name == options.time
             || named.iter().any(|it| it.as_deref() == Some(name))
     };
