@@ -15,6 +15,8 @@ mod erasure;
 mod events;
 #[path = "it/follow.rs"]
 mod follow;
+#[path = "it/ids.rs"]
+mod ids;
 #[path = "it/imported.rs"]
 mod imported;
 #[path = "it/kill.rs"]

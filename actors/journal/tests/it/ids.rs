@@ -1,0 +1,176 @@
+//! Tests of the id index: restarts, damage, replicas, imports and retention.
+
+use std::path::{Path, PathBuf};
+
+use verdict_config::TimestampMs;
+use verdict_config::definition::Outcome;
+use verdict_journal::{
+    DecisionId, Journal, JournalRole, KnownOutcome, NewOutcome, NewRecord, OutcomeTarget, Policy,
+    Reservation, SearchQuery, files, request_hash,
+};
+
+use super::copy::{catch_up, hold, link, open, open_copy};
+use super::support::{Bench, DAY_MS, FLOW, RecordValues, all};
+
+/// Enough for two files and their merge.
+const SEGMENTS: usize = 18;
+
+fn chargeback(id: DecisionId) -> NewOutcome {
+    NewOutcome {
+        id: id.to_string(),
+        decision: Some(id),
+        body: b"{}".to_vec(),
+        ..Default::default()
+    }
+}
+
+/// Writes compacted segments, each with one request and its outcome.
+async fn fill(bench: &Bench, journal: &Journal, prefix: &str) -> Vec<(String, DecisionId)> {
+    let mut written = Vec::new();
+    for number in 0..SEGMENTS {
+        let request = format!("{prefix}-{number}");
+        let Ok(Reservation::New(guard)) = journal.reserve(FLOW, &request, &[1; 32]) else {
+            panic!("{request} is free");
+        };
+        let (id, _) =
+            bench.append(journal, RecordValues { request: Some(guard), ..Default::default() });
+        journal.record_outcomes(vec![chargeback(id)]).await.unwrap();
+        journal.compact().unwrap();
+        bench.pass(1);
+        written.push((request, id));
+    }
+    written
+}
+
+fn assert_found(journal: &Journal, written: &[(String, DecisionId)]) {
+    for (request, first) in written {
+        let known = journal.reserve(FLOW, request, &[1; 32]).unwrap();
+        assert!(matches!(known, Reservation::Known { id, same_body: true } if id == *first));
+        assert_eq!(journal.records_of_request(request_hash(FLOW, request)).unwrap(), [*first]);
+        assert!(journal.contains(*first).unwrap());
+
+        let query = SearchQuery { request_id: Some(request.clone()), ..Default::default() };
+        assert_eq!(all(journal, &query).len(), 1);
+
+        let outcome = journal.known_outcome(&chargeback(*first)).unwrap();
+        assert!(matches!(outcome, KnownOutcome::WithoutEvents(_)));
+        assert_eq!(journal.outcomes_of(OutcomeTarget::Decision(*first)).unwrap().len(), 1);
+    }
+}
+
+fn files_ending(folder: &Path, ending: &str) -> Vec<PathBuf> {
+    let mut names = files::names(folder).unwrap();
+    names.sort();
+    names.iter().filter(|name| name.ends_with(ending)).map(|name| folder.join(name)).collect()
+}
+
+#[tokio::test]
+async fn ids_are_found_whatever_happens_to_the_files_of_the_index() {
+    let bench = Bench::new();
+    let written = fill(&bench, &open(&bench), "own").await;
+    let other = Bench::new();
+    fill(&other, &open(&other), "other").await;
+
+    for fault in ["none", "gone", "cut", "flipped", "twice", "unfinished", "foreign"] {
+        let foreign = files_ending(other.path(), ".ids");
+        for (path, foreign) in files_ending(bench.path(), ".ids").iter().zip(foreign) {
+            let mut bytes = std::fs::read(path).unwrap();
+            match fault {
+                "cut" => bytes.truncate(100),
+                "flipped" => bytes[3] ^= 1,
+                "twice" => std::fs::write(path.with_extension("2.ids"), &bytes).unwrap(),
+                "unfinished" => std::fs::write(path.with_extension("tmp"), b"half").unwrap(),
+                "foreign" => bytes = std::fs::read(foreign).unwrap(),
+                _ => {}
+            }
+            std::fs::write(path, bytes).unwrap();
+            if fault == "gone" {
+                std::fs::remove_file(path).unwrap();
+            }
+        }
+
+        let journal = open(&bench);
+        assert_found(&journal, &written);
+        journal.compact().unwrap();
+        assert_found(&journal, &written);
+        assert!(journal.unindexed_segments() < 8, "{fault}");
+
+        drop(journal);
+        assert_eq!(files_ending(bench.path(), ".ids").len(), 2, "{fault}");
+        assert!(files_ending(bench.path(), ".tmp").is_empty(), "{fault}");
+    }
+}
+
+#[tokio::test]
+async fn a_new_id_reads_no_index_of_an_old_segment() {
+    let bench = Bench::new();
+    fill(&bench, &open(&bench), "own").await;
+    let (journal, _) = bench.open();
+    for path in &files_ending(bench.path(), ".vi")[..7] {
+        std::fs::remove_file(path).unwrap();
+    }
+
+    assert!(matches!(journal.reserve(FLOW, "new", &[1; 32]), Ok(Reservation::New(_))));
+    assert!(matches!(
+        journal.known_outcome(&chargeback(journal.next_id())),
+        Ok(KnownOutcome::Absent)
+    ));
+    assert!(journal.reserve(FLOW, "own-3", &[1; 32]).is_err());
+}
+
+#[tokio::test]
+async fn a_replica_and_its_heir_find_ids_and_imported_decisions() {
+    let bench = Bench::new();
+    let journal = open(&bench);
+    let disk = tempfile::tempdir().unwrap();
+    let mut folder = hold(&journal, disk.path());
+    let mut link = link(&journal, &mut folder).unwrap();
+    catch_up(&journal, &mut link, &mut folder).await;
+
+    let request = request_hash(FLOW, "imported");
+    let at = TimestampMs(bench.at().0 - 400 * DAY_MS);
+    let imported = journal.imported_decision_id(request, at);
+    let record = NewRecord {
+        id: imported,
+        at,
+        flow: FLOW,
+        outcome: Outcome::Approve,
+        reasons: &[],
+        test: false,
+        request: journal.reserve_imported(request).unwrap(),
+        unit: None,
+        open: b"open",
+        sensitive: None,
+        window_events: &[],
+    };
+    journal.append(record).unwrap();
+    let written = fill(&bench, &journal, "own").await;
+    catch_up(&journal, &mut link, &mut folder).await;
+
+    assert!(journal.contains(imported).unwrap());
+    for role in [JournalRole::Copy, JournalRole::Inherited] {
+        let copy = open_copy(&bench, disk.path(), role);
+        assert_found(&copy, &written);
+        assert!(copy.contains(imported).unwrap());
+    }
+}
+
+#[tokio::test]
+async fn a_request_id_is_free_after_its_hours_and_leaves_the_disk_with_its_record() {
+    let bench = Bench::new();
+    let journal = open(&bench);
+    journal.set_policy(Policy { is_current: true, ..journal.policy() }).unwrap();
+    fill(&bench, &journal, "own").await;
+
+    bench.pass(2 * DAY_MS);
+    let again = fill(&bench, &journal, "own").await;
+    assert_eq!(journal.records_of_request(request_hash(FLOW, "own-0")).unwrap().len(), 2);
+
+    bench.pass(89 * DAY_MS);
+    journal.compact().unwrap();
+    assert_eq!(journal.records_of_request(request_hash(FLOW, "own-0")).unwrap(), [again[0].1]);
+
+    bench.pass(2 * DAY_MS);
+    journal.compact().unwrap();
+    assert!(files_ending(bench.path(), ".ids").is_empty());
+}
