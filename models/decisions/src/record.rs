@@ -15,6 +15,7 @@ mod compact;
 mod enforcement;
 mod lz4;
 mod stored;
+mod view;
 
 use std::sync::Arc;
 
@@ -27,6 +28,7 @@ use verdict_config::{Code, EvaluationVersion, TimestampMs};
 pub use compact::RecordTemplate;
 pub(crate) use enforcement::unsealed_response;
 pub use stored::{StoredCall, StoredFlag, StoredScores, StoredValue};
+pub use view::RecordView;
 
 use crate::accuracy::AccuracyReport;
 use crate::decision::{ControlGroup, Exposure, ExposureKind};
@@ -153,6 +155,17 @@ pub struct SensitiveRecord {
     pub windows: Vec<(u32, StoredValue)>,
 }
 
+impl SensitiveRecord {
+    /// Reads the decrypted part.
+    ///
+    /// # Errors
+    /// Errors of the envelope.
+    pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
+        let (_, payload) = payload_of(SENSITIVE_MAGIC, 1, bytes)?;
+        decode(payload)
+    }
+}
+
 /// Error of writing or reading a record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
@@ -241,11 +254,7 @@ impl DecisionRecord {
     /// # Errors
     /// Errors of the envelope.
     pub fn with_sensitive(open: OpenRecord, sensitive: Option<&[u8]>) -> Result<Self, RecordError> {
-        let sensitive = sensitive.map(|bytes| {
-            let (_, payload) = payload_of(SENSITIVE_MAGIC, 1, bytes)?;
-            decode(payload)
-        });
-        Ok(Self { open, sensitive: sensitive.transpose()? })
+        Ok(Self { open, sensitive: sensitive.map(SensitiveRecord::decode).transpose()? })
     }
 
     /// Returns the unit, if it is known.
@@ -377,20 +386,31 @@ struct Envelope {
 }
 
 fn encode<T: Serialize>(
-    Envelope { magic, version }: Envelope,
+    envelope: Envelope,
     part: &T,
     bytes_expected: usize,
 ) -> Result<Vec<u8>, RecordError> {
     let mut writer = Vec::with_capacity(HEADER_BYTES + bytes_expected);
-    writer.extend_from_slice(&magic);
-    writer.extend_from_slice(&version.to_le_bytes());
-    bincode::serde::encode_into_std_write(part, &mut writer, bincode::config::standard())
-        .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
-    within_limit(writer)
+    encode_into(envelope, part, &mut writer)?;
+    Ok(writer)
 }
 
-fn within_limit(part: Vec<u8>) -> Result<Vec<u8>, RecordError> {
-    match part.len() {
+/// Replaces the content of a buffer by an encoded part.
+fn encode_into<T: Serialize>(
+    Envelope { magic, version }: Envelope,
+    part: &T,
+    writer: &mut Vec<u8>,
+) -> Result<(), RecordError> {
+    writer.clear();
+    writer.extend_from_slice(&magic);
+    writer.extend_from_slice(&version.to_le_bytes());
+    bincode::serde::encode_into_std_write(part, writer, bincode::config::standard())
+        .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
+    within_limit(writer.as_slice()).map(drop)
+}
+
+fn within_limit<T: AsRef<[u8]>>(part: T) -> Result<T, RecordError> {
+    match part.as_ref().len() {
         0..=RECORD_BYTES_MAX => Ok(part),
         bytes => Err(RecordError::TooLarge { bytes }),
     }

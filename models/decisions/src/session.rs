@@ -255,22 +255,30 @@ impl CompletedDecision {
     /// # Errors
     /// [`RecordError::CorruptedPayload`] if the response cannot be serialised.
     pub fn seal(mut self, took_us: u64, stale: bool) -> Result<SerializedDecision, RecordError> {
-        if let Some(pending) = self.pending_reasons {
+        self.seal_record(took_us, stale)?;
+        Ok(SerializedDecision {
+            decision: self.decision,
+            answer: self.record.open.answer.clone(),
+            record: self.record,
+            rules: self.rules,
+        })
+    }
+
+    /// Does what [`Self::seal`] does, without any copy. Only the record gets the response.
+    ///
+    /// # Errors
+    /// Those of [`Self::seal`].
+    pub fn seal_record(&mut self, took_us: u64, stale: bool) -> Result<(), RecordError> {
+        if let Some(pending) = self.pending_reasons.take() {
             pending.complete(None, &mut self.decision);
         }
         self.decision.took_us = took_us;
         self.decision.stale = stale;
-        let mut answer = Vec::with_capacity(2_048);
+
+        self.record.open.answer = Vec::with_capacity(2_048);
         self.decision
-            .write_json(&mut answer)
-            .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
-        self.record.open.answer.clone_from(&answer);
-        Ok(SerializedDecision {
-            decision: self.decision,
-            answer,
-            record: self.record,
-            rules: self.rules,
-        })
+            .write_json(&mut self.record.open.answer)
+            .map_err(|error| RecordError::CorruptedPayload(error.to_string()))
     }
 }
 
@@ -316,17 +324,17 @@ impl Session {
     /// age of the data from other nodes (0 for a single node). Missing values are unknown. Values
     /// are converted to the type that the rules read.
     pub fn set_windows(&mut self, values: Vec<Option<Value>>, lag_ms: u64) {
-        let mut by_window = vec![None; self.inputs.flow.windows.len()];
+        let windows = Arc::make_mut(&mut self.windows);
+        let mut by_window = std::mem::take(&mut windows.values);
+        by_window.clear();
+        by_window.resize_with(self.inputs.flow.windows.len(), || None);
+
         for (query, value) in self.queries.iter().zip(values) {
             by_window[query.position] =
                 value.and_then(|value| rules::convert_window_value(value, &query.read));
         }
-        self.windows = Arc::new(Windows {
-            values: by_window,
-            lag_ms: Some(lag_ms),
-            read: true,
-            ..Windows::default()
-        });
+        *windows =
+            Windows { values: by_window, lag_ms: Some(lag_ms), read: true, ..Windows::default() };
     }
 
     /// Returns the positions of the queried windows that the rules or the models of this decision

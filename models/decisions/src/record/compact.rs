@@ -8,6 +8,8 @@
 //! [magic: 4][version 3: u16][hash of the stored flow: 32][length: u32][LZ4 block of bincode]
 //! ```
 
+use std::borrow::Cow;
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -15,12 +17,20 @@ use serde::{Deserialize, Serialize};
 use super::lz4::{self, Dictionary};
 use super::{
     Envelope, HEADER_BYTES, OPEN_MAGIC, OpenRecord, RECORD_BYTES_MAX, RECORD_VERSION, RecordError,
-    decode, encode, payload_of, within_limit,
+    decode, encode_into, payload_of, within_limit,
 };
 use crate::decision::Exposure;
 
 /// Version of the envelope of a compact record.
 pub(super) const COMPACT_VERSION: u16 = 3;
+
+/// Maximum capacity that the buffer keeps after a large record.
+const PLAIN_KEPT_BYTES: usize = 64 << 10;
+
+thread_local! {
+    /// The buffer of a record before its compression.
+    static PLAIN: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+}
 
 /// The bytes that the records of one flow have in common.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,8 +48,8 @@ impl RecordTemplate {
     }
 
     /// Returns the start of a compact record, with room for the block of its payload.
-    fn begin_record(&self, header: &[u8], payload: &[u8]) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(payload.len() + 64);
+    fn begin_record(&self, header: &[u8], payload: &[u8], block_bytes: usize) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(block_bytes + 64);
         bytes.extend_from_slice(header);
         bytes.extend_from_slice(&self.flow);
         bytes.extend_from_slice(&(payload.len() as u32).to_le_bytes());
@@ -70,11 +80,18 @@ impl OpenRecord {
             exposures: if is_in_response { Arc::default() } else { Arc::clone(&self.exposures) },
         };
         let envelope = Envelope { magic: OPEN_MAGIC, version: COMPACT_VERSION };
-        let plain = encode(envelope, &payload, self.bytes_expected())?;
-        let (header, payload) = plain.split_at(HEADER_BYTES);
-        let mut bytes = template.begin_record(header, payload);
-        template.dictionary.compress(payload, &mut bytes);
-        within_limit(bytes)
+
+        PLAIN.with_borrow_mut(|plain| {
+            let encoded = encode_into(envelope, &payload, plain).and_then(|()| {
+                let (header, payload) = plain.split_at(HEADER_BYTES);
+                let mut bytes = template.begin_record(header, payload, payload.len() / 2);
+                template.dictionary.compress(payload, &mut bytes);
+                within_limit(bytes)
+            });
+            plain.clear();
+            plain.shrink_to(PLAIN_KEPT_BYTES);
+            encoded
+        })
     }
 
     /// Returns the hash of the stored flow that an encoded part needs, or `None` if the part is no
@@ -108,14 +125,17 @@ impl OpenRecord {
     /// The errors of [`Self::decode_compact`].
     pub fn expand(bytes: &[u8], template: &RecordTemplate) -> Result<Vec<u8>, RecordError> {
         let payload = decompress(bytes, template)?;
-        let mut full = template.begin_record(&bytes[..HEADER_BYTES], &payload);
+        let mut full = template.begin_record(&bytes[..HEADER_BYTES], &payload, payload.len());
         lz4::push_literals(&mut full, &payload, 0);
         within_limit(full)
     }
 }
 
 /// Returns the payload of a compact record.
-fn decompress(bytes: &[u8], template: &RecordTemplate) -> Result<Vec<u8>, RecordError> {
+pub(super) fn decompress<'b>(
+    bytes: &'b [u8],
+    template: &RecordTemplate,
+) -> Result<Cow<'b, [u8]>, RecordError> {
     let (COMPACT_VERSION, payload) = payload_of(OPEN_MAGIC, RECORD_VERSION, bytes)? else {
         return Err(RecordError::Envelope("not a compact record"));
     };
@@ -126,6 +146,10 @@ fn decompress(bytes: &[u8], template: &RecordTemplate) -> Result<Vec<u8>, Record
     if length > RECORD_BYTES_MAX {
         return Err(RecordError::TooLarge { bytes: length });
     }
+    if let Some(payload) = lz4::only_literals(block).filter(|payload| payload.len() == length) {
+        return Ok(Cow::Borrowed(payload));
+    }
     lz4_flex::block::decompress_with_dict(block, length, &template.dictionary.bytes)
+        .map(Cow::Owned)
         .map_err(|error| RecordError::CorruptedPayload(error.to_string()))
 }

@@ -27,7 +27,7 @@ pub(crate) fn unsealed_response(decision: &Decision) -> Vec<u8> {
 }
 
 /// Returns the response up to the field `enforced`, and the shadow outcome.
-fn split_shadow_outcome(response: &[u8]) -> Option<(&[u8], Outcome)> {
+pub(super) fn split_shadow_outcome(response: &[u8]) -> Option<(&[u8], Outcome)> {
     let response = response.strip_suffix(b"\"}")?;
     Outcome::ALL.iter().find_map(|outcome| {
         let before = response.strip_suffix(outcome.as_str().as_bytes())?;

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use serde_json::Value as Json;
+use serde_json::{Number, Value as Json};
 use verdict_config::number::is_rounded_in_json;
 
 use super::exact_numbers::FLOAT_DIGITS;
@@ -53,12 +53,21 @@ impl<'b> Cursor<'b> {
         let start = self.at;
         let plain = match first {
             b'"' => self.read_plain_text().map(Json::from),
-            _ => self.read_plain_number(),
+            _ => self.read_plain_number().map(Json::Number),
         };
         match plain {
             Some(json) => Some((json, self.text.as_bytes()[start..self.at].into())),
             None => self.read_any_value(),
         }
+    }
+
+    /// Reads a number with its canonical text. Any other value stays unread.
+    #[inline]
+    pub fn read_number(&mut self) -> Option<(Number, &'b [u8])> {
+        self.peek()?;
+        let start = self.at;
+        let number = self.read_plain_number()?;
+        Some((number, &self.text.as_bytes()[start..self.at]))
     }
 
     fn read_any_value(&mut self) -> Option<(Json, Cow<'b, [u8]>)> {
@@ -106,7 +115,7 @@ impl<'b> Cursor<'b> {
 
     /// Reads a number whose text is canonical.
     #[inline]
-    fn read_plain_number(&mut self) -> Option<Json> {
+    fn read_plain_number(&mut self) -> Option<Number> {
         let is_negative = self.text.as_bytes().get(self.at)? == &b'-';
         let start = self.at + usize::from(is_negative);
         let rest = &self.text.as_bytes()[start..];
@@ -125,11 +134,12 @@ impl<'b> Cursor<'b> {
         }
         let digits = if is_negative { -digits } else { digits };
         let json = match fraction {
-            None => Json::from(digits),
+            None => Number::from(digits),
             Some(fraction) => {
                 // Both floats are exact, so their quotient is the nearest float to the text.
                 let number = digits as f64 / fraction.iter().fold(1.0, |power, _| power * 10.0);
-                (digits == 0 || number.abs() >= PLAIN_FLOAT_MIN).then(|| Json::from(number))?
+                Number::from_f64(number)
+                    .filter(|_| digits == 0 || number.abs() >= PLAIN_FLOAT_MIN)?
             }
         };
         self.at = start + length;

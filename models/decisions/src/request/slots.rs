@@ -5,10 +5,11 @@
 
 use std::borrow::Cow;
 
+use rust_decimal::Decimal;
 use serde_json::{Map, Value as Json};
 use verdict_config::party::has_party_arrays;
 use verdict_config::schema::{Decimals, is_supplied, read_value_as};
-use verdict_config::{Facts, Field, Presence};
+use verdict_config::{Facts, Field, FieldType, Presence, Value};
 
 use super::body::Body;
 use super::cursor::Cursor;
@@ -29,12 +30,13 @@ pub struct TypedInput {
 
 #[derive(Debug)]
 struct Slot {
-    prefix: u64,
     name: String,
     /// The name as JSON, with its colon.
     key: Vec<u8>,
     number: usize,
     field: Field,
+    /// The type of a field without bounds, whose numbers need no check.
+    unbounded: Option<FieldType>,
 }
 
 /// What a body has for a field.
@@ -49,6 +51,8 @@ enum Given<'b> {
 pub struct SlotReader {
     /// Sorted by name, as canonical JSON has them.
     slots: Vec<Slot>,
+    /// The prefix of each slot's name.
+    prefixes: Vec<u64>,
     decimals: Decimals,
     /// Whether flags or experiments read the fields by name.
     has_targeting: bool,
@@ -58,8 +62,22 @@ pub struct SlotReader {
 
 /// Returns the first bytes of a name as a number, which sorts as they do and compares faster.
 fn prefix_of(name: &str) -> u64 {
-    let bytes = name.bytes().take(8).enumerate();
-    bytes.fold(0, |prefix, (at, byte)| prefix | u64::from(byte) << (56 - 8 * at))
+    let bytes = name.as_bytes();
+    match bytes.first_chunk() {
+        Some(first) => u64::from_be_bytes(*first),
+        None => bytes.iter().rev().fold(0, |prefix, byte| prefix >> 8 | u64::from(*byte) << 56),
+    }
+}
+
+/// Reads a decimal in the usual spelling of an amount, such as `"12.50"`.
+fn read_amount(json: &Json) -> Option<Value> {
+    /// A decimal holds any number of this length.
+    const BYTES_MAX: usize = 20;
+
+    let text = json.as_str().filter(|text| text.len() <= BYTES_MAX)?;
+    let is_digits = |part: &[u8]| !part.is_empty() && part.iter().all(u8::is_ascii_digit);
+    let is_usual = text.as_bytes().splitn(2, |byte| *byte == b'.').all(is_digits);
+    is_usual.then(|| Decimal::from_str_exact(text))?.ok().map(Value::Decimal)
 }
 
 /// Returns whether a value can be valid as it is, and still mean something else in a raw row.
@@ -86,11 +104,18 @@ impl SlotReader {
             let mut key = Vec::new();
             canonical::write_text(&mut key, name);
             key.push(b':');
-            let prefix = prefix_of(name);
-            slots.push(Slot { prefix, name: name.to_owned(), key, number, field: field.clone() });
+            let unbounded = field.min.or(field.max).is_none().then_some(field.field_type);
+            slots.push(Slot {
+                name: name.to_owned(),
+                key,
+                number,
+                field: field.clone(),
+                unbounded,
+            });
         }
         slots.sort_unstable_by(|left, right| left.name.cmp(&right.name));
-        Some(Self { slots, decimals: schema.decimals(), has_targeting, has_raw_fields })
+        let prefixes = slots.iter().map(|slot| prefix_of(&slot.name)).collect();
+        Some(Self { slots, prefixes, decimals: schema.decimals(), has_targeting, has_raw_fields })
     }
 
     /// Reads a body, unless it needs [`super::parse_body`].
@@ -133,24 +158,28 @@ impl SlotReader {
         let mut has_sensitive = false;
         cursor.read_object(|cursor, name| {
             let position = self.position_of(name)?;
-            let Slot { number, field, .. } = &self.slots[position];
-            let (json, text) = cursor.read_value()?;
-            let is_twice = !matches!(given[position], Given::Nothing);
-            let converted = field.unit.and_then(|unit| unit.read(json.as_str()?, field.field_type));
-            if is_twice || converted.is_some() || (self.has_raw_fields && may_be_raw(field, &json))
+            let slot = &self.slots[position];
+            if !matches!(given[position], Given::Nothing) {
+                return None;
+            }
+
+            if slot.unbounded == Some(FieldType::Float)
+                && by_name.is_none()
+                && let Some((number, text)) = cursor.read_number()
             {
-                return None;
+                facts.slots[slot.number] = Some(Value::Float(number.as_f64()?));
+                given[position] = Given::Canonical(text.into());
+                has_sensitive |= slot.field.sensitive;
+                return Some(());
             }
-            // Only the schema knows whether the evaluation version allows these.
-            if has_party_arrays(&json) {
-                return None;
-            }
+
+            let (json, text) = cursor.read_value()?;
             if json.is_null() {
                 given[position] = Given::Null;
             } else {
-                facts.slots[*number] = Some(read_value_as(field, &json, self.decimals).ok()?);
+                facts.slots[slot.number] = Some(self.convert(slot, &json)?);
                 given[position] = Given::Canonical(text);
-                has_sensitive |= field.sensitive;
+                has_sensitive |= slot.field.sensitive;
             }
             if let Some(by_name) = by_name {
                 by_name.insert(name.to_owned(), json);
@@ -167,9 +196,36 @@ impl SlotReader {
         Some(TypedInput { facts, open, sensitive: sensitive.unwrap_or_default(), whole })
     }
 
+    /// Returns the value of a field, unless it needs the general parser.
+    fn convert(&self, slot: &Slot, json: &Json) -> Option<Value> {
+        let field = &slot.field;
+        let converted = field.unit.and_then(|unit| unit.read(json.as_str()?, field.field_type));
+        if converted.is_some() || (self.has_raw_fields && may_be_raw(field, json)) {
+            return None;
+        }
+        // Only the schema knows whether the evaluation version allows these.
+        if has_party_arrays(json) {
+            return None;
+        }
+
+        if slot.unbounded == Some(FieldType::Decimal)
+            && let Some(amount) = read_amount(json)
+        {
+            return Some(amount);
+        }
+        read_value_as(field, json, self.decimals).ok()
+    }
+
     fn position_of(&self, name: &str) -> Option<usize> {
-        let wanted = (prefix_of(name), name);
-        self.slots.binary_search_by(|slot| (slot.prefix, slot.name.as_str()).cmp(&wanted)).ok()
+        let prefix = prefix_of(name);
+        let position = self.prefixes.binary_search(&prefix).ok()?;
+
+        // A prefix is all of a short name.
+        let found = &self.slots[position].name;
+        if found.len() == name.len() && (name.len() <= size_of::<u64>() || found == name) {
+            return Some(position);
+        }
+        self.slots.binary_search_by(|slot| slot.name.as_str().cmp(name)).ok()
     }
 
     fn write_object(&self, given: &[Given<'_>], is_wanted: impl Fn(&Field) -> bool) -> Vec<u8> {

@@ -109,6 +109,10 @@ impl Session {
 
     /// Returns whether the models of a stage were called and all failed.
     pub(crate) fn stage_failed(&self, stage: Stage) -> bool {
+        if self.uses.iter().all(|used| self.output(used).is_ok()) {
+            return false;
+        }
+
         let uses = self.effective_uses(stage);
         let skipped = uses.iter().all(|used| used.call == Err(ModelFailure::Skipped));
         !uses.is_empty() && !skipped && uses.iter().all(|used| self.output(used).is_err())

@@ -60,6 +60,7 @@ fn both_parsers_agree_on_numbers() {
     let mut runner = TestRunner::new(Config::with_cases(4_000));
     let result = runner.run(&cases, |(name, number)| {
         compare(&world, format!(r#"{{"input":{{"card":"c","{name}":{number}}}}}"#).as_bytes());
+        compare(&world, format!(r#"{{"input":{{"card":"c","{name}":"{number}"}}}}"#).as_bytes());
         Ok(())
     });
     result.unwrap();

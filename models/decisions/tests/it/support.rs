@@ -13,6 +13,7 @@ use verdict_config::model::{ColumnKind, ModelColumn, ModelScores, ModelTask};
 use verdict_config::{EvaluationVersion, TimestampMs, Value};
 use verdict_decisions::canonical::hex;
 use verdict_decisions::decision::Detail;
+use verdict_decisions::record::RecordView;
 use verdict_decisions::request::DecideRequest;
 use verdict_decisions::{
     BeginOptions, CompiledFlow, CompletedDecision, DecisionRecord, FlowDependencies, FlowError,
@@ -244,6 +245,18 @@ impl World {
         let template = RecordTemplate::new([1; 32], self.compile().record_template());
         let compact = sealed.record.open.encode_compact(&template).unwrap();
         assert_eq!(OpenRecord::decode_compact(&compact, &template).unwrap(), sealed.record.open);
+
+        // They also show that a view reads each form of a record.
+        let open = &sealed.record.open;
+        let expanded = OpenRecord::expand(&compact, &template).unwrap();
+        for bytes in [compact, expanded, sealed.record.encode_open().unwrap()] {
+            let payload = RecordView::payload(&bytes, Some(&template)).unwrap();
+            let view = RecordView::read(&payload).unwrap();
+            assert_eq!((view.revision, view.unit), (open.revision, open.unit.as_deref()));
+            assert_eq!((view.input, view.answer), (&open.input[..], &open.answer[..]));
+            assert!(view.models().eq(open.calls.iter().map(|call| &*call.model)));
+        }
+
         serde_json::from_slice(&sealed.answer).unwrap()
     }
 
