@@ -68,7 +68,9 @@ pub enum Tag {
 
 impl Tag {
     pub fn name(self, value: &str) -> String {
-        format!("\0{}{value}", self as u8)
+        let mut name = String::with_capacity(2 + value.len());
+        name.extend(['\0', char::from(b'0' + self as u8)]);
+        name + value
     }
 
     pub fn value(self, name: &str) -> Option<&str> {

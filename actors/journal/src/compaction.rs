@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use verdict_config::time::DAY_MS;
 use verdict_consensus::ContentHash;
@@ -22,14 +22,17 @@ use super::frame::{
 };
 use super::head::{RecordHead, push_head, push_part, read_head, split_part};
 use super::index::{COPY_BODY, Index};
-use super::pack::blocks::{self, Effort, Frame, Writer};
+use super::pack::blocks::{self, Effort, Frame, Pause, Writer, Written};
 use super::pack::{FlowSummary, Pack, PackName, Shelf, Summary};
 use super::policy::{Marks, Policy};
 use super::segment::{Segment, SegmentIndex};
-use super::{DecisionId, JournalError, content_hash, events, files, low_priority, tail};
+use super::{DecisionId, JournalError, StoredRecord, events, files, low_priority, tail};
 
 /// The pauses of a compaction beside decisions, in multiples of its work.
 const PAUSE_FACTOR: u32 = 3;
+/// The time after a decision in which it still pauses. Requests come in bursts, and on one processor
+/// the next one cannot be counted before a pause.
+const BUSY_FOR: Duration = Duration::from_millis(20);
 
 /// The frames that a compaction drops, unless a hold keeps them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,18 +74,36 @@ pub struct Origin {
 
 impl Origin {
     pub fn of(frame: &Frame) -> Result<Self, String> {
+        Self::with_head(frame).map(|(origin, _)| origin)
+    }
+
+    /// Also returns the head of a record.
+    fn with_head(frame: &Frame) -> Result<(Self, Option<RecordHead<'static>>), String> {
         let parts = Parts::split(frame.kind, &frame.payload)?;
         if parts.kind == KIND_RECORD {
             let (head, _) = read_head::<RecordHead>(parts.plain)?;
             let at_ms = head.written_ms().max(parts.recorded_ms.unwrap_or(i64::MIN));
             let is_backdated = head.is_backdated();
-            return Ok(Self { flow: head.flow.into_owned(), at_ms, is_backdated, outcome: None });
+            let origin = Self { flow: head.flow.to_string(), at_ms, is_backdated, outcome: None };
+            return Ok((origin, Some(head)));
         }
+
         let mut index = Index::default();
         index.push_frame(frame.kind, &frame.payload, frame.offsets.clone())?;
         let outcome = index.outcomes.first().map(|row| (row.body, row.target));
-        Ok(Self { flow: String::new(), at_ms: index.span.at_max, is_backdated: false, outcome })
+        let at_ms = index.span.at_max;
+        Ok((Self { flow: String::new(), at_ms, is_backdated: false, outcome }, None))
     }
+}
+
+/// A record as a compacted segment has it, with the parts from which the index takes its facts.
+struct Shrunk<'a> {
+    payload: Vec<u8>,
+    /// The time of the events of its units.
+    recorded_ms: Option<i64>,
+    head: RecordHead<'static>,
+    open: Vec<u8>,
+    sealed: &'a [u8],
 }
 
 impl Packer {
@@ -92,8 +113,14 @@ impl Packer {
     }
 
     /// Adds a frame that the index has already.
-    fn push(&mut self, frame: &Frame, origin: Origin, is_held: bool) -> Result<(), JournalError> {
-        self.writer.push(frame, origin.is_backdated)?;
+    fn push(
+        &mut self,
+        frame: &Frame,
+        origin: Origin,
+        is_held: bool,
+        pause: Pause<'_>,
+    ) -> Result<(), JournalError> {
+        self.writer.push(frame, origin.is_backdated, pause)?;
         self.end = frame.offsets.end;
         let flow = self.flows.entry(origin.flow).or_insert_with_key(|name| FlowSummary {
             name: name.clone(),
@@ -115,10 +142,10 @@ impl Packer {
         (old, length): (PackName, u64),
         policy: Option<&Policy>,
     ) -> Result<Pack, JournalError> {
-        let (file, table) = self.writer.finish()?;
+        let Written { file, table, content } = self.writer.finish()?;
         let generation =
             verdict_supervision::clock::now().0.cast_unsigned().max(old.generation + 1);
-        let name = PackName { generation, content: content_hash(&file) as u64, ..old };
+        let name = PackName { generation, content, ..old };
         // Blocks that are in the archive only stay there. Those on the disk may be corrupted.
         if name.content != old.content || shelf.folder.join(name.blocks()).exists() {
             files::ensure_file(&shelf.folder, &name.blocks(), &file)?;
@@ -142,7 +169,7 @@ impl Packer {
             for frame in frames.iter().flatten() {
                 let Ok(origin) = Origin::of(frame) else { continue };
                 let _ = packer.index.push_frame(frame.kind, &frame.payload, frame.offsets.clone());
-                packer.push(frame, origin, false)?;
+                packer.push(frame, origin, false, &mut || ())?;
             }
         }
         Ok((packer.finish(shelf, (name, 0), None)?, corrupted))
@@ -161,12 +188,43 @@ impl JournalCore {
         let offset = offsets.start;
         let damaged = |detail: &str| JournalError::corrupted(&self.folder, offset.into(), detail);
         if index.push_frame(kind, payload, offsets).map_err(|detail| damaged(&detail))?.is_some() {
-            let facts = match self.read_record(kind, payload, &damaged) {
-                Err(JournalError::Corrupted { .. }) => self.facts_of_unreadable()?,
-                stored => self.facts_of(&stored?, marks.policy),
-            };
-            index.columns.set_facts(&mut index.numbers, [(offset, facts)], marks);
+            self.index_facts(index, offset, self.read_record(kind, payload, &damaged), marks)?;
         }
+        Ok(())
+    }
+
+    /// Does the same for a record that is decoded already, and returns its payload.
+    fn index_shrunk(
+        &self,
+        index: &mut Index,
+        record: Shrunk<'_>,
+        offsets: Range<u32>,
+        marks: &mut Marks<'_>,
+    ) -> Result<Vec<u8>, JournalError> {
+        let offset = offsets.start;
+        if let Some(recorded_ms) = record.recorded_ms {
+            index.push_events(recorded_ms, offsets.end.into());
+        }
+        index.push_record(&record.head, offset);
+
+        let damaged = |detail: &str| JournalError::corrupted(&self.folder, offset.into(), detail);
+        let stored = self.decrypt_record(&record.head, record.open, record.sealed, &damaged);
+        self.index_facts(index, offset, stored, marks)?;
+        Ok(record.payload)
+    }
+
+    fn index_facts(
+        &self,
+        index: &mut Index,
+        offset: u32,
+        stored: Result<StoredRecord, JournalError>,
+        marks: &mut Marks<'_>,
+    ) -> Result<(), JournalError> {
+        let facts = match stored {
+            Err(JournalError::Corrupted { .. }) => self.facts_of_unreadable()?,
+            stored => self.facts_of(&stored?, marks.policy),
+        };
+        index.columns.set_facts(&mut index.numbers, [(offset, facts)], marks);
         Ok(())
     }
 
@@ -188,17 +246,20 @@ impl JournalCore {
         let (policy, mut dropped) = (&retention.policy, BTreeMap::new());
         let mut marks = Marks::new(policy);
         let records = || self.counts.records.load(Ordering::Relaxed);
-        let mut pace = Pace::new(Instant::now(), records()).with_pause_factor(PAUSE_FACTOR);
+        let mut pace =
+            Pace::new(Instant::now(), records()).with_pause_factor(PAUSE_FACTOR).busy_for(BUSY_FOR);
         // A rewrite erases or frees space, and keeps its segment's index locked.
         let may_rest = cut != Cut::All && segment.with_pack(|_| ()).is_none();
-        self.each_frame(segment, &mut |mut frame| {
+        let mut pause = || {
             if may_rest && self.maintenance.has_time() {
                 pace.rest(records());
             }
+        };
+        self.each_frame(segment, &mut |mut frame| {
+            pause();
             let at = frame.offsets.start.into();
-            let origin = Origin::of(&frame);
-            let origin =
-                origin.map_err(|detail| JournalError::corrupted(&segment.path, at, detail))?;
+            let (origin, head) = Origin::with_head(&frame)
+                .map_err(|detail| JournalError::corrupted(&segment.path, at, detail))?;
             let keep_days = policy.keep_days(&origin.flow, self.options.days_max);
             let is_due = cut.drops(keep_days, origin.at_ms);
             if is_due && !self.is_held(&frame, &origin, policy, unneeded)? {
@@ -206,12 +267,17 @@ impl JournalCore {
                 *at_max = origin.at_ms.max(*at_max);
                 return Ok(());
             }
-            if let Some(payload) = frame.id.and_then(|_| self.shrink(&frame)) {
-                frame.payload = payload;
+
+            let offsets = frame.offsets.clone();
+            let shrunk = head.and_then(|head| self.shrink(&frame, head));
+            if let Some(record) = shrunk {
+                frame.payload =
+                    self.index_shrunk(&mut packer.index, record, offsets, &mut marks)?;
+            } else {
+                let content = (frame.kind, frame.payload.as_slice());
+                self.index_frame(&mut packer.index, content, offsets, &mut marks)?;
             }
-            let content = (frame.kind, frame.payload.as_slice());
-            self.index_frame(&mut packer.index, content, frame.offsets.clone(), &mut marks)?;
-            packer.push(&frame, origin, is_due)
+            packer.push(&frame, origin, is_due, &mut pause)
         })?;
         self.note_expired(segment.number, dropped)?;
         if packer.flows.is_empty() {
@@ -263,11 +329,11 @@ impl JournalCore {
         Ok(())
     }
 
-    /// Returns a record's payload without what a compacted segment does not need, and with its open
+    /// Returns a record without what a compacted segment does not need, and with its open
     /// part in full, which the block then compresses beside its neighbours.
-    fn shrink(&self, frame: &Frame) -> Option<Vec<u8>> {
-        let plain = Parts::split(frame.kind, &frame.payload).ok()?.plain;
-        let (mut head, rest) = read_head::<RecordHead>(plain).ok()?;
+    fn shrink<'f>(&self, frame: &'f Frame, mut head: RecordHead<'static>) -> Option<Shrunk<'f>> {
+        let Parts { plain, recorded_ms, .. } = Parts::split(frame.kind, &frame.payload).ok()?;
+        let (_, rest) = split_part(plain)?;
         let (open, sealed) = split_part(rest)?;
         let low = |hash: u128| u128::from(hash as u64);
         head.request = head.request.map(|(request, body)| (low(request), low(body)));
@@ -279,14 +345,15 @@ impl JournalCore {
         let open = erased.as_deref().unwrap_or(open);
         let template = OpenRecord::stored_flow(open).map(|it| self.flows.template(ContentHash(it)));
         let full = template.and_then(|template| OpenRecord::expand(open, &template.ok()?).ok());
+        let open = full.unwrap_or_else(|| open.to_vec());
+
         // A record has no sender, so its plain part is the end of the payload.
-        let mut payload =
-            Vec::with_capacity(frame.payload.len() + full.as_ref().map_or(0, Vec::len));
+        let mut payload = Vec::with_capacity(frame.payload.len() + open.len());
         payload.extend_from_slice(&frame.payload[..frame.payload.len() - plain.len()]);
         push_head(&mut payload, &head).ok()?;
-        push_part(&mut payload, full.as_deref().unwrap_or(open));
+        push_part(&mut payload, &open);
         payload.extend_from_slice(sealed);
-        Some(payload)
+        Some(Shrunk { payload, recorded_ms, head, open, sealed })
     }
 
     /// Returns whether a frame is of a unit with a hold, or is an outcome of such a unit's decision.

@@ -3,6 +3,7 @@
 //! They are read from the stored record when a search or the compaction first needs them. So a
 //! decision pays nothing for them, and records of every release and of every policy have them.
 
+use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
 
 use memchr::memmem::Finder;
@@ -11,7 +12,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::currency_code;
 use verdict_consensus::ContentHash;
-use verdict_decisions::{DecisionRecord, OpenRecord};
+use verdict_decisions::record::RecordView;
+use verdict_decisions::{DecisionRecord, OpenRecord, SensitiveRecord};
 use verdict_experiments::event::UnitId;
 
 use super::columns::{Columns, ERASED_TAG, Facts, Numbers, Tag, TermKind, term};
@@ -67,37 +69,57 @@ impl JournalCore {
         DecisionRecord::with_sensitive(open.ok()?, sensitive).ok()
     }
 
+    /// Returns the payload of a decision's open part, and its sensitive part.
+    fn parts_of<'s>(
+        &self,
+        stored: &'s StoredRecord,
+    ) -> Option<(Cow<'s, [u8]>, Option<SensitiveRecord>)> {
+        if stored.is_exposure() || stored.is_import() {
+            return None;
+        }
+
+        let flow = OpenRecord::stored_flow(&stored.open);
+        let template = flow.and_then(|flow| self.flows.template(ContentHash(flow)).ok());
+        let sensitive = match &stored.sensitive {
+            Sensitive::Plain(bytes) => Some(SensitiveRecord::decode(bytes).ok()?),
+            Sensitive::None | Sensitive::Erased => None,
+        };
+        Some((RecordView::payload(&stored.open, template.as_ref()).ok()?, sensitive))
+    }
+
     /// Returns the facts of a record. One that cannot be decoded has none.
     pub fn facts_of(&self, stored: &StoredRecord, policy: &Policy) -> Facts {
-        let record = (!stored.is_exposure() && !stored.is_import()).then(|| self.decode(stored));
-        let record = record.flatten();
+        let (payload, sensitive) = self.parts_of(stored).unwrap_or_default();
+        let open = RecordView::read(&payload);
+        let hidden_unit = sensitive.as_ref().and_then(|part| part.unit.as_deref());
         let unit = match &stored.sensitive {
             Sensitive::Plain(unit) if stored.is_exposure() => str::from_utf8(unit).ok(),
-            _ => record.as_ref().and_then(|record| Some(&**record.unit()?)),
+            _ => open.as_ref().and_then(|open| open.unit.or(hidden_unit)),
         };
         let unit = policy.unit_key.zip(unit).map(|(key, unit)| UnitId::new(&key, unit));
         let is_erased = unit.is_some_and(|unit| self.tombstones.covers(unit, stored.at.0));
         let mut facts = Facts { unit: unit.filter(|_| !is_erased), ..Facts::default() };
         facts.terms.extend(facts.unit.map(|unit| self.unit_term(unit)));
-        let Some(DecisionRecord { open, sensitive }) = record else { return facts };
-        facts.score = read_part(&open.answer, &RISK).and_then(|risk: Risk| risk.score);
+        let Some(open) = open else { return facts };
+        facts.score = read_part(open.answer, &RISK).and_then(|risk: Risk| risk.score);
         if is_erased || stored.sensitive == Sensitive::Erased {
             facts.tags.push(ERASED_TAG.to_owned());
         }
         let shadow_outcome = open.shadow_outcome();
         facts.tags.extend(shadow_outcome.map(|outcome| Tag::ShadowOutcome.name(outcome.as_str())));
         facts.tags.extend(stored.imported_at.map(|_| Tag::Imported.name("")));
-        let rules: Option<Rules> = read_part(&open.answer, &RULES);
+        let rules: Option<Rules> = read_part(open.answer, &RULES);
         let hits = rules.iter().flat_map(|rules| &rules.hits);
         facts.tags.extend(hits.map(|rule| Tag::Rule.name(rule)));
-        facts.tags.extend(open.calls.iter().map(|call| Tag::Model.name(&call.model)));
+        facts.tags.extend(open.models().map(|model| Tag::Model.name(model)));
         facts.tags.push(Tag::Revision.name(&open.revision.to_string()));
         let Some(flow) = policy.flows.get(&stored.flow) else { return facts };
         if flow.amount.is_none() && flow.indexed.is_empty() {
             return facts;
         }
-        let parse = |input| serde_json::from_slice::<Map<String, Json>>(input).unwrap_or_default();
-        let input = parse(&open.input);
+        let parse =
+            |input: &[u8]| serde_json::from_slice::<Map<String, Json>>(input).unwrap_or_default();
+        let input = parse(open.input);
         let amount = flow.amount.as_ref().and_then(|field| input.get(field));
         let amount = amount.and_then(|it| it.as_f64().or_else(|| it.as_str()?.parse().ok()));
         facts.amount = amount.map_or(0, |amount| (amount * AMOUNT_SCALE).round() as i64);

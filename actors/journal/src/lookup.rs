@@ -44,8 +44,20 @@ impl JournalCore {
         if parts.kind != KIND_RECORD {
             return Err(damaged(NO_RECORD));
         }
-        let id = DecisionId(head.id);
         let (open, sealed) = split_part(rest).ok_or_else(|| damaged("the open part is cut off"))?;
+        let stored = self.decrypt_record(&head, open.to_vec(), sealed, damaged)?;
+        Ok(StoredRecord { events: self.tombstones.filter(events), ..stored })
+    }
+
+    /// Returns a record from its parts, without the events of its units.
+    pub fn decrypt_record(
+        &self,
+        head: &RecordHead<'_>,
+        open: Vec<u8>,
+        sealed: &[u8],
+        damaged: &dyn Fn(&str) -> JournalError,
+    ) -> Result<StoredRecord, JournalError> {
+        let id = DecisionId(head.id);
         let sensitive = match &head.key {
             None => Sensitive::None,
             Some(reference) => match self.keys.find(reference)? {
@@ -64,12 +76,12 @@ impl JournalCore {
             id,
             at: TimestampMs(head.at_ms),
             imported_at: head.imported_ms().map(TimestampMs),
-            flow: head.flow.into_owned(),
+            flow: head.flow.to_string(),
             outcome: head.outcome,
             test: head.test,
-            open: open.to_vec(),
+            open,
             sensitive,
-            events: self.tombstones.filter(events),
+            events: Vec::new(),
         }))
     }
 

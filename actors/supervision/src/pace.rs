@@ -20,18 +20,33 @@ pub struct Pace {
     /// The journal's number of records at the end of the slice before.
     records: u64,
     pause_factor: u32,
+    busy_for: Duration,
+    /// The time until which it pauses without a further decision.
+    busy_until: Instant,
 }
 
 impl Pace {
     /// Begins the first slice.
     pub const fn new(now: Instant, records: u64) -> Self {
-        Self { began: now, records, pause_factor: PAUSE_FACTOR }
+        Self {
+            began: now,
+            records,
+            pause_factor: PAUSE_FACTOR,
+            busy_for: Duration::ZERO,
+            busy_until: now,
+        }
     }
 
     /// Sets the length of a pause, in multiples of the work before it.
     #[must_use]
     pub const fn with_pause_factor(self, pause_factor: u32) -> Self {
         Self { pause_factor, ..self }
+    }
+
+    /// Sets the time after a decision in which the reader still pauses.
+    #[must_use]
+    pub const fn busy_for(self, busy_for: Duration) -> Self {
+        Self { busy_for, ..self }
     }
 
     /// Returns the pause that is due. The caller must call [`Self::resume`] after it.
@@ -41,7 +56,10 @@ impl Pace {
             return None;
         }
         let before = std::mem::replace(self, Self { began: now, records, ..*self });
-        (records != before.records).then(|| worked.saturating_mul(self.pause_factor).min(PAUSE_MAX))
+        if records != before.records {
+            self.busy_until = now + self.busy_for;
+        }
+        (now <= self.busy_until).then(|| worked.saturating_mul(self.pause_factor).min(PAUSE_MAX))
     }
 
     /// Sleeps for the pause that is due. Only this method reads the clock.
@@ -75,5 +93,15 @@ mod tests {
         assert_eq!(pace.pause_due(resumed, 9), None, "a pause is no work");
         assert_eq!(pace.pause_due(resumed + Duration::from_secs(1), 9), Some(PAUSE_MAX));
         assert_eq!(pace.pause_due(resumed + Duration::from_secs(2), 9), None, "quiet again");
+    }
+
+    #[test]
+    fn a_reader_can_go_on_pausing_between_two_bursts() {
+        let start = Instant::now();
+        let mut pace = Pace::new(start, 7).busy_for(SLICE * 2);
+
+        let slices = [(1, 7), (2, 8), (3, 8), (5, 8)];
+        let pauses = slices.map(|(slice, records)| pace.pause_due(start + SLICE * slice, records));
+        assert_eq!(pauses.map(|pause| pause.is_some()), [false, true, true, false]);
     }
 }

@@ -12,11 +12,15 @@
 //!
 //! The first two are `[length u32][plain length u32][Zstandard frame with a checksum]`.
 
+use std::io::Write;
 use std::ops::Range;
 use std::sync::LazyLock;
 
 use memchr::memmem;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use zstd::bulk::Compressor;
+use zstd::stream::write::Encoder;
 use zstd::zstd_safe::CParameter;
 
 use crate::event_part::Parts;
@@ -38,13 +42,15 @@ pub struct Effort {
     level: i32,
     /// Plain bytes at which a block is full.
     block_bytes: usize,
+    /// Plain bytes between two pauses. A decision on the same processor may wait for them.
+    slice_bytes: usize,
 }
 
 impl Effort {
     /// Larger blocks save little, and make a single read slower.
-    pub const THOROUGH: Self = Self { level: 7, block_bytes: 512 << 10 };
-    /// A decision on the same processor may wait for a block, so these are small.
-    const QUICK: Self = Self { level: 1, block_bytes: 128 << 10 };
+    pub const THOROUGH: Self = Self { level: 7, block_bytes: 512 << 10, slice_bytes: 32 << 10 };
+    /// Small blocks stay in the processor's cache.
+    const QUICK: Self = Self { level: 1, block_bytes: 128 << 10, slice_bytes: 128 << 10 };
 
     /// Returns the effort for a segment. A node that writes 2 MB a second for long needs its processors.
     pub const fn of_segment(bytes: u64, filled_in_ms: u64) -> Self {
@@ -96,13 +102,49 @@ impl Block {
     }
 }
 
+/// A call at which a long step may give way to decisions.
+pub type Pause<'a> = &'a mut dyn FnMut();
+
+/// A compressor that keeps its memory from one stream to the next.
+struct StreamCompressor {
+    compressor: Compressor<'static>,
+    effort: Effort,
+}
+
+impl StreamCompressor {
+    fn new(effort: Effort) -> Self {
+        Self { compressor: Compressor::default(), effort }
+    }
+
+    fn compress(&mut self, plain: &[u8], pause: Pause<'_>) -> Result<Vec<u8>, JournalError> {
+        let packed = self.write_frame(plain, pause);
+        let packed = packed.map_err(|error| JournalError::io("a block".as_ref(), &error))?;
+        Ok([&(plain.len() as u32).to_le_bytes()[..], &packed].concat())
+    }
+
+    /// Returns one Zstandard frame. Its bytes do not depend on the pauses.
+    fn write_frame(&mut self, plain: &[u8], pause: Pause<'_>) -> std::io::Result<Vec<u8>> {
+        self.compressor.set_parameter(CParameter::CompressionLevel(self.effort.level))?;
+        self.compressor.set_parameter(CParameter::ChecksumFlag(true))?;
+        if plain.len() <= self.effort.slice_bytes {
+            pause();
+            return self.compressor.compress(plain);
+        }
+
+        let mut encoder = Encoder::with_context(Vec::new(), self.compressor.context_mut());
+        encoder.set_pledged_src_size(Some(plain.len() as u64))?;
+        for slice in plain.chunks(self.effort.slice_bytes) {
+            pause();
+            encoder.write_all(slice)?;
+            // Otherwise the library only collects the slices.
+            encoder.flush()?;
+        }
+        encoder.finish()
+    }
+}
+
 pub fn compress(plain: &[u8], effort: Effort) -> Result<Vec<u8>, JournalError> {
-    let packed = zstd::bulk::Compressor::new(effort.level).and_then(|mut compressor| {
-        compressor.set_parameter(CParameter::ChecksumFlag(true))?;
-        compressor.compress(plain)
-    });
-    let packed = packed.map_err(|error| JournalError::io("a block".as_ref(), &error))?;
-    Ok([&(plain.len() as u32).to_le_bytes()[..], &packed].concat())
+    StreamCompressor::new(Effort { slice_bytes: usize::MAX, ..effort }).compress(plain, &mut || ())
 }
 
 pub fn decompress(bytes: &[u8]) -> Option<Vec<u8>> {
@@ -125,6 +167,25 @@ fn replace(mut bytes: &mut [u8], finder: &memmem::Finder, to: &[u8]) {
         let (found, rest) = std::mem::take(&mut bytes)[at..].split_at_mut(from.len());
         found.iter_mut().zip(to).for_each(|(byte, new)| *byte = *new);
         bytes = rest;
+    }
+}
+
+/// Replaces the text of an id by its mark. Preparing a finder would take longer than this search.
+fn mark_id(body: &mut [u8], id: u128) {
+    let mut text = [0; ulid::ULID_LEN];
+    ulid::Ulid(id).array_to_str(&mut text);
+    // The last capital letters are rare in a record.
+    let rare = (0..text.len()).max_by_key(|position| text[*position]).unwrap_or(0);
+
+    let mut start = 0;
+    while let Some(skipped) =
+        body.get(start + rare..).and_then(|rest| memchr::memchr(text[rare], rest))
+    {
+        start += skipped;
+        match body[start..].first_chunk_mut::<{ ulid::ULID_LEN }>() {
+            Some(found) if *found == text => *found = *ID_MARK,
+            _ => start += 1,
+        }
     }
 }
 
@@ -184,8 +245,7 @@ impl Streams {
         push_part(&mut self.bodies, body);
         if let Some(id) = id {
             let start = self.bodies.len() - body.len();
-            let text = DecisionId(id).to_string();
-            replace(&mut self.bodies[start..], &memmem::Finder::new(&text), ID_MARK);
+            mark_id(&mut self.bodies[start..], id);
         }
         self.rest.extend_from_slice(ciphertext);
     }
@@ -195,11 +255,15 @@ impl Streams {
     }
 
     /// Returns the part, and keeps the memory for the next one.
-    fn take(&mut self, effort: Effort) -> Result<Vec<u8>, JournalError> {
+    fn take(
+        &mut self,
+        compressor: &mut StreamCompressor,
+        pause: Pause<'_>,
+    ) -> Result<Vec<u8>, JournalError> {
         let mut part = Vec::new();
         if !self.heads.is_empty() {
-            push_part(&mut part, &compress(&self.heads, effort)?);
-            push_part(&mut part, &compress(&self.bodies, effort)?);
+            push_part(&mut part, &compressor.compress(&self.heads, pause)?);
+            push_part(&mut part, &compressor.compress(&self.bodies, pause)?);
             part.extend(&self.rest);
             part.extend(crc32fast::hash(&self.rest).to_le_bytes());
         }
@@ -233,45 +297,72 @@ pub struct Writer {
     table: Vec<Block>,
     block: Block,
     parts: [Streams; 2],
-    effort: Effort,
+    compressor: StreamCompressor,
+    /// It takes each block when that is complete, so that no long step remains for the end.
+    hasher: Sha256,
+}
+
+/// A complete file of blocks.
+pub struct Written {
+    pub file: Vec<u8>,
+    pub table: Vec<Block>,
+    /// The low half of the file's [`crate::content_hash`].
+    pub content: u64,
 }
 
 impl Writer {
     pub fn new(effort: Effort) -> Self {
-        let (file, parts) = (FILE_HEAD.to_vec(), Default::default());
-        Self { file, table: Vec::new(), block: Block::EMPTY, parts, effort }
+        Self {
+            file: FILE_HEAD.to_vec(),
+            table: Vec::new(),
+            block: Block::EMPTY,
+            parts: Default::default(),
+            compressor: StreamCompressor::new(effort),
+            hasher: Sha256::new_with_prefix(FILE_HEAD),
+        }
     }
 
     /// Adds the next frame. An imported event's id does not widen the times of its block.
-    pub fn push(&mut self, frame: &Frame, is_import: bool) -> Result<(), JournalError> {
+    pub fn push(
+        &mut self,
+        frame: &Frame,
+        is_import: bool,
+        pause: Pause<'_>,
+    ) -> Result<(), JournalError> {
         self.parts[usize::from(frame.id.is_none())].push(frame);
         self.block.end = frame.offsets.end;
         if let Some(at) = frame.id.filter(|_| !is_import).map(|id| DecisionId(id).at().0) {
             self.block.id_min = self.block.id_min.min(at);
             self.block.id_max = self.block.id_max.max(at);
         }
-        let is_full = self.parts[0].bytes() + self.parts[1].bytes() >= self.effort.block_bytes;
-        if is_full { self.close_block() } else { Ok(()) }
+        let is_full =
+            self.parts[0].bytes() + self.parts[1].bytes() >= self.compressor.effort.block_bytes;
+        if is_full { self.close_block(pause) } else { Ok(()) }
     }
 
-    fn close_block(&mut self) -> Result<(), JournalError> {
+    fn close_block(&mut self, pause: Pause<'_>) -> Result<(), JournalError> {
         let mut block = std::mem::replace(&mut self.block, Block::EMPTY);
         block.position = self.file.len() as u64;
         for (streams, length) in self.parts.iter_mut().zip(&mut block.lengths) {
-            let part = streams.take(self.effort)?;
+            let part = streams.take(&mut self.compressor, pause)?;
             *length = part.len() as u32;
             push_part(&mut self.file, &part);
         }
+
+        pause();
+        self.hasher.update(&self.file[block.position as usize..]);
         self.table.push(block);
         Ok(())
     }
 
-    /// Returns the file and its table of blocks.
-    pub fn finish(mut self) -> Result<(Vec<u8>, Vec<Block>), JournalError> {
+    pub fn finish(mut self) -> Result<Written, JournalError> {
         if self.block.end > 0 {
-            self.close_block()?;
+            self.close_block(&mut || ())?;
         }
-        Ok((self.file, self.table))
+
+        let hash: [u8; 32] = self.hasher.finalize().into();
+        let content = u64::from_le_bytes(std::array::from_fn(|position| hash[position]));
+        Ok(Written { file: self.file, table: self.table, content })
     }
 }
 
@@ -300,13 +391,37 @@ mod tests {
             frames.push(Frame::new(1_000 * frames.len() as u32, KIND_RECORD, &payload));
         }
         frames.push(Frame::new(9_000, crate::frame::KIND_OUTCOME, text.as_bytes()));
-        for effort in [Effort::THOROUGH, Effort { block_bytes: 300, ..Effort::QUICK }] {
+        let small = Effort { block_bytes: 300, slice_bytes: 70, ..Effort::QUICK };
+        for effort in [Effort::THOROUGH, small] {
             let mut writer = Writer::new(effort);
-            frames.iter().for_each(|frame| writer.push(frame, false).unwrap());
-            let read: Vec<Frame> =
-                read_file(&writer.finish().unwrap().0).flatten().flatten().collect();
+            frames.iter().for_each(|frame| writer.push(frame, false, &mut || ()).unwrap());
+            let written = writer.finish().unwrap();
+
+            let read: Vec<Frame> = read_file(&written.file).flatten().flatten().collect();
             assert_eq!(read, frames);
+            assert_eq!(written.content, crate::content_hash(&written.file) as u64);
         }
+    }
+
+    #[test]
+    fn each_text_of_an_id_gets_the_mark() {
+        let id = DecisionId(0x0123_4567_89ab_cdef << 64 | 99);
+        let mut body = format!("{id}{id} XYZ {id}").into_bytes();
+
+        mark_id(&mut body, id.0);
+        assert_eq!(body, [&ID_MARK[..], ID_MARK, b" XYZ ", ID_MARK].concat());
+    }
+
+    #[test]
+    fn a_block_can_pause_before_each_slice() {
+        let plain: Vec<u8> = (0..128 << 10).flat_map(u32::to_le_bytes).collect();
+        let mut compressor = StreamCompressor::new(Effort::THOROUGH);
+        let mut pauses = 0;
+
+        let packed = compressor.compress(&plain, &mut || pauses += 1).unwrap();
+        assert_eq!(pauses, 16);
+        assert!(packed == compressor.compress(&plain, &mut || ()).unwrap());
+        assert!(decompress(&packed) == Some(plain));
     }
 
     #[test]
