@@ -30,11 +30,14 @@ const TRIES: u64 = 64;
 const LIMIT: u64 = 7;
 /// The time for which the load meets a fault.
 const HOLD: Duration = Duration::from_millis(1_500);
+/// The time for which the node of a lost zone stays away, so that the holder of its replica sends for it.
+const ZONE_HOLD: Duration = Duration::from_secs(4);
 /// Payments without a mark that end a fault.
 const CLEAN_PAYMENTS: usize = 20;
-const FAULTS: [&str; 6] = [
+const FAULTS: [&str; 7] = [
     "kill-primary",
     "kill-primary-and-node",
+    "lose-zone",
     "total-loss",
     "pause-primary",
     "move-slots",
@@ -109,7 +112,14 @@ async fn perform(
                 shared.cluster.kill(node);
                 shared.cluster.restart(node).await?;
             }
+            if fault == "lose-zone" {
+                shared.cluster.kill(node);
+            }
             wait("a replica takes over", async || servers.primaries().len() == 3).await?;
+            if fault == "lose-zone" {
+                tokio::time::sleep(ZONE_HOLD).await;
+                shared.cluster.restart(node).await?;
+            }
             wait_for_clean_payments(shared).await?;
             servers.spawn(primary).await?;
         }

@@ -12,11 +12,11 @@ use verdict_config::settings::WindowsSettings;
 use verdict_windows::valkey::LANES;
 
 use super::connecting::{Credentials, Link};
+use super::scripts::KeyNames;
 
 pub(super) struct Client {
     pub window_key: [u8; 32],
-    /// The prefix of each lane, and the key of its cursors.
-    pub keys: Vec<[String; 2]>,
+    pub names: KeyNames,
     pub settings: WindowsSettings,
     /// The open connections, one for each address.
     links: Mutex<Vec<Arc<Link>>>,
@@ -25,14 +25,9 @@ pub(super) struct Client {
 
 impl Client {
     pub fn new(settings: WindowsSettings, window_key: [u8; 32]) -> Self {
-        let cluster = verdict_journal::content_hash(&[b"valkey", &window_key[..]].concat()) as u64;
-        // Two octal digits spread the lanes evenly over the slots of a cluster.
-        let keys =
-            |lane| [format!("vd{{{lane:02o}}}"), format!("vd{{{lane:02o}}}:{cluster:016x}:c")];
-
         Self {
             window_key,
-            keys: (0..LANES).map(keys).collect(),
+            names: KeyNames::new(window_key),
             settings,
             links: Mutex::default(),
             routes: (0..LANES).map(|_| ArcSwapOption::empty()).collect(),

@@ -29,8 +29,9 @@ struct Shard {
 enum Rank {
     /// A Sentinel names it, with this epoch of its configuration.
     Elected(Reverse<u64>),
-    /// This number of journals write to it.
-    InUse(Reverse<usize>),
+    /// This number of journals write to it, and their offsets have this sum. A primary that has hung
+    /// runs its waiting writes, but has older offsets.
+    InUse(Reverse<(usize, u64)>),
     /// Its last write has this age in milliseconds.
     Unused(u64),
 }
@@ -120,7 +121,7 @@ impl Discovery {
 
     async fn route_to_shards(&mut self, shards: &[Shard], down: &[usize]) -> Result<(), String> {
         if self.slots.is_empty() {
-            self.slots = self.client.keys.iter().map(|[prefix, _]| slot_of(prefix)).collect();
+            self.slots = (0..LANES).map(|lane| slot_of(self.client.names.prefix(lane))).collect();
         }
         let shard_of = |slot: &u16| shards.iter().find(|shard| shard.slots.contains(slot));
         let used: Vec<Option<&Shard>> = self.slots.iter().map(shard_of).collect();
@@ -233,22 +234,22 @@ async fn ask_standalone(client: &Client, link: &Link) -> RedisResult<Report> {
         return Ok(Report::Unusable(format!("{} is a replica", link.address.addr())));
     }
 
-    let [_, cursors_key] = &client.keys[0];
     let fields: HashMap<Vec<u8>, Vec<u8>> =
-        link.query(redis::cmd("HGETALL").arg(cursors_key)).await?;
+        link.query(redis::cmd("HGETALL").arg(client.names.cursors(0))).await?;
     let (seconds, micros): (i64, i64) = link.query(&redis::cmd("TIME")).await?;
     let now_ms = seconds.saturating_mul(1_000).saturating_add(micros / 1_000);
 
-    let cursors = fields.values().filter_map(|value| Cursor::decode(value));
-    let ages: Vec<u64> = cursors.map(|cursor| now_ms.abs_diff(cursor.complete_ms)).collect();
-    let rank = rank_by_use(&ages, client.settings.partial_after_ms);
+    let cursors: Vec<Cursor> = fields.values().filter_map(|value| Cursor::decode(value)).collect();
+    let ages: Vec<u64> = cursors.iter().map(|cursor| now_ms.abs_diff(cursor.complete_ms)).collect();
+    let offsets = cursors.iter().map(|cursor| cursor.place).fold(0, u64::saturating_add);
+    let rank = rank_by_use(&ages, offsets, client.settings.partial_after_ms);
     Ok(Report::Primary(rank, Box::new(link.address.clone())))
 }
 
-fn rank_by_use(ages_ms: &[u64], silent_ms: u64) -> Rank {
+fn rank_by_use(ages_ms: &[u64], offsets: u64, silent_ms: u64) -> Rank {
     match ages_ms.iter().filter(|age_ms| **age_ms < silent_ms).count() {
         0 => Rank::Unused(ages_ms.iter().copied().min().unwrap_or(u64::MAX)),
-        writers => Rank::InUse(Reverse(writers)),
+        writers => Rank::InUse(Reverse((writers, offsets))),
     }
 }
 
@@ -261,11 +262,12 @@ mod tests {
         let best_first = [
             Rank::Elected(Reverse(2)),
             Rank::Elected(Reverse(1)),
-            rank_by_use(&[300, 300], 2_000),
-            rank_by_use(&[10, 9_000], 2_000),
-            rank_by_use(&[5_000], 2_000),
-            rank_by_use(&[9_000, 9_000], 2_000),
-            rank_by_use(&[], 2_000),
+            rank_by_use(&[300, 300], 2, 2_000),
+            rank_by_use(&[300, 300], 1, 2_000),
+            rank_by_use(&[10, 9_000], 1, 2_000),
+            rank_by_use(&[5_000], 1, 2_000),
+            rank_by_use(&[9_000, 9_000], 1, 2_000),
+            rank_by_use(&[], 1, 2_000),
         ];
         assert!(best_first.is_sorted_by(|better, worse| better < worse));
     }

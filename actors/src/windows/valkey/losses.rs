@@ -60,10 +60,12 @@ impl Valkey {
         let is_in_window = |at_ms: i64| as_of < span.leaves_at(TimestampMs(at_ms));
         let mut loss = Loss::default();
 
-        for (node, _) in view.gaps().filter(|(_, at_ms)| is_in_window(*at_ms)) {
-            loss.is_partial = true;
+        for gap in view.gaps().filter(|gap| is_in_window(gap.events_ms)) {
             // Nobody will close the gap of a removed member without an heir.
-            loss.has_failed |= self.is_member(node) || !self.is_silence(view.age_of(node));
+            let has_sender = self.is_member(gap.node) || !self.is_silence(view.age_of(gap.node));
+            let is_own = gap.node == u64::from(self.journal.id().node());
+            loss.is_partial = true;
+            loss.has_failed |= is_own || (gap.is_loss && has_sender);
         }
         if self.filling.peers.is_alone() {
             return loss;
@@ -89,8 +91,8 @@ impl Valkey {
             for lane in &self.lanes {
                 let view = lane.view.load();
                 let lost = self.lost_entry_ms(&view, member).filter(|_| view.is_set_back(member));
-                let gaps = view.gaps().filter(|(node, _)| *node == member);
-                let lost = gaps.map(|(_, at_ms)| at_ms).chain(lost).max();
+                let gaps = view.gaps().filter(|gap| gap.is_loss && gap.node == member);
+                let lost = gaps.map(|gap| gap.events_ms).chain(lost).max();
                 newest = newest.max(lost.map(|at_ms| (at_ms, member)));
             }
         }

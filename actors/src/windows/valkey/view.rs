@@ -15,6 +15,8 @@ pub(super) struct SeenEntry {
     end: u64,
     /// The time at which this node first saw it.
     at_ms: i64,
+    /// The value of `end` when the cursor last had no gap.
+    whole_end: Option<u64>,
 }
 
 /// The high-water marks of a lane. Only they show a loss of a member that is away.
@@ -23,6 +25,15 @@ pub(super) struct Seen {
     /// The highest `complete_ms` of each node.
     heartbeats: BTreeMap<u64, i64>,
     pub journals: BTreeMap<u64, SeenEntry>,
+}
+
+/// The gap of one journal.
+pub(super) struct SeenGap {
+    pub node: u64,
+    /// The time of the newest missing event.
+    pub events_ms: i64,
+    /// Whether the lane has had such entries. Otherwise a member is only catching up.
+    pub is_loss: bool,
 }
 
 /// The times of one response.
@@ -77,10 +88,14 @@ impl View {
 
             let entry = seen.journals.entry(id.0).or_default();
             if end > entry.end {
-                *entry = SeenEntry { end, at_ms: node_ms };
+                entry.end = end;
+                entry.at_ms = node_ms;
             } else if is_current {
                 // The owner has sent all that it has, which is less after a start from an old disk.
                 entry.end = end;
+            }
+            if cursor.gap.is_none() {
+                entry.whole_end = Some(entry.end);
             }
         }
 
@@ -93,10 +108,13 @@ impl View {
         self.cursors.get(&journal).copied().unwrap_or_default()
     }
 
-    /// Returns the nodes whose journal has a gap, each with the time of its newest missing event.
-    pub fn gaps(&self) -> impl Iterator<Item = (u64, i64)> {
-        let cursors = self.cursors.iter();
-        cursors.filter_map(|(id, cursor)| Some((u64::from(id.node()), cursor.gap?.events_ms)))
+    pub fn gaps(&self) -> impl Iterator<Item = SeenGap> {
+        self.cursors.iter().filter_map(|(id, cursor)| {
+            let gap = cursor.gap?;
+            let whole_end = self.seen.journals.get(&id.0).and_then(|entry| entry.whole_end);
+            let is_loss = whole_end.is_none_or(|end| gap.start < end);
+            Some(SeenGap { node: id.node().into(), events_ms: gap.events_ms, is_loss })
+        })
     }
 
     /// Returns how far the lane was behind a member at the request.
