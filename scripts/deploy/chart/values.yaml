@@ -75,6 +75,8 @@ valkey:
   existingSecret: ""
   # A Secret with the `ca.crt` of the servers.
   caSecret: ""
+  # A Secret with the `tls.crt` and `tls.key` of a client certificate.
+  certSecret: ""
 
 # A Job that begins a new cluster on one pod's volume, while no node runs (docs/deploy/disaster.md).
 # Give these values to `helm template` only: a release that has them runs no node, also after a rollback to it.

@@ -54,6 +54,9 @@ valkey: {{ . | quote }}
 {{- with (.Values.valkey).caSecret }}
 valkey-ca: {{ . | quote }}
 {{- end }}
+{{- with (.Values.valkey).certSecret }}
+valkey-cert: {{ . | quote }}
+{{- end }}
 {{- end -}}
 
 {{/* The fields of the container that they share. The argument is a list: the chart's context, and the variable POD. */}}

@@ -37,6 +37,10 @@ windows:
   {{- if .Values.valkey.caSecret }}
   valkey_ca_file: /run/verdict/valkey-ca/ca.crt
   {{- end }}
+  {{- if .Values.valkey.certSecret }}
+  valkey_cert_file: /run/verdict/valkey-cert/tls.crt
+  valkey_key_file: /run/verdict/valkey-cert/tls.key
+  {{- end }}
 {{- end }}
 {{- with .Values.backup }}
 {{- if or .url .existingClaim }}

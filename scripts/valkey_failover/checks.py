@@ -1,0 +1,33 @@
+"""The list of checks, each with its own folder and processes."""
+
+import os
+import tempfile
+from collections.abc import Callable
+from contextlib import ExitStack
+from pathlib import Path
+
+from . import losses, primaries
+
+CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
+    "sentinel": primaries.check_sentinel,
+    "two-primaries": primaries.check_two_primaries,
+    "credentials": primaries.check_credentials,
+    "hidden-policy": primaries.check_hidden_policy,
+    "hung-primary": primaries.check_hung_primary,
+    "refill": losses.check_refill,
+    "zone-with-replica": losses.check_zone_with_replica,
+    "zone-without-replica": losses.check_zone_without_replica,
+}
+
+
+def check_failovers(program: Path, names: list[str]) -> None:
+    for name in names or CHECKS:
+        with tempfile.TemporaryDirectory() as folder, ExitStack() as stack:
+            os.chdir(folder)
+            try:
+                CHECKS[name](stack, program)
+            except BaseException:
+                for log in Path().glob("*/log"):
+                    print(f"{log}:\n{log.read_text()[-1500:]}")
+                raise
+        print(f"ok: {CHECKS[name].__doc__}", flush=True)
