@@ -14,11 +14,13 @@
 //!   -> observation: counters and subscribers
 //! ```
 //!
-//! A decision without a model stays in one task while the rules pool is not busy. A panic costs only its
+//! While the rules pool is not busy, one synchronous call runs rules, instant models and the conclusion.
+//! Each step that waits is in a box, so the future of a decision stays small. A panic costs only its
 //! own request: the rules pool and compute threads catch panics in their jobs, and [`catch_panic`]
 //! catches the rest.
 
 mod attempt;
+mod evaluation;
 mod exact;
 mod models;
 mod retry;
@@ -30,6 +32,7 @@ mod valkey;
 mod windows;
 
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -38,14 +41,10 @@ use tracing::Instrument;
 use verdict_config::definition::RecordMode;
 use verdict_consensus::{FATES_SINCE, NAMED_LOSSES_SINCE};
 use verdict_decisions::decision::{DECIDED_AGAIN, WINDOWS_INEXACT};
-use verdict_decisions::{
-    BeginOptions, CompletedDecision, DecideRequest, Features, ModelCall, RulesError, RulesFailure,
-    SerializedDecision, Session,
-};
+use verdict_decisions::{BeginOptions, CompletedDecision, DecideRequest, Features, Session};
 use verdict_experiments::event::DecisionEvent;
 use verdict_journal::{Appended, DecisionId, RequestGuard};
-use verdict_rules::Scratch;
-use verdict_supervision::pool::{JobResult, PoolError};
+use verdict_supervision::pool::PoolError;
 use verdict_supervision::spawn::panic_text;
 
 use crate::core::RuntimeCore;
@@ -96,7 +95,7 @@ pub(crate) async fn decide(
     let span = tracing::debug_span!("decide", flow, revision = state.revision);
     let mut decision = Decision::new(core, state, served, timing);
     let is_test = request.test;
-    let result = decision.run(request).instrument(span).await;
+    let result = pin!(decision.run(request)).instrument(span).await;
     if let Err(error) = &result {
         core.monitoring.failed(served.flow.name(), timing.received_at, error.code());
         if let Some(intake) = core.monitor.intake().filter(|_| !is_test) {
@@ -104,16 +103,6 @@ pub(crate) async fn decide(
         }
     }
     result
-}
-
-/// Result of the first job in the rules pool.
-enum FirstStage {
-    /// No model was needed.
-    Decided(Box<CompletedDecision>),
-    /// Models must be called.
-    Models(Box<Session>, Vec<ModelCall>),
-    /// The flow does not decide without its rules.
-    Refused(RulesError),
 }
 
 struct Decision<'a> {
@@ -134,8 +123,8 @@ struct Decision<'a> {
     window_causes: Causes,
     /// The hash under which batches announce the request id.
     shared_request: Option<u128>,
-    /// The keyed checksum of the body that goes with it.
-    shared_body: u32,
+    /// The hash of the body that goes with it.
+    body_sha256: [u8; 32],
     /// The window values that a retry at another node must read again.
     readings: Vec<Reading>,
 }
@@ -161,50 +150,57 @@ impl<'a> Decision<'a> {
             positive_labels: &[],
             window_causes: Causes::default(),
             shared_request: None,
-            shared_body: 0,
+            body_sha256: [0; 32],
             readings: Vec::new(),
         }
     }
 
-    async fn run(&mut self, request: DecideRequest) -> Result<DecisionResponse, RuntimeError> {
-        let Some(request_id) = &request.request_id else {
-            return self.decide_anew(request, None).await;
-        };
+    /// Waits until a request id is free or decided.
+    async fn take_turn(
+        &mut self,
+        request_id: &str,
+        body_sha256: [u8; 32],
+    ) -> Result<RequestTurn, RuntimeError> {
         let name = self.served.flow.name();
-        let body_sha256 = request.body_sha256();
         self.shared_request = self.core.recording.journal.shared_request(name, request_id);
-        let shared_body =
-            self.core.recording.journal.shared_request(name, &hex::encode(body_sha256));
-        self.shared_body = shared_body.unwrap_or_default() as u32;
+        self.body_sha256 = body_sha256;
+
         let turn = async {
             match self.core.recording.reserve_request(name, request_id, &body_sha256).await? {
                 RequestTurn::Reserved(guard) => {
-                    Box::pin(self.find_elsewhere(guard, request_id, body_sha256)).await
+                    self.find_elsewhere(guard, request_id, body_sha256).await
                 }
                 turn => Ok(turn),
             }
         };
         let turn = tokio::time::timeout_at(self.timing.deadline.into(), turn).await;
-        match turn {
-            Err(_) => Err(RuntimeError::DeadlineExceeded),
-            Ok(Err(error)) => Err(error),
-            Ok(Ok(RequestTurn::Reserved(guard))) => self.decide_anew(request, Some(guard)).await,
-            Ok(Ok(RequestTurn::Decided(answer))) => {
-                metrics::counter!("verdict_decision_retries_total").increment(1);
-                if self.served.flow.record_mode() == RecordMode::Durable {
-                    self.core.copying.wait_if_set(&self.core.recording.journal).await;
-                }
-                Ok(*answer)
+        let turn = turn.map_err(|_| RuntimeError::DeadlineExceeded)??;
+
+        if matches!(turn, RequestTurn::Decided(_)) {
+            metrics::counter!("verdict_decision_retries_total").increment(1);
+            if self.served.flow.record_mode() == RecordMode::Durable {
+                self.core.copying.wait_if_set(&self.core.recording.journal).await;
             }
         }
+        Ok(turn)
     }
 
-    /// Decides a new request. Dropping the guard without a record releases the request id.
-    async fn decide_anew(
-        &mut self,
-        mut request: DecideRequest,
-        guard: Option<RequestGuard>,
-    ) -> Result<DecisionResponse, RuntimeError> {
+    /// Returns the keyed checksum under which batches announce the body. Only peers need it.
+    fn shared_body(&self) -> u32 {
+        let body = hex::encode(self.body_sha256);
+        let hash = self.core.recording.journal.shared_request(self.served.flow.name(), &body);
+        hash.unwrap_or_default() as u32
+    }
+
+    async fn run(&mut self, mut request: DecideRequest) -> Result<DecisionResponse, RuntimeError> {
+        // Dropping the guard without a record releases the request id.
+        let mut guard = None;
+        if let Some(request_id) = &request.request_id {
+            match Box::pin(self.take_turn(request_id, request.body_sha256())).await? {
+                RequestTurn::Reserved(reserved) => guard = Some(reserved),
+                RequestTurn::Decided(response) => return Ok(*response),
+            }
+        }
         self.served.flow.read_raw_row(&mut request)?;
 
         // Monitoring has found its hits with the served flow, so no challenger decides for it.
@@ -221,7 +217,8 @@ impl<'a> Decision<'a> {
         }
         if let Some(rollout) = rollout {
             let mut own = Self::new(self.core, self.state, self.served, self.timing);
-            (own.shared_request, own.shared_body) = (self.shared_request, self.shared_body);
+            own.shared_request = self.shared_request;
+            own.body_sha256 = self.body_sha256;
             // The box keeps the future of other flows small.
             return Box::pin(rollout::decide(own, rollout, request, guard)).await;
         }
@@ -264,36 +261,6 @@ impl<'a> Decision<'a> {
         Ok(session)
     }
 
-    /// Runs rules and models, and concludes.
-    async fn evaluate(&mut self, session: Session) -> Result<Box<CompletedDecision>, RuntimeError> {
-        match self.first_stage(session).await? {
-            FirstStage::Decided(decided) => Ok(decided),
-            FirstStage::Refused(refused) => Err(rules_error(refused)),
-            FirstStage::Models(mut session, mut calls) => {
-                let started = Instant::now();
-                if self.core.options.refuse_overload && !self.timing.is_patient && !self.is_shadow()
-                {
-                    let policy = self.served.flow.definition().on_failure.model;
-                    self.core.shed_calls(&mut session, &mut calls, policy)?;
-                }
-                let session = self
-                    .core
-                    .ask_models(
-                        session,
-                        calls,
-                        self.timing.deadline,
-                        if self.is_shadow() { ModelCaller::Shadow } else { ModelCaller::Request },
-                        &mut self.durations.calls,
-                    )
-                    .await;
-                self.durations.models = Some(started.elapsed());
-                self.durations.starts_us.models = self.timing.microseconds_until(started) as u32;
-                self.risk = self.score.and_then(|key| session.risk_probability(key));
-                self.conclude(session).await
-            }
-        }
-    }
-
     /// Completes and records a decision.
     async fn respond(
         &mut self,
@@ -303,7 +270,9 @@ impl<'a> Decision<'a> {
         origin: RecordOrigin,
     ) -> Result<DecisionResponse, RuntimeError> {
         self.state.add_windows_of_readers(&mut decided);
-        self.core.complete_reasons(&mut decided, self.timing.deadline).await;
+        if decided.pending_reasons.is_some() {
+            Box::pin(self.core.complete_reasons(&mut decided, self.timing.deadline)).await;
+        }
         if origin.request.as_ref().is_some_and(RequestGuard::is_repeat) {
             decided.window_events.clear();
             decided.decision.degraded.push(DECIDED_AGAIN.into());
@@ -318,10 +287,10 @@ impl<'a> Decision<'a> {
             self.prepare_announcement(id, guard);
         }
         let started = Instant::now();
-        let (recorded, appended) = self.record(id, *decided, &features, origin, started)?;
+        let appended = self.record(id, &mut decided, &features, origin, started)?;
         self.core.copying.end_rest().await;
         if self.served.flow.record_mode() == RecordMode::Durable {
-            self.core.recording.journal.synced(appended).await?;
+            Box::pin(self.core.recording.journal.synced(appended)).await?;
             self.core.copying.wait_if_set(&self.core.recording.journal).await;
         }
         let ended = Instant::now();
@@ -330,10 +299,10 @@ impl<'a> Decision<'a> {
         if is_announced {
             self.core.window_peers.notify_record();
         }
-        if recorded.decision.degraded.iter().any(|mark| &**mark == "windows_partial") {
+        if decided.decision.degraded.iter().any(|mark| &**mark == "windows_partial") {
             metrics::counter!("verdict_windows_partial_total").increment(1);
         }
-        Ok(self.finish(recorded, features))
+        Ok(self.finish(*decided, features))
     }
 
     /// Marks inputs and windows that differ from those that the models learnt from.
@@ -353,71 +322,15 @@ impl<'a> Decision<'a> {
         }
     }
 
-    async fn first_stage(&mut self, mut session: Session) -> Result<FirstStage, RuntimeError> {
-        let started = Instant::now();
-        let permit = match self.core.rules.admit() {
-            Ok(permit) => permit,
-            Err(_) => return self.continue_without_rules(session),
-        };
-        let ran = permit.run(self.timing.deadline, move |scratch: &mut Scratch| {
-            let job = session.rules_job();
-            let ran = std::panic::catch_unwind(AssertUnwindSafe(|| {
-                #[cfg(test)]
-                crate::tests::fault_in_rules(&session);
-                job.run(scratch)
-            }));
-            let (found, panic) = match ran {
-                Ok(found) => (Ok(found), None),
-                Err(panic) => (Err(RulesFailure::Failed), Some(panic_text(&*panic))),
-            };
-            if panic.is_some() {
-                // The panic may have left the scratch inconsistent.
-                *scratch = Scratch::default();
-            }
-            let result = match session.set_rules(found) {
-                Err(refused) => FirstStage::Refused(refused),
-                Ok(()) => plan_models_or_conclude(session, scratch),
-            };
-            JobResult { result, panic }
-        });
-        let result = ran.await.map_err(pool_error);
-        self.durations.rules = Some(started.elapsed());
-        self.durations.starts_us.rules = self.timing.microseconds_until(started) as u32;
-        result
-    }
-
-    /// Handles a full rules pool: the flow's policy defines whether the request continues.
-    fn continue_without_rules(&self, mut session: Session) -> Result<FirstStage, RuntimeError> {
-        if self.is_shadow() {
-            return Err(RuntimeError::Overloaded("the rules pool"));
-        }
-        match session.set_rules(Err(RulesFailure::Overloaded)) {
-            Err(refused) => Ok(FirstStage::Refused(refused)),
-            Ok(()) => Ok(plan_models_or_conclude(session, &mut Scratch::default())),
-        }
-    }
-
-    async fn conclude(
-        &self,
-        session: Box<Session>,
-    ) -> Result<Box<CompletedDecision>, RuntimeError> {
-        let permit = self.core.rules.admit_always();
-        let concluding = permit.run(self.timing.deadline, move |scratch: &mut Scratch| JobResult {
-            result: Box::new(session.conclude(scratch)),
-            panic: None,
-        });
-        concluding.await.map_err(pool_error)
-    }
-
-    /// Writes the record. An async function would add several copies of the decision to the future.
+    /// Seals and writes the record.
     fn record(
         &self,
         id: DecisionId,
-        mut decided: CompletedDecision,
+        decided: &mut CompletedDecision,
         features: &Features,
         mut origin: RecordOrigin,
         started: Instant,
-    ) -> Result<(SerializedDecision, Appended), RuntimeError> {
+    ) -> Result<Appended, RuntimeError> {
         let took_us = self.timing.microseconds_until(started);
         let cluster_version = self.core.log.catalogue().version();
         // The node may have left the service since the request began.
@@ -427,10 +340,10 @@ impl<'a> Decision<'a> {
         }
         let options = RecordOptions {
             took_us,
-            unit_events: &self.unit_events(id, &decided, features, took_us),
+            unit_events: &self.unit_events(id, decided, features, took_us),
             // An older program would replay a decision with these marks as different.
             stale: self.core.is_stale_at(self.state.revision) || !marks.is_empty(),
-            lease: self.served.lease.get().map(Arc::as_ref),
+            served: self.served,
             cluster_version,
         };
         let plan = self.core.filling.plan();
@@ -474,13 +387,13 @@ impl<'a> Decision<'a> {
     }
 
     /// Publishes the observation of a recorded decision, and returns its response.
-    fn finish(&self, recorded: SerializedDecision, features: Features) -> DecisionResponse {
-        let SerializedDecision { decision, answer, record, rules } = recorded;
+    fn finish(&self, recorded: CompletedDecision, features: Features) -> DecisionResponse {
+        let CompletedDecision { decision, record, rules, .. } = recorded;
         let response = DecisionResponse {
             decision_id: record.open.decision_id,
             revision: decision.revision,
             outcome: decision.outcome,
-            json: answer,
+            json: record.open.answer,
             repeated: false,
             durations: self.durations,
         };
@@ -508,25 +421,6 @@ impl<'a> Decision<'a> {
             self.core.subscribers.publish(observation);
         }
         response
-    }
-}
-
-/// Plans the model calls, or concludes if none is needed.
-fn plan_models_or_conclude(mut session: Session, scratch: &mut Scratch) -> FirstStage {
-    let calls = session.model_calls();
-    if calls.is_empty() {
-        FirstStage::Decided(Box::new(session.conclude(scratch)))
-    } else {
-        FirstStage::Models(Box::new(session), calls)
-    }
-}
-
-fn rules_error(refused: RulesError) -> RuntimeError {
-    match refused.failure {
-        RulesFailure::Overloaded => RuntimeError::Overloaded("the rules pool"),
-        RulesFailure::Failed => RuntimeError::Internal(
-            "a fault of the program ended the evaluation of the rules".to_owned(),
-        ),
     }
 }
 

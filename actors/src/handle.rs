@@ -154,7 +154,11 @@ impl Handle {
     ) -> Result<DecisionResponse, RuntimeError> {
         let _admitted = self.admit()?;
         self.core.fitness.check().map_err(RuntimeError::OutOfService)?;
-        catch_panic(decide(&self.core, &parsed.state, parsed.flow, parsed.request, timing)).await
+
+        // Pinned here, the future is not copied into the one around it.
+        let deciding =
+            std::pin::pin!(decide(&self.core, &parsed.state, parsed.flow, parsed.request, timing));
+        catch_panic(deciding).await
     }
 
     /// Decides many requests on one state. Each has its own result, in order. Requests that share a

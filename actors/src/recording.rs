@@ -6,18 +6,17 @@ mod response;
 use std::sync::Arc;
 
 use smallvec::SmallVec;
-use verdict_compiler::ServingState;
+use verdict_compiler::{ServedFlow, ServingState};
 use verdict_config::Value;
 use verdict_consensus::ContentHash;
 use verdict_decisions::{
-    CompiledFlow, CompletedDecision, DecisionRecord, OpenRecord, SerializedDecision, Session,
-    WindowEvent, WindowQuery,
+    CompiledFlow, CompletedDecision, DecisionRecord, OpenRecord, Session, WindowEvent, WindowQuery,
 };
 use verdict_experiments::event::Event;
-use verdict_journal::flows::{FlowLease, NewFlow};
+use verdict_journal::flows::NewFlow;
 use verdict_journal::{
-    Appended, DecisionId, Journal, JournalError, KeyWindows, NewRecord, NewWindowEvent,
-    RequestGuard, Reservation, Sensitive, SeriesId, StoredRecord,
+    AppendOptions, Appended, DecisionId, Journal, JournalError, KeyWindows, NewRecord,
+    NewWindowEvent, RequestGuard, Reservation, Sensitive, SeriesId, StoredRecord,
 };
 use verdict_rules::WindowRead;
 use verdict_windows::Query;
@@ -54,14 +53,14 @@ pub(crate) struct ReadWindows {
 }
 
 /// Data that the node adds to a decision before it is written.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub(crate) struct RecordOptions<'a> {
     /// Microseconds since the request arrived.
     pub took_us: u64,
     /// Whether the node may have missed newer changes.
     pub stale: bool,
-    /// The flow in the journal's store; `None` if it could not be stored.
-    pub lease: Option<&'a FlowLease>,
+    /// The flow that has decided.
+    pub served: &'a ServedFlow,
     /// The cluster's version, which limits the format of the record.
     pub cluster_version: u16,
     /// The events of the units that the decision exposes.
@@ -225,29 +224,29 @@ impl Recording {
         }
     }
 
-    /// Writes a decision's record and counts its window events once. The record then survives a
-    /// crash of the process.
+    /// Seals and writes a decision's record, and counts its window events once. The record then
+    /// survives a crash of the process.
     pub(crate) fn append(
         &self,
         id: DecisionId,
-        mut decided: CompletedDecision,
+        decided: &mut CompletedDecision,
         origin: RecordOrigin,
         options: RecordOptions<'_>,
-    ) -> Result<(SerializedDecision, Appended), RuntimeError> {
-        let RecordOptions { took_us, stale, lease, cluster_version, unit_events } = options;
+    ) -> Result<Appended, RuntimeError> {
+        let RecordOptions { took_us, stale, served, cluster_version, unit_events } = options;
         let RecordOrigin { request, series, tickets, reserved } = origin;
-        let unit = decided.unit.take();
-        let window_events = std::mem::take(&mut decided.window_events);
-        let sealed = decided.seal(took_us, stale).map_err(record_error)?;
+        let lease = served.lease.get();
+        decided.seal_record(took_us, stale).map_err(record_error)?;
         let open = match lease.filter(|_| cluster_version >= COMPACT_RECORDS_SINCE) {
-            Some(lease) => sealed.record.open.encode_compact(&lease.template),
-            None => sealed.record.encode_open(),
+            Some(lease) => decided.record.open.encode_compact(&lease.template),
+            None => decided.record.encode_open(),
         };
         let open = open.map_err(record_error)?;
-        let sensitive = sealed.record.encode_sensitive().map_err(record_error)?;
-        let flow = &sealed.record.open.flow;
+        let sensitive = decided.record.encode_sensitive().map_err(record_error)?;
+        let flow = &decided.record.open.flow;
         let marks = tickets.as_ref().map(crate::windows::exact::Tickets::marks).unwrap_or_default();
-        let events: Vec<NewWindowEvent<'_>> = window_events
+        let events: Vec<NewWindowEvent<'_>> = decided
+            .window_events
             .iter()
             .map(|event| {
                 let series = self.series_of(flow, event, &series);
@@ -256,7 +255,7 @@ impl Recording {
                 NewWindowEvent { read: &event.read, series, value, at: event.at, settled }
             })
             .collect();
-        let record = &sealed.record.open;
+        let record = &decided.record.open;
         let record = NewRecord {
             id,
             at: record.received_at,
@@ -265,12 +264,14 @@ impl Recording {
             reasons: &record.reasons,
             test: record.test,
             request,
-            unit: unit.as_deref(),
+            unit: decided.unit.as_deref(),
             open: &open,
             sensitive: sensitive.as_deref(),
             window_events: &events,
         };
-        let appended = self.journal.append_with_events(record, unit_events)?;
+        let options =
+            AppendOptions { unit_events, window_ids: &served.window_ids, cluster_version };
+        let appended = self.journal.append_with(record, options)?;
         if let Some(mut reserved) = reserved {
             reserved.keys.retain(|key| events.iter().all(|it| Key::of(it.series.name()) != *key));
         }
@@ -280,7 +281,7 @@ impl Recording {
         if let Some(lease) = lease {
             self.journal.retain_flow(lease);
         }
-        Ok((sealed, appended))
+        Ok(appended)
     }
 
     /// Reads a record by its id. Blocking.

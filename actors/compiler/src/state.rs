@@ -171,6 +171,8 @@ pub struct ServedFlow {
     pub sources: Vec<Arc<Object>>,
     /// Its lease in the journal's flow store; set once it is stored there.
     pub lease: OnceLock<Arc<FlowLease>>,
+    /// The ids of its windows in records.
+    pub window_ids: Vec<(Arc<verdict_decisions::WindowRead>, u64)>,
 }
 
 impl ServedFlow {
@@ -183,8 +185,20 @@ impl ServedFlow {
         let (tests, windows, lease) = (OnceLock::new(), OnceLock::new(), OnceLock::new());
         let coverage = ArcSwapOption::empty();
         let reader = flow.slot_reader();
+        let window_ids = verdict_journal::window_ids(flow.name(), flow.windows());
         let flow = Arc::new(flow);
-        Self { flow, reader, key, rule_set_keys, sources, tests, windows, coverage, lease }
+        Self {
+            flow,
+            reader,
+            key,
+            rule_set_keys,
+            sources,
+            tests,
+            windows,
+            coverage,
+            lease,
+            window_ids,
+        }
     }
 
     /// Returns whether another version of the flow counts in the same series.

@@ -124,7 +124,7 @@ pub(super) struct CategoryCounts {
 }
 
 impl CategoryCounts {
-    fn add(&self, name: &str, state: &ModelState, model: &Model, row: &ModelRow) {
+    pub(super) fn add(&self, name: &str, state: &ModelState, model: &Model, row: &ModelRow) {
         if let Some(tallies) = self.tallies.get() {
             tallies.lock().entry(name.to_owned()).or_default().add(model, row);
         }

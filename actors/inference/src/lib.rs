@@ -58,6 +58,7 @@ use model::{ModelState, QueuedRow};
 pub use breaker::{Breaker, BreakerOptions};
 pub use cache::{ResultCache, ResultKey};
 pub use cost::BatchCost;
+pub use instant::InstantModel;
 pub use json_row::read_row;
 pub use lane::LaneOptions;
 pub use loader::{BlobLoader, ModelError, ModelLoader};
@@ -238,7 +239,11 @@ impl Inference {
         deadline: Instant,
     ) -> Result<TimedOutput, InferenceError> {
         match state.loaded.load_full().filter(|model| model.is_instant()) {
-            Some(model) => self.infer_here(state, &model, row, deadline).await,
+            Some(model) => {
+                // A request with many rows must let others have the thread.
+                tokio::task::coop::consume_budget().await;
+                self.infer_here(state, &model, &row, deadline)
+            }
             // The box keeps the future of a decision small.
             None => Box::pin(self.infer_queued(state, row, deadline)).await,
         }

@@ -12,7 +12,6 @@ use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 use verdict_config::TimestampMs;
 use verdict_consensus::disk_failure;
-use verdict_experiments::event::Event;
 
 use super::columns::Columns;
 use super::event_part::{self, NewEvents};
@@ -37,8 +36,8 @@ use super::sync::GroupCommit;
 use super::tombstones::Tombstones;
 use super::windows::{Recorded, Windows};
 use super::{
-    Appended, Clock, EventCursor, JournalError, JournalOptions, JournalRole, MayExpire, NewRecord,
-    NewWindowEvent,
+    AppendOptions, Appended, Clock, EventCursor, JournalError, JournalOptions, JournalRole,
+    MayExpire, NewRecord, NewWindowEvent,
 };
 
 /// Shared state of the journal.
@@ -158,7 +157,7 @@ impl JournalCore {
     pub fn append(
         &self,
         record: NewRecord<'_>,
-        unit_events: &[Event],
+        options: AppendOptions<'_>,
     ) -> Result<Appended, JournalError> {
         let NewRecord { open, sensitive, request, .. } = &record;
         let bytes = open.len() + sensitive.map_or(0, <[u8]>::len);
@@ -167,8 +166,9 @@ impl JournalCore {
             return Err(JournalError::TooLarge { what: "a record", bytes, limit });
         }
         let events = self.window_events_of(if record.test { &[] } else { record.window_events });
+        let ids = self.window_ids(&record, &events, options);
         let windows =
-            events::encode(&self.keys, record.id.0, &events, &self.window_ids(&record, &events));
+            events::encode_for(options.cluster_version, &self.keys, record.id.0, &events, &ids);
         let mut head = RecordHead {
             id: record.id.0,
             at_ms: record.at.0,
@@ -195,7 +195,7 @@ impl JournalCore {
         let for_valkey = super::valkey_outbox::entries_of_record(&self.keys, &head, &events);
         let position = self.write(
             KIND_RECORD,
-            NewEvents { received_ms: record.at.0, events: unit_events },
+            NewEvents { received_ms: record.at.0, events: options.unit_events },
             &head,
             |buffer| {
                 push_part(buffer, open);
@@ -214,7 +214,12 @@ impl JournalCore {
     }
 
     /// Returns the window of each event, or none if the events must stay in a compacted record.
-    fn window_ids(&self, record: &NewRecord<'_>, counted: &[SeriesEvent]) -> Vec<u64> {
+    fn window_ids(
+        &self,
+        record: &NewRecord<'_>,
+        counted: &[SeriesEvent],
+        options: AppendOptions<'_>,
+    ) -> Vec<u64> {
         if !self.retention.current.load().policy.may_compact || self.keys.window_key().is_none() {
             return Vec::new();
         }
@@ -226,7 +231,12 @@ impl JournalCore {
         let given = |event: &SeriesEvent| {
             record.window_events.iter().find(|it| it.series.0 == event.series)
         };
-        counted.iter().filter_map(given).map(|it| events::window_id(flow, it.read)).collect()
+        let id_of = |event: &NewWindowEvent<'_>| {
+            let known =
+                options.window_ids.iter().find(|(read, _)| std::ptr::eq(&**read, event.read));
+            known.map_or_else(|| events::window_id(flow, event.read), |(_, id)| *id)
+        };
+        counted.iter().filter_map(given).map(id_of).collect()
     }
 
     /// Returns the latest time of an event that windows accept now.

@@ -13,6 +13,7 @@
 //! `[255; 16]`: the checkpoint has the counts, and filling needs to know which windows have them.
 
 use std::hash::Hasher;
+use std::sync::Arc;
 
 use verdict_config::{TimestampMs, Value};
 use verdict_rules::WindowRead;
@@ -112,6 +113,10 @@ const EVENT_BYTES: usize = 50;
 const WINDOW_FOLLOWS: [u8; 8] = [0; 8];
 const ONLY_WINDOWS: [u8; 16] = [255; 16];
 const LAST_TAG: u8 = 5;
+/// The bit in the tag of an amount that SipHash masks. Otherwise SHA-256 does, which takes far longer.
+const QUICK_MASK: u8 = 0x10;
+/// The lowest version of the cluster in which every member reads that bit.
+const QUICK_MASKS_SINCE: u16 = 13;
 /// The bit in the measure of an event whose series is in Valkey.
 const IN_VALKEY: u8 = 0x80;
 
@@ -123,6 +128,12 @@ pub fn window_id(flow: &str, read: &WindowRead) -> u64 {
     hasher.write(read.series_text().as_bytes());
     hasher.write(read.storage_text().as_bytes());
     hasher.finish()
+}
+
+/// Returns the id of each window of a flow, for [`super::AppendOptions`].
+#[must_use]
+pub fn window_ids(flow: &str, windows: &[Arc<WindowRead>]) -> Vec<(Arc<WindowRead>, u64)> {
+    windows.iter().map(|read| (Arc::clone(read), window_id(flow, read))).collect()
 }
 
 const fn measure_number(measure: WindowMeasure) -> u8 {
@@ -157,6 +168,17 @@ pub fn stripped_windows(bytes: &[u8]) -> Option<Vec<u64>> {
 
 /// Encodes events, each with its window if `windows` has one for each.
 pub fn encode(keys: &Keys, record: u128, events: &[SeriesEvent], windows: &[u64]) -> Vec<u8> {
+    encode_for(0, keys, record, events, windows)
+}
+
+/// Does what [`encode`] does, in the newest form that a version of the cluster reads.
+pub fn encode_for(
+    cluster_version: u16,
+    keys: &Keys,
+    record: u128,
+    events: &[SeriesEvent],
+    windows: &[u64],
+) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(events.len() * EVENT_BYTES + windows.len() * 16);
     for (position, event) in events.iter().enumerate() {
         if let Some(window) = windows.get(position) {
@@ -175,6 +197,8 @@ pub fn encode(keys: &Keys, record: u128, events: &[SeriesEvent], windows: &[u64]
             Some(EventValue::Token(hash)) => (4, i128::from(*hash).to_le_bytes()),
             Some(EventValue::Last(last)) => (LAST_TAG, (last.len() as u128).to_le_bytes()),
         };
+        let is_quick = matches!(tag, 1..=3) && cluster_version >= QUICK_MASKS_SINCE;
+        let tag = if is_quick { tag | QUICK_MASK } else { tag };
         mask(keys, record, event.series, tag, &mut value);
         bytes.push(tag);
         bytes.extend_from_slice(&value);
@@ -189,11 +213,14 @@ pub fn encode(keys: &Keys, record: u128, events: &[SeriesEvent], windows: &[u64]
 
 /// Masks or unmasks the value of an event. Hashes need no mask.
 fn mask(keys: &Keys, record: u128, series: u128, tag: u8, value: &mut [u8; 16]) {
-    if matches!(tag, 1..=3) {
-        let parts = [&record.to_le_bytes()[..], &series.to_le_bytes()];
-        let mask = keys.hash(b"window amount", &parts).to_le_bytes();
-        value.iter_mut().zip(mask).for_each(|(byte, mask)| *byte ^= mask);
-    }
+    let mask = match tag {
+        1..=3 => keys
+            .hash(b"window amount", &[&record.to_le_bytes(), &series.to_le_bytes()])
+            .to_le_bytes(),
+        _ if tag & QUICK_MASK != 0 => keys.amount_mask(record, series),
+        _ => return,
+    };
+    value.iter_mut().zip(mask).for_each(|(byte, mask)| *byte ^= mask);
 }
 
 /// Masks or unmasks the bytes of a last value.
@@ -228,7 +255,7 @@ fn decode_next(keys: &Keys, record: u128, rest: &mut &[u8]) -> Option<SeriesEven
     let mut value: [u8; 16] = bytes[34..].try_into().ok()?;
     mask(keys, record, series, bytes[33], &mut value);
     let whole = i64::try_from(i128::from_le_bytes(value));
-    let value = match bytes[33] {
+    let value = match bytes[33] & !QUICK_MASK {
         0 => None,
         1 => Some(EventValue::Int(whole.ok()?)),
         2 => Some(EventValue::Decimal(value)),
@@ -255,4 +282,31 @@ fn decode_next(keys: &Keys, record: u128, rest: &mut &[u8]) -> Option<SeriesEven
 /// Returns the slot of a window's key, which determines its home.
 pub fn slot_of_key(key: &Value) -> verdict_windows::exact::Slot {
     verdict_windows::exact::Slot::of_key(&canonical_bytes(key))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_amount_gets_the_quick_mask_only_if_all_members_read_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let (keys, _) = Keys::open(folder.path(), 0).unwrap();
+        let events = [SeriesEvent {
+            series: 7,
+            measure: WindowMeasure::Amounts,
+            span: WindowSpan::delayed(3_600_000, 0).unwrap(),
+            at: TimestampMs(5),
+            value: Some(EventValue::Int(1_250)),
+            settled: None,
+            in_valkey: false,
+        }];
+
+        for (version, tag) in [(QUICK_MASKS_SINCE - 1, 1), (QUICK_MASKS_SINCE, 1 | QUICK_MASK)] {
+            let bytes = encode_for(version, &keys, 9, &events, &[]);
+            assert_eq!(bytes[33], tag);
+            assert_ne!(bytes, encode_for(version, &keys, 10, &events, &[]), "another record");
+            assert_eq!(decode(&keys, 9, &bytes).unwrap()[0].value, events[0].value);
+        }
+    }
 }

@@ -126,6 +126,11 @@ impl Keys {
         }
     }
 
+    /// Returns the mask of a record's amount in a series. Its input is longer than any of [`Self::mask`].
+    pub fn amount_mask(&self, record: u128, series: u128) -> [u8; 16] {
+        self.mask.hash([record.to_le_bytes(), series.to_le_bytes()].as_flattened()).as_bytes()
+    }
+
     pub fn unit_hash(&self, unit: &str) -> u128 {
         self.hash(b"unit", &[unit.as_bytes()])
     }

@@ -119,7 +119,7 @@ pub use copy::{CopyFolder, CopyLink, Holdings, Likeness, LinkProgress, Piece, Pu
 pub use counts::{Distinctions, TimedOutcome};
 pub use entries::{CompactedSegment, SegmentEntry};
 pub use error::JournalError;
-pub use events::slot_of_key;
+pub use events::{slot_of_key, window_ids};
 pub use facts::AMOUNT_SCALE;
 pub use follow::{FollowedItem, Items, Progress};
 pub use id::DecisionId;
@@ -144,8 +144,8 @@ pub use position::{CheckedEnd, Cursor, EventCursor, Place};
 pub use query::IMPORT_PREFIX;
 pub use query::{FLAG_PREFIX, Hit, Page, Rank, SearchQuery};
 pub use record::{
-    Appended, NewOutcome, NewRecord, NewWindowEvent, OutcomeState, OutcomeTarget, RequestGuard,
-    Reservation, Sensitive, SeriesId, StoredOutcome, StoredRecord,
+    AppendOptions, Appended, NewOutcome, NewRecord, NewWindowEvent, OutcomeState, OutcomeTarget,
+    RequestGuard, Reservation, Sensitive, SeriesId, StoredOutcome, StoredRecord,
 };
 pub use repair::RepairSource;
 pub use repair_list::JournalPart;
@@ -383,7 +383,19 @@ impl Journal {
         record: NewRecord<'_>,
         events: &[Event],
     ) -> Result<Appended, JournalError> {
-        self.core().append(record, events)
+        self.append_with(record, AppendOptions { unit_events: events, ..AppendOptions::default() })
+    }
+
+    /// Writes a record as [`Self::append`] does, with options.
+    ///
+    /// # Errors
+    /// The errors of [`Self::append`].
+    pub fn append_with(
+        &self,
+        record: NewRecord<'_>,
+        options: AppendOptions<'_>,
+    ) -> Result<Appended, JournalError> {
+        self.core().append(record, options)
     }
 
     /// Waits until a record survives a machine crash, for `durable` flows.

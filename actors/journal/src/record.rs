@@ -37,6 +37,17 @@ pub struct NewRecord<'a> {
     pub window_events: &'a [NewWindowEvent<'a>],
 }
 
+/// What a caller may give with a record.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct AppendOptions<'a> {
+    /// The events of its units, for the same frame.
+    pub unit_events: &'a [Event],
+    /// The [`window_ids`](super::window_ids) of its flow. The journal computes those of other windows.
+    pub window_ids: &'a [(std::sync::Arc<WindowRead>, u64)],
+    /// The cluster's version, which limits the format of the record.
+    pub cluster_version: u16,
+}
+
 /// Id of a series: a flow's window for one value of its key. It is a keyed hash that reveals
 /// neither.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -7,7 +7,7 @@ use verdict_compiler::ServedRollout;
 use verdict_compiler::rollouts::health::{Admission, TripCause};
 use verdict_config::definition::Outcome;
 use verdict_config::flags::RolloutArm;
-use verdict_decisions::{CompletedDecision, Features, ModelFailure, SerializedDecision, Session};
+use verdict_decisions::{CompletedDecision, Features, ModelFailure, Session};
 use verdict_journal::{ArmResult, RolloutSample};
 
 use super::{Decision, catch_panic};
@@ -74,8 +74,7 @@ impl Decision<'_> {
         let (Ok((decided, features)), Some(arm)) = (attempt.decided, &mut self.arm) else { return };
         arm.shadow = true;
         self.durations.total = self.timing.received.elapsed();
-        let CompletedDecision { decision, record, rules, .. } = *decided;
-        self.finish(SerializedDecision { decision, answer: Vec::new(), record, rules }, features);
+        self.finish(*decided, features);
     }
 }
 

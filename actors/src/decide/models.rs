@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use smallvec::SmallVec;
 use verdict_config::Code;
 use verdict_config::definition::ModelFailurePolicy;
 use verdict_config::model::ModelScores;
@@ -56,6 +57,44 @@ impl RuntimeCore {
         Ok(())
     }
 
+    /// Makes the calls of a request here, if none needs a queue. Returns whether it made them.
+    pub(super) fn ask_instant_models(
+        &self,
+        session: &mut Session,
+        calls: &[ModelCall],
+        deadline: Instant,
+        times: &mut CallTimes,
+    ) -> bool {
+        let mut models = SmallVec::<[_; 2]>::new();
+        for call in calls {
+            let Some(model) = self.inference.instant_model(&call.content_hash) else {
+                return false;
+            };
+            models.push(model);
+        }
+
+        for (call, model) in calls.iter().zip(&models) {
+            let until = step_deadline(Instant::now(), deadline, self.options.model_timeout);
+            let output = self.inference.infer_instant(&call.model, model, &call.row, until);
+            times.set(
+                call.call,
+                output.as_ref().map_or(Duration::ZERO, |timed| timed.computed),
+                false,
+            );
+            session.set_output(call.call, self.scores_of(&call.model, output));
+        }
+        true
+    }
+
+    fn scores_of(
+        &self,
+        model: &str,
+        output: Result<TimedOutput, InferenceError>,
+    ) -> Result<ModelScores, ModelFailure> {
+        let scored = output.and_then(|timed| scores(timed.output)).and_then(require_finite);
+        scored.map_err(|error| self.model_failure(model, &error))
+    }
+
     /// Calls models until the session needs no more. A model that fails, times out or has a full queue
     /// never fails the request; the flow's policy handles it.
     pub(crate) async fn ask_models(
@@ -84,9 +123,7 @@ impl RuntimeCore {
                     ModelCaller::Import => self.inference.infer(hash, call.row, deadline).await,
                 };
                 let is_cached = output.as_ref().is_ok_and(TimedOutput::is_cached);
-                let output = output.and_then(|timed| scores(timed.output)).and_then(require_finite);
-                let output = output.map_err(|error| self.model_failure(&call.model, &error));
-                (call.call, output, started.elapsed(), is_cached)
+                (call.call, self.scores_of(&call.model, output), started.elapsed(), is_cached)
             });
             for (call, output, took, is_cached) in futures::future::join_all(running).await {
                 times.set(call, took, is_cached);

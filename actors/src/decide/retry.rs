@@ -129,7 +129,7 @@ impl Decision<'_> {
             self.core.recording.journal.windows().forget_first_decision(request);
         }
         if !self.core.window_peers.is_alone() {
-            self.core.window_peers.readings.add_own(id, self.shared_body, &self.readings);
+            self.core.window_peers.readings.add_own(id, self.shared_body(), &self.readings);
         }
     }
 
@@ -156,7 +156,7 @@ impl Decision<'_> {
             return Ok(RequestTurn::Reserved(guard));
         };
         let announced = peers.readings.of_decision(DecisionId(first.decision));
-        if announced.is_some_and(|(body, _)| body != self.shared_body) {
+        if announced.is_some_and(|(body, _)| body != self.shared_body()) {
             return Err(RuntimeError::RequestIdConflict(request_id.to_owned()));
         }
         let node_id = first.origin;

@@ -266,7 +266,7 @@ impl<'a> RolloutRequest<'a> {
     }
 
     fn in_overlay(&self, overlay: &'a Overlay) -> Option<Decision<'a>> {
-        let Decision { core, state, timing, shared_request, shared_body, .. } = self.own;
+        let Decision { core, state, timing, shared_request, body_sha256, .. } = self.own;
         let served = overlay.state.flows.get(self.rollout.flow()?)?;
         let (source, score) = (&*overlay.state, overlay.score.as_deref());
         let positive_labels = overlay.positive_labels(self.rollout.is_promoted());
@@ -275,7 +275,7 @@ impl<'a> RolloutRequest<'a> {
             score,
             positive_labels,
             shared_request,
-            shared_body,
+            body_sha256,
             ..Decision::new(core, state, served, timing)
         })
     }

@@ -23,6 +23,7 @@
 mod worker;
 
 use std::collections::VecDeque;
+use std::ops::ControlFlow;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -256,6 +257,22 @@ impl<S: Default + Send + 'static> Permit<S> {
         match self.shared.free_scratch() {
             Some(scratch) => self.run_here(deadline, scratch, work),
             None => self.run_on_worker(deadline, work).await,
+        }
+    }
+
+    /// Runs `work` on an input at once, so the work may borrow. Without a free scratch, it returns the
+    /// permit and the input for [`Self::run`].
+    pub fn try_run<I, T>(
+        self,
+        deadline: Instant,
+        input: I,
+        work: impl FnOnce(I, &mut S) -> JobResult<T>,
+    ) -> ControlFlow<Result<T, PoolError>, (Self, I)> {
+        match self.shared.free_scratch() {
+            Some(scratch) => {
+                ControlFlow::Break(self.run_here(deadline, scratch, |scratch| work(input, scratch)))
+            }
+            None => ControlFlow::Continue((self, input)),
         }
     }
 

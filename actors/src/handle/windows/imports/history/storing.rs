@@ -1,7 +1,5 @@
 //! The writing of a history's evaluated rows.
 
-use std::sync::Arc;
-
 use verdict_decisions::CompletedDecision;
 
 use super::super::{EventMark, append_alias, check_not_in_valkey, corrections};
@@ -110,7 +108,7 @@ fn append(
     let options = RecordOptions {
         took_us: 0,
         stale: false,
-        lease: batch.served.lease.get().map(Arc::as_ref),
+        served: &batch.served,
         cluster_version: core.log.catalogue().version(),
         unit_events: &[],
     };
@@ -122,7 +120,7 @@ fn append(
     if plan.has_renamed_since(batch.received) {
         origin.series.clear();
     }
-    core.recording.append(id, decided, origin, options)?;
+    core.recording.append(id, &mut decided, origin, options)?;
 
     Ok(RowResult::Imported { id, outcome, replaces_event: false, is_overlapping: false })
 }
