@@ -340,12 +340,32 @@ impl KeyRing {
 
 /// Compares two values without an early exit.
 fn equal(left: &[u8], right: &[u8]) -> bool {
-    left.ct_eq(right).into()
+    // Each comparison passes a barrier against the optimiser, so words cost far less than bytes.
+    let (left_words, left_rest) = left.as_chunks();
+    let (right_words, right_rest) = right.as_chunks();
+
+    let mut is_equal = left.len().ct_eq(&right.len()) & left_rest.ct_eq(right_rest);
+    for (left, right) in left_words.iter().zip(right_words) {
+        is_equal &= u64::from_le_bytes(*left).ct_eq(&u64::from_le_bytes(*right));
+    }
+    is_equal.into()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keys_are_equal_only_with_each_byte() {
+        let key = [7; 19];
+        assert!(equal(&key, &[7; 19]));
+
+        for position in 0..key.len() {
+            let mut other = key;
+            other[position] = 8;
+            assert!(!equal(&key, &other) && !equal(&key, &key[..position]), "{position}");
+        }
+    }
 
     fn ring() -> KeyRing {
         let entry =

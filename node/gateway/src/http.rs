@@ -9,7 +9,9 @@
 //! It is one function rather than a stack of middleware: each step is a few instructions on a path
 //! with response times of microseconds, and the order is easy to see.
 
+use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -73,16 +75,14 @@ mod responses;
 mod services;
 
 pub use access::{caller, check_access};
-pub use forwarding::PeerAddress;
 pub use incoming::Incoming;
-pub(crate) use limits::Reserved;
 pub use responses::{Handled, REVISION_HEADER, Reply, json, json_with_revision, json_with_status};
 pub use runtime_errors::problem_of;
 pub use services::{Services, SharedServices, WATCHERS_MAX, records};
 
 use access::RequestContext;
 use body::await_within;
-use keys::{Caller, CatalogueKeys, KeyRing};
+use keys::{Caller, CatalogueKeys, KeyRing, LastKey};
 use limits::Limits;
 use metrics_key::MetricsReaders;
 use origin::Origins;
@@ -148,6 +148,15 @@ pub struct GatewayOptions {
     pub activation_wait: Duration,
     /// Maximum time that a request waits for its requested revision.
     pub revision_wait: Duration,
+}
+
+/// What the requests of one connection share.
+#[derive(Clone, Default)]
+pub(crate) struct Peer {
+    pub address: Option<IpAddr>,
+    pub last_key: LastKey,
+    /// Whether the connection is beyond `http.connections_max`.
+    pub is_reserved: bool,
 }
 
 /// Handler of all HTTP requests, shared by every connection.
@@ -238,11 +247,11 @@ impl Gateway {
     }
 
     /// Runs a request of an authenticated operator through the same handlers as HTTP.
-    pub async fn perform(&self, caller: Caller, request: Request<Body>) -> Response<Body> {
+    pub async fn perform(&self, caller: Caller, mut request: Request<Body>) -> Response<Body> {
         let started = Instant::now();
         let found = self.routes.resolve(request.method(), request.uri().path());
         let caller = caller.with_stated_scopes(&self.catalogue());
-        let response = match self.run(found, Some(caller), request).await {
+        let response = match self.run(found, Some(caller), &mut request).await {
             Ok(response) => response,
             Err(problem) => problem.into_response(),
         };
@@ -251,9 +260,20 @@ impl Gateway {
     }
 
     /// Handles one request. It never fails and never panics.
-    pub async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
+    pub async fn handle(&self, request: Request<Body>) -> Response<Body> {
+        self.handle_from(Peer::default(), request).await
+    }
+
+    /// Handles one request of a connection.
+    pub(crate) async fn handle_from(
+        &self,
+        mut peer: Peer,
+        mut request: Request<Body>,
+    ) -> Response<Body> {
         let started = Instant::now();
-        forwarding::apply(&self.services.http, &mut request);
+        peer.address = peer
+            .address
+            .map(|address| forwarding::apply(&self.services.http, address, &mut request));
         let found = self.routes.resolve(request.method(), request.uri().path());
         let http2 = request.version() == Version::HTTP_2;
         let is_head = request.method() == Method::HEAD;
@@ -264,12 +284,8 @@ impl Gateway {
         let errors = found.error_format(request.uri().path());
         let evaluated = (errors == ErrorFormat::EvaluationFailure).then(|| request.uri().clone());
 
-        let answered = async {
-            let wait = Duration::from_millis(self.services.http.request_timeout_ms);
-            let request = body::read_small_body(request, wait).await?;
-            self.admit(found, request).await
-        };
-        let mut response = match (answered.instrument(span).await, evaluated) {
+        let admitted = pin!(self.admit(found, &peer, &mut request)).instrument(span).await;
+        let mut response = match (admitted, evaluated) {
             (Ok(response), _) => response,
             (Err(problem), Some(uri)) => ofrep::failure(&uri, &problem),
             (Err(problem), None) => match errors {
@@ -303,28 +319,32 @@ impl Gateway {
         response
     }
 
+    /// Checks a request and runs it. Each step borrows the request, so that the future has it only once.
     async fn admit(
         &self,
         found: Resolution<'_>,
-        mut request: Request<Body>,
+        peer: &Peer,
+        request: &mut Request<Body>,
     ) -> HandlerResult<Response<Body>> {
+        let wait = Duration::from_millis(self.services.http.request_timeout_ms);
+        body::read_small_body(request, wait).await?;
+
         let is_public = found.is_public();
-        self.origins.check(is_public, &request)?;
+        self.origins.check(is_public, request)?;
         let cors = self.origins.cors();
         if request.method() == Method::OPTIONS && cors.is_preflight(request.headers()) {
             return Ok(cors.preflight(request.headers(), is_public));
         }
         let console = self.services.console.get().filter(|_| found.route().is_none());
-        if let Some(file) = console.and_then(|console| console.respond(&request)) {
+        if let Some(file) = console.and_then(|console| console.respond(request)) {
             return Ok(file);
         }
         let route = found.route();
         // A stream stays open for hours and has its own limit.
         let is_stream = route.is_some_and(|route| route.is_stream);
         let caller = if found.is_guarded() {
-            let from = request.extensions().get::<PeerAddress>().map(|peer| peer.0);
-            let caller = self.caller(route, &request)?.with_address(from);
-            if request.extensions().get::<Reserved>().is_some() {
+            let caller = self.caller(route, peer, request)?.with_address(peer.address);
+            if peer.is_reserved {
                 self.limits.check_reserved(&caller, is_stream)?;
             }
             self.limits.check_rate(&caller)?;
@@ -336,7 +356,7 @@ impl Gateway {
             None
         };
         consistency::wait_for_min_revision(&self.services, request.headers()).await?;
-        consistency::ensure_linearizable(&self.services, &mut request).await?;
+        consistency::ensure_linearizable(&self.services, request).await?;
         let needs_permit = caller.is_some() && !is_stream;
         let _permit = needs_permit.then(|| self.limits.take_permit(route)).transpose()?;
         let _running = InFlight::enter(&self.services.metrics.in_flight);
@@ -360,10 +380,10 @@ impl Gateway {
         &self,
         found: Resolution<'_>,
         caller: Option<Caller>,
-        mut request: Request<Body>,
+        request: &mut Request<Body>,
     ) -> HandlerResult<Response<Body>> {
-        let endpoint = found.endpoint(&request)?;
-        check_access(endpoint.route, caller.as_ref(), &request)?;
+        let endpoint = found.endpoint(request)?;
+        check_access(endpoint.route, caller.as_ref(), request)?;
         if let Err(error) = self.services.runtime.health().check_in_service()
             && RECORDING.contains(&endpoint.route.operation)
         {
@@ -373,7 +393,8 @@ impl Gateway {
         request.extensions_mut().insert(context);
         let deadline = self.deadline(endpoint.route);
         let is_inline = is_inline(endpoint.route, request.headers());
-        let handling = broken_text::handle(endpoint, Arc::clone(&self.services), request);
+        let handling =
+            broken_text::handle(endpoint, Arc::clone(&self.services), std::mem::take(request));
         let handling = match is_inline {
             true => handling,
             false => Box::pin(verdict_supervision::spawn::aside(handling)),
@@ -393,7 +414,12 @@ impl Gateway {
         }
     }
 
-    fn caller(&self, route: Option<&Route>, request: &Request<Body>) -> HandlerResult<Caller> {
+    fn caller(
+        &self,
+        route: Option<&Route>,
+        peer: &Peer,
+        request: &Request<Body>,
+    ) -> HandlerResult<Caller> {
         let keys = &self.services.keys;
         if route.is_some_and(|route| route.accepts_token)
             && let Some(token) = flag_events::token_of(request.uri())
@@ -402,10 +428,8 @@ impl Gateway {
             return keys.by_stream_token(secret, token, now()).ok_or_else(keys::unknown_key);
         }
         let of_session = sessions::authenticate(&self.services, request);
-        of_session.unwrap_or_else(|| match request.extensions().get() {
-            Some(last) => keys::authenticate_after(keys, last, request.headers()),
-            None => keys::authenticate(keys, request.headers()),
-        })
+        of_session
+            .unwrap_or_else(|| keys::authenticate_after(keys, &peer.last_key, request.headers()))
     }
 }
 

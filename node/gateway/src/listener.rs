@@ -10,7 +10,7 @@
 //! During the grace period every response says `Connection: close`. Clients with a connection pool
 //! then disconnect by themselves, and no request meets a closed socket.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ use verdict_config::Code;
 
 use crate::http::keys::LastKey;
 use crate::http::problem::Problem;
-use crate::http::{Gateway, PeerAddress, Reserved};
+use crate::http::{Gateway, Peer};
 
 use activity::{Activity, Work};
 use head_timeout::HeadTimeout;
@@ -341,7 +341,7 @@ impl Connection {
         tasks.spawn(async move {
             // Small responses must not wait for the client's acknowledgement of the previous one.
             let _ = stream.set_nodelay(true);
-            let from = PeerAddress(from.ip().to_canonical());
+            let from = from.ip().to_canonical();
             let serving = async {
                 let Some(tls) = this.tls.as_deref().map(HttpCertificate::acceptor) else {
                     return this.serve(stream, from, &place, watcher).await;
@@ -363,7 +363,7 @@ impl Connection {
     async fn serve<S>(
         self: &Arc<Self>,
         stream: S,
-        from: PeerAddress,
+        from: IpAddr,
         place: &Place,
         watcher: hyper_util::server::graceful::Watcher,
     ) where
@@ -372,13 +372,9 @@ impl Connection {
         let this = Arc::clone(self);
         let (activity, is_reserved) = (Arc::clone(&place.activity), place.is_reserved());
         let stream = HeadTimeout::new(stream, Arc::clone(&activity), self.header_read);
-        let last_key = LastKey::default();
-        let service = service_fn(move |mut request: Request<Incoming>| {
-            request.extensions_mut().insert(from);
-            request.extensions_mut().insert(last_key.clone());
-            if is_reserved {
-                request.extensions_mut().insert(Reserved);
-            }
+        let peer = Peer { address: Some(from), last_key: LastKey::default(), is_reserved };
+        let service = service_fn(move |request: Request<Incoming>| {
+            let peer = peer.clone();
             let is_last = is_reserved && request.version() < Version::HTTP_2;
             let (this, activity) = (Arc::clone(&this), Arc::clone(&activity));
             let running = activity.begin(Work::Request);
@@ -394,7 +390,7 @@ impl Connection {
                         },
                     },
                 };
-                let mut response = gateway.handle(request.map(Body::new)).await;
+                let mut response = gateway.handle_from(peer, request.map(Body::new)).await;
                 if is_last {
                     let close = HeaderValue::from_static("close");
                     response.headers_mut().insert(header::CONNECTION, close);

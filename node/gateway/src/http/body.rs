@@ -6,7 +6,7 @@
 use std::task::Poll;
 use std::time::Duration;
 
-use axum::body::{Body, Bytes};
+use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::Request;
 use axum::http::{HeaderMap, Version, header};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
@@ -34,19 +34,31 @@ const SMALL_BYTES_MAX: u64 = 16 * 1024;
 /// # Errors
 /// [`Code::RequestInvalid`] if the client stopped sending, [`Code::DeadlineExceeded`] if the body
 /// did not arrive within `wait`.
-pub async fn read_small_body(request: Request, wait: Duration) -> HandlerResult<Request> {
+pub async fn read_small_body(request: &mut Request, wait: Duration) -> HandlerResult<()> {
     let one_after_the_other = request.version() < Version::HTTP_2;
     let length = announced(request.headers()).unwrap_or_default();
     if !one_after_the_other || !(1..=SMALL_BYTES_MAX).contains(&length) {
-        return Ok(request);
+        return Ok(());
     }
-    let (head, body) = request.into_parts();
-    let Ok(collected) = await_within(wait, body.collect()).await else {
+    let Ok(collected) = await_within(wait, collect(request.body_mut())).await else {
         let detail = format!("The body of {length} bytes did not come within {wait:?}.");
         return Err(Problem::new(Code::DeadlineExceeded, detail));
     };
-    let body = collected.map_err(|_| ended_early())?.to_bytes();
-    Ok(Request::from_parts(head, Body::from(body)))
+    *request.body_mut() = Body::from(collected.map_err(|_| ended_early())?);
+    Ok(())
+}
+
+/// Reads a whole body. Most are one frame, which needs no buffer.
+async fn collect<B: HttpBody<Data = Bytes> + Unpin>(mut body: B) -> Result<Bytes, B::Error> {
+    let mut frames: Vec<Bytes> = Vec::new();
+    while let Some(frame) = body.frame().await {
+        let data = frame?.into_data().unwrap_or_default();
+        if frames.is_empty() && body.is_end_stream() {
+            return Ok(data);
+        }
+        frames.extend(Some(data).filter(|data| !data.is_empty()));
+    }
+    Ok(frames.concat().into())
 }
 
 fn ended_early() -> Problem {
@@ -72,8 +84,8 @@ pub async fn read(headers: &HeaderMap, body: Body, bytes_max: usize) -> HandlerR
         return Err(too_large());
     }
     let mut body = body;
-    match Limited::new(&mut body, bytes_max).collect().await {
-        Ok(collected) => Ok(collected.to_bytes()),
+    match collect(Limited::new(&mut body, bytes_max)).await {
+        Ok(bytes) => Ok(bytes),
         Err(error) if error.is::<LengthLimitError>() => {
             drain(body, bytes_max).await;
             Err(too_large())
@@ -326,7 +338,7 @@ pub(super) async fn await_within<F: Future>(
     let mut future = std::pin::pin!(future);
     match futures::poll!(future.as_mut()) {
         Poll::Ready(output) => Ok(output),
-        Poll::Pending => tokio::time::timeout(limit, future).await,
+        Poll::Pending => Box::pin(tokio::time::timeout(limit, future)).await,
     }
 }
 

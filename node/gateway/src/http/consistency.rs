@@ -25,7 +25,8 @@ pub(super) async fn ensure_linearizable(
     let catalogue =
         Box::pin(majority::require(services, Code::NoLeader, runtime.log().linearizable())).await?;
     let catalogue = catalogue.map_err(|error| Problem::new(error.code(), error.to_string()))?;
-    let reached = runtime.wait_for_revision(catalogue.revision(), services.revision_wait).await;
+    let reached =
+        Box::pin(runtime.wait_for_revision(catalogue.revision(), services.revision_wait)).await;
     reached.map_err(|error| problem_of(&error))?;
     let path = request.uri().path();
     let query = if rest.is_empty() { String::new() } else { format!("?{rest}") };
@@ -43,7 +44,8 @@ pub(super) async fn wait_for_min_revision(
 ) -> HandlerResult<()> {
     let Some(value) = headers.get(MIN_REVISION_HEADER) else { return Ok(()) };
     let wanted = parse_revision("X-Verdict-Min-Revision", value)?;
-    let reached = services.runtime.wait_for_revision(wanted, services.revision_wait).await;
+    let reached =
+        Box::pin(services.runtime.wait_for_revision(wanted, services.revision_wait)).await;
     reached.map(|_| ()).map_err(|error| problem_of(&error))
 }
 

@@ -10,10 +10,6 @@ use verdict_config::settings::HttpSettings;
 
 const PREFIX_BYTES_MAX: usize = 256;
 
-/// Client address of a connection, stored as an extension of the request.
-#[derive(Debug, Clone, Copy)]
-pub struct PeerAddress(pub IpAddr);
-
 /// The address that the client used, stored as an extension of the request.
 #[derive(Debug, Clone)]
 pub struct Forwarded {
@@ -25,13 +21,12 @@ pub struct Forwarded {
     pub is_https: bool,
 }
 
-/// Reads the headers of a trusted proxy, and replaces the proxy's address by the client's.
-pub(super) fn apply(http: &HttpSettings, request: &mut Request) {
-    if http.trusted_proxies.is_empty() {
-        return;
+/// Reads the headers of a trusted proxy. Returns the client's address, which otherwise is the peer's.
+pub(super) fn apply(http: &HttpSettings, peer: IpAddr, request: &mut Request) -> IpAddr {
+    if http.trusted_proxies.is_empty() || !http.is_trusted_proxy(peer) {
+        return peer;
     }
-    let peer = request.extensions().get::<PeerAddress>().map(|peer| peer.0);
-    let Some(mut client) = peer.filter(|peer| http.is_trusted_proxy(*peer)) else { return };
+    let mut client = peer;
     let headers = request.headers();
     // Each proxy appends its peer. The entries before the last untrusted one may be forged.
     for entry in entries(headers, "x-forwarded-for").rev() {
@@ -48,8 +43,8 @@ pub(super) fn apply(http: &HttpSettings, request: &mut Request) {
         prefix: prefix.unwrap_or_default().trim_end_matches('/').to_owned(),
         is_https: first("x-forwarded-proto").is_some_and(|it| it.eq_ignore_ascii_case("https")),
     };
-    request.extensions_mut().insert(PeerAddress(client));
     request.extensions_mut().insert(forwarded);
+    client
 }
 
 /// Returns the entries of a header that holds a list.

@@ -1,6 +1,6 @@
 //! API keys in the headers of requests.
 
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, HeaderName, header};
 use verdict_config::Code;
 
 pub use verdict_cluster::keys::{
@@ -8,6 +8,8 @@ pub use verdict_cluster::keys::{
 };
 
 use super::problem::{HandlerResult, Problem};
+
+const KEY_HEADER: HeaderName = HeaderName::from_static("x-api-key");
 
 /// Identifies the caller of a request by `Authorization: Bearer` or `X-API-Key`. If both are sent,
 /// both must be valid, so that a wrong credential is never ignored.
@@ -43,7 +45,7 @@ pub fn unknown_key() -> Problem {
 
 /// Returns the keys of a request, one per header, or `None` for a header without a valid key.
 pub(super) fn presented_keys(headers: &HeaderMap) -> impl Iterator<Item = Option<&str>> {
-    let plain = headers.get_all("x-api-key").iter().map(|value| value.to_str().ok());
+    let plain = headers.get_all(KEY_HEADER).iter().map(|value| value.to_str().ok());
     let bearer = headers.get_all(header::AUTHORIZATION).iter().map(|value| {
         let (scheme, key) = value.to_str().ok()?.split_once(' ')?;
         scheme.eq_ignore_ascii_case("bearer").then(|| key.trim())

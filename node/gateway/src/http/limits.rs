@@ -19,10 +19,6 @@ use super::problem::{HandlerResult, Problem};
 const BURST: Duration = Duration::from_secs(1);
 const RATE_LIMITED: &str = "verdict_http_requests_rate_limited_total";
 
-/// The mark of a request on a connection beyond `http.connections_max`, stored as an extension.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Reserved;
-
 /// The limits of one gateway.
 pub(super) struct Limits {
     requests_max: usize,
