@@ -103,6 +103,10 @@ impl Source {
         let cache = Cache::builder().max_capacity(CACHE_BYTES_MAX).time_to_live(CACHE_TIME_MAX);
         metrics::gauge!("verdict_source_calls_max", "source" => name.to_owned())
             .set(settings.calls_max as f64);
+        // Prometheus sees the first increase only of a series that existed before.
+        for result in ["ok", "failed", "over_limit"] {
+            metrics::counter!("verdict_source_calls_total", "source" => name.to_owned(), "result" => result).increment(0);
+        }
 
         Ok(Self {
             name: name.into(),

@@ -165,6 +165,27 @@ tests:
     alert_rule_test:
       - { alertname: VerdictArchiveTrouble, eval_time: 1h, exp_alerts: [] }
 
+  - name: SourceFailing fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_source_calls_total{job="verdict",source="registry",result="ok"}', values: 0+94x60 }
+      - { series: 'verdict_source_calls_total{job="verdict",source="registry",result="over_limit"}', values: 0+6x60 }
+    alert_rule_test:
+      - alertname: VerdictSourceFailing
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, source: registry }
+            exp_annotations:
+              summary: More than 5 % of a source's calls fail. The node's log has the cause.
+              runbook: docs/runbook.md#verdictsourcefailing
+  - name: SourceFailing does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_source_calls_total{job="verdict",source="registry",result="not_found"}', values: 0+96x60 }
+      - { series: 'verdict_source_calls_total{job="verdict",source="registry",result="failed"}', values: 0+4x60 }
+    alert_rule_test:
+      - { alertname: VerdictSourceFailing, eval_time: 1h, exp_alerts: [] }
+
   - name: BackupOld fires
     interval: 1m
     input_series:

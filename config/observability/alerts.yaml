@@ -114,6 +114,15 @@ groups:
         annotations:
           summary: Decisions lack their windows. Check Valkey.
           runbook: docs/runbook.md#verdictwindowsunavailable
+      - alert: VerdictSourceFailing
+        expr: >-
+          sum by (job, source) (rate(verdict_source_calls_total{result!~"ok|not_found|cached|joined"}[5m]))
+          / sum by (job, source) (rate(verdict_source_calls_total[5m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: More than 5 % of a source's calls fail. The node's log has the cause.
+          runbook: docs/runbook.md#verdictsourcefailing
       - alert: VerdictCertificateEnds
         expr: verdict_certificate_end_seconds - time() < 7 * 86400
         for: 5m
