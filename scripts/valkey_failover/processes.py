@@ -74,7 +74,7 @@ class Node(Process):
         self.settings: dict[str, Json] = {
             "node.data_dir": "data",
             "http.address": f"127.0.0.1:{self.port}",
-            "cluster.address": f"127.0.0.1:{free_port()}",
+            "cluster.peer_address": f"127.0.0.1:{free_port()}",
             "windows.valkey": urls,
             "windows.valkey_timeout_ms": 900,
         } | (more or {})

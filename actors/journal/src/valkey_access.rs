@@ -44,6 +44,8 @@ pub struct ValkeyExtent {
     pub segments: Vec<ValkeySegment>,
     /// The offset up to which it describes the journal.
     pub end: Place,
+    /// The time of its oldest frame.
+    pub oldest_ms: i64,
     /// The most by which an event of this process was ahead of its receipt.
     pub ahead_ms: i64,
     /// The most by which any event may be ahead.
@@ -57,7 +59,7 @@ impl Journal {
     #[must_use]
     pub fn valkey_extent(&self, end: Place) -> ValkeyExtent {
         let outbox = self.valkey();
-        let mut has_earlier_frames = self.role() != JournalRole::Own;
+        let mut oldest_ms = i64::MAX;
         let mut segments = Vec::new();
         let mut bytes_before = 0;
         let mut newest_ms = 0;
@@ -65,15 +67,17 @@ impl Journal {
         let all = self.core().newest_first();
         for segment in all.iter().rev().take_while(|segment| segment.number <= end.segment()) {
             let span = segment.span();
-            has_earlier_frames |= span.at_min < outbox.opened_at.0;
+            oldest_ms = span.at_min.min(oldest_ms);
             newest_ms = span.at_max.max(newest_ms);
             segments.push(ValkeySegment { number: segment.number, bytes_before, newest_ms });
             bytes_before += segment.length();
         }
 
+        let has_earlier_frames = self.role() != JournalRole::Own || oldest_ms < outbox.opened_at.0;
         ValkeyExtent {
             segments,
             end,
+            oldest_ms,
             ahead_ms: outbox.waiting.ahead_ms(),
             ahead_ms_max: self.core().options.window_ahead_ms_max.cast_signed(),
             opened_ms: has_earlier_frames.then_some(outbox.opened_at.0),

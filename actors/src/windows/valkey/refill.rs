@@ -137,8 +137,17 @@ impl Valkey {
         let filling = Arc::clone(&self.filling);
         let journal = feed.journal.clone();
         let end = feed.end();
+        let is_own = journal.id() == self.journal.id();
+        let started_ms = self.journal.valkey().start().unwrap_or_default().at_ms;
+
         let plan = move || {
-            Plan::new(journal.valkey_extent(end), &filling.valkey_windows(), clock::now().0)
+            let extent = journal.valkey_extent(end);
+            let mut windows = filling.valkey_windows();
+            if !is_own && extent.oldest_ms < started_ms {
+                // It may have events of a deleted window that this node never knew, and that can return.
+                windows.longest_ms = None;
+            }
+            Plan::new(extent, &windows, clock::now().0)
         };
         spawn::blocking("valkey", plan).await.ok()
     }

@@ -1,4 +1,4 @@
-//! What a server reports about itself, and whether nodes may use it. It is pure.
+//! The state that a server reports, and whether nodes may use it. It is pure.
 
 use redis::InfoDict;
 

@@ -184,6 +184,7 @@ mod tests {
         let extent = ValkeyExtent {
             segments: (1..=HOURS).map(segment).collect(),
             end: Place::new(HOURS, 9),
+            oldest_ms: 0,
             ahead_ms: 0,
             ahead_ms_max: 300_000,
             opened_ms: Some(NOW_MS),
