@@ -160,7 +160,7 @@ impl JournalCore {
             return Some(pair.to_vec());
         }
 
-        if version <= state.searched_version + changes_min {
+        if !state.merges.is_empty() || version <= state.searched_version + changes_min {
             return None;
         }
         for file in idle {
