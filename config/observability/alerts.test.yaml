@@ -712,6 +712,25 @@ tests:
     alert_rule_test:
       - { alertname: VerdictCertificateEnds, eval_time: 1h, exp_alerts: [] }
 
+  - name: IdIndexBehind fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_journal_unindexed_segments{job="verdict",instance="a"}', values: 0+10x60 }
+    alert_rule_test:
+      - alertname: VerdictIdIndexBehind
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a }
+            exp_annotations:
+              summary: The id index lacks many segments, so decisions and outcomes become slower. Check the disk.
+              runbook: docs/runbook.md#verdictidindexbehind
+  - name: IdIndexBehind does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_journal_unindexed_segments{job="verdict",instance="a"}', values: 7x60 }
+    alert_rule_test:
+      - { alertname: VerdictIdIndexBehind, eval_time: 1h, exp_alerts: [] }
+
   - name: JournalLost fires
     interval: 1m
     input_series:

@@ -136,6 +136,13 @@ groups:
         annotations:
           summary: Files of the journal are gone. /readyz has the details.
           runbook: docs/runbook.md#verdictjournallost
+      - alert: VerdictIdIndexBehind
+        expr: verdict_journal_unindexed_segments > 100
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The id index lacks many segments, so decisions and outcomes become slower. Check the disk.
+          runbook: docs/runbook.md#verdictidindexbehind
       - alert: VerdictArchiveTrouble
         expr: verdict_archive_trouble == 1
         for: 5m
