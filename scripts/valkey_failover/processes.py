@@ -128,7 +128,7 @@ class Node(Process):
     def pay(self, flow: str, cards: list[str], test: bool = False) -> list[Json]:
         items = [{"input": {"card": card}, "test": test} for card in cards]
         response = self.call(f"/v1/decisions/{flow}:batch", {"items": items})
-        return [item["decision"] for item in response["items"]]
+        return list(response["items"])
 
     def peek(self, flow: str, card: str) -> tuple[Json, list[str]]:
         """Returns a card's count and the marks, without a payment."""
