@@ -80,7 +80,9 @@ class Firm:
 
     def decide(self, node: Node, request: Json) -> Json:
         sent = time.monotonic()
+        client_seconds = time.thread_time()
         response = node.post("/v1/decisions/payment", request)
+        self.report.day.client_seconds.append(time.thread_time() - client_seconds)
 
         lag_ms = response["windows"]["lag_ms"] + 1
         node.current_at = max(node.current_at, sent - lag_ms / 1_000)

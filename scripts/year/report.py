@@ -5,6 +5,7 @@ import os
 from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
+from statistics import median, median_high
 
 from .cluster import Cluster
 from .common import Json, expect
@@ -23,6 +24,9 @@ HEADINGS = (
     "memory MB",
     "disk MB",
     "store MB",
+    "relative cost",
+    "median MB",
+    "processor s",
 )
 
 
@@ -43,6 +47,23 @@ class Month:
     memory_bytes: int = 0
     disk_bytes: int = 0
     store_bytes: int = 0
+    processor_seconds: float = 0
+    daily_costs: list[float] = field(default_factory=list)
+    memory_samples: list[int] = field(default_factory=list)
+
+    def relative_cost(self) -> float:
+        return median(self.daily_costs)
+
+    def median_memory_bytes(self) -> int:
+        return median_high(self.memory_samples or [0])
+
+
+@dataclass
+class Day:
+    decisions: int = 0
+    deciding_seconds: float = 0
+    # The script's own processor time for each request. That work never changes, so it shows the machine's speed.
+    client_seconds: list[float] = field(default_factory=list)
 
 
 class Report:
@@ -50,6 +71,7 @@ class Report:
         self.prints_table = prints_table
         self.months: list[Month] = []
         self.month = Month(first_day=1)
+        self.day = Day()
         self.events: Counter[str] = Counter()
         self.last_event = "the start"
         # The first occasion of each kind of alert and mark.
@@ -58,6 +80,7 @@ class Report:
         self.paged: set[str] = set()
         # The result of each check of the learning loop.
         self.learning: dict[str, str] = {}
+        self.ageing: dict[str, str] = {}
 
     def count_payment(self, payment: Payment, degraded: list[str]) -> None:
         self.month.payments += 1
@@ -66,6 +89,7 @@ class Report:
         self.count_decision(degraded)
 
     def count_decision(self, degraded: list[str]) -> None:
+        self.day.decisions += 1
         self.month.decisions += 1
         self.month.degraded += bool(degraded)
         self.month.degraded_by.update(degraded)
@@ -74,8 +98,10 @@ class Report:
             self.first_seen.setdefault(mark, f"after {self.last_event}")
 
     def observe(self, cluster: Cluster) -> None:
-        """Counts the alerts that have begun since the last look, and notes the peak of memory."""
-        self.month.memory_bytes = max(self.month.memory_bytes, *(node.memory_bytes() for node in cluster.nodes))
+        """Counts the alerts that have begun since the last look, and notes the memory."""
+        memory_bytes = max(node.memory_bytes() for node in cluster.nodes)
+        self.month.memory_samples.append(memory_bytes)
+        self.month.memory_bytes = max(self.month.memory_bytes, memory_bytes)
 
         response = cluster.nodes[0].get("/v1/alerts")
         alerts = response["alerts"] + response["resolved"]
@@ -89,11 +115,24 @@ class Report:
                 self.month.alerts[alert["name"]] += 1
                 self.first_seen.setdefault(alert["name"], f"after {self.last_event}: {alert['summary']}")
 
+    def close_day(self) -> None:
+        day = self.day
+        self.day = Day()
+
+        self.month.deciding_seconds += day.deciding_seconds
+        if day.decisions:
+            self.month.daily_costs.append(day.deciding_seconds / day.decisions / median(day.client_seconds))
+
     def close_month(self, cluster: Cluster, last_day: int) -> None:
         month = self.month
         month.last_day = last_day
         month.disk_bytes = max(folder_bytes(node.folder / "data") for node in cluster.nodes)
         month.store_bytes = folder_bytes(cluster.store)
+        month.processor_seconds = cluster.processor_seconds() - sum(past.processor_seconds for past in self.months)
+
+        # Two of these files show what has grown.
+        for node in cluster.nodes:
+            (node.folder / f"metrics-{last_day}.txt").write_text(node.request_text("GET", "/metrics"))
 
         if self.prints_table:
             if not self.months:
@@ -104,8 +143,13 @@ class Report:
         self.month = Month(first_day=last_day + 1)
 
     def to_json(self) -> Json:
-        months = [vars(month) for month in self.months]
-        return {"months": months, "events": self.events, "first_seen": self.first_seen, "learning": self.learning}
+        return {
+            "months": [vars(month) for month in self.months],
+            "events": self.events,
+            "first_seen": self.first_seen,
+            "learning": self.learning,
+            "ageing": self.ageing,
+        }
 
 
 def format_month(month: Month) -> str:
@@ -120,6 +164,9 @@ def format_month(month: Month) -> str:
         month.alerts.total(),
         round(month.deciding_seconds * 1e6 / month.decisions) if month.decisions else "-",
         *(f"{size / 1e6:.1f}" for size in (month.memory_bytes, month.disk_bytes, month.store_bytes)),
+        f"{month.relative_cost():.2f}" if month.daily_costs else "-",
+        f"{month.median_memory_bytes() / 1e6:.1f}",
+        round(month.processor_seconds),
     ]
     row = "  ".join(str(cell).rjust(len(heading)) for cell, heading in zip(cells, HEADINGS, strict=True))
 

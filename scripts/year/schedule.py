@@ -8,6 +8,7 @@ from typing import ParamSpec
 
 from . import (
     accuracy,
+    ageing,
     checks,
     drafts,
     events,
@@ -106,6 +107,9 @@ class Year:
         reason = "the run ended early" if has_learning else f"it needs --days {learning.DAYS_MIN} or more"
         firm.report.learning = dict.fromkeys(learning.CHECKS, f"NOT RUN, {reason}")
 
+        reason = "the run ended early" if days >= ageing.DAYS_MIN else f"it needs --days {ageing.DAYS_MIN} or more"
+        firm.report.ageing = dict.fromkeys(ageing.CHECKS, f"NOT RUN, {reason}")
+
     def run(self, payments: Iterable[Payment]) -> None:
         waiting = deque(payments)
         team.set_up(self.firm)
@@ -130,6 +134,9 @@ class Year:
 
         for event in LAST_EVENTS:
             self.run_event(event)
+
+        if self.days >= ageing.DAYS_MIN:
+            self.attempt(ageing.check_growth, self.firm.report)
 
     def attempt(self, step: Callable[Arguments, None], *values: Arguments.args, **named: Arguments.kwargs) -> None:
         """Runs an event or a check without which the calendar can go on."""
@@ -172,7 +179,7 @@ class Year:
                 firm.pay(payment)
                 if self.learning:
                     self.learning.flow.pay(payment)
-            firm.report.month.deciding_seconds += self.cluster.processor_seconds() - processor_seconds
+            firm.report.day.deciding_seconds += self.cluster.processor_seconds() - processor_seconds
 
             self.cluster.catch_up(until)
             if until == midnight + DAY:
@@ -186,6 +193,7 @@ class Year:
                 self.attempt(self.learning.run_events, self.day, hour)
             self.attempt(firm.report.observe, self.cluster)
 
+        firm.report.close_day()
         self.attempt(check_policy, firm.any_node(), firm.ledger)
         self.attempt(quiet.check_no_pages, firm.report)
 
