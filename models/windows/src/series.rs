@@ -5,11 +5,14 @@
 
 pub mod packed;
 
-use std::ops::Range;
+use std::hint::black_box;
+use std::ops::{Range, RangeInclusive};
 
 use serde::{Deserialize, Serialize};
 use verdict_config::{TimestampMs, Value};
-use verdict_rules::window::{Bucket, WindowMeasure, WindowReading, WindowSpan, read_buckets};
+use verdict_rules::window::{
+    Bucket, Distinct, WindowFunction, WindowMeasure, WindowReading, WindowSpan, read_buckets,
+};
 
 use crate::marks::NEVER;
 use crate::{Query, Scope, Settled};
@@ -287,7 +290,8 @@ impl View<'_> {
         let Query { span, function, result, as_of, .. } = query;
         let places = self.slots.iter().filter(|slot| slot.cell.count() > 0).map(|slot| slot.place);
         let (first, last) = span.counted_buckets(as_of, &places).into_inner();
-        let cells = self.slots.iter().filter(|slot| (first..=last).contains(&slot.place));
+        let needed = self.needed_places(function, first..=last);
+        let cells = self.slots.iter().filter(|slot| needed.contains(&slot.place));
         let cells = cells.map(|slot| &slot.cell);
         let mut reading = if self.measure == WindowMeasure::Events {
             let count = Bucket::Events(cells.map(Cell::count).fold(0, u64::saturating_add));
@@ -297,10 +301,39 @@ impl View<'_> {
                 Cell::Other(bucket) => Some(&**bucket),
                 Cell::Count(_) => None,
             });
+            preload(buckets.clone());
             read_buckets(buckets.chain(more), self.measure, function, result, as_of)
         };
         reading.complete = self.missing_until_ms == NEVER
             || span.bucket_of(TimestampMs(self.missing_until_ms)) < first;
         reading
+    }
+
+    /// Returns the places that a function needs. The newest event is in the newest place with events.
+    fn needed_places(
+        &self,
+        function: WindowFunction,
+        counted: RangeInclusive<i64>,
+    ) -> RangeInclusive<i64> {
+        if !matches!(function, WindowFunction::Last | WindowFunction::SinceLast) {
+            return counted;
+        }
+
+        let filled = self.slots.iter().filter(|slot| matches!(slot.cell, Cell::Other(_)));
+        let newest = filled.map(|slot| slot.place).filter(|place| counted.contains(place)).max();
+        newest.map_or(counted, |place| place..=place)
+    }
+}
+
+/// Brings buckets into the processor's cache. Those of an old series lie far apart. The loads of this
+/// short loop overlap, whereas a merge would wait for them nearly one by one.
+fn preload<'a>(buckets: impl Iterator<Item = &'a Bucket>) {
+    for bucket in buckets {
+        match bucket {
+            Bucket::Amounts(amounts) => _ = black_box(*amounts),
+            Bucket::Squares(squares) => _ = black_box(**squares),
+            Bucket::Values(_, Distinct::Exact(hashes)) => _ = black_box(hashes.first().copied()),
+            _ => {}
+        }
     }
 }
