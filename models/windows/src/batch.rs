@@ -149,6 +149,12 @@ impl Batch {
         self.deltas.len() + self.requests.len() + self.lost.len() == 0 && self.coverage.is_none()
     }
 
+    /// Returns whether the batch may be a page of a transfer, whose end visits every series.
+    #[must_use]
+    pub const fn may_be_transfer(&self) -> bool {
+        self.begins_transfer || self.from.is_in_backlog()
+    }
+
     /// Returns the requests that the batch announces.
     #[must_use]
     pub fn requests(&self) -> &[Request] {

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use verdict_config::{TimestampMs, Value};
 use verdict_rules::window::{Bucket, WindowMeasure};
 
-use crate::series::Cell;
+use crate::series::{Cell, OWN, Series};
 use crate::shard::HashedMap;
 
 /// Maximum events that stay apart.
@@ -31,11 +31,19 @@ impl Split {
     }
 }
 
+/// The bucket of an event, and the sequence number of its change.
+#[derive(Debug)]
+struct Arrival {
+    series: u128,
+    place: i64,
+    sequence: u64,
+}
+
 #[derive(Debug, Default)]
 pub struct RecentEvents {
     buckets: HashedMap<BucketKey, Split>,
-    /// The bucket of each event, oldest first.
-    order: VecDeque<BucketKey>,
+    /// Oldest first.
+    order: VecDeque<Arrival>,
 }
 
 impl RecentEvents {
@@ -44,22 +52,19 @@ impl RecentEvents {
         !self.buckets.is_empty() && self.buckets.contains_key(&key)
     }
 
-    /// Keeps an event apart. `before` is the bucket without it.
-    pub fn push(
-        &mut self,
-        key: BucketKey,
-        measure: WindowMeasure,
-        before: &Cell,
-        event: (TimestampMs, Value),
-    ) {
-        match self.buckets.get_mut(&key).filter(|split| split.describes(before)) {
+    /// Keeps an event apart. `before` is its series without it.
+    pub fn push(&mut self, key: BucketKey, before: &Series, event: (TimestampMs, Value)) {
+        let (series, place) = key;
+        let cell = before.cell(OWN, place).unwrap_or(&Cell::EMPTY);
+
+        match self.buckets.get_mut(&key).filter(|split| split.describes(cell)) {
             Some(split) => split.events.push_back(event),
             None => {
-                let split = Split { older: before.to_bucket(measure), events: [event].into() };
+                let split = Split { older: cell.to_bucket(before.measure), events: [event].into() };
                 self.buckets.insert(key, split);
             }
         }
-        self.order.push_back(key);
+        self.order.push_back(Arrival { series, place, sequence: before.sequence });
         if self.order.len() > EVENTS_MAX {
             self.merge_oldest();
         }
@@ -70,8 +75,16 @@ impl RecentEvents {
         self.buckets.retain(|(series, _), _| !is_erased(*series));
     }
 
+    /// Stops keeping apart the events before a sequence number.
+    pub fn merge_before(&mut self, sequence: u64) {
+        while self.order.front().is_some_and(|oldest| oldest.sequence < sequence) {
+            self.merge_oldest();
+        }
+    }
+
     fn merge_oldest(&mut self) {
-        let Some(key) = self.order.pop_front() else { return };
+        let Some(oldest) = self.order.pop_front() else { return };
+        let key = (oldest.series, oldest.place);
         let Some(split) = self.buckets.get_mut(&key) else { return };
         if let Some((at, value)) = split.events.pop_front() {
             split.older.add(at, Some(&value));

@@ -65,14 +65,30 @@ impl<T: Copy> Log<T> {
             None => self.chunks.push_back(Arc::new(vec![(request, data)])),
         }
         while self.len() >= entries_max.saturating_add(CHUNK_ENTRIES) {
-            let Some(oldest) = self.chunks.pop_front() else { break };
-            for (position, (request, _)) in (self.start..).zip(oldest.iter()) {
-                if self.positions.get(&(request.hash as u64)) == Some(&position) {
-                    self.positions.remove(&(request.hash as u64));
-                }
-            }
-            self.start += CHUNK_ENTRIES as u64;
+            self.drop_oldest_chunk();
         }
+    }
+
+    fn drop_oldest_chunk(&mut self) {
+        let Some(oldest) = self.chunks.pop_front() else { return };
+        for (position, (request, _)) in (self.start..).zip(oldest.iter()) {
+            if self.positions.get(&(request.hash as u64)) == Some(&position) {
+                self.positions.remove(&(request.hash as u64));
+            }
+        }
+        self.start += CHUNK_ENTRIES as u64;
+    }
+
+    /// Drops the oldest chunk if it is full and all its entries may go. Returns its last entry's data.
+    fn expire_chunk(&mut self, may_go: impl Fn(Request, T) -> bool) -> Option<T> {
+        let oldest = self.chunks.front()?;
+        let (_, last) = *oldest.get(CHUNK_ENTRIES - 1)?;
+        if !oldest.iter().rev().all(|(request, data)| may_go(*request, *data)) {
+            return None;
+        }
+
+        self.drop_oldest_chunk();
+        Some(last)
     }
 
     fn without_positions(&self) -> Self {
@@ -170,6 +186,17 @@ impl Requests {
         let is_old = |(request, _): &(Request, NodeId)| !is_remembered(request.decision, since, 0);
         let old = self.others.chunks.partition_point(|chunk| chunk.last().is_some_and(is_old));
         self.others.len().saturating_sub(old * CHUNK_ENTRIES)
+    }
+
+    /// Drops at most one chunk of each log, with decisions from before a time. Own requests after the
+    /// sequence number `confirmed` stay. Returns the sequence number of the last own one that went.
+    pub fn expire(&mut self, before: TimestampMs, confirmed: u64) -> Option<u64> {
+        let is_old = |request: Request| !is_remembered(request.decision, before, 0);
+        self.others.expire_chunk(|request, _| is_old(request));
+
+        let last =
+            self.own.expire_chunk(|request, own| is_old(request) && own.sequence <= confirmed)?;
+        Some(last.sequence)
     }
 
     pub fn forget_other(&mut self, hash: u128) {

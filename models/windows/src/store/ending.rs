@@ -1,4 +1,4 @@
-//! The end of series on a running node, so that their values leave its memory and its checkpoints.
+//! The end of series and request ids on a running node, so that they leave its memory and checkpoints.
 
 use verdict_config::TimestampMs;
 use verdict_config::time::DAY_MS;
@@ -8,7 +8,28 @@ use crate::Scope;
 use crate::marks::Mark;
 use crate::series::Series;
 
+/// A request id stays for this multiple of its time, because the clocks of members may differ.
+const REQUEST_TIMES_KEPT: u64 = 2;
+
 impl WindowStore {
+    /// Drops some of the request ids that no retry can use any more.
+    ///
+    /// Old ids still reveal the duplicates of a long partition. So the store must be current with all
+    /// other members, and each of them must have its changes through the sequence number `confirmed`.
+    pub fn forget_old_requests(&self, now: TimestampMs, confirmed: u64) {
+        let state = &mut *self.state.lock();
+        // The removal of a duplicate needs its first decision and its events.
+        if !state.requests.doubles.is_empty() {
+            return;
+        }
+
+        let kept_ms = self.options.request_ms.saturating_mul(REQUEST_TIMES_KEPT);
+        let before = TimestampMs(now.0.saturating_sub_unsigned(kept_ms));
+        if let Some(sequence) = state.requests.expire(before, confirmed) {
+            state.recent.merge_before(sequence);
+        }
+    }
+
     /// Drops the series that ended more than their length ago, or more than a day. Returns their number.
     ///
     /// Requests may be late, so a flow's time is that of its newest event, unless the flow is gone.

@@ -180,8 +180,7 @@ fn add_event(state: &mut State, series: &mut Series, event: &Event, has_request:
     if let Some(value) = value.as_ref().filter(|_| state.changed.is_some()) {
         let key = (event.series, series.span.bucket_of(event.at));
         if has_request || state.recent.has(key) {
-            let before = series.cell(OWN, key.1).unwrap_or(&Cell::EMPTY);
-            state.recent.push(key, series.measure, before, (event.at, value.clone()));
+            state.recent.push(key, series, (event.at, value.clone()));
         }
     }
     series.add(event.at, value.as_ref());

@@ -4,7 +4,9 @@ use verdict_config::Value;
 use verdict_rules::window::WindowFunction;
 use verdict_windows::{FirstDecision, Origin, Request, StoreOptions, WindowStore};
 
-use crate::support::{NOW, PAGE_BYTES, after, catch_up, count, events, query, record, store};
+use crate::support::{
+    NOW, PAGE_BYTES, after, catch_up, count, events, query, record, snapshot_bytes, store,
+};
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -48,6 +50,55 @@ fn only_the_later_nodes_take_their_event_out() {
     }
     exchange();
     assert!(nodes.iter().all(|node| values(node) == [3, 18, 5, 7, 3, 7]));
+}
+
+#[test]
+fn the_request_ids_of_a_month_take_no_more_room_than_those_of_a_week() {
+    let origin = store(1);
+    let receiver = store(2);
+
+    let mut sizes = Vec::new();
+    for day in 0..30 {
+        let today = day * DAY_MS;
+        for number in 1..=512 {
+            record(&origin, &[], Some(request((today + number) as u128, today)));
+        }
+        catch_up(&receiver, 1, &origin, PAGE_BYTES);
+
+        for node in [&origin, &receiver] {
+            node.forget_old_requests(after(today), node.sequence());
+            let of_yesterday = (today - DAY_MS).max(0) as u128 + 1;
+            assert!(node.first_attempt(of_yesterday, after(today)).is_some());
+        }
+        sizes.push(snapshot_bytes(&origin).len() + snapshot_bytes(&receiver).len());
+    }
+
+    assert!(sizes[29] < sizes[7] * 11 / 10, "{sizes:?}");
+}
+
+#[test]
+fn old_request_ids_stay_until_a_partition_has_shown_its_duplicates() {
+    let first = store(1);
+    let second = store(2);
+    record(&second, &events(0, NOW, 5), None);
+    record(&first, &events(0, NOW, 7), Some(request(1, 0)));
+    record(&second, &events(0, NOW, 90), Some(request(1, 5)));
+    for hash in 2..2_000 {
+        record(&first, &[], Some(request(hash, 9)));
+        record(&second, &[], Some(request(hash + 2_000, 9)));
+    }
+
+    let later = after(9 * DAY_MS);
+    first.forget_old_requests(later, 0);
+    catch_up(&second, 1, &first, PAGE_BYTES);
+    second.forget_old_requests(later, second.sequence());
+    assert_eq!(second.doubles(9), [request(1, 5).decision]);
+    assert!(second.first_decision(1, NOW).is_some());
+
+    second.take_out(request(1, 5).decision, &events(0, NOW, 90));
+    second.forget_old_requests(later, second.sequence());
+    assert_eq!(second.first_attempt(1, NOW), None);
+    assert_eq!(values(&second), [2, 12, 5, 7, 2, 7]);
 }
 
 #[test]

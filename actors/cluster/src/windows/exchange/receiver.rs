@@ -28,6 +28,9 @@ const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 /// The time between two runs of the duty while the exchange is idle.
 const IDLE_PERIOD: Duration = Duration::from_secs(1);
+/// The largest batch that the pulling task applies itself. It takes the locks that decisions take on
+/// the same threads, and the change to a blocking thread would cost as much as the work.
+const INLINE_BYTES_MAX: usize = 16 << 10;
 
 /// The duty that keeps one task for each other member.
 pub(crate) struct ExchangeWindows {
@@ -75,6 +78,7 @@ impl Duty for ExchangeWindows {
         }
 
         take_out_doubles(agent).await?;
+        forget_old_requests(agent);
         Ok(if peers.is_idle() { Next::After(IDLE_PERIOD) } else { Next::Period })
     }
 
@@ -189,11 +193,37 @@ fn set_lag_metric(node_id: u64, lag: Duration) {
 }
 
 async fn take_out_doubles(Agent { cluster, runtime, .. }: &Agent) -> Result<(), ClusterError> {
+    if runtime.windows().window_journal().windows().doubles(1).is_empty() {
+        // A rate in Prometheus needs the zero.
+        metrics::counter!("verdict_window_doubles_total").increment(0);
+        return Ok(());
+    }
+
     let runtime = runtime.clone();
     let taken =
         cluster.inner.windows.run_blocking(move || runtime.windows().take_out_doubles()).await?;
     metrics::counter!("verdict_window_doubles_total").increment(taken?);
     Ok(())
+}
+
+/// Drops expired request ids, unless a member that lags may have decided them too.
+fn forget_old_requests(Agent { cluster, runtime, .. }: &Agent) {
+    if !cluster.log().trusts_clock() {
+        return;
+    }
+
+    let peers = runtime.windows().window_peers();
+    let lag_max = Duration::from_millis(peers.settings().partial_after_ms);
+    let mut confirmed = u64::MAX;
+    for peer in peers.roster().iter() {
+        if peers.lag_of(peer.node_id).is_none_or(|lag| lag > lag_max) {
+            return;
+        }
+        confirmed = confirmed.min(cluster.inner.windows.link(peer.node_id, |link| link.confirmed));
+    }
+
+    let now = verdict_supervision::clock::now();
+    runtime.windows().window_journal().windows().forget_old_requests(now, confirmed);
 }
 
 /// The receiver's side of a link.
@@ -334,10 +364,11 @@ impl Receiver {
     async fn apply(&self, batch: Batch) -> Result<bool, ClusterError> {
         let (journal, origin) =
             (self.agent.runtime.windows().window_journal().clone(), self.node_id);
-        let is_heartbeat = batch.is_empty();
+        let is_brief =
+            batch.is_empty() || (!batch.may_be_transfer() && batch.size() <= INLINE_BYTES_MAX);
         let apply = move || journal.apply_window_batch(origin, &batch);
         let exchange = &self.agent.cluster.inner.windows;
-        let applied = if is_heartbeat { apply() } else { exchange.run_blocking(apply).await? };
+        let applied = if is_brief { apply() } else { exchange.run_blocking(apply).await? };
         let invalid = |error| ClusterError::new(Code::PeerMessageInvalid, format!("{error}"), true);
         let applied = applied.map_err(invalid)?;
         if applied.doubles > 0 {
