@@ -95,6 +95,10 @@ pub struct NodeStart {
 /// The threads for blocking work, as tokio has them by default.
 const BLOCKING_THREADS: usize = 512;
 
+/// The time after which an idle blocking thread ends, and returns its heap. Tokio gives work to these
+/// threads in turn, so with its default of ten seconds the duties keep dozens of them alive.
+const THREAD_IDLE_MAX: Duration = Duration::from_secs(1);
+
 /// Runs a node until it receives a stop signal.
 ///
 /// # Errors
@@ -114,6 +118,7 @@ pub fn run(
         .max_blocking_threads(BLOCKING_THREADS + calls_max)
         .enable_all()
         .thread_name("verdict-http")
+        .thread_keep_alive(THREAD_IDLE_MAX)
         .build()
         .map_err(|error| NodeError::Process(error.to_string()))?;
 

@@ -94,6 +94,11 @@ impl PeerService for ClusterService {
         })
     }
 
+    fn threads_of(&self, channel: PeerChannel) -> Option<tokio::runtime::Handle> {
+        // Batches are built there. Each one would otherwise wake the threads of the log twice.
+        (channel == PeerChannel::Windows).then(|| self.cluster.inner.windows.threads.clone())
+    }
+
     fn is_removed(&self, node: u64) -> bool {
         self.cluster.log().is_removed(node)
     }

@@ -12,9 +12,11 @@ use rustls_pki_types::CertificateDer;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::rustls::server::Acceptor;
+use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -63,6 +65,11 @@ pub type ServiceFuture<'a> = Pin<Box<dyn Future<Output = Vec<u8>> + Send + 'a>>;
 pub trait PeerService: Send + Sync + 'static {
     /// Handles a request of the node `from`, which the certificate proves.
     fn handle(&self, from: u64, channel: PeerChannel, request: Vec<u8>) -> ServiceFuture<'_>;
+
+    /// Returns the threads that serve a channel's connections, if not those of the listener.
+    fn threads_of(&self, _channel: PeerChannel) -> Option<Handle> {
+        None
+    }
 
     /// Returns whether a node was removed from the cluster. Removed nodes get no response.
     fn is_removed(&self, _node: u64) -> bool {
@@ -122,6 +129,14 @@ pub fn set_socket_options(stream: &TcpStream) -> std::io::Result<()> {
     socket.set_tcp_keepalive(&keepalive)?;
     #[cfg(any(target_os = "linux", target_os = "android"))]
     socket.set_tcp_user_timeout(Some(Duration::from_secs(20)))?;
+    Ok(())
+}
+
+/// Lets the current runtime wait for a socket, in place of the runtime that accepted it.
+fn register_here(socket: &mut TcpStream) -> std::io::Result<()> {
+    let duplicate = SockRef::from(&*socket).try_clone()?;
+    duplicate.set_nonblocking(true)?;
+    *socket = TcpStream::from_std(duplicate.into())?;
     Ok(())
 }
 
@@ -298,7 +313,7 @@ impl ServerState {
         self.counts.opened.fetch_add(1, Ordering::Relaxed);
         let (from, chain) = (caller.hello.from, caller.chain.clone());
         tokio::select! {
-            () = self.serve(stream, caller) => {}
+            () = self.serve_member(stream, caller) => {}
             () = wait_until_distrusted(identities, chain) => {
                 tracing::info!(
                     from,
@@ -311,6 +326,27 @@ impl ServerState {
         }
     }
 
+    /// Serves a member on the threads of its channel, until this future is dropped.
+    async fn serve_member(self: &Arc<Self>, mut stream: TlsStream<TcpStream>, caller: Caller) {
+        let threads = match caller.hello.purpose {
+            Purpose::Channel(channel) => self.service.threads_of(channel),
+            Purpose::Join => None,
+        };
+        let Some(threads) = threads else { return self.serve(stream, caller).await };
+
+        let server = Arc::clone(self);
+        let closed = CancellationToken::new();
+        let _close = closed.clone().drop_guard();
+        let serving = async move {
+            let (socket, _) = stream.get_mut();
+            if let Err(error) = register_here(socket) {
+                return server.refuse(&error);
+            }
+            closed.run_until_cancelled(server.serve(stream, caller)).await;
+        };
+        drop(self.tasks.spawn_on(serving, &threads).await);
+    }
+
     fn refuse(&self, error: &dyn std::fmt::Display) {
         self.counts.refused.fetch_add(1, Ordering::Relaxed);
         tracing::debug!(%error, "a peer's connection was not taken");
@@ -320,7 +356,7 @@ impl ServerState {
         &self,
         stream: TcpStream,
         own: &PeerIdentity,
-    ) -> std::io::Result<(tokio_rustls::server::TlsStream<TcpStream>, Caller)> {
+    ) -> std::io::Result<(TlsStream<TcpStream>, Caller)> {
         set_socket_options(&stream)?;
         let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
         let greeting_name = node_name(GREETING_CLUSTER, GREETING_NODE);

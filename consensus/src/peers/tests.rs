@@ -65,6 +65,10 @@ impl PeerService for Echo {
         })
     }
 
+    fn threads_of(&self, channel: PeerChannel) -> Option<tokio::runtime::Handle> {
+        (channel == PeerChannel::Blob).then(tokio::runtime::Handle::current)
+    }
+
     fn join(&self, caller: JoiningNode, request: Vec<u8>) -> ServiceFuture<'_> {
         Box::pin(async move {
             let shown = caller.certificate.and_then(|der| node_of_certificate(&der, CLUSTER));

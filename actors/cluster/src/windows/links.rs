@@ -46,8 +46,8 @@ impl RegionFlows {
 
 /// The state that the duties and handlers of the exchange share.
 pub(crate) struct Exchange {
-    /// The threads of requests. Handlers begin on those of the log, which must wait for no lock of the
-    /// windows and no disk.
+    /// The threads of requests. Handlers of other channels begin on those of the log, which must wait
+    /// for no lock of the windows and no disk.
     pub(crate) threads: tokio::runtime::Handle,
     /// A key that this node has proposed, or is about to install.
     pub(crate) proposed_key: Mutex<Option<[u8; 32]>>,

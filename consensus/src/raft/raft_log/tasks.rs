@@ -125,6 +125,10 @@ pub(super) async fn sync_committed_periodically(core: Arc<RaftCore>) {
                 .await,
         );
         tokio::time::sleep(COMMITTED_SYNC_INTERVAL).await;
+        if core.store.committed().is_none_or(|last| last.index <= core.store.committed_durable()) {
+            continue;
+        }
+
         let store = core.store.clone();
         let synced = tokio::task::spawn_blocking(move || store.sync_committed()).await;
         if synced.is_err() {
