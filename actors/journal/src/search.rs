@@ -15,6 +15,7 @@ use super::policy::Retention;
 use super::query::{FLAG_PREFIX, IMPORT_PREFIX, Page, Rank, SearchQuery};
 use super::segment::{Segment, SegmentIndex};
 use super::segment_choice::{self, sort_newest_first};
+use super::segment_tree::{Extent, Order};
 use super::{JournalError, Place, request_hash};
 
 const PAGE_DEFAULT: usize = 50;
@@ -105,7 +106,7 @@ impl<'a> Filter<'a> {
     pub fn segments(&self) -> Vec<Arc<Segment>> {
         let mut segments = match &self.query.request_id {
             Some(id) => self.segments_with_request(id),
-            None => self.core.newest_first(),
+            None => self.segments_since(),
         };
         segments.retain(|segment| {
             let span = segment.span().of_records();
@@ -116,6 +117,16 @@ impl<'a> Filter<'a> {
         segments
             .sort_by_cached_key(|segment| std::cmp::Reverse(segment.span().of_records().at_max));
         segments
+    }
+
+    /// Returns the segments from the first one on that may have rows of the period, newest first.
+    fn segments_since(&self) -> Vec<Arc<Segment>> {
+        let since_ms = self.query.since.map_or(i64::MIN, |since| since.0);
+        let may_have = |extent: &Extent| extent.at_max >= since_ms || extent.has_imports;
+
+        let segments = self.core.segments.read();
+        let first = segments.tree.find(0..=u64::MAX, Order::OldestFirst, &may_have).unwrap_or(0);
+        segments.iter().rev().take_while(|segment| segment.number >= first).cloned().collect()
     }
 
     /// Returns the segments that may have a request id in any wanted flow, newest first.
