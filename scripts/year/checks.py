@@ -1,5 +1,6 @@
 """Comparisons of what the cluster has stored with the ledger."""
 
+import re
 from collections import Counter
 from decimal import Decimal
 
@@ -10,6 +11,8 @@ from .ledger import RETENTION, Ledger, Payment
 
 # A record goes with the newest one of its segment.
 EXPIRY_SLACK = 2 * DAY
+# A node indexes eight segments at a time.
+UNINDEXED_SEGMENTS_MAX = 16
 
 
 def check_records(node: Node, ledger: Ledger, day: int) -> None:
@@ -53,6 +56,17 @@ def check_counts(node: Node, ledger: Ledger) -> None:
 
     eventually(check)
     check_figures(node, ledger)
+
+
+def check_id_index(node: Node) -> None:
+    """The id index keeps up through crashes, erasures and retention. Chargebacks by request id test its content."""
+
+    def check() -> None:
+        values = re.findall(r"^verdict_journal_unindexed_segments\S* (\d+)", node.request_text("GET", "/metrics"), re.M)
+        is_current = [int(value) <= UNINDEXED_SEGMENTS_MAX for value in values]
+        expect(f"the id index of {node.name}, which lacks {values} segments, is current", is_current, [True])
+
+    eventually(check)
 
 
 def check_erased(node: Node, ledger: Ledger) -> None:

@@ -184,6 +184,7 @@ class Year:
             self.cluster.catch_up(until)
             if until == midnight + DAY:
                 self.attempt(checks.check_records, firm.any_node(), firm.ledger, midnight)
+                self.attempt(checks.check_id_index, firm.any_node())
 
             for event_hour, is_due, event in calendar_of(self.day, self.days):
                 if is_due and event_hour == hour:
