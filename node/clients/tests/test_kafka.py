@@ -1,126 +1,40 @@
-"""The bridge as a process, between librdkafka's mock cluster and three nodes of its own. The last test kills one."""
+"""The bridge as a process, between a real broker and three nodes of its own. The last test kills one.
 
+long_kafka.py has the slower tests.
+"""
+
+import io
 import json
 import os
 import signal
-import subprocess
-import sys
 import time
-import uuid
-from types import SimpleNamespace
+from decimal import Decimal
 
-import httpx2
+import fastavro
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
-from conftest import FLOW, Server, catch_up, eventually, new_key, program, put
+from conftest import Server, eventually, new_key, program
+from kafka_stage import DAY_S, SECRET, milliseconds_ago, payment, run_broker, run_nodes, run_stage
 
-import verdict
-
-SECRET = "4111111111111111"
-INPUTS = ["requests", "outcomes"]
-OUTPUTS = ["decisions", "resolutions", "records", "faults"]
 BUSY = 429, {}, json.dumps({"status": 429, "code": "VD0804", "detail": "busy", "faults": []}).encode()
 
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("kafka")
-    try:
-        started = program("cluster", "up", "3", "--empty", "--base-port", "8340", cwd=folder)
-        urls, pids = ([node[name] for node in started["nodes"]] for name in ("http", "pid"))
-        with verdict.Client(urls, started["api_key"]) as client:
-            label = {"label": "pay_fraud", "outcomes": [{"outcome": "chargeback", "means": "positive"}]}
-            objects = [put("label", "pay_fraud", {**label, "mature_after": "30d"})]
-            client.change([*objects, put("queue", "desk", {"queue": "desk"})], "the tests of the bridge")
-            yield SimpleNamespace(folder=folder, urls=urls, pids=pids, key=started["api_key"], client=client)
-    finally:
-        program("cluster", "down", cwd=folder)
+    yield from run_nodes(tmp_path_factory.mktemp("kafka"), 3)
 
 
-class Stage:
-    """New brokers, a new flow, and the bridges between them."""
-
-    def __init__(self, nodes, folder):
-        self.nodes, self.folder, self.flow, self.bridges = nodes, folder, f"pay{uuid.uuid4().hex[:8]}", []
-        fields = {**FLOW["fields"], "card": {"type": "symbol", "sensitive": True}}
-        rule = {"id": "large", "when": 'amount > 1000 && card != "x"', "then": {"outcome": "review"}}
-        flow = put("flow", self.flow, {**FLOW, "flow": self.flow, "fields": fields, "rules": [self.flow]})
-        rules = put("rule_set", self.flow, {"rule_set": self.flow, "flow": self.flow, "rules": [rule]})
-        nodes.client.change([flow, rules], "a flow for one test")
-        catch_up(nodes.urls, nodes.key)
-        self.producer = Producer({"test.mock.num.brokers": 3, "message.max.bytes": 4_000_000})
-        self.brokers = ",".join(f"{it.host}:{it.port}" for it in self.producer.list_topics().brokers.values())
-        self.partitions = {it: self.producer.list_topics(it).topics[it].partitions for it in INPUTS + OUTPUTS}
-        self.reader = self.open_consumer("reader")
-        self.reader.assign([TopicPartition(topic, at, 0) for topic in OUTPUTS for at in self.partitions[topic]])
-        self.seen = []
-        (folder / "config").write_text("# Quick rebalances\nsession.timeout.ms=6000\nheartbeat.interval.ms=500\n")
-
-    def open_consumer(self, group):
-        return Consumer({"bootstrap.servers": self.brokers, "group.id": group, "enable.auto.commit": False})
-
-    def start(self, *more, urls=None, key=None, topics=("requests", "decisions", "outcomes", "faults")):
-        command = [sys.executable, "-m", "verdict.kafka", f"--brokers={self.brokers}", f"--flow={self.flow}"]
-        command += ["--group=bridge", "--config=config", "--batch=20", *(f"--{it}={it}" for it in topics), *more]
-        variables = {"VERDICT_URL": ",".join(urls or self.nodes.urls), "VERDICT_API_KEY": key or self.nodes.key}
-        with open(self.folder / "log", "a") as log:
-            self.bridges.append(subprocess.Popen(command, env=os.environ | variables, cwd=self.folder, stderr=log))
-        return self.bridges[-1]
-
-    def log(self):
-        return (self.folder / "log").read_text()
-
-    def send(self, topic, values, **options):
-        for at, value in enumerate(values):
-            content = json.dumps(value) if isinstance(value, dict) else value
-            self.producer.produce(topic, content, f"{SECRET}-{at}", **options)
-        assert self.producer.flush(60) == 0
-
-    def read(self, topic):
-        """Returns all that the topic has by now."""
-        ends = [self.reader.get_watermark_offsets(TopicPartition(topic, at), 60)[1] for at in self.partitions[topic]]
-
-        def has_all():
-            self.seen += self.reader.consume(1_000, 0.05)
-            return sum(it.topic() == topic for it in self.seen) >= sum(ends)
-
-        eventually(has_all)
-        assert not any(SECRET.encode() in it.key() + it.value() for it in self.seen)
-        return [json.loads(it.value()) for it in self.seen if it.topic() == topic]
-
-    def committed(self, topic="requests"):
-        consumer = self.open_consumer("bridge" if topic == "requests" else f"bridge-{topic}")
-        offsets = consumer.committed([TopicPartition(topic, at) for at in self.partitions[topic]], 60)
-        consumer.close()
-        return sum(max(it.offset, 0) for it in offsets)
-
-    def forward(self, request, node=0):
-        headers = {name: request.headers[name] for name in ("Authorization", "Content-Type")}
-        response = httpx2.post(self.nodes.urls[node] + request.path, content=request.body, headers=headers, timeout=60)
-        return response.status_code, {}, response.content
-
-    def check_one_decision_each(self, count):
-        eventually(lambda: self.committed() == count)
-        pairs = {(it["request_id"], it["decision_id"]) for it in self.read("decisions")}
-        assert len(pairs) == len(dict(pairs)) == count
-        assert self.read("faults") == []
-        eventually(lambda: len(self.nodes.client.search(flow=self.flow, limit=None, partial=True)) == count)
+@pytest.fixture(scope="module")
+def broker(tmp_path_factory):
+    yield from run_broker(tmp_path_factory.mktemp("broker"))
 
 
 @pytest.fixture
-def stage(nodes, tmp_path):
-    stage = Stage(nodes, tmp_path)
-    yield stage
-    for bridge in stage.bridges:
-        bridge.kill()
-        bridge.wait()
-    stage.reader.close()
-    print(stage.log())
-    assert SECRET not in stage.log()
+def stage(broker, nodes, tmp_path):
+    yield from run_stage(broker, nodes, tmp_path)
 
 
-def payment(amount=10, **more):
-    return {"input": {"card": SECRET, "amount": amount}, **more}
+def count_batches(server):
+    return sum(":batch" in request.path for request in server.seen)
 
 
 def test_bad_messages_give_their_place_and_stop_no_others(stage):
@@ -135,12 +49,12 @@ def test_bad_messages_give_their_place_and_stop_no_others(stage):
     assert sorted(faults) == list(range(1, len(bad) + 1))
     assert [faults[at]["code"] for at in (1, 4, 8)] == ["VD0401", "VD0402", "VD0405"]
     assert (faults[4]["topic"], faults[4]["partition"], faults[4]["faults"][0]["path"]) == (
-        "requests",
+        stage.name("requests"),
         1,
         "input.amount",
     )
     decisions = {it["request_id"]: it for it in stage.read("decisions")}
-    assert decisions.keys() == {"own", "requests:1:9"}
+    assert decisions.keys() == {"own", stage.name("requests:1:9")}
     assert decisions["own"]["as_of"] == time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(sent_at))
     assert "0.1234567890123456789" in str(stage.nodes.client.search(flow=stage.flow, request_id="own"))
 
@@ -154,6 +68,7 @@ def test_a_busy_node_pauses_requests_and_outcomes_wait_for_their_decisions(stage
         stage.start("--timeout=3", urls=[node.url])
         eventually(lambda: "cause=VD0804" in stage.log() and "cause=VD0404" in stage.log())
         assert (stage.committed(), stage.committed("outcomes"), stage.read("decisions")) == (0, 0, [])
+        assert stage.ask().startswith("503")
         is_busy = False
         eventually(lambda: (stage.committed(), stage.committed("outcomes")) == (70, 3))
     assert sorted((it["offset"], it["code"]) for it in stage.read("faults")) == [(1, "VD0404"), (2, "VD0408")]
@@ -172,6 +87,7 @@ def test_streams_go_on_at_their_cursor_in_another_bridge(stage):
         bridge.terminate()
         assert bridge.wait(60) == 0
     assert [it["decision_id"] for it in stage.read("records")] == decided
+    assert stage.committed("records") == 2, "the group shows no lag"
     resolved = [(*it["decisions"], it["reviews"][-1]["reason"]) for it in stage.read("resolutions")]
     assert resolved == [(name, "fraud") for name in decided]
 
@@ -185,13 +101,96 @@ def test_a_wrong_setup_ends_the_bridge_without_a_commit(stage, option, error):
     assert (stage.committed(), stage.read("faults")) == (0, [])
 
 
+def test_a_backlog_is_decided_in_the_order_of_time(stage):
+    stage.send_bursts(5)
+    stage.start()
+    eventually(lambda: stage.committed() == 100)
+
+    decisions = sorted(stage.read("decisions"), key=lambda it: (it["message"]["offset"], it["message"]["partition"]))
+    assert [it["outcome"] for it in decisions] == (["approve"] * 7 + ["decline"] * 13) * 5
+    eventually(lambda: stage.ask().startswith("200"))
+    labels = f'{{direction="requests",topic="{stage.name("requests")}"}}'
+    assert f"verdict_kafka_messages_total{labels} 100\n" in stage.ask("/metrics")
+    assert f"verdict_kafka_out_of_order_total{labels} 0\n" in stage.ask("/metrics")
+
+
+def test_verdict_remembers_offsets_for_another_group_and_a_recreated_topic(stage):
+    key = new_key(stage.nodes, "remembering", "--role", "decider")
+    old = milliseconds_ago(2 * DAY_S)
+    stage.send("requests", [payment()] * 3, partition=0, timestamp=old)
+    stage.send("requests", [payment()] * 3, partition=1, timestamp=old)
+    stage.start(key=key)
+
+    def read_stored():
+        topics = [it["offsets"] for it in stage.nodes.client.request("GET", f"/v1/offsets/{stage.flow}")["topics"]]
+        return [(it["offset"], it["timestamp_ms"]) for topic in topics for it in topic["partitions"] if it["offset"]]
+
+    eventually(lambda: read_stored() == [(3, old)] * 2)
+    stage.stop()
+
+    stage.send("requests", [payment()] * 3, partition=1)
+    stage.expire(1, before=5)
+    stage.start(key=key, group="renamed")
+    eventually(lambda: stage.committed(group="renamed") == 9)
+    assert len(stage.read("decisions")) == 7
+
+    stage.delete("requests")
+    stage.create("requests")
+    stage.send("requests", [payment()], partition=3)
+    [new] = eventually(lambda: [it for it in stage.read("decisions") if it["message"]["partition"] == 3])
+    assert new["request_id"].startswith(stage.name("requests:3:0:"))
+    [gap] = stage.read("faults")
+    assert (gap["error"], gap["cause"], gap["partition"], gap["offset"], gap["end_offset"]) == (
+        "gap",
+        "expired",
+        1,
+        3,
+        5,
+    )
+
+
+def test_avro_and_json_of_a_registry_are_mapped_and_wait_for_it(stage):
+    money = {"type": "bytes", "logicalType": "decimal", "precision": 20, "scale": 19}
+    types = {"id": "long", "card": "bytes", "total": money, "other": "string"}
+    schema = {"type": "record", "name": "Order", "fields": [{"name": name, "type": it} for name, it in types.items()]}
+    schemas = {"1": {"schema": json.dumps(schema)}, "2": {"schema": "{}", "schemaType": "JSON"}}
+    is_open = False
+
+    def respond(request):
+        if not is_open:
+            return 401, {}, b'{"error_code": 401, "message": "Unauthorized"}'
+        found = schemas.get(request.path.partition("?")[0].rpartition("/")[2])
+        missing = {"error_code": 40403, "message": "Schema not found"}
+        return 200 if found else 404, {}, json.dumps(found or missing).encode()
+
+    exact = "0.1234567890123456789"
+    avro = io.BytesIO()
+    fastavro.schemaless_writer(avro, schema, {"id": 1, "card": b"\xff", "total": Decimal(exact), "other": SECRET})
+    good = [b"\0\0\0\0\1" + avro.getvalue(), f'\0\0\0\0\2{{"id": 2, "card": "c", "total": {exact}}}', None]
+    stage.send("requests", [*good, "\0\0\0\0\1\2", "\0\0\0\0\3{}", {"id": 3}], partition=0)
+    stage.send("outcomes", [{"order": {"id": 1}}])
+
+    options = [f"--map={rule}" for rule in ("request_id=id", "input.card=card", "input.amount=total")]
+    options += [f"--map-outcomes={rule}" for rule in ("request_id=order.id", 'metric:="chargeback"', "value:=true")]
+    with Server(respond) as registry:
+        stage.start(f"--schema-registry={registry.url}", "--skip-tombstones", *options)
+        eventually(lambda: "the schema registry failed: 401" in stage.ask())
+        is_open = True
+        eventually(lambda: (stage.committed(), stage.committed("outcomes")) == (6, 1))
+
+    assert sorted(it["offset"] for it in stage.read("faults")) == [3, 4, 5]
+    assert all(exact in str(stage.nodes.client.search(flow=stage.flow, request_id=name)) for name in "12")
+
+
 def test_each_message_has_one_decision_after_kills_of_the_bridge(stage):
     def kill_before_the_response(request):
         response = stage.forward(request)
-        return first.kill() if len(node.seen) == 3 else response
+        return first.kill() if count_batches(node) == 3 else response
 
     def refuse_the_last_item(request):
         """Leaves a batch published, and not committed."""
+        if ":batch" not in request.path:
+            return stage.forward(request)
         items = json.loads(stage.forward(request)[2])["items"]
         return 200, {}, json.dumps({"items": [*items[:-1], json.loads(BUSY[2])]}).encode()
 
@@ -213,8 +212,8 @@ def test_each_message_has_one_decision_after_kills_of_the_bridge(stage):
 
 def test_each_message_has_one_decision_after_a_kill_of_its_node(stage):
     def kill_before_the_response(request):
-        response = stage.forward(request, node=int(len(balancer.seen) > 3))
-        return os.kill(stage.nodes.pids[0], signal.SIGKILL) if len(balancer.seen) == 3 else response
+        response = stage.forward(request, node=int(count_batches(balancer) > 3))
+        return os.kill(stage.nodes.pids[0], signal.SIGKILL) if count_batches(balancer) == 3 else response
 
     stage.send("requests", [payment()] * 100)
     with Server(kill_before_the_response) as balancer:

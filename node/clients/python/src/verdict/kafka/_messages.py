@@ -2,20 +2,18 @@
 
 import datetime
 import hashlib
-import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from decimal import Decimal
 from typing import Any
 
 from confluent_kafka import Message
 
 from verdict import errors
-from verdict._json import Encoded, dumps
+from verdict._json import Encoded, dumps, to_plain
+from verdict.kafka._decoding import NOT_JSON, Decoder
 
 ID_CHARACTERS_MAX = 128
-NOT_JSON = "VD0401"
 # The path of such a fault is a text of the message.
 UNKNOWN_KEY = "VD0103"
 EPOCH = datetime.datetime.fromtimestamp(0, datetime.UTC)
@@ -25,48 +23,67 @@ TIMESTAMPS = range(10**11, 10**13)
 
 @dataclass(eq=False)
 class Item:
-    """A message as a request or an outcome."""
+    """A message as a request or an outcome. One without a body is not sent."""
 
     place: dict[str, Any]
-    body: Any
+    size: int
+    # Its Kafka timestamp, the time in its body, and its turn in the merge. An unknown time is 0.
+    timestamp_ms: int
+    time_ms: int
+    turn_ms: int = 0
+    body: Any = None
+    error: errors.VerdictError | None = None
+    has_own_id: bool = True
+    # None until the bridge has checked it.
+    is_in_order: bool | None = None
+
+    @classmethod
+    def of(cls, message: Message) -> "Item":
+        place = {"topic": message.topic(), "partition": message.partition(), "offset": message.offset()}
+        milliseconds = message.timestamp()[1]
+        timestamp_ms = milliseconds if milliseconds in TIMESTAMPS else 0
+        return cls(place, len(message), timestamp_ms, timestamp_ms)
 
 
-def find_place(message: Message) -> dict[str, Any]:
-    return {"topic": message.topic(), "partition": message.partition(), "offset": message.offset()}
-
-
-def name_place(place: Mapping[str, object]) -> str:
-    name = ":".join(map(str, place.values()))
+def name_place(place: Mapping[str, object], *suffix: str) -> str:
+    name = ":".join(map(str, [*place.values(), *suffix]))
     return name if len(name) <= ID_CHARACTERS_MAX else hashlib.sha256(name.encode()).hexdigest()
 
 
-def _read_object(fields: list[tuple[str, Any]]) -> dict[str, Any]:
-    if len(unique := dict(fields)) < len(fields):
-        raise errors.InvalidRequest("the message has a field twice", NOT_JSON)
-    return unique
-
-
-def read_item(message: Message, id_field: str, time_field: str) -> Item:
+def read_body(message: Message, decoder: Decoder, id_field: str, time_field: str) -> dict[str, str]:
     """Gives the same body at each reading, so that a node knows a repeat."""
-    place = find_place(message)
     try:
-        # `int` refuses NaN and Infinity.
-        text = (message.value() or b"").decode(errors="replace")
-        body = json.loads(text, parse_float=Decimal, parse_constant=int, object_pairs_hook=_read_object)
+        body = decoder.decode(message)
         if type(body.get("request_id")) is int:
             body["request_id"] = str(body["request_id"])
-        own_id = body.get(id_field)
-        milliseconds = message.timestamp()[1]
-        if body.get(time_field) is None and milliseconds > 0:
-            if milliseconds not in TIMESTAMPS:
-                raise errors.InvalidRequest("the timestamp of the message is not in milliseconds", NOT_JSON)
-            body[time_field] = EPOCH + datetime.timedelta(milliseconds=milliseconds)
-        body = {name: Encoded(dumps(value)) for name, value in body.items() if value is not None}
-    except (ValueError, AttributeError, ArithmeticError, RecursionError):
+        own_id = to_plain(body.pop(id_field, None))
+
+        if body.get(time_field) is None and message.timestamp()[1] > 0:
+            body[time_field] = _to_time(message.timestamp()[1])
+        elif decoder.fields and type(body.get(time_field)) is int:
+            body[time_field] = _to_time(body[time_field])
+        encoded: dict[str, str] = {name: Encoded(dumps(value)) for name, value in body.items() if value is not None}
+    except (ValueError, TypeError, AttributeError, ArithmeticError, RecursionError):
         raise errors.InvalidRequest("the message is no JSON object", NOT_JSON) from None
+
     if own_id is not None and type(own_id) not in (str, int):
         raise errors.InvalidRequest(f"{id_field} is no text", NOT_JSON)
-    return Item(place, {**body, id_field: name_place(place) if own_id in (None, "") else str(own_id)})
+    return encoded if own_id in (None, "") else {**encoded, id_field: str(own_id)}
+
+
+def _to_time(milliseconds: int) -> datetime.datetime:
+    if milliseconds not in TIMESTAMPS:
+        raise errors.InvalidRequest("the timestamp of the message is not in milliseconds", NOT_JSON)
+    return EPOCH + datetime.timedelta(milliseconds=milliseconds)
+
+
+def read_time(encoded: str) -> int | None:
+    """Returns the milliseconds of a time in a body."""
+    try:
+        time = datetime.datetime.fromisoformat(encoded.strip('"').upper())
+    except ValueError:
+        return None
+    return (time.replace(tzinfo=time.tzinfo or datetime.UTC) - EPOCH) // datetime.timedelta(milliseconds=1)
 
 
 def _pick(source: Mapping[str, Any], names: str) -> dict[str, Any]:

@@ -1,0 +1,82 @@
+"""The topic of outcomes."""
+
+from typing import Any
+
+from verdict import errors
+from verdict.kafka._inputs import DECISION_NOT_FOUND, Input
+from verdict.kafka._messages import Item
+from verdict.kafka._observer import Commit, Observer
+
+OUTCOME_INVALID = "VD0408"
+
+
+class Outcomes(Input):
+    """Reports each message. One whose decision is unknown first waits for the requests that Kafka has by then."""
+
+    id_field = "id"
+    time_field = "at"
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        topic = self.options.requests
+        self._requests = Observer(topic, self.options.group, self.settings) if topic else None
+        self._early: set[Item] = set()
+        self._awaited: dict[int, int] = {}
+
+    def step(self) -> None:
+        if self._requests:
+            self._requests.serve_callbacks()
+        super().step()
+
+    def send(self, items: list[Item]) -> list[Item]:
+        if self._requests and not self._early.isdisjoint(items) and not self._has_caught_up(self._requests):
+            return items
+
+        result = self._report(items)
+        refused = {it["index"]: it for it in result.get("refused") or []}
+        states = (it["state"] for it in result["outcomes"])
+        waiting = []
+        early = set()
+        for at, item in enumerate(items):
+            if (refusal := refused.get(at)) is None:
+                if next(states) != "conflict":
+                    continue
+                if not self.rename(item):
+                    item.error = errors.Conflict("another outcome has this id", OUTCOME_INVALID)
+            elif refusal["code"] == DECISION_NOT_FOUND and self._requests and item not in self._early:
+                early.add(item)
+            elif refusal["retryable"]:
+                self.cause = refusal["code"]
+            else:
+                item.error = errors.InvalidRequest("the node refuses the outcome", refusal["code"])
+            if item.error is None:
+                waiting.append(item)
+
+        if early:
+            self.log.info("paused messages=%d cause=%s", len(early), DECISION_NOT_FOUND)
+            self._early = early
+            self._awaited = {}
+        if result["unread"]:
+            self.log.warning("no metric or label reads some outcomes: names=%d", len(result["unread"]))
+        return waiting
+
+    def _report(self, items: list[Item]) -> Any:
+        bodies = [{"flow": self.options.flow, **it.body} if "request_id" in it.body else it.body for it in items]
+        try:
+            return self.client.report_outcomes(bodies)
+        except errors.VerdictError as error:
+            if error.result is None:
+                raise
+            return error.result
+
+    def _has_caught_up(self, requests: Observer) -> bool:
+        requests.describe()
+        # An end goes back when the topic is created again.
+        for number, end in requests.read_ends().items():
+            self._awaited[number] = min(end, self._awaited.get(number, end))
+
+        commits = requests.read_commits()
+        return all(
+            number in self._awaited and commits.get(number, Commit(0)).offset >= self._awaited[number]
+            for number in requests.partitions
+        )

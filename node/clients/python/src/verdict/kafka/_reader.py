@@ -1,0 +1,246 @@
+"""The reading of a topic: where each partition begins, its messages in the order of time, and the commit."""
+
+import abc
+import math
+import time
+from collections.abc import Iterator
+from typing import Any
+
+from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
+
+from verdict.kafka._connection import POLL_S, Connection, Stopped
+from verdict.kafka._messages import Item, name_place
+from verdict.kafka._nodes import Memory
+from verdict.kafka._observer import Commit
+from verdict.kafka._order import STALL_S, Partition, merge
+
+# Each commit is also an entry of Verdict's log.
+COMMIT_INTERVAL_S = 0.5
+BUFFER_BYTES = 128 << 20
+FETCH_MESSAGES = 500
+REJOIN_INTERVAL_S = 60
+# Records last a day or more. So a younger message of a replay is sent again, and gets its first decision.
+RESEND_MS = 23 * 3_600_000
+
+
+def read_clock() -> int:
+    return time.time_ns() // 1_000_000
+
+
+class Reader(Connection):
+    """Keeps the partitions of an input topic."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.partitions: dict[int, Partition] = {}
+        self.memory = Memory(self.client, self.options.flow, "", self.status)
+        self.unreadable = 0
+        self._committed: dict[int, Commit] = {}
+        self._committed_at = -math.inf
+
+    @abc.abstractmethod
+    def read(self, message: Message) -> Item:
+        """Decodes a message."""
+
+    def forget(self, partitions: set[int]) -> None:
+        try:
+            if not partitions.isdisjoint(self.partitions):
+                self._commit_done()
+        except KafkaException as error:
+            self.report(error.args[0])
+        finally:
+            for number in partitions:
+                self.partitions.pop(number, None)
+                self._committed.pop(number, None)
+
+    def fetch(self, seconds: float, count: int = FETCH_MESSAGES) -> None:
+        for turn in range(count):
+            if (message := self.poll(0 if turn else seconds)) is None:
+                return
+            number = message.partition() or 0
+            # The seek of a new partition fetches such a message again.
+            if (partition := self.partitions.get(number)) is None:
+                return
+
+            partition.add(message)
+            if not partition.is_paused and self._has_buffered(partition, BUFFER_BYTES):
+                self.consumer.pause([TopicPartition(self.topic, number)])
+                partition.is_paused = True
+
+    def _has_buffered(self, partition: Partition, total_bytes: int) -> bool:
+        return len(partition.buffer) > 2 and partition.buffer_bytes > total_bytes // len(self.partitions)
+
+    def check_topic(self) -> bool:
+        """Returns whether the topic is the known one. If it is new, all state is dropped."""
+        self.observer.describe()
+        if self.observer.topic_id == self.memory.topic_id:
+            return True
+
+        if self.memory.topic_id:
+            self.log.warning("the topic was created again: topic=%s id=%s", self.topic, self.observer.topic_id)
+            for number, partition in self.partitions.items():
+                self._report_gap(number, partition.done.offset, partition.end or 0, "deleted")
+            self.partitions.clear()
+            self._rejoin()
+        self.memory = Memory(self.client, self.options.flow, self.observer.topic_id, self.status)
+        return False
+
+    def _rejoin(self) -> None:
+        """Replaces the consumer, which can keep a state in which it fetches nothing."""
+        self.forget(self.list_assigned())
+        self.consumer.close()
+        self.join()
+
+    def begin_partitions(self) -> bool:
+        """Finds the start of each new partition that has a leader. Returns whether the consumer was ready for all."""
+        new = self.list_assigned() - self.partitions.keys()
+        if not new:
+            return True
+
+        remembered = self.memory.load()
+        commits = self.observer.read_commits()
+        beginnings = self.observer.read_beginnings()
+        ends = self.observer.read_ends()
+        for number in new & beginnings.keys() & ends.keys():
+            try:
+                self._begin(
+                    number, commits.get(number), remembered.get(number), range(beginnings[number], ends[number])
+                )
+            except KafkaException as error:
+                if error.args[0].code() != KafkaError._STATE:
+                    raise
+                return False
+        return True
+
+    def _begin(self, number: int, commit: Commit | None, remembered: Commit | None, kept: range) -> None:
+        start = commit or Commit(self._choose_start(remembered, kept))
+        known = remembered or Commit(0)
+        offset = start.offset
+        if offset < known.offset:
+            self.log.warning("replay partition=%d offset=%d done_before=%d", number, offset, known.offset)
+            # Messages that expired after their decision are no gap.
+            offset = max(offset, min(known.offset, max(kept.start, self._skip_repeats(number, known))))
+
+        first = offset if kept.start <= offset <= kept.stop else kept.start
+        self.consumer.seek(TopicPartition(self.topic, number, first))
+
+        if remembered and not start.topic_id:
+            self._report_gap(number, remembered.offset, offset, "skipped" if commit else "expired")
+        done = Commit(offset, self.memory.topic_id, start.timestamp_ms, start.time_ms, start.unreadable)
+        self.partitions[number] = Partition(
+            done, known, offset, first, timestamp_ms=start.timestamp_ms, time_ms=start.time_ms
+        )
+        self.unreadable = max(self.unreadable, start.unreadable)
+
+    def _choose_start(self, remembered: Commit | None, kept: range) -> int:
+        """Returns the start of a group that has no offset."""
+        choice = self.settings.get("auto.offset.reset", "earliest").lower()
+        if choice in ("earliest", "smallest", "beginning"):
+            return kept.start
+        if remembered:
+            return remembered.offset
+        if choice == "error":
+            raise Stopped(f"the group has no offset in {self.topic}, and auto.offset.reset is error: set its offsets")
+        return kept.stop
+
+    def _find_resend_time(self, remembered: Commit) -> int:
+        """Returns the timestamp from which messages before the remembered offset are sent again."""
+        return 0 if self.options.resend_all else min(remembered.timestamp_ms + 1, read_clock() - RESEND_MS)
+
+    def _skip_repeats(self, number: int, remembered: Commit) -> int:
+        return self.observer.find_offset(number, self._find_resend_time(remembered))
+
+    def is_repeat(self, item: Item) -> bool:
+        remembered = self.partitions[item.place["partition"]].remembered
+        return item.place["offset"] < remembered.offset and item.timestamp_ms < self._find_resend_time(remembered)
+
+    def take(self) -> Iterator[Item]:
+        """Yields the messages that the brokers have now. It ends early if they are slow, or partitions move."""
+        ends = self.observer.read_stable_ends()
+        for number, partition in self.partitions.items():
+            partition.set_end(ends.get(number))
+        self._check_partitions()
+
+        assigned = self.list_assigned()
+        until = time.monotonic() + POLL_S
+        while True:
+            yield from merge(self.partitions, self.read)
+
+            starving = [partition for partition in self.partitions.values() if partition.is_starving()]
+            if all(partition.is_stalled() for partition in starving) or time.monotonic() > until:
+                return
+            self._feed_starving()
+            if self.list_assigned() != assigned:
+                return
+
+    def _feed_starving(self) -> None:
+        self._resume()
+        started = time.monotonic()
+        self.fetch(POLL_S)
+
+        starving = [TopicPartition(self.topic, number) for number, it in self.partitions.items() if it.is_starving()]
+        for position in self.consumer.position(starving):
+            partition = self.partitions[position.partition]
+            partition.waited_s += min(time.monotonic() - started, POLL_S)
+            # librdkafka reports each end only once, and a seek or a pause can drop that report.
+            partition.fetched = max(partition.fetched, position.offset)
+
+    def _resume(self) -> None:
+        for number, partition in self.partitions.items():
+            if partition.is_paused and not self._has_buffered(partition, BUFFER_BYTES // 2):
+                self.consumer.resume([TopicPartition(self.topic, number)])
+                partition.is_paused = False
+
+    def _check_partitions(self) -> None:
+        self._resume()
+        readable = {number for number, partition in self.partitions.items() if not partition.is_stalled()}
+        stalled = sorted(self.list_assigned() - readable)
+        self.status.set_problem("partitions", f"cannot read the partitions {stalled}" if stalled else None)
+
+        is_stuck = any(partition.waited_s > STALL_S for partition in self.partitions.values())
+        if is_stuck and time.monotonic() - self.joined_at > REJOIN_INTERVAL_S:
+            self._rejoin()
+
+    def commit_if_due(self) -> None:
+        if time.monotonic() - self._committed_at >= COMMIT_INTERVAL_S:
+            self._commit_done()
+            self._committed_at = time.monotonic()
+
+    def _commit_done(self) -> None:
+        """Stores the progress of finished batches: first their results, then in Verdict, then in the group."""
+        self._report_jumps()
+        self.flush()
+
+        done = {number: partition.done for number, partition in self.partitions.items() if not partition.jumps}
+        self.memory.save(done)
+        changed = [
+            TopicPartition(self.topic, number, commit.offset, commit.encode())
+            for number, commit in done.items()
+            if commit != self._committed.get(number)
+        ]
+        if changed and self.commit(changed):
+            self._committed.update(done)
+
+    def _report_jumps(self) -> None:
+        """Transactions and compaction leave offsets out too. Only those before the partition's beginning are lost."""
+        if not any(partition.jumps for partition in self.partitions.values()):
+            return
+        beginnings = self.observer.read_beginnings()
+        for number in beginnings.keys() & self.partitions.keys():
+            partition = self.partitions[number]
+            for expected, found in partition.jumps:
+                if found < expected:
+                    self._report_gap(number, found, expected, "truncated")
+                else:
+                    first = max(expected, partition.remembered.offset)
+                    self._report_gap(number, first, min(found, beginnings[number]), "expired")
+            partition.jumps.clear()
+
+    def _report_gap(self, number: int, first: int, end: int, cause: str) -> None:
+        if first >= end:
+            return
+        place = {"topic": self.topic, "partition": number, "offset": first}
+        self.log.error("gap place=%s end_offset=%d cause=%s", name_place(place), end, cause)
+        self.status.values["gaps_total"] += 1
+        gap: dict[str, object] = {"code": None, "error": "gap", "faults": [], "end_offset": end, "cause": cause}
+        self.publish(self.options.faults, name_place(place), place | gap)

@@ -1,0 +1,107 @@
+"""The topic of requests."""
+
+import math
+from typing import Any
+
+from confluent_kafka import Message
+
+from verdict import errors
+from verdict.kafka._inputs import Input
+from verdict.kafka._messages import Item, read_time, show_decision
+from verdict.kafka._observer import Commit
+from verdict.kafka._order import Horizon, Remainder
+from verdict.kafka._reader import read_clock
+
+BUG = "VD0901"
+PARTIAL = "windows_partial"
+# At 20,000 requests a second, a node remembers the ids of the other nodes for 100 s.
+REMEMBERED_MS = 60_000
+
+
+class Requests(Input):
+    """Publishes the decision of each message."""
+
+    id_field = "request_id"
+    time_field = "as_of"
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._horizon = Horizon(self.options.backlog_after * 1_000)
+
+    def read(self, message: Message) -> Item:
+        item = super().read(message)
+        if item.body is not None:
+            item.time_ms = read_time(item.body.get("as_of", "")) or item.timestamp_ms
+        return item
+
+    def survey(self) -> None:
+        super().survey()
+        foreign = set(self.observer.partitions) - self.partitions.keys()
+        commits = self.observer.read_commits() if foreign else {}
+        # They are read after the ends, so only an open transaction puts one before its end.
+        stable_ends = self.observer.read_stable_ends()
+
+        remainders = {}
+        for number in self.observer.partitions:
+            end = self.ends.get(number, math.inf)
+            if (own := self.partitions.get(number)) is None:
+                commit = commits.get(number, Commit(0))
+                remainders[number] = Remainder(commit.offset, end, commit.time_ms)
+            elif own.count_messages():
+                # The merge has the partition's next message.
+                remainders[number] = Remainder(0, 0, own.time_ms)
+            else:
+                readable = own.offset if own.is_stalled() else stable_ends.get(number, 0)
+                remainders[number] = Remainder(readable, end, own.time_ms)
+        self._horizon.update(remainders, read_clock())
+
+    def count_next(self, items: list[Item]) -> int:
+        if items[0].is_in_order is None:
+            self._check_order(items)
+        # A mark applies to a whole call.
+        return next((at for at, item in enumerate(items) if item.is_in_order != items[0].is_in_order), len(items))
+
+    def _check_order(self, items: list[Item]) -> None:
+        now_ms = read_clock()
+        # A second of a backlog can be hours of requests.
+        if any(self._horizon.is_old(item.time_ms, now_ms) for item in items):
+            self.survey()
+        for item in items:
+            item.is_in_order = self._horizon.check_order(item, now_ms)
+            self.status.values["out_of_order_total"] += not item.is_in_order
+
+    def send(self, items: list[Item]) -> list[Item]:
+        oldest_ms = min(min(item.time_ms, item.timestamp_ms) for item in items)
+        options = {
+            "ordered": not self.options.no_wait,
+            "out_of_order": not items[0].is_in_order,
+            "redelivered": read_clock() - oldest_ms > REMEMBERED_MS,
+        }
+        bodies = [item.body for item in items]
+        results = self.client.decide_in_order(self.options.flow, bodies, **options if self.memory.is_supported else {})
+
+        waiting = []
+        for item, result in zip(items, results, strict=True):
+            if not isinstance(result, errors.VerdictError):
+                self._publish_decision(item, result)
+            elif isinstance(result, errors.Unavailable) and result.code != BUG:
+                self.cause = f"{result.code} {result.detail}"
+                waiting.append(item)
+            elif isinstance(result, errors.RequestIdConflict) and self.rename(item):
+                waiting.append(item)
+            else:
+                item.error = result
+        if self.cause:
+            self.client.leave_node()
+        return waiting
+
+    def _publish_decision(self, item: Item, decision: Any) -> None:
+        shown = {**show_decision(decision), "message": item.place}
+
+        # An older cluster cannot put the mark into its record.
+        needs_mark = not (item.is_in_order or self.memory.is_supported or PARTIAL in shown["degraded"])
+        if needs_mark and decision["windows"]["lag_ms"] is not None:
+            shown["degraded"].append(PARTIAL)
+
+        # The message's own key may be a card's number.
+        self.publish(self.options.decisions, decision["request_id"], shown)

@@ -1,0 +1,276 @@
+"""The slower tests of the bridge against a real broker and a real Valkey. `.ci/run --long kafka` runs them."""
+
+import json
+import signal
+import subprocess
+
+import pytest
+from confluent_kafka import Producer, TopicPartition
+from conftest import Server, eventually
+from kafka_stage import (
+    DAY_S,
+    PASSWORD,
+    find_address,
+    install,
+    milliseconds_ago,
+    payment,
+    retry,
+    run_broker,
+    run_nodes,
+    run_stage,
+)
+
+NO_ROUTE = 404, {}, json.dumps({"status": 404, "code": "VD0806", "detail": "no such route", "faults": []}).encode()
+# The broker's default check takes a token without a signature.
+FUNCTIONS = """
+import base64, json, time
+
+def make_token(config):
+    expires = time.time() + 3600
+    parts = [json.dumps(part).encode() for part in ({"alg": "none"}, {"sub": "bridge", "exp": expires})]
+    return "".join(base64.urlsafe_b64encode(part).decode().rstrip("=") + "." for part in parts), expires
+
+def decode(message):
+    return {"input": {"card": message.value().decode()}}
+"""
+
+
+@pytest.fixture(scope="module")
+def valkey(tmp_path_factory):
+    port = find_address().partition(":")[2]
+    command = [f"{install('valkey')}/valkey-server", "--bind", "127.0.0.1", "--port", port, "--save", ""]
+    with subprocess.Popen(command, cwd=tmp_path_factory.mktemp("valkey")) as server:
+        server.url = f"redis://127.0.0.1:{port}"
+        yield server
+        server.kill()
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory, valkey):
+    yield from run_nodes(tmp_path_factory.mktemp("kafka"), 1, VERDICT_WINDOWS_VALKEY=json.dumps([valkey.url]))
+
+
+@pytest.fixture(scope="module")
+def broker(tmp_path_factory):
+    yield from run_broker(tmp_path_factory.mktemp("broker"))
+
+
+@pytest.fixture
+def stage(broker, nodes, tmp_path):
+    yield from run_stage(broker, nodes, tmp_path)
+
+
+def read_gaps(stage):
+    return sorted((it["offset"], it["end_offset"], it["cause"]) for it in stage.read("faults"))
+
+
+def count_passed(stage):
+    return len(
+        {it["request_id"] for it in stage.read("decisions") if it["outcome"] == "approve" and not it["degraded"]}
+    )
+
+
+def test_kills_and_rebalances_under_load_and_then_new_topics(stage):
+    stage.send("requests", [payment(card=f"c{at}") for at in range(4_000)])
+    first = stage.start("--batch=10")
+    eventually(stage.committed)
+    stage.broker.kill()
+    try:
+        eventually(lambda: stage.ask().startswith("503"))
+    finally:
+        stage.broker.start()
+
+    stage.start()
+    eventually(lambda: stage.ask().startswith("200"))
+    stage.send("requests", [payment(card=f"c{at}") for at in range(1_000)])
+    first.kill()
+    stage.check_one_decision_each(5_000)
+
+    # The restart has raised the leader epochs, and those of the new topics are lower.
+    stage.delete("requests")
+    eventually(lambda: "cannot read the topic" in stage.ask())
+    stage.delete("decisions")
+    stage.create("requests", "decisions")
+    stage.send("requests", [payment(11)] * 200)
+    eventually(lambda: stage.committed() == 200)
+    assert (stage.count_records(), stage.read("faults")) == (5_200, [])
+    eventually(lambda: stage.ask().startswith("200"))
+
+
+@pytest.mark.parametrize("setting", ["partition.assignment.strategy=cooperative-sticky", "group.protocol=consumer"])
+def test_bridges_that_share_a_backlog_mark_what_they_may_lack(stage, setting):
+    (stage.folder / "config").write_text(setting)
+    slow = stage.start()
+    eventually(lambda: stage.ask().startswith("200"))
+    stage.start()
+    halves = [f"requests partitions={[one, other]}" for one in range(4) for other in range(4)]
+    eventually(lambda: any(half in stage.log() for half in halves))
+
+    slow.send_signal(signal.SIGSTOP)
+    stage.send_bursts(10)
+    eventually(lambda: stage.committed() == 100)
+    assert all("windows_partial" in it["degraded"] for it in stage.read("decisions"))
+    slow.send_signal(signal.SIGCONT)
+    stage.check_one_decision_each(200)
+    assert count_passed(stage) <= 70
+
+    stage.send("requests", [payment(card=f"live{at}", request_id=f"live{at}") for at in range(20)])
+    stage.check_one_decision_each(220)
+    assert not any(it["degraded"] for it in stage.read("decisions") if it["request_id"].startswith("live"))
+
+
+def test_a_backlog_beyond_the_buffers_keeps_its_order(stage):
+    stage.producer = Producer({**stage.settings, "compression.type": "zstd", "enable.idempotence": True})
+    stage.send_bursts(20, padding=500_000)
+    stage.start()
+    stage.check_one_decision_each(400)
+    assert count_passed(stage) == 140
+
+
+def test_an_outcome_waits_behind_a_transaction_and_aborted_requests_are_no_gap(stage):
+    producer = Producer({**stage.settings, "transactional.id": stage.flow})
+    producer.init_transactions(60)
+
+    def begin(request_id):
+        producer.begin_transaction()
+        producer.produce(stage.name("requests"), json.dumps(payment(request_id=request_id)), partition=0)
+        assert producer.flush(60) == 0
+
+    begin("committed")
+    producer.commit_transaction(60)
+    begin("aborted")
+    stage.send("requests", [payment(request_id="behind")], partition=0)
+    stage.send("outcomes", [{"request_id": "behind", "metric": "chargeback", "value": True}])
+    stage.start()
+    eventually(lambda: "cause=VD0404" in stage.log() and stage.committed() == 2)
+
+    stage.send("requests", [payment(request_id="beside")], partition=1)
+    eventually(lambda: stage.committed() == 3)
+    assert stage.committed("outcomes") == 0
+    producer.abort_transaction(60)
+    eventually(lambda: (stage.committed(), stage.committed("outcomes")) == (6, 1))
+    stage.stop()
+
+    begin("aborted at the end")
+    producer.abort_transaction(60)
+    stage.start()
+    eventually(lambda: stage.committed() == 8)
+    assert sorted(it["request_id"] for it in stage.read("decisions")) == ["behind", "beside", "committed"]
+    assert stage.read("faults") == []
+    assert "cannot read" not in stage.log()
+
+
+def test_retention_is_a_gap_for_a_stopped_and_for_a_running_bridge(stage):
+    stage.send("requests", [payment()] * 10, partition=0)
+    stage.start()
+    eventually(lambda: stage.committed() == 10)
+    stage.stop()
+
+    stage.send("requests", [payment()] * 10, partition=0)
+    stage.expire(0, before=20)
+    bridge = stage.start()
+    eventually(lambda: stage.committed() == 20)
+    assert read_gaps(stage) == [(10, 20, "expired")]
+
+    bridge.send_signal(signal.SIGSTOP)
+    for _ in range(10):
+        stage.send("requests", [payment()], partition=0)
+    stage.expire(0, before=28)
+    bridge.send_signal(signal.SIGCONT)
+    eventually(lambda: stage.committed() == 30)
+    # A fetch that was open may have got the first messages.
+    lost = [offset for first, end, _ in read_gaps(stage) for offset in range(first, end)]
+    assert sorted([*lost, *(it["message"]["offset"] for it in stage.read("decisions"))]) == list(range(30))
+
+
+def test_moved_offsets_give_a_gap_or_the_first_decisions(stage):
+    def run_from(offset, *options):
+        moved = [TopicPartition(stage.name("requests"), 0, offset)]
+        retry(lambda: stage.consumer("bridge").commit(offsets=moved, asynchronous=False))
+        stage.start(*options)
+        eventually(lambda: stage.committed() == sent)
+        stage.stop()
+        return len(stage.read("decisions"))
+
+    stage.send("requests", [payment()] * 3, partition=0, timestamp=milliseconds_ago(2 * DAY_S))
+    stage.send("requests", [payment()] * 2, partition=0)
+    sent = 5
+    assert [run_from(0), run_from(0), run_from(0, "--resend-all")] == [5, 7, 12]
+    stage.check_one_decision_each(5)
+
+    stage.send("requests", [payment()] * 5, partition=0)
+    sent = 10
+    assert run_from(8) == 14
+    assert read_gaps(stage) == [(5, 8, "skipped")]
+
+
+def test_unreadable_messages_stop_each_start_until_they_are_mapped(stage):
+    stage.send("requests", [{"id": at, "card": f"c{at}"} for at in range(1_200)])
+    for _ in range(3):
+        assert stage.start("--batch=400").wait(60) == 1
+        assert stage.committed() < 1_000
+    assert "1000 messages in a row are unreadable" in stage.log()
+
+    stage.start("--batch=400", "--map=request_id=id", "--map=input=.", group="again")
+    eventually(lambda: stage.committed(group="again") == 1_200)
+    assert stage.count_records() == 1_200
+
+
+def test_sasl_works_and_a_wrong_password_ends_the_bridge(stage):
+    brokers = f"--brokers={stage.broker.sasl_address}"
+    scram = ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=bridge"]
+    stage.configure(*scram, "sasl.password=wrong")
+    assert stage.start(brokers).wait(60) == 1
+    assert "check --config" in stage.log()
+
+    stage.configure(*scram, f"sasl.password={PASSWORD}")
+    stage.send("requests", [payment()])
+    stage.start(brokers)
+    stage.check_one_decision_each(1)
+    stage.stop()
+
+    (stage.folder / "own.py").write_text(FUNCTIONS)
+    stage.configure(scram[0], "sasl.mechanism=OAUTHBEARER", "oauth_cb=own:make_token")
+    stage.send("requests", ["a card"])
+    stage.start(brokers, "--decoder=own:decode")
+    stage.check_one_decision_each(2)
+
+
+def test_a_missing_topic_is_unhealthy_until_it_exists(stage):
+    stage.delete("requests")
+    stage.start()
+    eventually(lambda: stage.ask().startswith("503") and "cannot read the topic" in stage.log())
+
+    stage.create("requests")
+    stage.send("requests", [payment()])
+    stage.check_one_decision_each(1)
+    eventually(lambda: stage.ask().startswith("200"))
+
+
+def test_an_older_cluster_decides_a_recreated_topic_too(stage):
+    with Server(lambda it: NO_ROUTE if "/offsets/" in it.path or ":batch?" in it.path else stage.forward(it)) as node:
+        for count in (3, 5):
+            stage.delete("requests")
+            stage.create("requests")
+            stage.send("requests", [payment(count)] * count, partition=0)
+            stage.start(urls=[node.url])
+            eventually(lambda count=count: stage.committed() == count)
+            stage.stop()
+    assert (stage.count_records(), stage.read("faults")) == (8, [])
+
+
+def test_the_bridge_waits_for_valkey(stage, valkey):
+    stage.put_flow("windows.tries >= 7", "decline", window_store="valkey")
+    eventually(lambda: not stage.nodes.client.decide(stage.flow, {"card": "c"}, test=True)["degraded"])
+
+    valkey.send_signal(signal.SIGSTOP)
+    try:
+        stage.send("requests", [payment()] * 100)
+        stage.start()
+        eventually(lambda: "Valkey" in stage.ask())
+        assert stage.read("decisions") == []
+    finally:
+        valkey.send_signal(signal.SIGCONT)
+
+    eventually(lambda: stage.committed() == 100)
+    assert sum(it["outcome"] == "approve" for it in stage.read("decisions")) == 7
