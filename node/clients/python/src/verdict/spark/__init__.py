@@ -13,9 +13,10 @@ except ImportError as error:
     raise ImportError("verdict.spark needs the extra `spark` of the package verdict-client") from error
 
 from verdict import _program
+from verdict.spark._archive import Archive
 from verdict.spark._job import Job
 
-__all__ = ["backtest", "features", "train"]
+__all__ = ["Archive", "backtest", "features", "train"]
 
 # The options of `train` that `features` has too.
 HISTORY_OPTIONS = {
@@ -25,7 +26,7 @@ HISTORY_OPTIONS = {
 DRAWS = 1 << 40
 
 
-def features(data: DataFrame, *, catalogue: str | os.PathLike[str], flow: str, **options: Any) -> DataFrame:
+def features(data: DataFrame | Archive, *, catalogue: str | os.PathLike[str], flow: str, **options: Any) -> DataFrame:
     """Returns each row with the windows, features and label that it had. `attrs["report"]` has the counts.
 
     Options are those of `verdict features`. `outcomes` is a data frame, and `parts` overrides the number of parts.
@@ -35,7 +36,7 @@ def features(data: DataFrame, *, catalogue: str | os.PathLike[str], flow: str, *
 
 
 def backtest(
-    data: DataFrame, *, catalogue: str | os.PathLike[str], flow: str, html: object = None, **options: Any
+    data: DataFrame | Archive, *, catalogue: str | os.PathLike[str], flow: str, html: object = None, **options: Any
 ) -> DataFrame:
     """Returns each row with its outcome under a catalogue. `attrs["report"]` has the report on all rows.
 
@@ -50,7 +51,7 @@ def backtest(
 
 
 def train(
-    data: DataFrame,
+    data: DataFrame | Archive,
     *,
     catalogue: str | os.PathLike[str],
     flow: str,

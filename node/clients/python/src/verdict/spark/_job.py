@@ -15,7 +15,10 @@ import pyarrow
 from pyspark.sql import DataFrame, functions, types
 from pyspark.sql.pandas.types import from_arrow_schema
 
+from verdict.spark._archive import RECORD_COLUMN, Archive, ArchiveRows
+from verdict.spark._binary import find_binary_columns
 from verdict.spark._worker import ROW_COLUMN, VALUES, WORK, Worker, describe_order
+from verdict.spark._zone import find_session_zone
 
 PART_ROWS = 200_000
 # A smaller part is not worth a task, even on an idle core.
@@ -30,8 +33,19 @@ class Job:
     """A command that has run on all parts. `results` has its rows, and one with a summary for each part."""
 
     def __init__(
-        self, command: str, data: DataFrame, outcomes: DataFrame | None = None, parts: int | None = None, **options: Any
+        self,
+        command: str,
+        data: DataFrame | Archive,
+        outcomes: DataFrame | None = None,
+        parts: int | None = None,
+        **options: Any,
     ) -> None:
+        archive = None
+        if isinstance(data, Archive):
+            archive = ArchiveRows(data, options["flow"])
+            options = archive.options | options
+            data = archive.outline()
+
         if not isinstance(data, DataFrame) or not isinstance(outcomes, DataFrame | None):
             raise TypeError("data and outcomes are Spark data frames: verdict.history takes files and pandas")
         if parts is not None and parts < 1:
@@ -39,17 +53,28 @@ class Job:
         self.problems: dict[str, Any] = {}
         self.worker = Worker(command, options)
         self._names = data.columns
+        if archive is not None:
+            # That file describes other files than the archive's.
+            for files in self.worker.catalogues.values():
+                files.pop(Path("history.yaml"), None)
+
         plan = self._plan(data, outcomes)
+        self.notes: list[str] = []
+        if archive is not None:
+            data = archive.history(plan["fields"])
+            self.notes = archive.notes
         self.added_names = [_find_free_name(name, self._names) for name, _ in plan["added"]]
 
-        rows = _store(_number(data, plan["id"]))
+        self.worker.binary_columns = _find_binary(data, self.worker.columns)
+        rows = _store(_number(data, plan["id"], self.worker.binary_columns))
         count, self.worker.is_in_order = _survey(rows, f"c{self._names.index(plan['time'])}")
         cores = data.sparkSession.sparkContext.defaultParallelism
         self._parts = parts or max(1, math.ceil(count / PART_ROWS), min(cores, count // PART_ROWS_MIN))
         rows = self._assign_parts(rows)
         absent = data.sparkSession.range(0).select()
         outcome_id = plan["outcome_columns"][0]
-        self._beside = self._assign_parts(_store(_number(absent if outcomes is None else outcomes, outcome_id)))
+        beside = _number(absent if outcomes is None else outcomes, outcome_id, self.worker.binary_outcome_columns)
+        self._beside = self._assign_parts(_store(beside))
         self._compute_windows(rows)
         fields = [*rows.schema, *from_arrow_schema(self.worker.added), types.StructField("summary", types.StringType())]
         schema = types.StructType([types.StructField(it.name, it.dataType) for it in fields])
@@ -65,8 +90,10 @@ class Job:
         surveyed = None
         if outcomes is not None:
             worker.outcome_columns = _name_columns(outcomes)
-            surveyed = _number(outcomes.limit(SURVEYED_OUTCOMES), None).toArrow()
+            worker.binary_outcome_columns = _find_binary(outcomes, worker.outcome_columns)
+            surveyed = _number(outcomes.limit(SURVEYED_OUTCOMES), None, set()).toArrow()
         with worker.open_folder(beside=surveyed) as folder:
+            self._follow_session_zone(data, worker.run(folder, "plan"))
             plan = worker.run(folder, "plan", is_silent=False)
         worker.columns = {own: name for own, name in worker.columns.items() if name in plan["read"]}
         # No part may guess another column of labels from its few outcomes.
@@ -75,6 +102,17 @@ class Job:
         kinds = [ARROW_TYPES.get(kind, "string") for _, kind in plan["added"]]
         worker.added = pyarrow.schema([(f"a{at}", kind) for at, kind in enumerate(kinds)])
         return plan
+
+    def _follow_session_zone(self, data: DataFrame, plan: Any) -> None:
+        """Reads times without a zone as Spark does, unless an option or history.yaml names a zone."""
+        if not plan["needs_zone"]:
+            return
+
+        self.worker.options["time_zone"] = find_session_zone(data.sparkSession)
+        self.worker.has_session_zone = True
+        # Beside instants, the period is that of one run on the same file.
+        if isinstance(data.schema[plan["time"]].dataType, types.TimestampType | types.NumericType):
+            self.worker.options |= plan["period"]
 
     def _assign_parts(self, frame: DataFrame) -> DataFrame:
         """Brings the versions of a decision and its outcomes together."""
@@ -113,7 +151,9 @@ class Job:
 
     def make_frame(self, report: dict[str, Any]) -> DataFrame:
         rows = self.results.where("summary IS NULL").drop("row", "id", "part", "summary")
-        frame = rows.toDF(*self._names, *self.added_names)
+        frame = rows.toDF(*self._names, *self.added_names).drop(RECORD_COLUMN)
+        if self.notes:
+            report["notes"] = [*report.get("notes", []), *self.notes]
         vars(frame)["attrs"] = {"report": report}
         return frame
 
@@ -130,6 +170,11 @@ def _name_columns(frame: DataFrame) -> dict[str, str]:
     return {f"c{at}": name for at, name in enumerate(frame.columns)}
 
 
+def _find_binary(frame: DataFrame, read: dict[str, str]) -> set[str]:
+    names = _name_columns(frame)
+    return find_binary_columns(frame.toDF(*names), names.keys() & read.keys())
+
+
 def _find_free_name(name: str, taken: list[str]) -> str:
     """Spark does not tell names apart by their case."""
     while name.lower() in map(str.lower, taken):
@@ -137,7 +182,7 @@ def _find_free_name(name: str, taken: list[str]) -> str:
     return name
 
 
-def _number(frame: DataFrame, id_column: str | None) -> DataFrame:
+def _number(frame: DataFrame, id_column: str | None, binary: set[str]) -> DataFrame:
     """Adds the position of each row, and its id as the program compares it."""
     text = functions.lit(None).cast("string")
     if id_column in frame.columns:
@@ -145,6 +190,8 @@ def _number(frame: DataFrame, id_column: str | None) -> DataFrame:
         text = functions.col(f"c{at}")
         if isinstance(frame.schema[at].dataType, types.FractionalType):
             text = text.try_cast("decimal(38,0)")
+        elif f"c{at}" in binary:
+            text = functions.concat(functions.lit("0x"), functions.lower(functions.hex(text)))
         text = functions.btrim(text.cast("string"), functions.lit(" \t\r\n\xa0"))
         text = functions.when(text.endswith(".0"), functions.regexp_replace(text, r"^(-?\d+)\.0$", "$1")).otherwise(
             text

@@ -4,6 +4,7 @@ node/history/src/parts.rs describes the steps and their files.
 """
 
 import contextlib
+import functools
 import io
 import json
 import os
@@ -16,6 +17,7 @@ import pyarrow
 from pyarrow import RecordBatch, Table, compute, csv
 
 from verdict import _program
+from verdict.spark._binary import to_text
 
 ROW_COLUMN = "verdict_row"
 # A row with a summary has no other content. It travels with the others, so that no step runs twice.
@@ -41,6 +43,10 @@ class Worker:
         # The name in the program's file of each column that it reads.
         self.columns: dict[str, str] = {}
         self.outcome_columns: dict[str, str] = {}
+        # Those of them that are written as hex.
+        self.binary_columns: set[str] = set()
+        self.binary_outcome_columns: set[str] = set()
+        self.has_session_zone = False
         self.added = pyarrow.schema([])
         self.is_in_order = False
         self.extent = ""
@@ -55,8 +61,11 @@ class Worker:
                     (folder / option / path).parent.mkdir(parents=True, exist_ok=True)
                     (folder / option / path).write_bytes(content)
             (folder / "extents").write_text(self.extent)
-            (folder / "data").write_bytes(_make_header(self.columns) + _make_csv(rows, self.columns))
-            outcomes = _make_csv(_find_outcomes(beside), self.outcome_columns)
+            if self.has_session_zone:
+                (folder / "session_zone").touch()
+            data = _make_csv(rows, self.columns, self.binary_columns)
+            (folder / "data").write_bytes(_make_header(self.columns) + data)
+            outcomes = _make_csv(_find_outcomes(beside), self.outcome_columns, self.binary_outcome_columns)
             (folder / "outcomes").write_bytes(_make_header(self.outcome_columns) + outcomes)
             with open(folder / "values", "w") as file:
                 file.writelines(f"{lines}\n" for lines in _find_values(beside))
@@ -121,8 +130,8 @@ class Worker:
         numbers = set(map(str, rows["row"].to_pylist()))
         lines = (line for text in _find_values(beside) for line in text.splitlines())
         files = {
-            "data": _make_csv(rows.sort_by("row"), self.columns),
-            "outcomes": _make_csv(outcomes, self.outcome_columns),
+            "data": _make_csv(rows.sort_by("row"), self.columns, self.binary_columns),
+            "outcomes": _make_csv(outcomes, self.outcome_columns, self.binary_outcome_columns),
             "values": "".join(f"{line}\n" for line in lines if line.partition(",")[0] in numbers).encode(),
         }
         return pyarrow.table({"name": list(files), "content": list(files.values())})
@@ -190,15 +199,15 @@ def _make_header(columns: Mapping[str, str]) -> bytes:
     return (",".join('"' + name.replace('"', '""') + '"' for name in columns.values()) + "\n").encode()
 
 
-def _make_csv(table: "Table | None", columns: Iterable[str]) -> bytes:
+def _make_csv(table: "Table | None", columns: Iterable[str], binary: set[str]) -> bytes:
     file = io.BytesIO()
     if table:
-        cells = pyarrow.table({name: _make_cells(table[name]) for name in columns})
+        cells = pyarrow.table({name: _make_cells(table[name], name in binary) for name in columns})
         csv.write_csv(cells, file, csv.WriteOptions(include_header=False))
     return file.getvalue()
 
 
-def _make_cells(column: Any) -> Any:
+def _make_cells(column: Any, is_binary: bool) -> Any:
     """Returns texts that the program reads as it reads these types in Parquet."""
     kind = column.type
     if pyarrow.types.is_timestamp(kind):
@@ -209,10 +218,12 @@ def _make_cells(column: Any) -> Any:
         is_small = compute.less(compute.abs(column), WHOLE_FLOAT_MAX)
         is_whole = compute.and_(compute.equal(compute.floor(column), column), is_small)
         return compute.if_else(is_whole, column.cast("int64", safe=False).cast("string"), column.cast("string"))
+
+    spell = functools.partial(to_text, is_binary=is_binary)
     if pyarrow.types.is_nested(kind):
-        return [None if cell is None else json.dumps(cell, default=str) for cell in column.to_pylist()]
-    if pyarrow.types.is_binary(kind):
-        return [None if cell is None else cell.decode(errors="replace") for cell in column.to_pylist()]
+        return [None if cell is None else json.dumps(cell, default=spell) for cell in column.to_pylist()]
+    if pyarrow.types.is_binary(kind) or pyarrow.types.is_large_binary(kind):
+        return [None if cell is None else spell(cell) for cell in column.to_pylist()]
     return column
 
 
