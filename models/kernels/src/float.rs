@@ -3,7 +3,10 @@
 use std::array::from_fn;
 
 use crate::simd::{FloatBlock, LANES, Simd, Task};
-use crate::tiles::{Target, Tile, Tiled, walk};
+use crate::tiles::{Target, Tile, Tiled, unroll, walk};
+
+/// Number of inputs in one pass of a tile's loop. They share the instructions that compute addresses.
+const PASS: usize = 4;
 
 /// A borrowed matrix.
 #[derive(Debug, Clone, Copy)]
@@ -82,40 +85,69 @@ impl Task for FloatProduct<'_> {
 
 impl Tiled for FloatProduct<'_> {
     #[inline(always)]
-    #[expect(clippy::needless_range_loop, reason = "constant ranges keep the sums in registers")]
     fn tile<S: Simd, const ROWS: usize, const PANELS: usize>(&mut self, simd: S, tile: Tile) {
         let depth = self.input.columns;
         let mut inputs: [&[f32]; ROWS] = [&[]; ROWS];
-        for row in 0..ROWS {
+        unroll!(for row in 0..ROWS {
             inputs[row] = &self.input.values[(tile.row + row) * self.input.stride..][..depth];
-        }
+        });
         let mut panels: [&[FloatBlock]; PANELS] = [&[]; PANELS];
         let mut bias = [simd.splat(0.0); PANELS];
-        for panel in 0..PANELS {
+        unroll!(for panel in 0..PANELS {
             panels[panel] = &self.weights[(tile.panel + panel) * depth..][..depth];
             if let Some(block) = self.bias.get(tile.panel + panel) {
                 bias[panel] = simd.load(&block.0);
             }
-        }
+        });
         let mut sums = [bias; ROWS];
         let mut ahead = tile.ahead;
-        for at in 0..depth {
-            simd.prefetch(ahead);
-            ahead = ahead.wrapping_add(tile.ahead_step);
-            for row in 0..ROWS {
-                let input = simd.splat(inputs[row][at]);
-                for panel in 0..PANELS {
-                    let weights = simd.load(&panels[panel][at].0);
-                    sums[row][panel] = simd.mul_add(input, weights, sums[row][panel]);
-                }
+        for pass in 0..depth / PASS {
+            // A prefetch between the products would make the compiler spill registers.
+            for _ in 0..PASS {
+                simd.prefetch(ahead);
+                ahead = ahead.wrapping_add(tile.ahead_step);
             }
+            let inputs = chunks::<_, ROWS, PASS>(inputs, pass);
+            add_products(simd, &mut sums, inputs, chunks(panels, pass));
         }
-        for row in 0..ROWS {
-            for panel in 0..PANELS {
-                self.target.store(tile.row + row, tile.panel + panel, simd.lanes(sums[row][panel]));
-            }
+        for at in depth / PASS * PASS..depth {
+            add_products(simd, &mut sums, chunks::<_, ROWS, 1>(inputs, at), chunks(panels, at));
         }
+
+        self.target.store(simd, tile, sums);
     }
+}
+
+/// Returns the chunk `number` of each line.
+#[inline(always)]
+fn chunks<T, const LINES: usize, const LENGTH: usize>(
+    lines: [&[T]; LINES],
+    number: usize,
+) -> [&[T; LENGTH]; LINES] {
+    let mut chunks = [&lines[0].as_chunks().0[number]; LINES];
+    unroll!(for line in 0..LINES {
+        chunks[line] = &lines[line].as_chunks().0[number];
+    });
+    chunks
+}
+
+/// Adds the products of `LENGTH` inputs to each sum, in their order.
+#[inline(always)]
+fn add_products<S: Simd, const ROWS: usize, const PANELS: usize, const LENGTH: usize>(
+    simd: S,
+    sums: &mut [[S::Floats; PANELS]; ROWS],
+    inputs: [&[f32; LENGTH]; ROWS],
+    panels: [&[FloatBlock; LENGTH]; PANELS],
+) {
+    unroll!(for at in 0..LENGTH {
+        for row in 0..ROWS {
+            let input = simd.splat(inputs[row][at]);
+            for panel in 0..PANELS {
+                let weights = simd.load(&panels[panel][at].0);
+                sums[row][panel] = simd.mul_add(input, weights, sums[row][panel]);
+            }
+        }
+    });
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use crate::float::to_blocks;
 use crate::quantize::QuantizedWeights;
 use crate::simd::{ByteBlock, FloatBlock, LANES, ROUNDER, STEP, Simd, Task};
-use crate::tiles::{Target, Tile, Tiled, walk};
+use crate::tiles::{Target, Tile, Tiled, unroll, walk};
 use crate::vector::{largest, smallest};
 
 /// Packed weights in int8.
@@ -13,8 +13,9 @@ pub struct IntegerWeights {
     scales: Vec<FloatBlock>,
     /// Sum of the weights of each output. It multiplies the lowest level of a row.
     totals: Vec<FloatBlock>,
-    centres: Vec<f32>,
-    factors: Vec<f32>,
+    centres: Vec<FloatBlock>,
+    factors: Vec<FloatBlock>,
+    inputs: usize,
 }
 
 impl IntegerWeights {
@@ -35,8 +36,9 @@ impl IntegerWeights {
             blocks,
             scales: to_blocks(&weights.scales),
             totals: to_blocks(&totals),
-            centres: weights.centres.clone(),
-            factors: weights.factors.clone(),
+            centres: to_blocks(&weights.centres),
+            factors: to_blocks(&weights.factors),
+            inputs,
         }
     }
 
@@ -52,7 +54,7 @@ impl IntegerWeights {
     }
 
     fn steps(&self) -> usize {
-        self.centres.len().div_ceil(STEP)
+        self.centres.len()
     }
 }
 
@@ -63,7 +65,7 @@ pub struct Levels {
     /// `[low, width]` of each row.
     ranges: Vec<[f32; 2]>,
     /// One row after centring and scaling, filled up with zeros.
-    row: Vec<[f32; STEP]>,
+    row: Vec<FloatBlock>,
 }
 
 /// `target = input * weights + bias`.
@@ -81,22 +83,34 @@ impl IntegerProduct<'_> {
         let IntegerWeights { centres, factors, .. } = self.weights;
         let Levels { levels, ranges, row } = self.levels;
         let steps = self.weights.steps();
-        let inputs = self.input.chunks_exact(centres.len());
+        let inputs = self.input.chunks_exact(self.weights.inputs);
         levels.resize(levels.len().max(inputs.len() * steps), [0; STEP]);
         ranges.clear();
-        row.clear();
-        row.resize(steps, [0.0; STEP]);
+        row.resize(steps, FloatBlock::default());
         for (input, levels) in inputs.zip(levels.chunks_exact_mut(steps)) {
-            let sources = input.iter().zip(centres).zip(factors);
-            for (value, ((input, centre), factor)) in row.as_flattened_mut().iter_mut().zip(sources)
-            {
-                *value = (input - centre) * factor;
+            let (blocks, rest) = input.as_chunks();
+            let mut last = [0.0; LANES];
+            if !rest.is_empty() {
+                last[..rest.len()].copy_from_slice(rest);
             }
-            let low = smallest(simd, row);
-            let width = ((largest(simd, row) - low) / 255.0).max(f32::MIN_POSITIVE);
-            let inverse = 1.0 / width;
-            for (level, value) in levels.as_flattened_mut().iter_mut().zip(row.as_flattened()) {
-                *level = (value - low).mul_add(inverse, ROUNDER).to_bits() as u8;
+
+            let mut lows = simd.splat(f32::MAX);
+            let mut highs = simd.splat(f32::MIN);
+            let scalings = centres.iter().zip(factors).enumerate();
+            for (block, (at, (centre, factor))) in row.iter_mut().zip(scalings) {
+                let input = simd.load(blocks.get(at).unwrap_or(&last));
+                let values = simd.mul(simd.sub(input, simd.load(&centre.0)), simd.load(&factor.0));
+                lows = simd.min(lows, values);
+                highs = simd.max(highs, values);
+                block.0 = simd.lanes(values);
+            }
+
+            let low = smallest(simd.lanes(lows));
+            let width = ((largest(simd.lanes(highs)) - low) / 255.0).max(f32::MIN_POSITIVE);
+            let inverse = simd.splat(1.0 / width);
+            for (levels, block) in levels.iter_mut().zip(row.iter()) {
+                let distance = simd.sub(simd.load(&block.0), simd.splat(low));
+                *levels = simd.low_bytes(simd.mul_add(distance, inverse, simd.splat(ROUNDER)));
             }
             ranges.push([low, width]);
         }
@@ -106,6 +120,12 @@ impl IntegerProduct<'_> {
 impl Task for IntegerProduct<'_> {
     #[inline(always)]
     fn run<S: Simd>(mut self, simd: S) {
+        // With 16 registers, some sums live on the stack. This block aligns the frame, so that none of
+        // them lies across two pages, which is slow.
+        if !S::IS_WIDE {
+            std::hint::black_box(&mut FloatBlock::default());
+        }
+
         self.quantize_rows(simd);
         let (rows, weights) = (self.levels.ranges.len(), self.weights);
         walk(simd, &mut self, rows, &weights.blocks, weights.scales.len());
@@ -132,15 +152,17 @@ impl Tiled for IntegerProduct<'_> {
                 simd.prefetch(ahead);
                 ahead = ahead.wrapping_add(2 / PANELS * tile.ahead_step);
             }
-            for row in 0..ROWS {
+            unroll!(for row in 0..ROWS {
                 for panel in 0..PANELS {
                     let sum = sums[row][panel];
                     sums[row][panel] = simd.dot(sum, &inputs[row][at], &panels[panel][at]);
                 }
-            }
+            });
         }
+
         let ranges = &self.levels.ranges[tile.row..][..ROWS];
-        for panel in 0..PANELS {
+        let mut outputs = [[simd.splat(0.0); PANELS]; ROWS];
+        unroll!(for panel in 0..PANELS {
             let at = tile.panel + panel;
             let scales = simd.load(&self.weights.scales[at].0);
             let totals = simd.load(&self.weights.totals[at].0);
@@ -149,8 +171,9 @@ impl Tiled for IntegerProduct<'_> {
                 let [low, width] = ranges[row];
                 let base = simd.mul(simd.splat(low), totals);
                 let sum = simd.mul_add(simd.to_floats(sums[row][panel]), simd.splat(width), base);
-                self.target.store(tile.row + row, at, simd.lanes(simd.mul_add(sum, scales, bias)));
+                outputs[row][panel] = simd.mul_add(sum, scales, bias);
             }
-        }
+        });
+        self.target.store(simd, tile, outputs);
     }
 }

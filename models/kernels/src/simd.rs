@@ -49,6 +49,8 @@ pub trait Simd: Copy {
     fn mul_add(self, a: Self::Floats, b: Self::Floats, c: Self::Floats) -> Self::Floats;
     /// Shifts the low bits of each lane into its exponent.
     fn to_exponent(self, vector: Self::Floats) -> Self::Floats;
+    /// Returns the lowest eight bits of each lane.
+    fn low_bytes(self, vector: Self::Floats) -> [u8; LANES];
     fn zeros(self) -> Self::Integers;
     /// Adds the products of 16 inputs with their weights to each lane. The weights must keep the
     /// bound of [`crate::QuantizedWeights`].

@@ -9,6 +9,23 @@ use crate::simd::{LANES, Simd};
 /// Number of rows that pass a panel before the next panel begins. Their inputs stay in the cache.
 const BLOCK_ROWS: usize = 144;
 
+/// `for index in 0..count` without a loop, for a constant count up to 8. The compiler does not unroll a
+/// large body by itself, and the sums of a tile then stay in memory. It unrolls a small body too late
+/// to remove the bounds checks from the tile's loop.
+macro_rules! unroll {
+    (for $index:ident in 0..$count:ident $body:block) => {
+        const { assert!($count <= 8) };
+        unroll!($index, $count, $body, 0 1 2 3 4 5 6 7);
+    };
+    ($index:ident, $count:ident, $body:block, $($number:literal)+) => {$(
+        if const { $number < $count } {
+            let $index: usize = $number;
+            $body
+        }
+    )+};
+}
+pub(crate) use unroll;
+
 /// Position of a tile, and its share of the prefetching.
 #[derive(Clone, Copy)]
 pub struct Tile {
@@ -95,21 +112,43 @@ impl<'a> Target<'a> {
         Self { values, stride: columns, columns }
     }
 
-    /// Writes the outputs of a panel. The last panel may have fewer than 16.
+    /// Writes the outputs of a tile.
     #[inline(always)]
-    pub fn store(&mut self, row: usize, panel: usize, lanes: [f32; LANES]) {
-        let start = row * self.stride + panel * LANES;
-        let left = self.columns - panel * LANES;
-        if left >= LANES {
-            self.values[start..start + LANES].copy_from_slice(&lanes);
-        } else {
-            store_part(&mut self.values[start..start + left], lanes);
+    pub fn store<S: Simd, const ROWS: usize, const PANELS: usize>(
+        &mut self,
+        simd: S,
+        tile: Tile,
+        outputs: [[S::Floats; PANELS]; ROWS],
+    ) {
+        let first = tile.panel * LANES;
+        if first + PANELS * LANES > self.columns {
+            let mut lanes = [[[0.0; LANES]; PANELS]; ROWS];
+            unroll!(for row in 0..ROWS {
+                for panel in 0..PANELS {
+                    lanes[row][panel] = simd.lanes(outputs[row][panel]);
+                }
+            });
+            return self.store_part(tile.row, first, lanes.as_flattened(), PANELS);
+        }
+
+        let stride = self.stride;
+        let values = &mut self.values[tile.row * stride + first..];
+        unroll!(for row in 0..ROWS {
+            let blocks = values[row * stride..][..PANELS * LANES].as_chunks_mut().0;
+            for panel in 0..PANELS {
+                blocks[panel] = simd.lanes(outputs[row][panel]);
+            }
+        });
+    }
+
+    /// Writes a tile whose last panel has fewer than 16 outputs.
+    #[cold]
+    #[inline(never)]
+    fn store_part(&mut self, row: usize, column: usize, lanes: &[[f32; LANES]], panels: usize) {
+        let count = self.columns - column;
+        for (row, lanes) in (row..).zip(lanes.chunks_exact(panels)) {
+            let values = &mut self.values[row * self.stride + column..][..count];
+            values.copy_from_slice(&lanes.as_flattened()[..count]);
         }
     }
-}
-
-#[cold]
-#[inline(never)]
-fn store_part(target: &mut [f32], lanes: [f32; LANES]) {
-    target.copy_from_slice(&lanes[..target.len()]);
 }

@@ -1,5 +1,6 @@
 //! Functions of single rows: activations, softmax and layer normalisation.
 
+use std::array::from_fn;
 use std::f32::consts::{FRAC_1_SQRT_2, LOG2_E};
 
 use crate::simd::{LANES, ROUNDER, Simd, Task};
@@ -28,31 +29,20 @@ pub struct Norm {
 
 /// Combines the lanes of a vector in one fixed order.
 #[inline(always)]
-fn reduce(mut lanes: [f32; LANES], combine: impl Fn(f32, f32) -> f32) -> f32 {
-    for half in [8, 4, 2, 1] {
-        for lane in 0..half {
-            lanes[lane] = combine(lanes[lane], lanes[lane + half]);
-        }
-    }
-    lanes[0]
+fn reduce(lanes: [f32; LANES], combine: impl Fn(f32, f32) -> f32) -> f32 {
+    let eight: [f32; 8] = from_fn(|lane| combine(lanes[lane], lanes[lane + 8]));
+    let four: [f32; 4] = from_fn(|lane| combine(eight[lane], eight[lane + 4]));
+    combine(combine(four[0], four[2]), combine(four[1], four[3]))
 }
 
 #[inline(always)]
-pub fn largest<S: Simd>(simd: S, row: &[[f32; LANES]]) -> f32 {
-    let mut high = simd.splat(f32::MIN);
-    for block in row {
-        high = simd.max(high, simd.load(block));
-    }
-    reduce(simd.lanes(high), |a, b| if a > b { a } else { b })
+pub fn largest(lanes: [f32; LANES]) -> f32 {
+    reduce(lanes, |a, b| if a > b { a } else { b })
 }
 
 #[inline(always)]
-pub fn smallest<S: Simd>(simd: S, row: &[[f32; LANES]]) -> f32 {
-    let mut low = simd.splat(f32::MAX);
-    for block in row {
-        low = simd.min(low, simd.load(block));
-    }
-    reduce(simd.lanes(low), |a, b| if a < b { a } else { b })
+pub fn smallest(lanes: [f32; LANES]) -> f32 {
+    reduce(lanes, |a, b| if a < b { a } else { b })
 }
 
 /// Evaluates a polynomial whose coefficients begin with the highest power.
@@ -129,18 +119,35 @@ pub struct Softmax<'a> {
 impl Task for Softmax<'_> {
     #[inline(always)]
     fn run<S: Simd>(self, simd: S) {
+        /// Each step waits for the one before it. The processor overlaps the same step of several rows.
+        const ROWS_AT_ONCE: usize = 8;
         let scale = simd.splat(self.scale * LOG2_E);
-        for row in self.rows.as_chunks_mut().0.chunks_exact_mut(self.width / LANES) {
-            let high = simd.splat(largest(simd, row));
-            let mut sum = simd.splat(0.0);
-            for block in row.iter_mut() {
-                let power = power_of_two(simd, simd.mul(simd.sub(simd.load(block), high), scale));
-                sum = simd.add(sum, power);
-                *block = simd.lanes(power);
+        let blocks = self.width / LANES;
+        for rows in self.rows.as_chunks_mut().0.chunks_mut(ROWS_AT_ONCE * blocks) {
+            let mut highs = [0.0; ROWS_AT_ONCE];
+            for (row, high) in rows.chunks(blocks).zip(&mut highs) {
+                let mut lanes = simd.splat(f32::MIN);
+                for block in row {
+                    lanes = simd.max(lanes, simd.load(block));
+                }
+                *high = largest(simd.lanes(lanes));
             }
-            let inverse = simd.splat(1.0 / reduce(simd.lanes(sum), |a, b| a + b));
-            for block in row {
-                *block = simd.lanes(simd.mul(simd.load(block), inverse));
+
+            let mut sums = [simd.splat(0.0); ROWS_AT_ONCE];
+            for ((row, high), sum) in rows.chunks_mut(blocks).zip(highs).zip(&mut sums) {
+                for block in row {
+                    let distance = simd.sub(simd.load(block), simd.splat(high));
+                    let power = power_of_two(simd, simd.mul(distance, scale));
+                    *sum = simd.add(*sum, power);
+                    *block = simd.lanes(power);
+                }
+            }
+
+            for (row, sum) in rows.chunks_mut(blocks).zip(&sums) {
+                let inverse = simd.splat(1.0 / reduce(simd.lanes(*sum), |a, b| a + b));
+                for block in row {
+                    *block = simd.lanes(simd.mul(simd.load(block), inverse));
+                }
             }
         }
     }

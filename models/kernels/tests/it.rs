@@ -131,6 +131,42 @@ proptest! {
     }
 }
 
+/// A replay needs the bits of the release that decided. The checksums are those of 38e8aa1b.
+#[test]
+fn an_encoder_keeps_the_bits_of_the_last_release() {
+    // Each size has whole tiles and a rest.
+    const WIDTH: usize = 70;
+    const TOKENS: usize = 37;
+
+    let checksums = [false, true].map(|is_quantized| {
+        let mut numbers = Numbers(1);
+        let projections = Stack::shapes(WIDTH, 96).map(|[outputs, inputs]| {
+            let weights: Vec<f32> =
+                numbers.take(outputs * inputs).iter().map(|weight| weight / 4.0).collect();
+            let bias = numbers.take(outputs);
+            Arc::new(if is_quantized {
+                quantize(&weights, &bias, &numbers.take(4 * inputs))
+            } else {
+                Linear::new(&weights, &bias, inputs).unwrap()
+            })
+        });
+        let norm = Norm { scale: numbers.take(WIDTH), shift: numbers.take(WIDTH), epsilon: 1e-5 };
+        let layer = Layer { projections, norms: [norm.clone(), norm.clone()] };
+        let options = StackOptions {
+            first_norm: norm,
+            heads: 2,
+            activation: Activation::Gelu,
+            distance_bias: Vec::new(),
+        };
+        let stack = Stack::new(vec![layer], options).unwrap();
+
+        let mut states = numbers.take(TOKENS * WIDTH);
+        stack.run(InstructionSet::best(), &mut states, &[TOKENS], &mut |_, _| ()).unwrap();
+        bits(&states).into_iter().fold(0_u32, |sum, bits| sum.wrapping_mul(31).wrapping_add(bits))
+    });
+    assert_eq!(checksums, [1_856_160_479, 842_534_731]);
+}
+
 #[test]
 fn the_fastest_instruction_set_passes_its_trial() {
     assert_eq!(InstructionSet::best(), InstructionSet::available()[0]);

@@ -49,6 +49,10 @@ impl<const IS_WIDE: bool> Simd for Scalar<IS_WIDE> {
         vector
     }
 
+    fn low_bytes(self, vector: Floats) -> [u8; LANES] {
+        vector.map(|value| value.to_bits() as u8)
+    }
+
     fn zeros(self) -> Self::Integers {
         [0; LANES]
     }

@@ -111,6 +111,16 @@ impl Simd for Avx2 {
             _mm256_castsi256_ps(_mm256_slli_epi32::<23>(_mm256_castps_si256(a[0]))),
             _mm256_castsi256_ps(_mm256_slli_epi32::<23>(_mm256_castps_si256(a[1]))),
         ];
+        low_bytes(a: Pair) -> [u8; LANES] = {
+            let mask = _mm256_set1_epi32(0xff);
+            let low = _mm256_and_si256(_mm256_castps_si256(a[0]), mask);
+            let high = _mm256_and_si256(_mm256_castps_si256(a[1]), mask);
+            let words = _mm256_packus_epi32(low, high);
+            let upper = _mm256_extracti128_si256::<1>(words);
+            let bytes = _mm_packus_epi16(_mm256_castsi256_si128(words), upper);
+            // Packing works within each half of a register, and so swaps the middle quarters.
+            transmute::<__m128i, [u8; LANES]>(_mm_shuffle_epi32::<0b11_01_10_00>(bytes))
+        };
         zeros() -> [__m256i; 2] = [_mm256_setzero_si256(); 2];
         to_floats(a: [__m256i; 2]) -> Pair = [_mm256_cvtepi32_ps(a[0]), _mm256_cvtepi32_ps(a[1])];
         prefetch(address: *const u8) -> () = _mm_prefetch::<_MM_HINT_T1>(address.cast());
@@ -153,6 +163,8 @@ impl<const HAS_VNNI: bool> Simd for Avx512<HAS_VNNI> {
         mul_add(a: __m512, b: __m512, c: __m512) -> __m512 = _mm512_fmadd_ps(a, b, c);
         to_exponent(a: __m512) -> __m512 =
             _mm512_castsi512_ps(_mm512_slli_epi32::<23>(_mm512_castps_si512(a)));
+        low_bytes(a: __m512) -> [u8; LANES] =
+            transmute::<__m128i, [u8; LANES]>(_mm512_cvtepi32_epi8(_mm512_castps_si512(a)));
         zeros() -> __m512i = _mm512_setzero_si512();
         to_floats(a: __m512i) -> __m512 = _mm512_cvtepi32_ps(a);
         prefetch(address: *const u8) -> () = _mm_prefetch::<_MM_HINT_T1>(address.cast());
