@@ -163,5 +163,5 @@ class Bench:
         size = LANES * self.valkey.call("MEMORY", "USAGE", keys[2])
         return {
             "a claim among five nodes": {"key_bytes": size, "valkey_us": round(LANES * claim_us)},
-            "a read of the claims": {"valkey_us": round(measure("senders", 5 * [[]]))},
+            "a read of the claims": {"valkey_us": round(measure("senders", [[] for _ in range(5)]))},
         }

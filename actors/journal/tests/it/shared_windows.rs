@@ -228,3 +228,23 @@ fn a_lost_checkpoint_of_dropped_records_makes_windows_incomplete_on_all_nodes() 
     assert!(counted(&journal, "c", bench.at()) < 200);
     assert!(!reading(&journal).complete && !reading(&peer).complete);
 }
+
+#[test]
+fn a_removal_has_the_receipt_time_of_its_events_for_valkey() {
+    let bench = Bench::new();
+    let journal = open_shared(&bench);
+    let mut read = count("1h");
+    read.storage.in_valkey = true;
+    let series = journal.series(FLOW, &read, &Value::Text("card".into()));
+    let at = bench.at();
+
+    let event = NewWindowEvent { read: &read, series, value: None, at, settled: None };
+    journal.append_window_events(1, FLOW, &[event]).unwrap();
+    bench.pass(1_000);
+    journal.take_out_window_events(1).unwrap();
+
+    let page = journal.valkey_page(&journal.places()).unwrap();
+    let sources = page.entries.iter().map(|placed| placed.entry.source);
+    let found: Vec<_> = sources.map(|source| (source.takes_out, source.received_ms)).collect();
+    assert_eq!(found, [(false, at.0), (true, at.0)]);
+}
