@@ -176,8 +176,12 @@ fn describe_entries(names: LaneKeys<'_>, write: &Write<'_>) -> (Vec<String>, Vec
     let mut entries = Vec::new();
 
     for Placed { key, entry, .. } in write.step.iter().flat_map(|step| step.entries) {
+        // A window over `ever` still counts an expired event, so its removal must arrive.
+        let least_ms = i64::from(entry.source.takes_out);
         let (lifetime_ms, encoded) = match entry.expiry_ms() {
-            Some(expiry_ms) => (expiry_ms.saturating_sub(now.0).max(0), entry.encode(write.layout)),
+            Some(expiry_ms) => {
+                (expiry_ms.saturating_sub(now.0).max(least_ms), entry.encode(write.layout))
+            }
             None => (ERASES, Entry::erasure(now).encode(write.layout)),
         };
         entries.push(EntryArguments {
