@@ -56,6 +56,8 @@ struct Lane {
     view: ArcSwap<View>,
     /// Whether its server is checked, and took the last batch. Otherwise decisions do not wait for it.
     is_up: AtomicBool,
+    /// Whether its last batch has failed. A check passes also if only writes of entries fail.
+    has_failed_batch: AtomicBool,
     /// The time since which the server has it; 0 while that is unknown.
     born_ms: AtomicI64,
     /// Reservations that no record has.
@@ -138,7 +140,9 @@ impl Valkey {
 
     /// Returns what keeps windows from being complete.
     pub fn trouble(&self) -> Option<String> {
-        if let Some(cause) = self.failure() {
+        let is_failing = self.lanes_down() > 0
+            || self.lanes.iter().any(|lane| lane.has_failed_batch.load(Ordering::Relaxed));
+        if is_failing && let Some(cause) = self.failure.lock().clone() {
             return Some(format!(
                 "Valkey cannot be used, so decisions say windows_unavailable: {cause}"
             ));

@@ -178,14 +178,17 @@ impl Valkey {
         let cancelled = std::mem::take(&mut *lane.cancelled.lock());
         let write = Write { field: &field, step, cancelled: &cancelled, layout: self.layout() };
         let asked = self.filling.peers.now();
-        let Written { server_ms, age_ms, cursors } =
-            match self.storage.write(client, number, write).await {
-                Ok(written) => written,
-                Err(error) => {
-                    self.fail(&[number], error.to_string());
-                    return false;
-                }
-            };
+        let result = self.storage.write(client, number, write).await;
+        if batch.is_some() {
+            lane.has_failed_batch.store(result.is_err(), Ordering::Relaxed);
+        }
+        let Written { server_ms, age_ms, cursors } = match result {
+            Ok(written) => written,
+            Err(error) => {
+                self.fail(&[number], error.to_string());
+                return false;
+            }
+        };
 
         let node_ms = clock::now().0;
         lane.born_ms.store(node_ms - age_ms, Ordering::Relaxed);
