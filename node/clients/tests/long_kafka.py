@@ -247,6 +247,17 @@ def test_a_missing_topic_is_unhealthy_until_it_exists(stage):
     eventually(lambda: stage.ask().startswith("200"))
 
 
+def test_a_topic_that_is_deleted_with_open_requests_is_a_gap(stage):
+    stage.send("requests", [payment()] * 50, partition=0)
+    with Server(lambda it: None if ":batch" in it.path else stage.forward(it)) as node:
+        stage.start("--timeout=3", urls=[node.url])
+        eventually(lambda: any(":batch" in it.path for it in node.seen))
+        stage.delete("requests")
+        eventually(lambda: "cannot read the topic" in stage.ask())
+        stage.create("requests")
+        assert eventually(lambda: read_gaps(stage)) == [(0, 50, "deleted")]
+
+
 def test_an_older_cluster_decides_a_recreated_topic_too(stage):
     with Server(lambda it: NO_ROUTE if "/offsets/" in it.path or ":batch?" in it.path else stage.forward(it)) as node:
         for count in (3, 5):

@@ -33,7 +33,6 @@ class Input(Reader):
         registry = Registry(self.options.registry) if self.options.registry else None
         self._decoder = Decoder(registry, self.options.decoder, FieldMap(rules, self.status) if rules else None)
         self.cause = ""
-        self.ends: dict[int, int] = {}
         self._surveyed_at = -math.inf
         self._batch: list[Item] = []
         self._waiting: list[Item] = []

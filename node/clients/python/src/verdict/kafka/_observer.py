@@ -122,7 +122,12 @@ class Observer:
     def _read_offsets(self, consumer: Consumer, which: int) -> dict[int, int]:
         """Leaves out partitions without a leader."""
         asked = [TopicPartition(self.topic, number, which) for number in self._with_leader]
-        found = consumer.offsets_for_times(asked, BROKER_TIMEOUT_S) if asked else []
+        try:
+            found = consumer.offsets_for_times(asked, BROKER_TIMEOUT_S) if asked else []
+        except KafkaException:
+            # This client fetches nothing, so it can have outdated leaders.
+            consumer.list_topics(self.topic, BROKER_TIMEOUT_S)
+            raise
         return {it.partition: it.offset for it in found if not it.error and it.offset >= 0}
 
     def find_offset(self, partition: int, timestamp_ms: int) -> int:

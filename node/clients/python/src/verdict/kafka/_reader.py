@@ -34,9 +34,12 @@ class Reader(Connection):
         super().__init__(*arguments)
         self.partitions: dict[int, Partition] = {}
         self.memory = Memory(self.client, self.options.flow, "", self.status)
+        self.ends: dict[int, int] = {}
         self.unreadable = 0
         self._committed: dict[int, Commit] = {}
         self._committed_at = -math.inf
+        # What was left of partitions that have just been revoked. The cause may be the deletion of the topic.
+        self._unfinished: dict[int, range] = {}
 
     @abc.abstractmethod
     def read(self, message: Message) -> Item:
@@ -49,9 +52,13 @@ class Reader(Connection):
         except KafkaException as error:
             self.report(error.args[0])
         finally:
-            for number in partitions:
-                self.partitions.pop(number, None)
-                self._committed.pop(number, None)
+            self._drop(partitions)
+
+    def _drop(self, partitions: set[int]) -> None:
+        for number in partitions & self.partitions.keys():
+            partition = self.partitions.pop(number)
+            self._unfinished[number] = range(partition.done.offset, max(partition.end or 0, self.ends.get(number, 0)))
+            self._committed.pop(number, None)
 
     def fetch(self, seconds: float, count: int = FETCH_MESSAGES) -> None:
         for turn in range(count):
@@ -74,13 +81,16 @@ class Reader(Connection):
         """Returns whether the topic is the known one. If it is new, all state is dropped."""
         self.observer.describe()
         if self.observer.topic_id == self.memory.topic_id:
+            self._unfinished.clear()
             return True
 
         if self.memory.topic_id:
             self.log.warning("the topic was created again: topic=%s id=%s", self.topic, self.observer.topic_id)
-            for number, partition in self.partitions.items():
-                self._report_gap(number, partition.done.offset, partition.end or 0, "deleted")
-            self.partitions.clear()
+            self._drop(set(self.partitions))
+            self.ends = {}
+            while self._unfinished:
+                number, lost = self._unfinished.popitem()
+                self._report_gap(number, lost.start, lost.stop, "deleted")
             self._rejoin()
         self.memory = Memory(self.client, self.options.flow, self.observer.topic_id, self.status)
         return False
