@@ -1,4 +1,4 @@
-//! What a flow needs of each field, for a reader of the archive, which has no sensitive value. Pure.
+//! The needs of a flow for each field, for a reader of the archive, which has no sensitive value. Pure.
 
 use serde_json::{Value as Json, json};
 use verdict_config::{Field, FieldType, Presence};
