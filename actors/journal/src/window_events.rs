@@ -201,6 +201,34 @@ impl JournalCore {
         Ok(self.find_outcome(key)?.map(|(segment, row)| Place::new(segment.number, row.offset)))
     }
 
+    /// Returns the entries that a frame has for Valkey; `None` if they cannot be read.
+    pub(super) fn entries_of_events(
+        &self,
+        head: &WindowEventsHead,
+        rest: &[u8],
+    ) -> Option<Vec<(Key, Entry)>> {
+        let removed_ms =
+            if head.takes_out { self.removed_receipt(head.id, rest).ok()? } else { None };
+        super::valkey_outbox::entries_of_events(
+            &self.keys,
+            head,
+            removed_ms.unwrap_or(head.received_ms),
+        )
+    }
+
+    /// Returns the time in a [`removal_note`]. Earlier releases wrote none, so the removed frame gives it.
+    fn removed_receipt(&self, id: u128, note: &[u8]) -> Result<Option<i64>, JournalError> {
+        let (_, time) = note.as_chunks::<16>();
+        if let Some(time) = time.first_chunk() {
+            return Ok(Some(i64::from_le_bytes(*time)));
+        }
+
+        if let Some((label, _)) = self.counted_once(id)? {
+            return Ok(Some(label.received_ms));
+        }
+        Ok(self.record_head(DecisionId(id))?.map(|record| record.written_ms()))
+    }
+
     /// Writes a frame, and runs `count` before another frame is written. `rest` follows the head,
     /// where older programs ignore it: a [`removal_note`], or the cursor of a fill.
     pub(super) fn write_window_events(
