@@ -11,6 +11,7 @@ mod evidence;
 mod json;
 mod members;
 mod optional_name;
+mod time;
 
 use std::borrow::Cow;
 use std::sync::Arc;

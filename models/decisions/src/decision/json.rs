@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use serde_json::Result;
+use verdict_config::definition::Outcome;
 
+use super::time::write_time;
 use super::{Decision, Evidence, ModelReport, Reason, Risk, RulesReport, WindowsReport};
 use crate::canonical::write_text;
 
@@ -56,17 +58,17 @@ macro_rules! object {
 }
 
 object!(Decision {
-    decision_id: nested, flow: nested, outcome: plain, classification: plain, risk: nested,
+    decision_id: nested, flow: nested, outcome: nested, classification: plain, risk: nested,
     reasons: nested, principal_reasons: plain, abstained: plain, experiment: plain,
     exposures: plain, flags: plain, rules: nested, models: nested, shadow: plain, missing: nested,
-    as_of: plain, test: plain, request_id: nested, revision: plain, stale: plain, degraded: nested,
+    as_of: write_time, test: plain, request_id: nested, revision: plain, stale: plain, degraded: nested,
     cost_units: plain, took_us: plain, windows: nested; control_group: is_none;
     ignored_fields: is_empty; repaired_fields: is_empty; imported: is_none; enforced: is_none;
     shadow_outcome: is_none
 });
 object! { Risk { score: plain, level: plain, categories: plain, source: plain } }
 object! { Reason {
-    code: nested, source: nested, points: plain, outcome: plain, unknown: plain, evidence: nested
+    code: nested, source: nested, points: plain, outcome: nested, unknown: plain, evidence: nested
 } }
 object! { RulesReport {
     set: nested, sets: nested, hits: nested, unknown: plain, unknown_others: plain, snoozed: nested,
@@ -107,6 +109,15 @@ impl WriteJson for Evidence {
 impl WriteJson for Arc<str> {
     fn write_json(&self, out: &mut Vec<u8>) -> Result<()> {
         write_text(out, self);
+        Ok(())
+    }
+}
+
+impl WriteJson for Outcome {
+    fn write_json(&self, out: &mut Vec<u8>) -> Result<()> {
+        out.push(b'"');
+        out.extend_from_slice(self.as_str().as_bytes());
+        out.push(b'"');
         Ok(())
     }
 }

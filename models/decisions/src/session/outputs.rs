@@ -73,15 +73,17 @@ impl Session {
     /// Returns the uses that determine the output of a stage: the fallback if there is one, else
     /// the selection.
     pub(super) fn effective_uses(&self, stage: Stage) -> SmallVec<[&ModelUse; 4]> {
-        let uses_with_role = |role: fn(ModelRole) -> bool| -> SmallVec<[&ModelUse; 4]> {
-            self.uses.iter().filter(|used| used.stage == stage && role(used.role)).collect()
-        };
-        let fallback = uses_with_role(|role| role == ModelRole::Fallback);
-        if fallback.is_empty() {
-            uses_with_role(|role| matches!(role, ModelRole::Primary | ModelRole::Ensemble))
-        } else {
-            fallback
+        let of_stage = self.uses.iter().filter(|used| used.stage == stage);
+        let has_fallback = of_stage.clone().any(|used| used.role == ModelRole::Fallback);
+
+        let mut uses = SmallVec::new();
+        for used in of_stage {
+            let is_selected = matches!(used.role, ModelRole::Primary | ModelRole::Ensemble);
+            if used.role == ModelRole::Fallback || (is_selected && !has_fallback) {
+                uses.push(used);
+            }
         }
+        uses
     }
 
     /// Returns the output of the classification models, or `None` if none was called or all failed.

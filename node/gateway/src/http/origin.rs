@@ -19,6 +19,8 @@ use super::problem::{HandlerResult, Problem};
 pub(super) struct Origins {
     /// Whether only this node's own Host names are accepted.
     loopback: bool,
+    /// The address of the listener, which most clients on loopback send. It needs no parsing.
+    address: String,
     hosts: Vec<String>,
     cors: Cors,
 }
@@ -36,6 +38,7 @@ impl Origins {
     pub(super) fn new(http: &HttpSettings) -> Self {
         Self {
             loopback: http.address.ip().is_loopback(),
+            address: http.address.to_string(),
             hosts: http.hosts.iter().map(|host| host_of(host).to_owned()).collect(),
             cors: Cors::new(&http.cors_origins),
         }
@@ -62,6 +65,7 @@ impl Origins {
         let authority = authority.or_else(|| headers.get(header::HOST).map(as_text));
         if let Some(authority) = authority
             && self.loopback
+            && authority != self.address
             && !self.is_own(host_of(authority))
         {
             let excerpt: String = authority.chars().take(128).collect();
