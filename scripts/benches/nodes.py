@@ -13,8 +13,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from . import job
-
 
 @dataclass(frozen=True)
 class Node:
@@ -38,12 +36,6 @@ class Node:
         request = urllib.request.Request(f"http://127.0.0.1:{self.port}{path}", json.dumps(body).encode(), headers)
         with urllib.request.urlopen(request, timeout=120) as response:
             return json.load(response)
-
-    def send(self, seconds: int, rate: int) -> job.Load:
-        # Each wrk writes its script, and several run at once.
-        with tempfile.TemporaryDirectory(dir=self.folder) as name:
-            Path(name, "bodies").symlink_to(self.folder / "bodies")
-            return job.send(Path(name), self.key, seconds, rate, f"http://127.0.0.1:{self.port}/v1/decisions/pay")
 
 
 @contextlib.contextmanager
