@@ -13,10 +13,10 @@ RESENT = "verdict_valkey_resent_total"
 
 def check_refill(stack: ExitStack, program: Path) -> None:
     """A refill skips expired events, restores the short window first, and continues after a kill."""
-    batches = 60
-    cards = [f"card-{number}" for number in range(1000)]
+    batches = 300
+    cards = [f"card-{number}" for number in range(200)]
     server = Server(stack)
-    node = Node(stack, program, [server.url], {"journal.segment_bytes": 1 << 18})
+    node = Node(stack, program, [server.url], {"journal.segment_bytes": 1 << 20})
     node.put_flow("short", "1s")
     node.pay("short", cards)
     wait("the keys expire", lambda: int(server.ask("dbsize")) <= 128)
@@ -39,7 +39,7 @@ def check_refill(stack: ExitStack, program: Path) -> None:
 
     node.pay("long", cards)
     node.start()
-    for card in cards[::10]:
+    for card in cards[::2]:
         node.expect("long", card, batches + 1)
 
 
