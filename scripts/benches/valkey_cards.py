@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 from deploy_checks.common import Json, wait
@@ -57,7 +58,9 @@ class Cards:
         headers = {"X-API-Key": self.key, "Content-Type": "application/json"}
         for first in range(0, len(items), BATCH):
             body = json.dumps({"items": items[first : first + BATCH]}).encode()
-            with urllib.request.urlopen(urllib.request.Request(f"{job.URL}:batch", body, headers)) as response:
+            request = urllib.request.Request(f"{job.URL}:batch", body, headers)
+            # A busy machine may refuse a batch. The request ids make a retry safe.
+            with wait("the node takes a batch", partial(urllib.request.urlopen, request)) as response:
                 response.read()
 
     def load(self, cards: int, payments: int, days: int = 30, shops: int = 1_000) -> list[bytes]:
