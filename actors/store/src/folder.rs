@@ -173,6 +173,15 @@ impl Backend for Folder {
         if_present(sync_folder(folder)).map_err(|error| self.failed(error))?;
         // This fails unless the folder is empty.
         let _ = fs::remove_dir(folder);
+
+        // Each backup has its own tree. Other parents stay, because readers of tables expect them.
+        let backups = self.root.join("backups");
+        for parent in folder.ancestors().skip(1) {
+            let is_of_backup = parent.starts_with(&backups) && parent != backups;
+            if !is_of_backup || fs::remove_dir(parent).is_err() {
+                break;
+            }
+        }
         Ok(())
     }
 }

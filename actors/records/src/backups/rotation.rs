@@ -202,6 +202,19 @@ mod tests {
     }
 
     #[test]
+    fn a_deleted_backup_leaves_no_folder() {
+        let folder = tempfile::tempdir().unwrap();
+        let places = open_places(&folder);
+        let [old, new] = [1, 2].map(|time| put_backup(&places, time, "own", None));
+        places.data.put(&format!("backups/{old}/members/1/rows.json"), b"{}").unwrap();
+
+        places.rotate(&new, &own(), 1, &[]).unwrap();
+        let backups = folder.path().join("data/backups");
+        assert!(!backups.join(old).exists());
+        assert!(backups.join(new).exists());
+    }
+
+    #[test]
     fn rotation_keeps_the_last_verified_backup() {
         let folder = tempfile::tempdir().unwrap();
         let places = open_places(&folder);
