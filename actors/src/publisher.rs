@@ -331,8 +331,8 @@ impl Publisher {
     fn collect_garbage(&self, catalogue: &Catalogue) {
         let mut referenced = referenced_models(catalogue);
         referenced.extend(catalogue.blob_hashes().map(|hash| hash.to_hex()));
-        let LogStatus { purged_index, last_index, .. } = self.log.status();
-        let span = LogSpan { purged_index, last_index };
+        let LogStatus { purged_index, snapshot_index, last_index, .. } = self.log.status();
+        let span = LogSpan { purged_index, snapshot_index, last_index };
         match self.blobs.collect_garbage(&referenced, span, CalendarInstant::now()) {
             Ok(removed) => {
                 for hash in removed {

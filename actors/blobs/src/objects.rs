@@ -64,6 +64,8 @@ impl BlobStore {
     /// # Errors
     /// `Absent`, `Corrupted`, or a disk error.
     pub fn object(&self, hash: &str) -> Result<Vec<u8>, BlobError> {
+        self.shared.unused.lock().remove(hash);
+
         let place = self.object_path(hash)?;
         if !place.is_file() {
             return Err(BlobError::Absent(hash.to_owned()));

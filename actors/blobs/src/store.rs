@@ -14,6 +14,7 @@ use verdict_time::CalendarInstant;
 
 use super::corruption::{Corruption, PlaceProbe, PlaceStep};
 use super::fetch::Fetches;
+use super::inventory::hashes_in;
 use super::source::BlobSource;
 use super::writer::{FolderWriter, Staged, copy_hashed};
 use super::{
@@ -38,7 +39,9 @@ pub(super) struct StoreState {
     pub fetches: Fetches,
     pub corruption: Corruption,
     pub probe: OnceLock<PlaceProbe>,
-    unreferenced_since: Mutex<HashMap<PathBuf, (CalendarInstant, u64)>>,
+    unreferenced_since: Mutex<HashMap<PathBuf, (CalendarInstant, LogSpan)>>,
+    /// The objects of an earlier process that this one has neither loaded nor found referenced.
+    pub unused: Mutex<BTreeSet<String>>,
 }
 
 impl std::fmt::Debug for StoreState {
@@ -66,6 +69,7 @@ impl BlobStore {
                 fs::remove_dir_all(entry.path())?;
             }
         }
+        let unused = hashes_in(&root.join(OBJECTS))?.into_iter().collect();
         let shared = StoreState {
             root,
             source: OnceLock::new(),
@@ -74,6 +78,7 @@ impl BlobStore {
             corruption: Corruption::default(),
             probe: OnceLock::new(),
             unreferenced_since: Mutex::default(),
+            unused: Mutex::new(unused),
         };
         Ok(Self { shared: Arc::new(shared) })
     }
@@ -256,8 +261,7 @@ impl BlobStore {
 
     /// Removes folders, objects and partial fetches that `referenced` has not named for an hour,
     /// and returns their hashes. An object also stays while a log entry may name it, because
-    /// reading the entry needs it. That is until the log is purged up to its last index at the time
-    /// when the object was first found unreferenced.
+    /// reading the entry needs it.
     ///
     /// # Errors
     /// A disk error.
@@ -283,10 +287,12 @@ impl BlobStore {
                 found.insert(path.clone());
                 if referenced.contains(hash) {
                     since.remove(&path);
+                    self.shared.unused.lock().remove(hash);
                     continue;
                 }
-                let (first, index) = *since.entry(path.clone()).or_insert((now, log.last_index));
-                let log_may_name = *folder == objects && log.purged_index < index;
+                let (first, earlier) = *since.entry(path.clone()).or_insert((now, log));
+                let is_unused = self.shared.unused.lock().contains(hash);
+                let log_may_name = *folder == objects && log.may_name(earlier, is_unused);
                 let is_recent = now.saturating_duration_since(first) < UNREFERENCED_RETENTION;
                 if !is_recent && !log_may_name {
                     if entry.file_type()?.is_dir() {
@@ -314,8 +320,23 @@ impl BlobStore {
 pub struct LogSpan {
     /// Index of the last purged entry.
     pub purged_index: u64,
+    /// Index of the last entry in the newest snapshot.
+    pub snapshot_index: u64,
     /// Index of the last entry.
     pub last_index: u64,
+}
+
+impl LogSpan {
+    /// Returns whether an entry may still name an object that has been unreferenced since `earlier`.
+    const fn may_name(self, earlier: Self, is_unused: bool) -> bool {
+        // A process applies all entries after its first snapshot, which loads their objects. So only
+        // older entries name an unused one. Without this rule, regular restarts would keep it forever.
+        let has_applied_all = self.snapshot_index >= earlier.last_index;
+        if is_unused && has_applied_all && earlier.snapshot_index > 0 {
+            return self.purged_index < earlier.snapshot_index;
+        }
+        self.purged_index < earlier.last_index
+    }
 }
 
 /// Reads at most `length` bytes of a file, starting at `offset`.

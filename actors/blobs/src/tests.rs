@@ -1,6 +1,6 @@
 //! Tests of the blob store on a real disk, and of fetches from sources that fail in every way.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
@@ -314,7 +314,7 @@ fn objects_and_parts_are_collected_like_folders() {
     let start = CalendarInstant::now();
     let referenced = [named.clone()].into();
     let collect = |purged_index: u64, last_index: u64, now: CalendarInstant| {
-        let span = LogSpan { purged_index, last_index };
+        let span = LogSpan { purged_index, snapshot_index: purged_index, last_index };
         store.collect_garbage(&referenced, span, now).unwrap()
     };
     assert!(collect(3, 10, start).is_empty());
@@ -325,6 +325,31 @@ fn objects_and_parts_are_collected_like_folders() {
     );
     assert_eq!(collect(10, 20, start + UNREFERENCED_RETENTION), [unnamed]);
     assert_eq!(store.object(&named).unwrap(), b"named");
+}
+
+#[test]
+fn a_restart_does_not_keep_an_object_that_only_purged_entries_name() {
+    let folder = tempfile::tempdir().unwrap();
+    let before = BlobStore::open(folder.path()).unwrap();
+    let old = before.put_object(b"old").unwrap();
+    let replayed = before.put_object(b"replayed").unwrap();
+    drop(before);
+
+    let store = BlobStore::open(folder.path()).unwrap();
+    let start = CalendarInstant::now();
+    let later = start + UNREFERENCED_RETENTION;
+    let collect = |purged_index: u64, snapshot_index: u64, now: CalendarInstant| {
+        let span = LogSpan { purged_index, snapshot_index, last_index: snapshot_index + 5 };
+        store.collect_garbage(&BTreeSet::new(), span, now).unwrap()
+    };
+    assert!(collect(10, 20, start).is_empty());
+    assert!(collect(20, 20, later).is_empty(), "an entry may not be applied yet");
+
+    store.object(&replayed).unwrap();
+    store.check(&old).unwrap();
+    assert!(collect(19, 30, later).is_empty(), "an older entry may name them");
+    assert_eq!(collect(20, 30, later), [old]);
+    assert_eq!(collect(30, 40, later), [replayed]);
 }
 
 #[test]
