@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 use verdict_config::model::{ModelFile, content_hash};
 
 use super::source::{BlobSource, PIECE_BYTES_MAX, SourceError};
@@ -365,7 +365,7 @@ impl BlobStore {
             length = 0;
             sources.remove(name);
         }
-        let mut hasher = Sha256::new();
+        let mut hasher = Context::new(&SHA256);
         if length > 0 {
             copy_hashed(&mut File::open(wanted.path)?, &mut HashWriter(&mut hasher))?;
             sources.entry(name.to_owned()).or_insert_with(|| BTreeSet::from([None]));
@@ -397,7 +397,7 @@ impl BlobStore {
             length += bytes.len() as u64;
             fetches.counters.bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         }
-        if hex::encode(hasher.finalize()) != wanted.sha256 {
+        if hex::encode(hasher.finish()) != wanted.sha256 {
             return Ok(false);
         }
         file.sync_all()?;
@@ -406,7 +406,7 @@ impl BlobStore {
 }
 
 /// A writer that only hashes its input.
-struct HashWriter<'own>(&'own mut Sha256);
+struct HashWriter<'own>(&'own mut Context);
 
 impl Write for HashWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 use verdict_config::model::{ModelFile, content_hash};
 
 use super::store::BlobStore;
@@ -119,12 +119,12 @@ pub(super) fn copy_hashed(
     from: &mut dyn Read,
     to: &mut dyn Write,
 ) -> Result<(String, u64), BlobError> {
-    let mut hasher = Sha256::new();
+    let mut hasher = Context::new(&SHA256);
     let mut buffer = vec![0; COPY_BYTES];
     let mut size = 0u64;
     loop {
         let read = match from.read(&mut buffer) {
-            Ok(0) => return Ok((hex::encode(hasher.finalize()), size)),
+            Ok(0) => return Ok((hex::encode(hasher.finish()), size)),
             Ok(read) => read,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => return Err(error.into()),

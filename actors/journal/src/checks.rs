@@ -1,11 +1,11 @@
 //! The check of a journal's files against the checksums that they carry.
 
-use verdict_consensus::ContentHash;
+use ring::digest::{SHA256, digest};
 
 use super::frame::{self, FILE_HEAD_BYTES, Frames, Step};
 use super::head::strip_checksum;
 use super::keys::Keys;
-use super::{content_hash, sidecar, tombstones};
+use super::{sidecar, tombstones};
 
 /// Returns the number of the segment to which a file belongs.
 pub fn segment_of(name: &str) -> Option<u64> {
@@ -18,10 +18,14 @@ pub fn segment_of(name: &str) -> Option<u64> {
 /// checksum, or only a key can check it.
 #[must_use]
 pub fn is_intact(name: &str, bytes: &[u8]) -> bool {
-    let has_hash = |bytes: &[u8]| name.starts_with(&format!("flows/{}", ContentHash::of(bytes)));
+    let has_hash =
+        |bytes: &[u8]| name.starts_with(&format!("flows/{}", hex::encode(sha256(bytes))));
     match name.rsplit_once('.').map_or(name, |(_, ending)| ending) {
         "vj" => intact_length(name, bytes) == bytes.len() && !bytes.is_empty(),
-        "vp" => name.ends_with(&format!("-{:016x}.vp", content_hash(bytes) as u64)),
+        "vp" => {
+            let content = sha256(bytes).first_chunk().copied().map_or(0, u64::from_le_bytes);
+            name.ends_with(&format!("-{content:016x}.vp"))
+        }
         "vi" => sidecar::is_intact(bytes),
         "chunk" => has_hash(bytes),
         "flow" => {
@@ -34,6 +38,13 @@ pub fn is_intact(name: &str, bytes: &[u8]) -> bool {
         "format" => bytes == b"verdict journal 1\n" || bytes == b"verdict journal 2\n",
         _ => true,
     }
+}
+
+/// Hashes a whole file. Unlike sha2, ring has assembly for processors without SHA instructions.
+fn sha256(bytes: &[u8]) -> [u8; 32] {
+    let mut hash = [0; 32];
+    hash.copy_from_slice(digest(&SHA256, bytes).as_ref());
+    hash
 }
 
 /// Returns the offset of the first corrupted bytes of a segment that is not compacted, or its length.
@@ -50,4 +61,23 @@ pub fn gaps(file: &[u8]) -> impl Iterator<Item = std::ops::Range<usize>> {
         Step::Gap { at, bytes, .. } => Some(at..at + bytes),
         Step::Frame { .. } => None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use verdict_consensus::ContentHash;
+
+    use super::is_intact;
+
+    #[test]
+    fn a_file_matches_the_hash_that_its_writer_has_put_in_its_name() {
+        let bytes = [7_u8; 1_000];
+        let blocks = format!("segment-0000000001-{:016x}.vp", crate::content_hash(&bytes) as u64);
+        let chunk = format!("flows/{}.chunk", ContentHash::of(&bytes));
+
+        for name in [blocks, chunk] {
+            assert!(is_intact(&name, &bytes), "{name}");
+            assert!(!is_intact(&name, &bytes[1..]), "{name}");
+        }
+    }
 }

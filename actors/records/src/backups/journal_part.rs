@@ -7,13 +7,12 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use verdict_config::model::sha256_hex;
 use verdict_journal::JournalPart as CheckedPart;
 use verdict_journal::{FileKind, Journal, JournalFile, JournalRole, Place, files, is_intact};
 use verdict_store::{StoreError, journal_object};
 
 use super::lanes::in_lanes;
-use super::places::{Item, JournalPart, Places, Step, path_in};
+use super::places::{Item, JournalPart, Places, Step, hash_bytes, path_in};
 use super::unpacking::open_journal;
 use crate::Records;
 
@@ -275,7 +274,7 @@ fn share(
     };
     match (stored.filter(|_| is_stored_good || !is_local_good), local) {
         (Some(content), _) => {
-            let (bytes, sha256) = (content.len() as u64, Some(sha256_hex(&content)));
+            let (bytes, sha256) = (content.len() as u64, Some(hash_bytes(&content)));
             let item = Item { name: name.to_owned(), object, bytes, sha256, key: None };
             Ok((Some(item), is_stored_good))
         }

@@ -16,9 +16,8 @@ use std::path::{Component, Path, PathBuf};
 
 use rand::Rng;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
+use ring::digest::{Context, SHA256, digest};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
-use verdict_config::model::sha256_hex;
 use verdict_config::settings::Settings;
 use verdict_config::{Fault, TimestampMs};
 use verdict_journal::{Contents, JournalId, Place, files};
@@ -147,13 +146,18 @@ pub(crate) fn manifest_object(id: &str) -> String {
     format!("backups/{id}/manifest.json")
 }
 
+/// Returns the SHA-256 of an object. Unlike sha2, ring has assembly for processors without SHA instructions.
+pub(crate) fn hash_bytes(bytes: &[u8]) -> String {
+    hex::encode(digest(&SHA256, bytes))
+}
+
 /// Returns the SHA-256 of a file of any size.
-pub(crate) fn hash_file(path: &Path) -> Step<String> {
-    let (mut file, mut hash) = (std::fs::File::open(path)?, Sha256::new());
+fn hash_file(path: &Path) -> Step<String> {
+    let (mut file, mut hash) = (std::fs::File::open(path)?, Context::new(&SHA256));
     let mut buffer = vec![0; 1 << 16];
     loop {
         match file.read(&mut buffer)? {
-            0 => return Ok(hex::encode(hash.finalize())),
+            0 => return Ok(hex::encode(hash.finish())),
             read => hash.update(&buffer[..read]),
         }
     }
@@ -224,7 +228,7 @@ impl Places {
 
     pub fn put(&self, name: &str, object: String, bytes: &[u8]) -> Step<Item> {
         self.store_of(&object).put(&object, bytes)?;
-        let (name, sha256) = (name.to_owned(), Some(sha256_hex(bytes)));
+        let (name, sha256) = (name.to_owned(), Some(hash_bytes(bytes)));
         Ok(Item { name, object, bytes: bytes.len() as u64, sha256, key: None })
     }
 
@@ -248,7 +252,7 @@ impl Places {
     /// Reads an object, checks it and decrypts it.
     pub fn get(&self, item: &Item) -> Step<Vec<u8>> {
         let mut bytes = self.store_of(&item.object).get(&item.object, None)?;
-        item.compare(bytes.len() as u64, || Ok(sha256_hex(&bytes)))?;
+        item.compare(bytes.len() as u64, || Ok(hash_bytes(&bytes)))?;
         if let Some(key) = &item.key {
             let (key, nonce) = cipher(&self.get(key)?)?;
             let plain = key.open_in_place(nonce, Aad::empty(), &mut bytes);

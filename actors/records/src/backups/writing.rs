@@ -1,6 +1,7 @@
 //! The first and the last step of a backup in one store. The members write their parts between them.
 
-use std::io::{BufWriter, Write};
+use std::fs::File;
+use std::io::{BufWriter, Read, Write};
 use std::time::Duration;
 
 use verdict_actors::Handle;
@@ -9,7 +10,7 @@ use verdict_consensus::Log;
 use verdict_store::StoreError;
 
 use super::places::{FORMAT, Manifest, MemberPart, Places, Step, StoreSummary};
-use super::places::{hash_file, manifest_object, model_object, time_of};
+use super::places::{manifest_object, model_object, time_of};
 use super::shared::blocking;
 use crate::Records;
 use crate::recovery::PreparedBackup;
@@ -134,7 +135,7 @@ fn write_state(cluster: &Records, id: String, mut prepared: PreparedBackup) -> S
 
     for hash in &prepared.hashes {
         let path = scratch.0.join("model");
-        let mut file = BufWriter::new(std::fs::File::create(&path)?);
+        let mut file = BufWriter::new(File::create(&path)?);
         verdict_cluster::archive::pack_folder(&mut file, &prepared.store.list(hash)?)?;
         file.flush()?;
 
@@ -142,7 +143,7 @@ fn write_state(cluster: &Records, id: String, mut prepared: PreparedBackup) -> S
         let is_stored = match places.data.get_to_file(&model_object(hash), &stored) {
             Err(StoreError::Absent(_)) => false,
             Err(error) => return Err(error.into()),
-            Ok(()) => hash_file(&stored)? == hash_file(&path)?,
+            Ok(()) => is_same_content(File::open(&stored)?, File::open(&path)?)?,
         };
         if !is_stored {
             places.data.put_file(&model_object(hash), &path)?;
@@ -170,4 +171,41 @@ fn write_state(cluster: &Records, id: String, mut prepared: PreparedBackup) -> S
         elsewhere: Vec::new(),
         id,
     })
+}
+
+/// Compares two streams of any size, which costs far less than their hashes.
+fn is_same_content(mut first: impl Read, mut second: impl Read) -> std::io::Result<bool> {
+    let next_block = |source: &mut dyn Read| {
+        let mut block = Vec::with_capacity(1 << 16);
+        Read::take(source, 1 << 16).read_to_end(&mut block)?;
+        std::io::Result::Ok(block)
+    };
+
+    loop {
+        let block = next_block(&mut first)?;
+        if block != next_block(&mut second)? {
+            return Ok(false);
+        }
+        if block.is_empty() {
+            return Ok(true);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_same_content;
+
+    #[test]
+    fn a_changed_or_shorter_or_longer_model_differs() {
+        let model = vec![7_u8; 1 << 17];
+        let is_same = |other: &[u8]| is_same_content(model.as_slice(), other).unwrap();
+        let mut changed = model.clone();
+        changed[100_000] = 8;
+
+        assert!(is_same(&model));
+        assert!(!is_same(&changed));
+        assert!(!is_same(&model[..1 << 16]));
+        assert!(!is_same(&model.repeat(2)));
+    }
 }
