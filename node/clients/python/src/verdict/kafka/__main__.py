@@ -69,6 +69,14 @@ def add_reading_options(parser: argparse.ArgumentParser) -> None:
     add("--resend-all", action="store_true", help="in a replay, also send messages that are older than 23 hours")
 
 
+def keep_abbreviations(parser: argparse.ArgumentParser) -> None:
+    """Adds the prefixes that a release accepted, and that newer options share."""
+    hidden: dict[str, Any] = {"default": argparse.SUPPRESS, "help": argparse.SUPPRESS}
+    parser.add_argument("--ba", dest="batch", type=int, **hidden)
+    parser.add_argument("--d", "--de", "--dec", dest="decisions", **hidden)
+    parser.add_argument("--res", dest="resolutions", **hidden)
+
+
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         "python -m verdict.kafka", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -84,6 +92,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--ca", metavar="FILE", help="certificate of the CA that signed the nodes")
     parser.add_argument("--listen", metavar="HOST:PORT", help="address for /healthz and /metrics")
     add_reading_options(parser)
+    keep_abbreviations(parser)
 
     options = parser.parse_args()
     topics = [getattr(options, name) for name in TOPICS if getattr(options, name)]
