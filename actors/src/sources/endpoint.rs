@@ -195,7 +195,9 @@ fn is_closed(error: &CallError) -> bool {
 
 fn read_reply(mut response: Response) -> Result<Reply, CallError> {
     Ok(match response.status().as_u16() {
-        204 | 404 | 410 => Reply::NotFound,
+        404 => Reply::NotFound,
+        // It has no answer, but says nothing about other calls.
+        204 => Reply::Refused(204),
         200..300 => {
             let body = response.read(ANSWER_BYTES_MAX)?;
             match serde_json::from_slice::<IgnoredAny>(&body) {
