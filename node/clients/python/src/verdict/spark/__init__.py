@@ -84,7 +84,7 @@ def train(
         job.collect_into(folder, sample)
         options |= job.worker.make_options(folder) | {"catalogue": catalogue, "out": out}
         report = _program.run("train", history=True, rows_max=rows_max, seed=seed, negative_weight=weight, **options)
-    return {**report, "whole_history": counts}
+    return job.add_notes({**report, "whole_history": counts})
 
 
 def _count_rows(job: Job) -> dict[str, Any]:

@@ -103,7 +103,7 @@ class ArchiveRows:
             for name, field in side.items():
                 needs[name] = max(needs.get(name, "nothing"), field["need"], key=NEEDS.index)
         sensitive = {name for side in sides for name, field in side.items() if field["sensitive"]}
-        self._check({name: need for name, need in needs.items() if need != "nothing"}, sensitive)
+        self._check(needs, sensitive)
 
         cells = {name: self._make_cell(name, needs.get(name, "nothing")) for name in self._fields}
         return self._select(self._join_outcomes(), cells | {RECORD_COLUMN: _make_record()})
@@ -140,24 +140,31 @@ class ArchiveRows:
         counts = self._rows.agg(*counters).collect()[0] if counters else ()
 
         faults = []
-        pseudonymous = []
+        without_value = []
         for (name, need), (lacking, hidden, in_the_open) in zip(needs.items(), counts, strict=True):
             has_pseudonyms = need == "key" and hidden and name not in self._given
-            if lacking:
+            if lacking and need != "nothing":
                 faults.append(f"the flow needs the {need} of `{name}`, which {lacking} decisions lack")
             elif has_pseudonyms and in_the_open:
                 faults.append(f"the key `{name}` is open in {in_the_open} decisions, and a pseudonym in {hidden}")
-            elif has_pseudonyms:
-                pseudonymous.append(name)
+            elif lacking or (hidden and name not in self._given):
+                # The needs do not cover flags, which can choose by any field.
+                without_value.append(name)
 
         if faults:
             advice = "give these fields in Archive(values=...), or begin at a later first_day"
             raise ValueError(f"the archive has no sensitive values, and {'; '.join(faults)}: {advice}")
-        if pseudonymous:
-            self.notes.append(
-                f"These keys are pseudonyms: {', '.join(pseudonymous)}. "
-                "A flag, experiment or snooze that chooses by one of them chooses other units than the nodes did."
+        if without_value:
+            self._warn(
+                f"These fields are pseudonyms or have no value: {', '.join(without_value)}. "
+                "A flag, experiment or snooze that chooses by one of them chooses other units than the nodes did: "
+                "give that field in Archive(values=...)."
             )
+
+    def _warn(self, note: str) -> None:
+        """Puts the warning into the report too, because Python shows it only once."""
+        self.notes.append(note)
+        warnings.warn(note, stacklevel=2)
 
     def _join_outcomes(self) -> DataFrame:
         # An outcome is in `flow=_none` if another journal has its decision, so this reads all flows.
@@ -165,7 +172,7 @@ class ArchiveRows:
         if outcomes is None:
             return self._rows.withColumn("observed", functions.lit(None).cast("string"))
         if of_units := outcomes.where("decision_id IS NULL").count():
-            warnings.warn(f"{of_units} outcomes name only a unit, and label no decision here", stacklevel=2)
+            self._warn(f"Outcomes of any flow that name only a unit, and so label no decision here: {of_units}.")
 
         def to_json(value: str) -> Column:
             outcome = functions.expr(f"named_struct('metric', metric, 'at', observed_at, 'value', {value})")

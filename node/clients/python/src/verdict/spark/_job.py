@@ -152,10 +152,11 @@ class Job:
     def make_frame(self, report: dict[str, Any]) -> DataFrame:
         rows = self.results.where("summary IS NULL").drop("row", "id", "part", "summary")
         frame = rows.toDF(*self._names, *self.added_names).drop(RECORD_COLUMN)
-        if self.notes:
-            report["notes"] = [*report.get("notes", []), *self.notes]
-        vars(frame)["attrs"] = {"report": report}
+        vars(frame)["attrs"] = {"report": self.add_notes(report)}
         return frame
+
+    def add_notes(self, report: dict[str, Any]) -> dict[str, Any]:
+        return {**report, "notes": [*report.get("notes", []), *self.notes]} if self.notes else report
 
     def collect_into(self, folder: Path, sample: DataFrame) -> None:
         """Writes some of the results as one part, with their outcomes and windows."""
