@@ -272,6 +272,9 @@ pub struct DecideParameters {
     /// Only for `:batch`: earlier requests may be undecided, so windows say `windows_partial`.
     #[serde(default)]
     pub out_of_order: Option<bool>,
+    /// Only for `:batch`: earlier outcomes may be unreported, so windows over labels say `windows_partial`.
+    #[serde(default)]
+    pub outcomes_pending: Option<bool>,
     /// Only for `:batch`: a repeated item gets its first decision for as long as that record is kept.
     #[serde(default)]
     pub redelivered: Option<bool>,

@@ -6,6 +6,7 @@ use verdict_config::TimestampMs;
 
 /// Arrival time and deadline of a request.
 #[derive(Debug, Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "a sender chooses each of them alone")]
 pub struct Timing {
     /// Wall-clock arrival time, for the record.
     pub received_at: TimestampMs,
@@ -19,6 +20,8 @@ pub struct Timing {
     pub is_ordered: bool,
     /// Whether the sender reports that earlier requests may be undecided.
     pub is_out_of_order: bool,
+    /// Whether the sender reports that earlier outcomes may be unreported.
+    pub has_pending_outcomes: bool,
 }
 
 impl Timing {
@@ -33,6 +36,7 @@ impl Timing {
             is_patient: false,
             is_ordered: false,
             is_out_of_order: false,
+            has_pending_outcomes: false,
         }
     }
 

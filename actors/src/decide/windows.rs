@@ -140,7 +140,7 @@ impl Decision<'_> {
             causes.add(self.core.filling.cause_of_partial(self.served));
         }
         causes.add_if(Cause::Time, self.is_ahead(session));
-        causes.add_if(Cause::Order, self.timing.is_out_of_order);
+        causes.add_if(Cause::Order, self.timing.is_out_of_order || self.may_lack_labels(session));
         self.window_causes = causes;
 
         let marks = causes.marks();
@@ -153,6 +153,11 @@ impl Decision<'_> {
         if marks.has_failed {
             session.mark_windows_failed();
         }
+    }
+
+    fn may_lack_labels(&self, session: &Session) -> bool {
+        self.timing.has_pending_outcomes
+            && session.window_queries().iter().any(|query| query.read.counts_labels())
     }
 
     /// Returns whether the request's time is so far ahead that windows do not count its events.

@@ -11,7 +11,7 @@ pub(crate) enum Cause {
     MissingEvents,
     /// The request's time is too far ahead or behind.
     Time,
-    /// The sender may have earlier requests that are undecided.
+    /// The sender may have earlier requests that are undecided, or outcomes that are unreported.
     Order,
     /// A window may include the first attempt of this retry.
     Retry,

@@ -114,6 +114,23 @@ def test_a_backlog_is_decided_in_the_order_of_time(stage):
     assert f"verdict_kafka_out_of_order_total{labels} 0\n" in stage.ask("/metrics")
 
 
+@pytest.mark.parametrize("condition", ['label == "positive"', "amount > 0"])
+def test_pending_outcomes_mark_only_windows_over_labels(stage, condition):
+    stage.put_flow(windows={"seen": {"of": "count", "over": "1h", "key": "card", "where": condition}})
+    eventually(lambda: not stage.nodes.client.decide(stage.flow, {"card": "c"}, test=True)["degraded"])
+    outcome = {"request_id": "first", "metric": "chargeback", "value": True}
+    stage.send("requests", [payment(request_id="first")], timestamp=milliseconds_ago(50))
+    stage.send("outcomes", [outcome], timestamp=milliseconds_ago(40))
+    stage.send("requests", [payment(request_id="second")], timestamp=milliseconds_ago(30))
+
+    with Server(lambda request: BUSY if request.path == "/v1/outcomes" else stage.forward(request)) as node:
+        stage.start(urls=[node.url])
+        eventually(lambda: stage.committed() == 2)
+
+    [second] = [decision for decision in stage.read("decisions") if decision["request_id"] == "second"]
+    assert ("windows_partial" in second["degraded"]) == ("label" in condition)
+
+
 def test_verdict_remembers_offsets_for_another_group_and_a_recreated_topic(stage):
     key = new_key(stage.nodes, "remembering", "--role", "decider")
     old = milliseconds_ago(2 * DAY_S)

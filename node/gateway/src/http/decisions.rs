@@ -78,8 +78,9 @@ fn read_detail(request: &DecideCall) -> HandlerResult<Detail> {
         return Ok(Detail::default());
     }
     let parameters = request.parameters()?;
-    if parameters.ordered.or(parameters.out_of_order).or(parameters.redelivered).is_some() {
-        let detail = "ordered, out_of_order and redelivered are only for :batch.";
+    let mark = parameters.out_of_order.or(parameters.outcomes_pending);
+    if parameters.ordered.or(mark).or(parameters.redelivered).is_some() {
+        let detail = "ordered, out_of_order, outcomes_pending and redelivered are only for :batch.";
         return Err(Problem::new(Code::RequestInvalid, detail));
     }
     Ok(parameters.detail.unwrap_or_default())
@@ -133,6 +134,7 @@ async fn decide_batch(
     let detail = parameters.detail.unwrap_or_default();
     options.timing.is_ordered = parameters.ordered == Some(true);
     options.timing.is_out_of_order = parameters.out_of_order == Some(true);
+    options.timing.has_pending_outcomes = parameters.outcomes_pending == Some(true);
 
     let (parts, content) = request.into_parts();
     let lines = is_lines(&parts.headers)?;

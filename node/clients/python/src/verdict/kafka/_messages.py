@@ -36,6 +36,7 @@ class Item:
     has_own_id: bool = True
     # None until the bridge has checked it.
     is_in_order: bool | None = None
+    may_lack_outcomes: bool = False
 
     @classmethod
     def of(cls, message: Message) -> "Item":

@@ -172,5 +172,7 @@ class Horizon:
         is_early = 0 < item.turn_ms < item.time_ms - JITTER_MS and self.is_old(self._newest_ms, now_ms)
         self._newest_ms = max(self._newest_ms, min(item.turn_ms, now_ms))
 
-        horizon = self._for_backlog if self.is_old(item.time_ms, now_ms) else self._for_all
-        return item.time_ms < horizon and not (is_late or is_early)
+        return not (self.may_lack_earlier(item, now_ms) or is_late or is_early)
+
+    def may_lack_earlier(self, item: Item, now_ms: int) -> bool:
+        return item.time_ms >= (self._for_backlog if self.is_old(item.time_ms, now_ms) else self._for_all)

@@ -2,9 +2,11 @@
 
 from typing import Any
 
+from confluent_kafka import Message
+
 from verdict import errors
 from verdict.kafka._inputs import DECISION_NOT_FOUND, Input
-from verdict.kafka._messages import Item
+from verdict.kafka._messages import Item, read_time
 from verdict.kafka._observer import Commit, Observer
 
 OUTCOME_INVALID = "VD0408"
@@ -22,6 +24,13 @@ class Outcomes(Input):
         self._requests = Observer(topic, self.options.group, self.settings) if topic else None
         self._early: set[Item] = set()
         self._awaited: dict[int, int] = {}
+
+    def read(self, message: Message) -> Item:
+        item = super().read(message)
+        # The commit has this time, and requests compare theirs with it. A loaded history has only new timestamps.
+        if item.body is not None and (at_ms := read_time(item.body.get("at", ""))):
+            item.time_ms = min(at_ms, item.timestamp_ms)
+        return item
 
     def step(self) -> None:
         if self._requests:

@@ -8,8 +8,9 @@ from confluent_kafka import Message
 from verdict import errors
 from verdict.kafka._inputs import Input
 from verdict.kafka._messages import Item, read_time, show_decision
-from verdict.kafka._observer import Commit
+from verdict.kafka._observer import Commit, Observer
 from verdict.kafka._order import Horizon, Remainder
+from verdict.kafka._pending import PendingOutcomes
 from verdict.kafka._reader import read_clock
 
 BUG = "VD0901"
@@ -26,7 +27,13 @@ class Requests(Input):
 
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
-        self._horizon = Horizon(self.options.backlog_after * 1_000)
+        backlog_ms = self.options.backlog_after * 1_000
+        self._horizon = Horizon(backlog_ms)
+
+        self._outcomes: PendingOutcomes | None = None
+        if self.options.outcomes and math.isfinite(backlog_ms):
+            observer = Observer(self.options.outcomes, f"{self.options.group}-outcomes", self.settings)
+            self._outcomes = PendingOutcomes(observer, backlog_ms)
 
     def read(self, message: Message) -> Item:
         item = super().read(message)
@@ -36,6 +43,9 @@ class Requests(Input):
 
     def survey(self) -> None:
         super().survey()
+        if self._outcomes:
+            self._outcomes.survey(read_clock())
+
         foreign = set(self.observer.partitions) - self.partitions.keys()
         commits = self.observer.read_commits() if foreign else {}
         # They are read after the ends, so only an open transaction puts one before its end.
@@ -59,7 +69,8 @@ class Requests(Input):
         if items[0].is_in_order is None:
             self._check_order(items)
         # A mark applies to a whole call.
-        return next((at for at, item in enumerate(items) if item.is_in_order != items[0].is_in_order), len(items))
+        marks = [(item.is_in_order, item.may_lack_outcomes) for item in items]
+        return next((at for at, mark in enumerate(marks) if mark != marks[0]), len(items))
 
     def _check_order(self, items: list[Item]) -> None:
         now_ms = read_clock()
@@ -68,6 +79,7 @@ class Requests(Input):
             self.survey()
         for item in items:
             item.is_in_order = self._horizon.check_order(item, now_ms)
+            item.may_lack_outcomes = self._outcomes is not None and self._outcomes.may_precede(item, now_ms)
             self.status.values["out_of_order_total"] += not item.is_in_order
 
     def send(self, items: list[Item]) -> list[Item]:
@@ -75,6 +87,7 @@ class Requests(Input):
         options = {
             "ordered": not self.options.no_wait,
             "out_of_order": not items[0].is_in_order,
+            "outcomes_pending": items[0].may_lack_outcomes,
             "redelivered": read_clock() - oldest_ms > REMEMBERED_MS,
         }
         bodies = [item.body for item in items]
@@ -99,7 +112,8 @@ class Requests(Input):
         shown = {**show_decision(decision), "message": item.place}
 
         # An older cluster cannot put the mark into its record.
-        needs_mark = not (item.is_in_order or self.memory.is_supported or PARTIAL in shown["degraded"])
+        is_whole = item.is_in_order and not item.may_lack_outcomes
+        needs_mark = not (is_whole or self.memory.is_supported or PARTIAL in shown["degraded"])
         if needs_mark and decision["windows"]["lag_ms"] is not None:
             shown["degraded"].append(PARTIAL)
 
