@@ -131,10 +131,14 @@ impl Session {
 
         let uses = self.effective_uses(Stage::Classify);
         let ensemble = uses.first()?.member_of.as_ref().map(|(ensemble, _)| &**ensemble);
-        let ClassifyDefinition { delta, min_confidence, levels, accuracy, .. } =
+        let ClassifyDefinition { accept_from, delta, min_confidence, levels, accuracy, .. } =
             flow.definition.classify.as_ref()?;
         let target = accuracy.as_ref()?.target;
-        let parts = (models, inputs, doubts, ensemble, delta, min_confidence, levels, target);
+
+        // Rules choose the texts that reach the model, and so change its accuracy.
+        let rules = (flow.classifying_rules(), accept_from);
+        let parts =
+            (models, inputs, rules, doubts, ensemble, delta, min_confidence, levels, target);
 
         let hash = canonical::sha256(&serde_json::to_vec(&parts).ok()?);
         Some(format!("{:016x}", u64::from_be_bytes(*hash.first_chunk()?)))

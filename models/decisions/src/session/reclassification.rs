@@ -66,13 +66,17 @@ impl CompiledFlow {
             || self.models.values().any(|model| !model.windows.is_empty())
     }
 
+    /// Returns the content hashes of the rule sets that can give a label.
+    pub(super) fn classifying_rules(&self) -> Vec<&str> {
+        let sets = self.sets.iter().filter(|set| set.classify || set.member_only);
+        sets.map(|set| &**set.compiled.content_hash()).collect()
+    }
+
     /// Returns a text that changes whenever [`Self::reclassify`] may give another result with equal
     /// flags. Unlike the content hash, it stays the same through editions of sanctions lists.
     #[must_use]
     pub fn describe_classification(&self, flags: &FlagSet) -> String {
-        let sets = self.sets.iter().filter(|set| set.classify || set.member_only);
-        let rules: Vec<_> = sets.map(|set| set.compiled.content_hash()).collect();
-
+        let rules = self.classifying_rules();
         let columns: Vec<_> = self.columns.iter().map(|it| self.describe_column(it)).collect();
 
         let definition = &self.definition;

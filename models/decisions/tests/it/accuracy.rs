@@ -82,6 +82,23 @@ fn a_threshold_serves_only_the_input_for_which_it_was_chosen() {
 }
 
 #[test]
+fn a_threshold_serves_only_behind_the_rules_with_which_it_was_chosen() {
+    let classifier = |word: &str, accept_from: f64| {
+        let rule = json!({ "id": "shop", "when": format!("contains(text, {word:?})"),
+            "then": { "label": "44", "confidence": 0.97 } });
+        let mut world = world("first", SURE).rules("words", json!([rule]));
+        world.flow["classify"]["rules"] = json!(["words"]);
+        world.flow["classify"]["accept_from"] = json!(accept_from);
+
+        decide(&world, &FlowAccuracy::default(), 0).1.classifier
+    };
+
+    assert_eq!(classifier("shop", 0.9), classifier("shop", 0.9));
+    assert_ne!(classifier("shop", 0.9), classifier("store", 0.9));
+    assert_ne!(classifier("shop", 0.9), classifier("shop", 0.99));
+}
+
+#[test]
 fn the_sample_does_not_depend_on_the_confidence() {
     let [sure, unsure] = [SURE, UNSURE].map(|scores| {
         let world = world("first", scores);
