@@ -77,7 +77,7 @@ fn show_effects(result: &TerminationResult, output: &Output) {
         return output
             .print("The search for linked units goes on. Their cases will appear in the queue.");
     };
-    let numbers: Vec<String> = cases.iter().map(u64::to_string).collect();
+    let numbers: Vec<String> = cases.iter().map(|id| format!("#{id}")).collect();
     let numbers = if numbers.is_empty() { "none".to_owned() } else { numbers.join(", ") };
     output.print(format!("Cases of linked units: {numbers}."));
     if !is_complete {
