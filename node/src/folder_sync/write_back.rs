@@ -3,6 +3,7 @@
 //! A read-only folder gets no files. A change by the API then lasts until the folder changes the
 //! same object, unless the folder asks for merges.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
 use verdict_cli::catalogue_dir::{self, FolderError, write};
@@ -33,6 +34,7 @@ impl FolderSync {
                     faults = faults.len(),
                     "the catalogue cannot be written to the catalogue folder"
                 );
+                self.store_saves(&catalogue, text)?;
                 return Ok(Vec::new());
             }
         };
@@ -40,6 +42,7 @@ impl FolderSync {
         let mut written = Vec::new();
         // A file that was saved meanwhile must not be overwritten. Its event starts the next turn.
         if !plan.writes.is_empty() && self.read().await?.fingerprint() != fingerprint {
+            self.store_saves(&catalogue, text)?;
             return Ok(written);
         }
         let is_read_only = match self.write_plan(&plan, &mut written).await {
@@ -126,12 +129,7 @@ impl FolderSync {
         };
 
         let needs_bases = self.needs_bases();
-        let hashes = |source: &SourceObject, catalogue: String| {
-            let folder = sha256_hex(source.body.to_string().as_bytes());
-            let off = catalogue_dir::killed_variant(&source.id, &source.body).map(str::to_owned);
-            let base = needs_bases.then(|| self.base_of(source, &folder));
-            AgreedHashes { base, folder, catalogue, off }
-        };
+        let hashes = |source, catalogue| self.hashes_of(source, catalogue, needs_bases);
         let mut agreed = super::texts::agreed_texts(catalogue, [text, after], written);
         if self.is_read_only {
             // The file of a deleted object stays, and must not count as a new save.
@@ -146,6 +144,41 @@ impl FolderSync {
                 agreed.insert(object.id.to_string(), hashes(source, object.hash.to_hex()));
             }
         });
+        self.set_agreed(agreed)
+    }
+
+    /// Records that the saved files are applied, while the folder still lacks the catalogue's changes.
+    /// Otherwise the next save would be compared with the one before the last.
+    fn store_saves(
+        &mut self,
+        catalogue: &Catalogue,
+        text: &CatalogueText,
+    ) -> Result<(), FolderError> {
+        let needs_bases = self.needs_bases();
+        let mut agreed = super::texts::agreed_texts(catalogue, [text, text], &[]);
+        aside(|| {
+            for (id, source) in &text.objects {
+                let hash = catalogue.get(id).map(|it| it.hash.to_hex()).unwrap_or_default();
+                agreed.insert(id.to_string(), self.hashes_of(source, hash, needs_bases));
+            }
+        });
+
+        for (name, hashes) in &mut agreed {
+            if let Some(earlier) = self.agreed.get(name) {
+                hashes.catalogue.clone_from(&earlier.catalogue);
+            }
+        }
+        self.set_agreed(agreed)
+    }
+
+    fn hashes_of(&self, source: &SourceObject, catalogue: String, with_base: bool) -> AgreedHashes {
+        let folder = sha256_hex(source.body.to_string().as_bytes());
+        let off = catalogue_dir::killed_variant(&source.id, &source.body).map(str::to_owned);
+        let base = with_base.then(|| self.base_of(source, &folder));
+        AgreedHashes { folder, catalogue, off, base }
+    }
+
+    fn set_agreed(&mut self, agreed: BTreeMap<String, AgreedHashes>) -> Result<(), FolderError> {
         if agreed != self.agreed {
             self.agreed = agreed;
             let bytes = serde_json::to_vec(&self.agreed).unwrap_or_default();

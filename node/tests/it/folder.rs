@@ -90,3 +90,38 @@ async fn a_saved_list_keeps_a_patch_that_its_file_lacks() {
     let file = std::fs::read_to_string(catalogue.join("lists/cards.csv")).unwrap();
     assert!(file.contains("saved") && file.contains("patched") && !file.contains("old"), "{file}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_save_that_is_taken_back_during_its_turn_is_not_overwritten() {
+    let world = World::start(|_| {}).await;
+    let catalogue = world.folder.path().join("catalogue");
+    let save = |value: &str| write(&catalogue, "lists/cards.csv", &format!("value\n{value}\n"));
+    let revision = || world.handle.log().catalogue().revision();
+    let mut folder = sync(&world);
+    save("first");
+    folder.synchronise().await.unwrap();
+
+    // This gives the next turn a file to write.
+    let body = json!({ "entries": [{ "value": "x" }] });
+    let change = json!({ "kind": "list", "name": "words", "op": "put", "body": body });
+    let set = json!({ "request_id": "r1", "why": "a test", "changes": [change] });
+    assert_eq!(world.post("/v1/changes", set).await.status, 200);
+
+    let before = revision();
+    save("second");
+    let mut turn = Box::pin(folder.synchronise());
+    let interrupted = std::future::poll_fn(move |context| {
+        if revision() > before {
+            save("first");
+        }
+        turn.as_mut().poll(context)
+    });
+    interrupted.await.unwrap();
+    save("first");
+    folder.synchronise().await.unwrap();
+
+    let file = std::fs::read_to_string(catalogue.join("lists/cards.csv")).unwrap();
+    assert_eq!(file, "value\nfirst\n");
+    assert_eq!(revision(), before + 2);
+    assert!(catalogue.join("lists/words.csv").is_file());
+}
