@@ -33,7 +33,7 @@ pub enum RuntimeError {
         /// Why it gave no response.
         detail: String,
     },
-    /// Valkey did not respond, and the sender of an ordered batch waits for it.
+    /// Valkey did not respond, and the sender of a batch waits for it.
     #[error("Valkey has the windows of this flow, and is unavailable")]
     WindowsUnavailable,
     /// A queue is full.

@@ -266,7 +266,9 @@ pub struct DecideParameters {
     #[serde(default)]
     pub detail: Option<Detail>,
     /// Only for `:batch`: the sender can wait. An item is refused while its windows are unavailable.
-    /// After any refusal that can pass, so are the items that have not begun.
+    #[serde(default)]
+    pub require_windows: Option<bool>,
+    /// Only for `:batch`: after a refusal that can pass, the items that have not begun are refused too.
     #[serde(default)]
     pub ordered: Option<bool>,
     /// Only for `:batch`: earlier requests may be undecided, so windows say `windows_partial`.

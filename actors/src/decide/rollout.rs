@@ -230,7 +230,7 @@ impl<'a> RolloutRequest<'a> {
             return self.decide_unsampled(request, None).await;
         }
         // Nobody waits for a shadow.
-        other.timing.is_ordered = false;
+        other.timing.requires_windows = false;
         // The record of this request changes the windows, so the other flow reads them before it.
         let mut session = begin(&mut other, self.id, request.clone(), None, None).await.ok();
         let origin = Some(&mut self.origin);

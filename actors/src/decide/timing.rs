@@ -17,6 +17,8 @@ pub struct Timing {
     /// Whether the request waits for an overloaded model. A batch does: it limits its own rows.
     pub is_patient: bool,
     /// Whether the sender has a queue, and prefers a refusal to a decision without windows.
+    pub requires_windows: bool,
+    /// Whether a refusal that can pass also refuses the later items of the batch.
     pub is_ordered: bool,
     /// Whether the sender reports that earlier requests may be undecided.
     pub is_out_of_order: bool,
@@ -34,6 +36,7 @@ impl Timing {
             received,
             deadline: received + limit,
             is_patient: false,
+            requires_windows: false,
             is_ordered: false,
             is_out_of_order: false,
             has_pending_outcomes: false,

@@ -74,7 +74,7 @@ impl Decision<'_> {
 
     /// Refuses a request without windows if its sender can wait for them.
     pub(super) fn require_windows(&self) -> Result<(), RuntimeError> {
-        if self.timing.is_ordered && self.window_causes.has(Cause::Unavailable) {
+        if self.timing.requires_windows && self.window_causes.has(Cause::Unavailable) {
             return Err(RuntimeError::WindowsUnavailable);
         }
         Ok(())

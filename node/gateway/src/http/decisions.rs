@@ -79,8 +79,9 @@ fn read_detail(request: &DecideCall) -> HandlerResult<Detail> {
     }
     let parameters = request.parameters()?;
     let mark = parameters.out_of_order.or(parameters.outcomes_pending);
-    if parameters.ordered.or(mark).or(parameters.redelivered).is_some() {
-        let detail = "ordered, out_of_order, outcomes_pending and redelivered are only for :batch.";
+    let waiting = parameters.ordered.or(parameters.require_windows);
+    if waiting.or(mark).or(parameters.redelivered).is_some() {
+        let detail = "All parameters except detail are only for :batch.";
         return Err(Problem::new(Code::RequestInvalid, detail));
     }
     Ok(parameters.detail.unwrap_or_default())
@@ -132,6 +133,7 @@ async fn decide_batch(
 
     let parameters = request.parameters()?;
     let detail = parameters.detail.unwrap_or_default();
+    options.timing.requires_windows = parameters.require_windows == Some(true);
     options.timing.is_ordered = parameters.ordered == Some(true);
     options.timing.is_out_of_order = parameters.out_of_order == Some(true);
     options.timing.has_pending_outcomes = parameters.outcomes_pending == Some(true);
