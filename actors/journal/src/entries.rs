@@ -1,6 +1,7 @@
 //! The content of compacted segments, for tables outside the node.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde_json::Value as Json;
 use verdict_decisions::decision::Exposure;
@@ -13,8 +14,9 @@ use super::event_part::Parts;
 use super::frame::{KIND_ENCRYPTED_OUTCOME, KIND_ERASURE, KIND_OUTCOME, KIND_RECORD};
 use super::head::{ErasureHead, read_head};
 use super::pack::Pack;
+use super::segment::Segment;
 use super::{DecisionId, IMPORT_PREFIX, Journal, JournalError, Place, content_hash};
-use super::{Sensitive, StoredOutcome, StoredRecord};
+use super::{JournalFile, Sensitive, StoredOutcome, StoredRecord};
 
 /// A segment that is compacted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -151,6 +153,15 @@ impl JournalCore {
     }
 }
 
+fn describe_compacted(newest_first: &[Arc<Segment>]) -> Vec<CompactedSegment> {
+    let describe = |pack: &Pack| CompactedSegment {
+        number: pack.name.number,
+        blocks: pack.name.blocks(),
+        index: pack.name.index(),
+    };
+    newest_first.iter().rev().filter_map(|segment| segment.with_pack(describe)).collect()
+}
+
 impl Journal {
     /// Hashes a sensitive value for a table, equally on all nodes. It needs the cluster's window key.
     #[must_use]
@@ -162,12 +173,20 @@ impl Journal {
     /// Returns the compacted segments, oldest first.
     #[must_use]
     pub fn compacted_segments(&self) -> Vec<CompactedSegment> {
-        let describe = |pack: &Pack| CompactedSegment {
-            number: pack.name.number,
-            blocks: pack.name.blocks(),
-            index: pack.name.index(),
-        };
-        self.core().newest_first().iter().rev().filter_map(|it| it.with_pack(describe)).collect()
+        describe_compacted(&self.core().newest_first())
+    }
+
+    /// Returns [`Self::compacted_segments`] and [`Self::files`], but only of some segments.
+    ///
+    /// # Errors
+    /// The folder cannot be read.
+    pub fn list_segments(
+        &self,
+        numbers: &BTreeSet<u64>,
+    ) -> Result<(Vec<CompactedSegment>, Vec<JournalFile>), JournalError> {
+        let found = numbers.iter().rev().filter_map(|number| self.core().find_segment(*number));
+        let segments: Vec<_> = found.collect();
+        Ok((describe_compacted(&segments), self.files_of(&segments, self.places().end)?))
     }
 
     /// Visits the entries of a closed segment, without imported events and doubles. Returns the older

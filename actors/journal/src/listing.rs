@@ -1,5 +1,6 @@
 //! The files of a journal, for its copy, its archive and its backups.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -59,6 +60,24 @@ impl Journal {
     #[must_use]
     pub fn segment_count(&self) -> usize {
         self.core().segments.read().len()
+    }
+
+    /// Returns the number of changes of closed segments.
+    #[must_use]
+    pub fn segments_version(&self) -> u64 {
+        self.core().segments.read().version()
+    }
+
+    /// Returns the closed segments that have changed since a version; `None` if it is too old.
+    #[must_use]
+    pub fn changed_segments(&self, version: u64) -> Option<BTreeSet<u64>> {
+        self.core().segments.read().changed_since(version)
+    }
+
+    /// Returns the closed segments that leave the disk next, oldest first.
+    #[must_use]
+    pub fn oldest_local_segments(&self, count: usize) -> Vec<u64> {
+        self.core().local_segments().take(count).map(|segment| segment.number).collect()
     }
 
     /// Returns whether this handle has a clone.

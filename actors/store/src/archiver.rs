@@ -17,6 +17,8 @@ use crate::{Store, StoreError};
 const LISTING_LIFE: Duration = Duration::from_secs(3_600);
 /// Time after which a step of a pass starts no further request, so that a drain need not wait long.
 const STEP_TIME: Duration = Duration::from_secs(2);
+/// The most segments that a short pass evicts.
+const EVICTIONS_MAX: usize = 64;
 
 /// The state of a journal's archive after a pass.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -36,6 +38,10 @@ struct Known {
     tables: TableFiles,
     /// The error of each index whose segment gives no tables.
     unreadable: BTreeMap<String, String>,
+    /// The version of the journal's segments at the last pass. Without it, the next pass is a full one.
+    version: Option<u64>,
+    /// The segments in which that pass has left work.
+    unsettled: BTreeSet<u64>,
 }
 
 /// The archive of one journal. Only the node that owns the journal may have one.
@@ -49,6 +55,8 @@ pub struct Archiver {
     known: Option<Known>,
     sweep: Sweep,
     pending_bytes: u64,
+    /// The result of the last full pass.
+    progress: ArchiveProgress,
     /// The error of each file whose last upload failed.
     refused: BTreeMap<String, StoreError>,
 }
@@ -68,6 +76,7 @@ impl Archiver {
             known: None,
             sweep,
             pending_bytes: 0,
+            progress: ArchiveProgress::default(),
             refused: BTreeMap::new(),
         }
     }
@@ -90,7 +99,7 @@ impl Archiver {
         self.pending_bytes
     }
 
-    /// Returns the number of segments that a pass lists.
+    /// Returns the number of segments that a full pass lists.
     #[must_use]
     pub fn segment_count(&self) -> usize {
         self.journal.segment_count()
@@ -102,13 +111,12 @@ impl Archiver {
     /// The store or the disk fails, or the store is outside a flow's regions. Nothing is lost.
     pub fn run_pass(&mut self, region: &str) -> Result<ArchiveProgress, StoreError> {
         // In this order, a segment that is compacted meanwhile waits for the next pass.
+        let version = self.journal.segments_version();
         let segments = self.journal.compacted_segments();
         let mut files = self.journal.files(self.journal.places().end)?;
-        files.retain(|file| matches!(file.kind, FileKind::Fixed | FileKind::Evicted));
+        self.begin_pass(&mut files, region)?;
+
         let id = self.journal.id();
-        self.sweep.note_listed(files.iter().map(|file| journal_object(id, &file.name)));
-        self.count_pending(&files);
-        self.check_region(region)?;
         let mut known = match self.known.take().filter(|it| it.listed_at.elapsed() < LISTING_LIFE) {
             Some(known) => known,
             None => Known {
@@ -116,18 +124,24 @@ impl Archiver {
                 files: stored_files(&self.store, id)?,
                 tables: TableFiles::load(&self.table_store, id)?,
                 unreadable: BTreeMap::new(),
+                version: None,
+                unsettled: BTreeSet::new(),
             },
         };
+        known.unsettled.clear();
+
         // After an error the store is listed again, because a request may have failed half-way.
         let steps = [
             self.upload(&mut known, &files),
             self.write_tables(&mut known, &segments)?,
             self.evict(&mut known, &files, &segments)?,
-            // The store may have only the file that a refused or corrupted one replaces.
-            self.refused.is_empty()
-                && self.journal.is_complete()
-                && self.delete_unlisted(&mut known, &files, &segments)?,
         ];
+        // The store may have only the file that a refused or corrupted one replaces.
+        let has_deletions = self.refused.is_empty()
+            && self.journal.is_complete()
+            && self.delete_unlisted(&mut known, &files, &segments)?;
+        known.version = (!has_deletions).then_some(version);
+
         let is_lost = |file: &&JournalFile| file.kind == FileKind::Evicted && !known.has(file);
         let lost = files.iter().find(is_lost).map(|file| {
             let name = journal_object(id, &file.name);
@@ -135,17 +149,85 @@ impl Archiver {
         });
         let unreadable = segments.iter().find_map(|segment| known.unreadable.get(&segment.index));
         let gap = lost.or(unreadable.map(|error| format!("a segment gives no Parquet: {error}")));
+        self.end_pass(known, &files, &segments)?;
+
+        let has_more = has_deletions || steps.contains(&true);
+        self.progress = ArchiveProgress { has_more, gap, overflow: self.overflow(&files) };
+        Ok(self.progress.clone())
+    }
+
+    /// Uploads, writes tables and evicts, at a cost that does not follow the number of segments. Only
+    /// [`Self::run_pass`] deletes objects and detects gaps. It runs instead after an error, and each hour.
+    ///
+    /// # Errors
+    /// Those of [`Self::run_pass`].
+    pub fn run_short_pass(&mut self, region: &str) -> Result<ArchiveProgress, StoreError> {
+        let version = self.journal.segments_version();
+        let Some(mut numbers) = self.unsettled_segments() else { return self.run_pass(region) };
+        let oldest = self.journal.oldest_local_segments(EVICTIONS_MAX);
+        numbers.extend(&oldest);
+
+        let (segments, mut files) = self.journal.list_segments(&numbers)?;
+        let evictable = segments.partition_point(|segment| Some(&segment.number) <= oldest.last());
+        self.begin_pass(&mut files, region)?;
+
+        let Some(mut known) = self.known.take() else { return self.run_pass(region) };
+        known.version = Some(version);
+        known.unsettled.clear();
+        // Without this, the tables of a segment that expires before a full pass would count as unknown.
+        self.sweep
+            .note_listed(segments.iter().map(|segment| known.tables.list_name(segment.number)));
+
+        let steps = [
+            self.upload(&mut known, &files),
+            self.write_tables(&mut known, &segments)?,
+            self.evict(&mut known, &files, &segments[..evictable])?,
+        ];
+        self.end_pass(known, &files, &segments)?;
+        Ok(ArchiveProgress { has_more: steps.contains(&true), ..self.progress.clone() })
+    }
+
+    /// Returns the segments that may differ from the store's; `None` for all.
+    fn unsettled_segments(&self) -> Option<BTreeSet<u64>> {
+        let known = self.known.as_ref().filter(|known| known.listed_at.elapsed() < LISTING_LIFE)?;
+        let mut numbers = self.journal.changed_segments(known.version?)?;
+        numbers.extend(&known.unsettled);
+        Some(numbers)
+    }
+
+    fn begin_pass(&mut self, files: &mut Vec<JournalFile>, region: &str) -> Result<(), StoreError> {
+        files.retain(|file| matches!(file.kind, FileKind::Fixed | FileKind::Evicted));
+        let id = self.journal.id();
+        self.sweep.note_listed(files.iter().map(|file| journal_object(id, &file.name)));
+        self.count_pending(files);
+        self.check_region(region)
+    }
+
+    /// Keeps what is known of the store for the next pass, unless an upload has failed.
+    fn end_pass(
+        &mut self,
+        mut known: Known,
+        files: &[JournalFile],
+        segments: &[CompactedSegment],
+    ) -> Result<(), StoreError> {
+        let waiting = files.iter().filter(|file| file.kind == FileKind::Fixed && !known.has(file));
+        let waiting: BTreeSet<&str> = waiting.map(|file| file.name.as_str()).collect();
+        for segment in segments {
+            if waiting.contains(segment.blocks.as_str())
+                || waiting.contains(segment.index.as_str())
+                || (self.store.settings().parquet && known.lacks_tables(segment))
+            {
+                known.unsettled.insert(segment.number);
+            }
+        }
+
         self.known = Some(known);
-        self.count_pending(&files);
+        self.count_pending(files);
         if let Some(error) = self.refused.values().next() {
             self.known = None;
             return Err(error.clone());
         }
-        Ok(ArchiveProgress {
-            has_more: steps.contains(&true),
-            gap,
-            overflow: self.overflow(&files),
-        })
+        Ok(())
     }
 
     fn count_pending(&mut self, files: &[JournalFile]) {
@@ -201,21 +283,30 @@ impl Archiver {
         known: &mut Known,
         segments: &[CompactedSegment],
     ) -> Result<bool, StoreError> {
+        let settings = self.store.settings();
         let is_due = |segment: &&CompactedSegment| {
-            self.store.settings().parquet
+            settings.parquet
                 && known.files.contains_key(&segment.blocks)
-                && !known.tables.is_current(segment)
-                && !known.unreadable.contains_key(&segment.index)
+                && known.lacks_tables(segment)
         };
-        let due: Vec<&CompactedSegment> = segments.iter().filter(is_due).collect();
+        let mut due: Vec<&CompactedSegment> = segments.iter().filter(is_due).collect();
+        // Evictions and erasures must not wait while old tables get other columns.
+        let mut later: Vec<_> =
+            due.extract_if(.., |segment| known.tables.is_current(segment)).collect();
+        due.append(&mut later);
 
+        let find_flow = settings.backtest_columns.then_some(&self.find_flow);
         let started = Instant::now();
         for segment in due.iter().take_while(|_| started.elapsed() < STEP_TIME) {
-            match build_tables(&self.journal, &self.find_flow, segment.number) {
+            match build_tables(&self.journal, find_flow, segment.number) {
                 Err(error @ JournalError::Corrupted { .. }) => {
                     known.unreadable.insert(segment.index.clone(), error.to_string());
                 }
-                tables => known.tables.replace(&self.table_store, segment, tables?)?,
+                tables => {
+                    let tables = tables?;
+                    known.unsettled.extend(&tables.outdated);
+                    known.tables.replace(&self.table_store, segment, tables)?;
+                }
             }
         }
         Ok(!due.is_empty())
@@ -319,6 +410,10 @@ impl Archiver {
 }
 
 impl Known {
+    fn lacks_tables(&self, segment: &CompactedSegment) -> bool {
+        !self.tables.is_final(segment) && !self.unreadable.contains_key(&segment.index)
+    }
+
     fn has(&self, file: &JournalFile) -> bool {
         self.files.get(&file.name) == Some(&file.bytes)
     }

@@ -5,6 +5,7 @@
 //! tables/JOURNAL/SEGMENT.INDEX    empty: the files are those of the segment with this index
 //! ```
 //!
+//! The second note ends with `.backtests` if the files have the columns for backtests.
 //! The notes are in the store, so the next owner of a journal goes on where the last one ended.
 
 use std::collections::BTreeSet;
@@ -16,6 +17,8 @@ use crate::{Store, StoreError};
 
 pub(crate) struct TableFiles {
     prefix: String,
+    /// Whether new files have the columns for backtests.
+    is_for_backtests: bool,
     /// The whole names of the notes.
     notes: BTreeSet<String>,
 }
@@ -23,7 +26,8 @@ pub(crate) struct TableFiles {
 impl TableFiles {
     pub fn load(store: &Store, journal: JournalId) -> Result<Self, StoreError> {
         let prefix = format!("tables/{journal}/");
-        Ok(Self { notes: store.list(&prefix)?.into_iter().map(|it| it.name).collect(), prefix })
+        let notes = store.list(&prefix)?.into_iter().map(|note| note.name).collect();
+        Ok(Self { prefix, is_for_backtests: store.settings().backtest_columns, notes })
     }
 
     /// Returns the name of the note with a segment's files.
@@ -36,12 +40,20 @@ impl TableFiles {
         self.notes.iter().filter(|name| !name.contains('.'))
     }
 
-    fn mark_name(&self, segment: &CompactedSegment) -> String {
-        format!("{}.{}", self.list_name(segment.number), segment.index)
+    fn mark_name(&self, segment: &CompactedSegment, is_for_backtests: bool) -> String {
+        let ending = if is_for_backtests { ".backtests" } else { "" };
+        format!("{}.{}{ending}", self.list_name(segment.number), segment.index)
     }
 
+    /// Returns whether the files have the segment's present rows.
     pub fn is_current(&self, segment: &CompactedSegment) -> bool {
-        self.notes.contains(&self.mark_name(segment))
+        self.is_final(segment)
+            || self.notes.contains(&self.mark_name(segment, !self.is_for_backtests))
+    }
+
+    /// Returns whether they also have the columns that the settings ask for.
+    pub fn is_final(&self, segment: &CompactedSegment) -> bool {
+        self.notes.contains(&self.mark_name(segment, self.is_for_backtests))
     }
 
     /// Makes the files of a segment due again.
@@ -88,7 +100,8 @@ impl TableFiles {
         for older in outdated {
             self.unmark(store, &self.list_name(older))?;
         }
-        let (list, mark) = (self.list_name(segment.number), self.mark_name(segment));
+        let list = self.list_name(segment.number);
+        let mark = self.mark_name(segment, self.is_for_backtests);
         self.delete_files(store, &list, &|name| files.contains_key(name))?;
         let names: String = files.keys().flat_map(|name| [name.as_str(), "\n"]).collect();
         store.put(&list, names.as_bytes())?;

@@ -21,9 +21,9 @@ const NO_FLOW: &str = "_none";
 const WAITING_BYTES_MAX: usize = 32 << 20;
 
 /// The name and the schema of a table.
-type Table = (&'static str, &'static str);
+type Table<'a> = (&'a str, &'a str);
 
-const DECISIONS: Table = (
+const DECISIONS: Table<'static> = (
     "decisions",
     "message decisions {
         optional binary decision_id (STRING);
@@ -46,14 +46,18 @@ const DECISIONS: Table = (
         optional binary input (STRING);
         optional binary shadow_outcome (STRING);
         optional boolean imported;
-        optional boolean erased;
-        optional binary pseudonyms (STRING);
-        optional binary windows (STRING);
-        required group window_ids (LIST) { repeated group list { required binary element (STRING); } }
     }",
 );
 
-const OUTCOMES: Table = (
+/// The last columns of decisions under `archive.backtest_columns`.
+const BACKTEST_COLUMNS: &str = "
+    optional boolean erased;
+    optional binary pseudonyms (STRING);
+    optional binary windows (STRING);
+    required group window_ids (LIST) { repeated group list { required binary element (STRING); } }
+";
+
+const OUTCOMES: Table<'static> = (
     "outcomes",
     "message outcomes {
         optional binary outcome_id (STRING);
@@ -68,7 +72,7 @@ const OUTCOMES: Table = (
     }",
 );
 
-const EXPOSURES: Table = (
+const EXPOSURES: Table<'static> = (
     "exposures",
     "message exposures {
         optional binary decision_id (STRING);
@@ -106,7 +110,8 @@ pub(crate) struct SegmentTables {
 
 struct Builder<'a> {
     journal: &'a Journal,
-    find_flow: &'a FlowFinder,
+    decisions: Table<'a>,
+    find_flow: Option<&'a FlowFinder>,
     /// By the hash of the flow.
     flows: BTreeMap<[u8; 32], FlowColumns>,
     /// The last part of each file's name.
@@ -124,7 +129,7 @@ impl Builder<'_> {
     /// Adds a row, which is an array in the order of the schema.
     fn push(
         &mut self,
-        (table, schema): Table,
+        (table, schema): Table<'_>,
         flow: &str,
         at: TimestampMs,
         row: Json,
@@ -192,12 +197,13 @@ impl Builder<'_> {
         stored_flow: Option<[u8; 32]>,
         is_erased: bool,
     ) -> Vec<Json> {
+        let Some(find_flow) = self.find_flow else { return Vec::new() };
         if is_erased {
             return vec![true.into()];
         }
 
         let columns = self.flows.entry(record.open.flow_hash).or_insert_with(|| {
-            (self.find_flow)(&record.open, stored_flow).map(FlowColumns::new).unwrap_or_default()
+            find_flow(&record.open, stored_flow).map(FlowColumns::new).unwrap_or_default()
         });
         let pseudonyms = columns.pseudonyms(record, self.journal);
         let windows = columns.windows(record);
@@ -229,7 +235,7 @@ impl Builder<'_> {
                     ]);
                     self.push(EXPOSURES, &record.flow, at, row)?;
                 }
-                self.push(DECISIONS, &record.flow, at, cells)
+                self.push(self.decisions, &record.flow, at, cells)
             }
             SegmentEntry::Exposure { record: it, unit_hash } => {
                 let (hash, kind) = (hex(unit_hash), "experiment");
@@ -273,17 +279,23 @@ fn outcome_row(outcome: &StoredOutcome, unit_hash: Option<u128>) -> Json {
 }
 
 /// Builds the files of a segment. Their names depend only on the journal and its content, so that a
-/// second try, also by another node, replaces them.
+/// second try, also by another node, replaces them. With `find_flow` they have the columns for backtests.
 pub(crate) fn build_tables(
     journal: &Journal,
-    find_flow: &FlowFinder,
+    find_flow: Option<&FlowFinder>,
     segment: u64,
 ) -> Result<SegmentTables, JournalError> {
     let failed = |error: ParquetError| JournalError::Failed(format!("Parquet: {error}"));
     let file_name = format!("{}-{segment:010}.parquet", journal.id());
     let policy = journal.policy();
+
+    let (table, schema) = DECISIONS;
+    let added = if find_flow.is_some() { BACKTEST_COLUMNS } else { "" };
+    let schema = [schema.trim_end_matches('}'), added, "}"].concat();
+
     let mut builder = Builder {
         journal,
+        decisions: (table, schema.as_str()),
         find_flow,
         flows: BTreeMap::new(),
         file_name,

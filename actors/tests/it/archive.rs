@@ -248,3 +248,39 @@ async fn the_archive_and_its_tables_follow_erasures_and_expiry() {
     assert_eq!(names(store, &journal_object(id, "segment")), [journal_object(id, &pinned)]);
     assert!(names(store, "parquet/").is_empty() && names(store, "tables/").is_empty());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn old_tables_have_the_columns_for_backtests_only_while_the_setting_is_on() {
+    let bench = Bench::new().await;
+
+    for backtest_columns in [false, true, false] {
+        let settings = ArchiveSettings { backtest_columns, ..bench.store.settings().clone() };
+        let store = Store::open_for_node(&settings, Some(bench.folder.path())).unwrap().unwrap();
+        finish(&mut Archiver::new(store, bench.journal.clone(), Duration::ZERO));
+
+        let rows = bench.rows("decisions", "payment");
+        assert_eq!(rows.len(), 3);
+        for column in ["erased: ", "pseudonyms: ", "windows: ", "window_ids: "] {
+            assert_eq!(rows[0].contains(column), backtest_columns, "{column} in {}", rows[0]);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn short_passes_upload_evict_and_follow_an_erasure() {
+    let bench = Bench::new().await;
+    let journal = &bench.journal;
+    let mut archiver = bench.archiver();
+    finish(&mut archiver);
+
+    assert!(journal.erase_unit("ann").await.unwrap());
+    journal.erase_events("ann", UnitId::new(&[0; 16], "ann"), None).unwrap();
+    journal.compact().unwrap();
+    assert!((0..20).any(|_| !archiver.run_short_pass("eu").unwrap().has_more));
+
+    let decisions = bench.rows("decisions", "payment").concat();
+    assert_eq!(decisions.matches("unit_hash: null").count(), 2);
+    assert!(bench.rows("outcomes", "_none").is_empty());
+    assert!(journal.oldest_local_segments(1).is_empty());
+    assert!(!archiver.run_pass("eu").unwrap().has_more);
+}

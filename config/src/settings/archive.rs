@@ -35,6 +35,9 @@ pub struct ArchiveSettings {
     pub interval_ms: u64,
     /// Whether decisions, outcomes and exposures also go to the store as Parquet.
     pub parquet: bool,
+    /// Whether the table of decisions has pseudonyms of sensitive keys and the recorded windows, for
+    /// backtests on Spark. A change makes the node write its tables again.
+    pub backtest_columns: bool,
 }
 
 impl Default for ArchiveSettings {
@@ -52,6 +55,7 @@ impl Default for ArchiveSettings {
             timeout_ms: 10_000,
             interval_ms: 1_000,
             parquet: true,
+            backtest_columns: false,
         }
     }
 }
@@ -74,6 +78,9 @@ impl ArchiveSettings {
             fault(path, format!("{value} is not between 10 and 600000"));
         }
         let mut report = |path: &str, message: &str| fault(path, message.to_owned());
+        if self.backtest_columns && !self.parquet {
+            report("archive.backtest_columns", "these columns need archive.parquet = true");
+        }
         if let Some((bucket, prefix)) = self.bucket() {
             let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
             let is_part = |part: &str| !matches!(part, "" | "." | "..");

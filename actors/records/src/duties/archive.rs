@@ -23,9 +23,9 @@ const START_POLL: Duration = Duration::from_millis(100);
 const GRACE: Duration = Duration::from_secs(600);
 /// Intervals after which an unchanged journal gets a pass, which also notices a store that is down.
 const IDLE_INTERVALS: u32 = 60;
-/// A pass lists all segments, so changes wait a second for each so many of them, up to a limit.
-const SEGMENTS_PER_SECOND_OF_REST: usize = 500;
-const REST_MAX: Duration = Duration::from_secs(30);
+/// A full pass lists all segments, so the next one waits this long for each so many of them.
+const FULL_PASS_REST: Duration = Duration::from_secs(10);
+const SEGMENTS_PER_REST: usize = 500;
 /// Failed passes in a row from which the alert fires. With their pauses they take 30 intervals.
 const FAILURES_ALERTED: u32 = 5;
 
@@ -34,6 +34,7 @@ struct Archived {
     archiver: Archiver,
     /// The version of the journal's files at the last pass that succeeded, and its time.
     passed: Option<(u64, CalendarInstant)>,
+    full_pass_at: CalendarInstant,
     progress: ArchiveProgress,
 }
 
@@ -72,14 +73,17 @@ fn flow_finder(handle: Handle) -> FlowFinder {
 
 impl Archived {
     fn run(&mut self, version: u64, region: &str, idle: Duration) -> Result<(), StoreError> {
-        let rest_s = self.archiver.segment_count() / SEGMENTS_PER_SECOND_OF_REST;
-        let rest = REST_MAX.min(Duration::from_secs(rest_s as u64));
-        let is_current = self
-            .passed
-            .is_some_and(|(seen, at)| at.elapsed() < if seen == version { idle } else { rest });
+        let is_current =
+            self.passed.is_some_and(|(seen, at)| seen == version && at.elapsed() < idle);
         if !is_current || self.progress.has_more {
             self.passed = None;
-            self.progress = self.archiver.run_pass(region)?;
+            let rest = FULL_PASS_REST * (self.archiver.segment_count() / SEGMENTS_PER_REST) as u32;
+            if self.full_pass_at.elapsed() < rest {
+                self.progress = self.archiver.run_short_pass(region)?;
+            } else {
+                self.progress = self.archiver.run_pass(region)?;
+                self.full_pass_at = CalendarInstant::now();
+            }
             self.passed = Some((version, CalendarInstant::now()));
         }
         Ok(())
@@ -168,6 +172,7 @@ impl Duty for KeepArchive {
                         .with_flows(flow_finder(runtime.journals().open_owned(journal)))
                         .with_tables_in(table_store.clone()),
                     passed: None,
+                    full_pass_at: CalendarInstant::now(),
                     progress: ArchiveProgress::default(),
                 });
                 error = error.or(archived.run(version, &region, interval * IDLE_INTERVALS).err());
