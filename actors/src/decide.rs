@@ -161,19 +161,20 @@ impl<'a> Decision<'a> {
         request_id: &str,
         body_sha256: [u8; 32],
     ) -> Result<RequestTurn, RuntimeError> {
-        let name = self.served.flow.name();
-        self.shared_request = self.core.recording.journal.shared_request(name, request_id);
+        let deadline = self.timing.deadline;
         self.body_sha256 = body_sha256;
 
         let turn = async {
+            let name = self.served.flow.name();
             match self.core.recording.reserve_request(name, request_id, &body_sha256).await? {
-                RequestTurn::Reserved(guard) => {
+                RequestTurn::Reserved(mut guard) => {
+                    self.shared_request = self.core.recording.journal.share_request(&mut guard);
                     self.find_elsewhere(guard, request_id, body_sha256).await
                 }
                 turn => Ok(turn),
             }
         };
-        let turn = tokio::time::timeout_at(self.timing.deadline.into(), turn).await;
+        let turn = tokio::time::timeout_at(deadline.into(), turn).await;
         let turn = turn.map_err(|_| RuntimeError::DeadlineExceeded)??;
 
         if matches!(turn, RequestTurn::Decided(_)) {

@@ -192,7 +192,11 @@ impl JournalCore {
             });
         }
 
-        let for_valkey = super::valkey_outbox::entries_of_record(&self.keys, &head, &events);
+        let guard =
+            request.as_ref().filter(|guard| guard.key_changes == self.keys.window_key_changes());
+        let shared = guard.and_then(|guard| guard.shared);
+        let for_valkey =
+            super::valkey_outbox::entries_of_record(&self.keys, &head, &events, shared);
         let position = self.write(
             KIND_RECORD,
             NewEvents { received_ms: record.at.0, events: options.unit_events },
@@ -205,7 +209,7 @@ impl JournalCore {
                 index.push_record(&head, offset);
                 self.valkey.push(offset, for_valkey);
                 let request = head.live_request().map(|request| (request, head.id));
-                let recorded = Recorded { flow: record.flow, events: &events, request };
+                let recorded = Recorded { flow: record.flow, events: &events, request, shared };
                 self.windows.record(&self.keys, recorded, self.now());
             },
         )?;

@@ -41,6 +41,9 @@ impl InFlight {
 pub struct RequestGuard {
     pub(super) request: u128,
     pub(super) body: u128,
+    /// The request's hash under the window key, and the changes of that key until then.
+    pub(super) shared: Option<u128>,
+    pub(super) key_changes: u64,
     is_repeat: bool,
     is_replacement: bool,
     in_flight: Arc<InFlight>,
@@ -51,7 +54,15 @@ impl RequestGuard {
     pub fn take(in_flight: &Arc<InFlight>, shard: &mut Shard, request: u128, body: u128) -> Self {
         shard.insert(request, PendingRequest { body, ended: watch::Sender::new(()) });
         let in_flight = Arc::clone(in_flight);
-        Self { request, body, is_repeat: false, is_replacement: false, in_flight }
+        Self {
+            request,
+            body,
+            shared: None,
+            key_changes: 0,
+            is_repeat: false,
+            is_replacement: false,
+            in_flight,
+        }
     }
 
     /// Marks that another member has decided and counted this request, and cannot be asked.

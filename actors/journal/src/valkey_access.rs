@@ -87,8 +87,7 @@ impl Journal {
     /// Returns the time of the newest frame in the segments up to an offset.
     #[must_use]
     pub fn last_frame_ms(&self, end: Place) -> Option<i64> {
-        let all = self.core().newest_first();
-        let before = all.iter().filter(|segment| segment.number <= end.segment());
+        let before = self.core().segments_until(end.segment());
         before.map(|segment| segment.span().at_max).find(|at_ms| *at_ms > 0)
     }
 
@@ -209,6 +208,6 @@ impl Journal {
         if events::stripped_windows(&head.windows).is_some() {
             return Some(Vec::new());
         }
-        Some(entries_of_record(keys, &head, &events::decode(keys, head.id, &head.windows)?))
+        Some(entries_of_record(keys, &head, &events::decode(keys, head.id, &head.windows)?, None))
     }
 }

@@ -110,15 +110,18 @@ impl ValkeyOutbox {
     }
 }
 
+/// `shared` is the [`shared_request_hash`] of the request, if the caller has it already.
 pub fn entries_of_record(
     keys: &Keys,
     head: &RecordHead<'_>,
     events: &[Event],
+    shared: Option<u128>,
 ) -> Vec<(Key, Entry)> {
     if !events.iter().any(|event| event.in_valkey) {
         return Vec::new();
     }
-    let request = head.live_request().map(|request| shared_request_hash(keys, request));
+    let share = |request| shared.unwrap_or_else(|| shared_request_hash(keys, request));
+    let request = head.live_request().map(share);
     Entry::of_frame(Source::new(head.id, request, head.written_ms()), events)
 }
 

@@ -10,12 +10,16 @@ use super::core::JournalCore;
 use super::events::{self, SeriesEvent};
 use super::keys::WindowKey;
 use super::windows::{Recorded, shared_request_hash};
-use super::{Journal, JournalError, Place, SeriesId, request_hash};
+use super::{Journal, JournalError, Place, RequestGuard, SeriesId, request_hash};
 
 impl JournalCore {
     /// Counts events of a flow in memory, without a frame. The caller holds the writer lock.
     pub fn count_events_of(&self, flow: &str, events: &[SeriesEvent]) {
-        self.windows.record(&self.keys, Recorded { flow, events, request: None }, self.now());
+        self.windows.record(
+            &self.keys,
+            Recorded { flow, events, request: None, shared: None },
+            self.now(),
+        );
     }
 
     pub fn shared_request(&self, flow: &str, request_id: &str) -> Option<u128> {
@@ -108,6 +112,16 @@ impl Journal {
     #[must_use]
     pub fn shared_request(&self, flow: &str, request_id: &str) -> Option<u128> {
         self.core().shared_request(flow, request_id)
+    }
+
+    /// Returns [`Self::shared_request`] of a reserved request, and keeps it for the record.
+    pub fn share_request(&self, guard: &mut RequestGuard) -> Option<u128> {
+        let keys = &self.core().keys;
+        guard.key_changes = keys.window_key_changes();
+
+        let is_shared = keys.window_key().is_some_and(|key| key.is_shared);
+        guard.shared = is_shared.then(|| shared_request_hash(keys, guard.request));
+        guard.shared
     }
 
     /// Returns the value that an event adds to a window: an amount, a token or a last value.

@@ -49,6 +49,8 @@ pub struct Recorded<'a> {
     pub events: &'a [SeriesEvent],
     /// The plain hash of flow and request id, and the decision.
     pub request: Option<(u128, u128)>,
+    /// The request's [`shared_request_hash`], if the caller has it already.
+    pub shared: Option<u128>,
 }
 
 #[derive(Debug)]
@@ -83,14 +85,15 @@ impl Windows {
     }
 
     fn record_at(&self, keys: &Keys, recorded: Recorded<'_>, at: Position, now: TimestampMs) {
-        let Recorded { flow, events, request } = recorded;
+        let Recorded { flow, events, request, shared } = recorded;
         if events.is_empty() && request.is_none() {
             return;
         }
         let change = match keys.window_key() {
             Some(key) if at >= key.since => {
                 let request = request.filter(|_| key.is_shared).map(|(request, decision)| {
-                    Request { hash: shared_request_hash(keys, request), decision }
+                    let hash = shared.unwrap_or_else(|| shared_request_hash(keys, request));
+                    Request { hash, decision }
                 });
                 // An imported event counts for the flow that it was imported into.
                 let flow = flow.strip_prefix(super::IMPORT_PREFIX).unwrap_or(flow);
@@ -112,7 +115,8 @@ impl Windows {
     ) -> Option<()> {
         let events = &events::decode(keys, head.id, &head.windows)?;
         let request = head.live_request().map(|request| (request, head.id));
-        self.record_at(keys, Recorded { flow: &head.flow, events, request }, at, now);
+        let recorded = Recorded { flow: &head.flow, events, request, shared: None };
+        self.record_at(keys, recorded, at, now);
         Some(())
     }
 
@@ -131,7 +135,8 @@ impl Windows {
         } else if head.takes_out {
             self.store.take_out(head.id, events);
         } else {
-            self.record_at(keys, Recorded { flow: &head.flow, events, request: None }, at, now);
+            let recorded = Recorded { flow: &head.flow, events, request: None, shared: None };
+            self.record_at(keys, recorded, at, now);
         }
         Some(())
     }
