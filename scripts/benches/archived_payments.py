@@ -55,7 +55,7 @@ def write_archive(program: str) -> list[tuple[str, str]]:
     write_catalogues()
     draw = random.Random(1)
     start = datetime.datetime.now(datetime.UTC).replace(microsecond=0) - datetime.timedelta(days=20)
-    settings = 'journal.segment_seconds = 1\narchive = { url = "store", interval_ms = 50 }'
+    settings = 'journal.segment_seconds = 1\narchive = { url = "store", interval_ms = 50, backtest_columns = true }'
 
     with start_node(program, settings) as node:
         node.run("apply served --why check")

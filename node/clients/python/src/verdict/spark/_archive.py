@@ -9,7 +9,7 @@ from pyspark.errors import AnalysisException
 from pyspark.sql import Column, DataFrame, SparkSession, functions
 
 RECORD_COLUMN = "verdict:record"
-# With a stated schema, a column that the files of an earlier release lack is null.
+# With a stated schema, the columns of `archive.backtest_columns` are null in files that lack them.
 DECISIONS = """decision_id string, request_id string, as_of timestamp, test boolean, outcome string,
     shadow_outcome string, imported boolean, control_weight double, input string, erased boolean,
     pseudonyms string, windows string, window_ids array<string>, day date"""
@@ -18,6 +18,7 @@ OUTCOMES = """decision_id string, received_at timestamp, observed_at timestamp, 
 # What a flow can need of a field, from the least to the most.
 NEEDS = ["nothing", "presence", "key", "value"]
 ANY_PSEUDONYM = str(10**18)
+SETTING_ADVICE = "set archive.backtest_columns = true on all nodes, and wait until they have written their tables again"
 
 
 @dataclass(frozen=True)
@@ -25,6 +26,7 @@ class Archive:
     """A cluster's archive, which `features`, `backtest` and `train` take in place of a data frame.
 
     `url` is the setting `archive.url` as Spark spells it. Days before `first_day` are not read.
+    The nodes need the setting `archive.backtest_columns`.
     `values` has `request_id` or `decision_id`, and the sensitive fields whose content the flow reads.
     """
 
@@ -46,7 +48,9 @@ class ArchiveRows:
         if decisions is None:
             raise FileNotFoundError(f"{archive.url} has no folder parquet/decisions/flow={flow}")
         decisions = decisions.where("NOT test")
-        if erased := decisions.where("erased").count():
+        counts = decisions.selectExpr("count_if(erased)", "count_if(erased IS NULL)").collect()[0]
+        erased, self._without_columns = counts
+        if erased:
             self.notes.append(f"Decisions of erased units, which are left out: {erased}.")
 
         maps = {name: functions.from_json(name, "map<string,string>") for name in ("input", "pseudonyms")}
@@ -124,7 +128,7 @@ class ArchiveRows:
         return _open_value(name)
 
     def _lacks(self, name: str, need: str, is_sensitive: bool) -> Column:
-        # The files of an earlier release do not even say which sensitive fields a request had.
+        # Without the setting, the files do not even say which sensitive fields a request had.
         is_unknown = functions.isnull("pseudonyms") & _open_value(name).isNull() & functions.lit(is_sensitive)
         if name in self._given:
             is_unknown &= functions.isnull("is_given")
@@ -153,7 +157,17 @@ class ArchiveRows:
 
         if faults:
             advice = "give these fields in Archive(values=...), or begin at a later first_day"
+            if self._without_columns:
+                faults.append(f"{self._without_columns} decisions were archived without pseudonyms")
+                advice = f"{SETTING_ADVICE}, or {advice}"
             raise ValueError(f"the archive has no sensitive values, and {'; '.join(faults)}: {advice}")
+
+        if self._without_columns:
+            self._warn(
+                f"Decisions that were archived without their windows: {self._without_columns}. "
+                "Spark computes windows from the rows, which lack imported events and include erased units: "
+                f"{SETTING_ADVICE}."
+            )
         if without_value:
             self._warn(
                 f"These fields are pseudonyms or have no value: {', '.join(without_value)}. "
