@@ -12,6 +12,7 @@
 //!
 //! The first two are `[length u32][plain length u32][Zstandard frame with a checksum]`.
 
+use std::cell::RefCell;
 use std::io::Write;
 use std::ops::Range;
 use std::sync::LazyLock;
@@ -147,10 +148,18 @@ pub fn compress(plain: &[u8], effort: Effort) -> Result<Vec<u8>, JournalError> {
     StreamCompressor::new(Effort { slice_bytes: usize::MAX, ..effort }).compress(plain, &mut || ())
 }
 
+thread_local! {
+    /// A new context would cost more than the table of a segment, which each lookup of an old id reads.
+    static DECOMPRESSOR: RefCell<zstd::bulk::Decompressor<'static>> = RefCell::default();
+}
+
 pub fn decompress(bytes: &[u8]) -> Option<Vec<u8>> {
     let (length, packed) = bytes.split_first_chunk()?;
     let length = u32::from_le_bytes(*length) as usize;
-    zstd::bulk::decompress(packed, Some(length).filter(|length| *length <= PLAIN_BYTES_MAX)?).ok()
+    if length > PLAIN_BYTES_MAX {
+        return None;
+    }
+    DECOMPRESSOR.with_borrow_mut(|decompressor| decompressor.decompress(packed, length)).ok()
 }
 
 /// Returns the id of a record, which is the first member of its head.
