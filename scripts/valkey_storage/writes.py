@@ -13,7 +13,7 @@ from .connection import Connection, ServerError, Word, documented_user, empty_se
 
 PREFIX = "vd{00}"
 CURSORS = f"{PREFIX}:c"
-UNDO_LOG = f"{CURSORS}u"
+DAY_MS = 86_400_000
 ERASES = -1
 CARD, SHOP, NEW, ERASED = (digit * 15 for digit in "1234")
 PAIR = "5" * 16
@@ -72,7 +72,7 @@ class Lane:
 
     def send(self, journal: str, entries: list[Entry], fails_at: int = 0, failing_call: int = 0) -> bool:
         """Sends the first batch of a journal. Returns False after a planned failure."""
-        keys = [f"{CURSORS}e", f"{CURSORS}b", UNDO_LOG]
+        keys = [f"{CURSORS}e", f"{CURSORS}b"]
         arguments: list[Word] = [journal, bytes(16), b"n" * 24 + b"suffix", ""]
         for entry in entries:
             arguments += [3 + len(keys), entry.text, self.start_ms + entry.received, entry.lifetime]
@@ -96,7 +96,7 @@ class Lane:
         return bytes(self.admin.call("GET", PREFIX + key))
 
     def fold(self, key: str, tail: bytes) -> bool:
-        return bool(self.run("fold", [UNDO_LOG, PREFIX + key], bytes(6), tail, b"v" * 6 + b"\7\0\0\0buckets"))
+        return bool(self.run("fold", [PREFIX + key], bytes(6), tail, b"v" * 6 + b"\7\0\0\0buckets"))
 
     def prepare(self) -> None:
         self.admin.call("FLUSHALL")
@@ -113,6 +113,12 @@ class Lane:
         return state
 
     def finish(self) -> dict[bytes, object]:
+        # A node of any release may read or fold a key before the next write.
+        is_committed = self.admin.call("HEXISTS", CURSORS, "own")
+        for key in [CARD, SHOP, NEW, CARD + PAIR]:
+            content = self.admin.call("GET", PREFIX + key) or b""
+            require(content.count(b"payment") == is_committed, f"the key {key} and the cursor disagree")
+
         self.send("other", OF_OTHER_NODE)
         self.send("own", BATCH)
         return self.state()
@@ -136,26 +142,24 @@ def check_failed_commands(lane: Lane) -> None:
                 break
             require(lane.finish() in right, f"command {command} of call {call} cannot be repeated")
 
-    # This failure leaves every append, and then each command of the undoing fails.
-    before_commit = command - 4
-    for command in itertools.count(1):
+    # The undoing needs permissions too, so any two may be missing.
+    rules = [rule for rule in documented_user("") if rule.startswith("+")]
+    for missing in itertools.combinations_with_replacement(rules, 2):
         lane.prepare()
-        lane.send("own", BATCH, before_commit, 1)
-        require(b"payment" in lane.content(SHOP), "the failure has left no append")
-        require(not lane.fold(CARD, lane.content(CARD)[16:]), "a fold takes entries that are not committed")
-        has_ended = lane.send("other", OF_OTHER_NODE, command, 1)
-        require(lane.finish() == right[0], f"command {command} of the undoing cannot be repeated")
-        if has_ended:
-            break
-
-    for rule in filter(lambda rule: rule.startswith("+"), documented_user("")):
-        lane.prepare()
-        lane.admin.call("ACL", "SETUSER", "verdict", f"-{rule[1:]}")
+        lane.admin.call("ACL", "SETUSER", "verdict", *(f"-{rule[1:]}" for rule in missing))
         for _ in range(3):
             with suppress(ServerError):
                 lane.send("own", BATCH)
-        lane.admin.call("ACL", "SETUSER", "verdict", rule)
-        require(lane.finish() in right, f"a write without {rule} cannot be repeated")
+        lane.admin.call("ACL", "SETUSER", "verdict", *missing)
+        require(lane.finish() in right, f"a write without {missing} cannot be repeated")
+
+    # A large key takes an append without the SET that would undo it.
+    lane.prepare()
+    lane.admin.call("ACL", "SETUSER", "verdict", "-set")
+    with suppress(ServerError):
+        lane.send("own", [Entry(SHOP, "payment"), Entry(CARD, "payment")])
+    lane.admin.call("ACL", "SETUSER", "verdict", "+set")
+    require(lane.finish() == right[0], "a write begins though it cannot be undone")
 
 
 def check_folds(lane: Lane) -> None:
@@ -174,6 +178,17 @@ def check_erasures(lane: Lane) -> None:
         lane.send(member, [Entry(ERASED, "mark", 100, ERASES)])
     require(b"mark" in lane.content(ERASED), "a second erasure hides the loss of a payment")
     require(not lane.admin.call("KEYS", f"{PREFIX}{ERASED}?*"), "an erasure leaves pairs")
+
+    # A window over `ever` gets events of any age from a refill.
+    lane.prepare()
+    ancient = Entry(NEW, "payment", -700 * DAY_MS)
+    lane.send("one", [ancient, Entry(NEW, "mark", -600 * DAY_MS, ERASES), Entry(ERASED, "mark", 100, ERASES)])
+    lane.send("two", [ancient])
+    require(not lane.admin.call("EXISTS", PREFIX + NEW), "a refill brings back a unit that was erased long ago")
+
+    lane.admin.call("SET", f"{CURSORS}b", lane.start_ms - 600 * DAY_MS)
+    lane.send("three", [Entry(ERASED, "mark", 100, ERASES)])
+    require(lane.admin.call("ZCARD", f"{CURSORS}e") == 1, "an old lane keeps all erasures")
 
 
 def check_claims(lane: Lane) -> None:

@@ -9,6 +9,7 @@ mod buckets;
 mod content;
 mod outbox;
 mod tail;
+mod ties;
 mod varint;
 
 use serde::{Deserialize, Serialize};
@@ -126,9 +127,15 @@ impl StoredEvent {
     }
 
     /// Returns the wall time until which it stays. An event of the past stays as long as a new one.
-    fn expiry_ms(&self, source: &Source) -> i64 {
+    fn expiry_ms(&self, source: &Source, now: TimestampMs) -> i64 {
         let at = self.at(source).max(TimestampMs(source.received_ms));
-        self.span.leaves_at(at).0.saturating_add(grace_ms(self.span))
+        let expiry_ms = self.span.leaves_at(at).0.saturating_add(grace_ms(self.span));
+        if !self.span.is_ever() {
+            return expiry_ms;
+        }
+
+        // It counts at any age if later events continue its series, so it waits for a refill to bring them.
+        expiry_ms.max(now.0.saturating_add(self.span.bucket_ms()))
     }
 }
 
@@ -180,10 +187,11 @@ impl Entry {
         self.events.iter().map(|event| event.ahead_ms).max().unwrap_or(0)
     }
 
-    /// Returns the wall time until which its key must stay; `None` for an erasure.
+    /// Returns how long its key must stay: 0 if no window needs it, and `None` for an erasure.
     #[must_use]
-    pub fn expiry_ms(&self) -> Option<i64> {
-        self.events.iter().map(|event| event.expiry_ms(&self.source)).max()
+    pub fn lifetime_ms(&self, now: TimestampMs) -> Option<i64> {
+        let expiry_ms = self.events.iter().map(|event| event.expiry_ms(&self.source, now)).max()?;
+        Some(expiry_ms.saturating_sub(now.0).max(0))
     }
 }
 

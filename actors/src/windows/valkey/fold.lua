@@ -1,10 +1,9 @@
 #!lua
 -- Replaces the buckets of a key and the start of its tail by their folded form. Returns 0 if they have changed.
--- KEYS: prefix, cursors, undo log, key. ARGV: old version, old tail, new bytes.
-local undo_log, key = KEYS[3], KEYS[4]
+-- KEYS: prefix, cursors, key. ARGV: old version, old tail, new bytes.
+local key = KEYS[3]
 local content = redis.call('GET', key)
--- A fold would move the bytes that the undo log points at.
-if not content or redis.call('EXISTS', undo_log) == 1 then
+if not content then
   return 0
 end
 

@@ -140,15 +140,12 @@ fn split_part(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 
 impl StoredKey {
     /// Adds the reservations, and the entries of this node that the cursor does not cover.
-    pub fn into_content(self, mut waiting: Vec<Placed>, reader: &Source) -> Content {
+    pub fn into_content(self, waiting: Vec<Placed>, reader: &Source) -> Content {
         let Self { mut folded, tail: mut entries, mut reservations, mut erased_ms, .. } = self;
 
-        // A write that has failed halfway may have appended any of them.
-        if !waiting.is_empty() || !reservations.is_empty() {
-            let mut ids: HashSet<u64> = entries.iter().map(|entry| entry.source.id).collect();
-            waiting.retain(|Placed { entry, .. }| {
-                entry.is_erasure() || ids.insert(entry.source.id) || !entries.contains(entry)
-            });
+        if !reservations.is_empty() {
+            let mut ids: HashSet<u64> =
+                waiting.iter().map(|placed| placed.entry.source.id).collect();
             ids.insert(reader.id);
             reservations.retain(|entry| !ids.contains(&entry.source.id));
             entries.append(&mut reservations);

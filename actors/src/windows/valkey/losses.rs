@@ -60,9 +60,13 @@ impl Valkey {
         let is_in_window = |at_ms: i64| as_of < span.leaves_at(TimestampMs(at_ms));
         let mut loss = Loss::default();
 
-        for gap in view.gaps().filter(|gap| is_in_window(gap.events_ms)) {
+        for gap in view.gaps() {
             // Nobody will close the gap of a removed member without an heir.
             let has_sender = self.is_member(gap.node) || !self.is_silence(view.age_of(gap.node));
+            if !gap.affects(span, as_of, has_sender) {
+                continue;
+            }
+
             let is_own = gap.node == u64::from(self.journal.id().node());
             loss.is_partial = true;
             loss.has_failed |= is_own || (gap.is_loss && has_sender);

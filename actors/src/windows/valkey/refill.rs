@@ -250,8 +250,8 @@ impl Valkey {
             let unreadable = has_loss.then(|| journal.newest_time_at(start));
             filling.record_valkey_loss(|flow| journal.dropped_after(flow, start).max(unreadable));
 
-            let now_ms = clock::now().0;
-            entries.retain(|placed| placed.entry.expiry_ms().is_none_or(|at_ms| at_ms > now_ms));
+            let now = clock::now();
+            entries.retain(|placed| placed.entry.lifetime_ms(now) != Some(0));
             Ok(Page { range: start.0..next.0, entries })
         };
 

@@ -81,10 +81,6 @@ impl LaneKeys<'_> {
         [self.cursors, "b"].concat()
     }
 
-    pub fn undo_log(self) -> String {
-        [self.cursors, "u"].concat()
-    }
-
     pub fn claims(self, window: u64) -> String {
         format!("{}f{window}", self.cursors)
     }

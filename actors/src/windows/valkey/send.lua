@@ -1,16 +1,16 @@
 #!lua
 -- Appends entries of one journal and moves its cursor, if the cursor is the expected one.
 --
--- Valkey does not roll back a script that fails. So this one notes its appends first, and moving the cursor
--- commits them. The next call in the lane cuts out any that were not committed. All other steps are idempotent.
+-- Valkey does not roll back a script that fails. So this one catches the failure and cuts its appends off again,
+-- before any other node can read or fold them. All other steps are idempotent.
 --
--- KEYS: prefix, cursors, erasures, time of creation, undo log. Each entry adds its key, its reservations and,
+-- KEYS: prefix, cursors, erasures, time of creation. Each entry adds its key, its reservations and,
 -- for a pair or an erasure, the unit's index of pairs. Last come the keys that an earlier call has asked for.
 -- ARGV: journal, expected cursor or '', next cursor, age of the batch if it is the last one. Each entry adds six:
 -- position in KEYS, id, time of receipt, lifetime, table, bytes. The lifetime 0 only ends the reservation, and
 -- -1 erases a unit.
 -- Returns the time, the lane's age, all cursors, the keys whose tail is long, and the keys that it asks for.
-local prefix, cursors, erasures, created, undo_log = unpack(KEYS, 1, 5)
+local prefix, cursors, erasures, created = unpack(KEYS, 1, 4)
 
 local FIRST_ENTRY, ENTRY_ARGUMENTS = 5, 6
 local HEAD, HEAD_BYTES = '<I6I6I4', 16
@@ -25,6 +25,8 @@ local ERASURE_LIFETIME = 501 * 86400000
 
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
+-- This comes first, because no append may happen if the user lacks the SET that undoes it.
+local lane_age = now - (redis.call('SET', created, now, 'NX', 'GET') or now)
 
 local declared
 local wanted = {}
@@ -47,22 +49,6 @@ end
 local function read_cursor(journal)
   local cursor = redis.call('HGET', cursors, journal) or string.rep('\0', 32)
   return cursor:sub(1, 16) .. cursor:sub(33), (struct.unpack('<i8', cursor, 25))
-end
-
-local function undo(log)
-  local journal, position, appends = cmsgpack.unpack(log)
-  if read_cursor(journal) == position then
-    for _, append in ipairs(appends) do
-      local key, offset, length, hash = unpack(append)
-      local content = require_key(key) and redis.call('GET', key)
-      if content and redis.sha1hex(content:sub(offset + 1, offset + length)) == hash then
-        redis.call('SET', key, content:sub(1, offset) .. content:sub(offset + length + 1), 'KEEPTTL')
-      end
-    end
-  end
-  if #wanted == 0 then
-    redis.call('DEL', undo_log)
-  end
 end
 
 local function unit_of(key)
@@ -110,10 +96,13 @@ local function erase_units()
   for at = FIRST_ENTRY, #ARGV, ENTRY_ARGUMENTS do
     if ARGV[at + 3] == '-1' then
       local position, ordered = tonumber(ARGV[at]), tonumber(ARGV[at + 2])
+      -- A young lane may be in a refill, which also brings the oldest events of windows over `ever`.
+      if lane_age > ERASURE_LIFETIME then
+        redis.call('ZREMRANGEBYSCORE', erasures, 0, math.min(now, ordered) - ERASURE_LIFETIME)
+      end
       if not is_erased(KEYS[position], ordered) then
         erase(KEYS[position], KEYS[position + 2], ordered, ARGV[at + 5])
       end
-      redis.call('ZREMRANGEBYSCORE', erasures, 0, now - ERASURE_LIFETIME)
       redis.call('PEXPIRE', erasures, ERASURE_LIFETIME)
     end
   end
@@ -184,17 +173,9 @@ local function plan_appends()
   return appends
 end
 
-local function log_appends(appends)
-  local log = {}
-  for number, append in ipairs(appends) do
-    append.bytes = table.concat(append.parts)
-    log[number] = { append.key, append.offset, #append.bytes, redis.sha1hex(append.bytes) }
-  end
-  redis.call('SET', undo_log, cmsgpack.pack(ARGV[1], ARGV[2], log))
-end
-
 local function write(append)
   local key, index, lifetime = append.key, append.index, append.lifetime
+  append.bytes = table.concat(append.parts)
   if index then
     redis.call('ZADD', index, 'GT', now + lifetime, key:sub(#prefix + 1))
     redis.call('ZREMRANGEBYSCORE', index, 0, now - 60000)
@@ -237,25 +218,9 @@ local function move_cursor(complete)
   redis.call('HSET', cursors, ARGV[1], ARGV[3]:sub(1, 24) .. struct.pack('<i8', complete) .. ARGV[3]:sub(25))
 end
 
-local unfinished = redis.call('GET', undo_log)
-if unfinished then
-  undo(unfinished)
-end
-
-local position, complete = read_cursor(ARGV[1])
-if position == ARGV[2] and #wanted == 0 then
-  erase_units()
-end
-if #wanted > 0 then
-  return { now, 0, {}, {}, wanted }
-end
-
-local long = {}
-if position == ARGV[2] then
-  local appends = plan_appends()
-  if #appends > 0 then
-    log_appends(appends)
-  end
+-- Returns the keys whose tail is long. Moving the cursor is the last command, and commits the appends.
+local function commit(appends, complete)
+  local long = {}
   for _, append in ipairs(appends) do
     write(append)
     if has_long_tail(append) then
@@ -265,12 +230,36 @@ if position == ARGV[2] then
 
   end_reservations()
   move_cursor(complete)
-  if #appends > 0 then
-    redis.call('DEL', undo_log)
+  return long
+end
+
+-- It uses only commands that have already succeeded in this call.
+local function undo(appends)
+  for _, append in ipairs(appends) do
+    local before = redis.call('GETRANGE', append.key, '0', append.offset - 1)
+    if before ~= '' then
+      redis.call('SET', append.key, before, 'KEEPTTL')
+    end
   end
+end
+
+local position, complete = read_cursor(ARGV[1])
+local long = {}
+if position == ARGV[2] then
+  erase_units()
+  if #wanted > 0 then
+    return { now, 0, {}, {}, wanted }
+  end
+
+  local appends = plan_appends()
+  local is_committed, result = pcall(commit, appends, complete)
+  if not is_committed then
+    undo(appends)
+    return { err = result.err or result }
+  end
+  long = result
 elseif ARGV[2] == '' then
   end_reservations()
 end
 
-local created_at = redis.call('SET', created, now, 'NX', 'GET') or now
-return { now, now - created_at, redis.call('HGETALL', cursors), long, {} }
+return { now, lane_age, redis.call('HGETALL', cursors), long, {} }

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use verdict_config::TimestampMs;
 use verdict_journal::JournalId;
+use verdict_rules::window::WindowSpan;
 
 use super::cursor::Cursor;
 
@@ -34,6 +36,13 @@ pub(super) struct SeenGap {
     pub events_ms: i64,
     /// Whether the lane has had such entries. Otherwise a member is only catching up.
     pub is_loss: bool,
+}
+
+impl SeenGap {
+    /// Returns whether a window lacks its events. One over `ever` waits for all that can still arrive.
+    pub fn affects(&self, span: WindowSpan, as_of: TimestampMs, has_sender: bool) -> bool {
+        (span.is_ever() && has_sender) || as_of < span.leaves_at(TimestampMs(self.events_ms))
+    }
 }
 
 /// The times of one response.
@@ -150,6 +159,9 @@ impl View {
 
 #[cfg(test)]
 mod tests {
+    use verdict_config::time::DAY_MS;
+    use verdict_rules::window::{EVER_MS, WINDOW_MS_MAX};
+
     use super::*;
 
     const NODE: u64 = 3;
@@ -165,6 +177,18 @@ mod tests {
     fn before_loss() -> View {
         let first = observe(&View::default(), [60, 51], 1_000, 1_000);
         observe(&first, [90, 51], 5_000, 5_000)
+    }
+
+    #[test]
+    fn a_window_over_ever_waits_for_the_last_stage() {
+        let gap = SeenGap { node: NODE, events_ms: 0, is_loss: true };
+        let affects = |window_ms, has_sender| {
+            gap.affects(WindowSpan::new(window_ms).unwrap(), TimestampMs(600 * DAY_MS), has_sender)
+        };
+
+        assert!(affects(EVER_MS, true));
+        assert!(!affects(EVER_MS, false));
+        assert!(!affects(WINDOW_MS_MAX, true));
     }
 
     #[test]

@@ -146,12 +146,12 @@ impl Storage {
         let old = Parts::split(&content)?;
         let new = old.fold(rand::random(), clock::now(), layout)?;
 
-        let keys = [client.lane_keys(lane).undo_log(), name];
+        let keys = [name];
         let add = |command: &mut Cmd| _ = command.arg(&old.version[..]).arg(old.tail).arg(&new);
         let is_folded: bool = client.run(&FOLD, lane, &keys, add).await.ok()?;
 
         // Otherwise each parallel read of a busy key would fetch the new buckets.
-        let [_, name] = &keys;
+        let [name] = &keys;
         if is_folded && self.buckets.contains(name) {
             self.buckets.decode(name, &Parts::split(&new)?)?;
         }
@@ -172,16 +172,12 @@ struct EntryArguments {
 /// Returns the keys of a write, and the entries that refer to them.
 fn describe_entries(names: LaneKeys<'_>, write: &Write<'_>) -> (Vec<String>, Vec<EntryArguments>) {
     let now = clock::now();
-    let mut keys = vec![names.erasures(), names.creation_time(), names.undo_log()];
+    let mut keys = vec![names.erasures(), names.creation_time()];
     let mut entries = Vec::new();
 
     for Placed { key, entry, .. } in write.step.iter().flat_map(|step| step.entries) {
-        // A window over `ever` still counts an expired event, so its removal must arrive.
-        let least_ms = i64::from(entry.source.takes_out);
-        let (lifetime_ms, encoded) = match entry.expiry_ms() {
-            Some(expiry_ms) => {
-                (expiry_ms.saturating_sub(now.0).max(least_ms), entry.encode(write.layout))
-            }
+        let (lifetime_ms, encoded) = match entry.lifetime_ms(now) {
+            Some(lifetime_ms) => (lifetime_ms, entry.encode(write.layout)),
             None => (ERASES, Entry::erasure(now).encode(write.layout)),
         };
         entries.push(EntryArguments {

@@ -3,10 +3,11 @@
 //! A bucket stores its distance from the one before, and its amounts without their trailing zeros.
 
 use serde::{Deserialize, Serialize};
-use verdict_rules::window::{AMOUNT_DECIMALS, Amounts, Bucket, WindowMeasure};
+use verdict_rules::window::{AMOUNT_DECIMALS, Amounts, Bucket, WindowMeasure, WindowSpan};
 
 use super::decode;
 use super::tail::Row;
+use super::ties::Winners;
 use super::varint::{put, put_signed, take, take_signed};
 use crate::Scope;
 use crate::marks::NEVER;
@@ -20,14 +21,21 @@ const ONE_AMOUNT: u128 = 1;
 const AMOUNTS: u128 = 2;
 const OTHER: u128 = 3;
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct FoldedSeries {
     pub name: u64,
     pub expiry_ms: i64,
     pub series: Series,
+    #[serde(skip)]
+    pub winners: Winners,
 }
 
 impl FoldedSeries {
+    pub(super) fn empty(name: u64, span: WindowSpan, measure: WindowMeasure) -> Self {
+        let series = Series::new(Kind { scope: Scope::LOCAL, span, measure }, NEVER, false);
+        Self { name, expiry_ms: NEVER, series, winners: Winners::default() }
+    }
+
     pub(super) fn put(&self, bytes: &mut Vec<u8>) {
         let Series { span, measure, last_ms, missing_until_ms, .. } = self.series;
         Row { series: self.name, span, measure }.put(bytes);
@@ -42,6 +50,10 @@ impl FoldedSeries {
             put_signed(bytes, slot.place.wrapping_sub(place).into());
             put_cell(bytes, &slot.cell);
             place = slot.place;
+        }
+
+        if measure == WindowMeasure::Last {
+            self.winners.put(bytes, &self.series);
         }
     }
 
@@ -60,7 +72,10 @@ impl FoldedSeries {
             place = place.wrapping_add(take_signed(bytes)?);
             series.put(Slot { place, stamp: Stamp::new(OWN, 0), cell: take_cell(bytes, measure)? });
         }
-        Some(Self { name, expiry_ms, series })
+
+        let is_last = measure == WindowMeasure::Last;
+        let winners = if is_last { Winners::take(bytes, &series)? } else { Winners::default() };
+        Some(Self { name, expiry_ms, series, winners })
     }
 }
 

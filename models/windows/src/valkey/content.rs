@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
-use verdict_rules::window::{Bucket, WindowMeasure, WindowReading, WindowSeries, WindowSpan};
+use verdict_rules::window::{Bucket, WindowMeasure, WindowReading, WindowSeries};
 
 use super::attempts::{ATTEMPTS_MS, Attempts};
 use super::buckets::FoldedSeries;
 use super::tail::Tail;
 use super::{Entry, Layout, Source, StoredEvent, decode};
 use crate::marks::NEVER;
-use crate::series::{Cell, Kind, OWN, Series, Slot, Stamp, View};
+use crate::series::{Cell, OWN, Series, Slot, Stamp, View};
 use crate::shard::{HashedMap, encode_into};
-use crate::{EventValue, Query, Scope};
+use crate::{EventValue, Query};
 
 /// The age and the number of entries that a fold leaves in the tail, where a retry finds them.
 const YOUNG_MS: i64 = 1_000;
@@ -62,7 +62,7 @@ impl<'a> Parts<'a> {
                 doubles.push(entry);
             } else {
                 folded.attempts.add(&entry.source, now.0);
-                folded.add(&entry);
+                folded.add(&entry, now);
             }
         }
         folded.attempts.forget(now.0);
@@ -123,37 +123,41 @@ impl Folded {
         slots * (size_of::<Slot>() + size_of::<Bucket>())
     }
 
-    fn add(&mut self, Entry { source, events }: &Entry) {
+    fn add(&mut self, Entry { source, events }: &Entry, now: TimestampMs) {
         if events.is_empty() {
             self.missing_until_ms = self.missing_until_ms.max(Some(source.received_ms));
         }
         for event in events {
             let index =
                 self.series.iter().position(|it| it.name == event.series).unwrap_or_else(|| {
-                    let series = empty_series(event.span, event.measure);
-                    self.series.push(FoldedSeries { name: event.series, expiry_ms: NEVER, series });
+                    self.series.push(FoldedSeries::empty(event.series, event.span, event.measure));
                     self.series.len() - 1
                 });
             let folded = &mut self.series[index];
-            folded.expiry_ms = folded.expiry_ms.max(event.expiry_ms(source));
-            apply(&mut folded.series, source, event);
+            folded.expiry_ms = folded.expiry_ms.max(event.expiry_ms(source, now));
+            apply(folded, source, event);
         }
     }
 }
 
-const fn empty_series(span: WindowSpan, measure: WindowMeasure) -> Series {
-    Series::new(Kind { scope: Scope::LOCAL, span, measure }, NEVER, false)
-}
-
-fn apply(series: &mut Series, source: &Source, event: &StoredEvent) {
+fn apply(folded: &mut FoldedSeries, source: &Source, event: &StoredEvent) {
+    let FoldedSeries { series, winners, .. } = folded;
+    let at = event.at(source);
     let value = event.value.as_ref().and_then(EventValue::value);
-    if !source.takes_out {
-        return series.add(event.at(source), value.as_ref());
+    let may_tie = series.measure == WindowMeasure::Last && value.is_some();
+    if !source.takes_out && (!may_tie || winners.admit(series, at, source.received_ms)) {
+        return series.add(at, value.as_ref());
     }
-    let place = series.span.bucket_of(event.at(source));
+
+    let place = series.span.bucket_of(at);
     let Some(cell) = series.cell(OWN, place) else { return };
     let mut bucket = cell.to_bucket(series.measure);
-    bucket.remove(value.as_ref());
+    if source.takes_out {
+        bucket.remove(value.as_ref());
+    } else {
+        // With the earliest time it counts, and replaces no value.
+        bucket.add(TimestampMs(i64::MIN), value.as_ref());
+    }
     series.put(Slot { place, stamp: Stamp::new(OWN, 0), cell: Cell::of(bucket) });
 }
 
@@ -215,8 +219,8 @@ impl Content {
     fn series(&self, query: Query) -> Series {
         let name = query.series as u64;
         let folded = self.folded.series.iter().find(|it| it.name == name);
-        let empty = || empty_series(query.span, WindowMeasure::of(query.function));
-        let mut series = folded.map_or_else(empty, |it| it.series.clone());
+        let empty = || FoldedSeries::empty(name, query.span, WindowMeasure::of(query.function));
+        let mut folded = folded.map_or_else(empty, FoldedSeries::clone);
         let mut missing_until_ms = self.folded.missing_until_ms.unwrap_or(NEVER);
         for Entry { source, events } in &self.entries {
             if events.is_empty() {
@@ -225,8 +229,10 @@ impl Content {
             events
                 .iter()
                 .filter(|event| event.series == name)
-                .for_each(|event| apply(&mut series, source, event));
+                .for_each(|event| apply(&mut folded, source, event));
         }
+
+        let mut series = folded.series;
         series.missing_until_ms = series.missing_until_ms.max(missing_until_ms);
         series
     }

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use rust_decimal::Decimal;
+use verdict_config::time::DAY_MS;
 use verdict_config::{FieldType, Value};
 use verdict_rules::window::WindowFunction::{Count, Distinct, Last, Max, Stddev, Sum};
-use verdict_rules::window::WindowMeasure;
+use verdict_rules::window::{EVER_MS, WindowMeasure, WindowSpan};
 use verdict_windows::valkey::{Content, Entry, Folded, Layout, Parts, Source};
 use verdict_windows::{Event, EventValue, Query};
 
@@ -75,6 +76,35 @@ proptest! {
     }
 
     #[test]
+    fn the_later_request_wins_a_tie_in_any_order_of_arrival(
+        arrivals in prop::collection::vec((0..6_i64, 0..9_i64, any::<bool>()), 1..30),
+    ) {
+        let mut bytes = vec![0; 10];
+        let mut requests = Vec::new();
+        for (value, (step, received_ms, folds)) in (0..).zip(arrivals) {
+            let events = events(1, after(step * 500), value);
+            append(&mut bytes, Source::new(1, None, after(received_ms).0), events.clone());
+            requests.push((received_ms, events));
+            if folds {
+                bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+            }
+        }
+
+        let store = store(1);
+        requests.sort_by_key(|(received_ms, _)| *received_ms);
+        for (_, events) in requests {
+            record(&store, &events, None);
+        }
+        for ms in [999, 1_999, 2_999] {
+            let last = query(1, Last, after(ms));
+            for query in [last, Query { function: Count, ..last }] {
+                let read = content(&bytes, None).unwrap().read(query, None, false);
+                prop_assert_eq!(read, store.read(query));
+            }
+        }
+    }
+
+    #[test]
     fn the_compact_layout_keeps_every_amount_and_survives_any_wrong_byte(
         amounts in prop::collection::vec((-5_000..0_i64, any_amount()), 1..12),
         position: prop::sample::Index,
@@ -106,6 +136,32 @@ proptest! {
             drop(content(&bytes, None));
         }
     }
+}
+
+#[test]
+fn a_refill_restores_the_oldest_events_and_removals_of_ever() {
+    let span = WindowSpan::new(EVER_MS).unwrap();
+    let mut bytes = vec![0; 10];
+    let mut send = |days: i64, takes_out: bool| {
+        let at = after(-days * DAY_MS);
+        let source = Source { takes_out, ..Source::new(1, None, at.0) };
+        let short = [event(1, WindowMeasure::Events, at, 0)];
+        let ever = [Event { span, ..short[0].clone() }];
+        assert_eq!(entries(source, &short)[0].lifetime_ms(NOW), Some(0));
+        assert!(entries(source, &ever)[0].lifetime_ms(NOW) >= Some(100 * DAY_MS));
+
+        append_as(Layout::Compact, &mut bytes, source, &ever);
+        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+        let query = Query { span, ..query(1, Count, NOW) };
+        content(&bytes, None).unwrap().read(query, None, false).value
+    };
+
+    // The series has ended after the first of these, and only a later event continues the others.
+    for days in [2_000, 900, 700, 600] {
+        assert_eq!(send(days, false), Ok(Value::Int(0)));
+    }
+    assert_eq!(send(300, false), Ok(Value::Int(4)));
+    assert_eq!(send(700, true), Ok(Value::Int(3)));
 }
 
 #[test]
