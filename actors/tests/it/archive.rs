@@ -282,5 +282,5 @@ async fn short_passes_upload_evict_and_follow_an_erasure() {
     assert_eq!(decisions.matches("unit_hash: null").count(), 2);
     assert!(bench.rows("outcomes", "_none").is_empty());
     assert!(journal.oldest_local_segments(1).is_empty());
-    assert!(!archiver.run_pass("eu").unwrap().has_more);
+    assert_eq!(finish(&mut archiver).gap, None);
 }

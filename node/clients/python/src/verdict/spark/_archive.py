@@ -59,7 +59,7 @@ class ArchiveRows:
 
         names = self._rows.selectExpr("explode(concat(map_keys(input), coalesce(map_keys(pseudonyms), array())))")
         self._fields = sorted({row[0] for row in names.distinct().collect()} | self._given.keys())
-        if not self._fields:
+        if not self._fields and not self._without_columns:
             raise ValueError(f"the archive has no decision of the flow {flow} in these days")
 
         columns = {"id": "decision_id", "time": "as_of", "outcome": "recorded_outcome"}
