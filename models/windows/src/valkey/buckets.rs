@@ -3,7 +3,9 @@
 //! A bucket stores its distance from the one before, and its amounts without their trailing zeros.
 
 use serde::{Deserialize, Serialize};
-use verdict_rules::window::{AMOUNT_DECIMALS, Amounts, Bucket, WindowMeasure, WindowSpan};
+use verdict_rules::window::{
+    AMOUNT_DECIMALS, Amounts, Bucket, Distinct, WindowMeasure, WindowSpan,
+};
 
 use super::decode;
 use super::tail::Row;
@@ -19,6 +21,7 @@ const FORMS: u128 = 4;
 const COUNT: u128 = 0;
 const ONE_AMOUNT: u128 = 1;
 const AMOUNTS: u128 = 2;
+/// With a count, the registers of a sketch follow. Without one, bincode does, which reads byte by byte.
 const OTHER: u128 = 3;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -93,6 +96,9 @@ fn put_cell(bytes: &mut Vec<u8>, cell: &Cell) {
     {
         put(bytes, count + AMOUNTS);
         put_amounts(bytes, &totals);
+    } else if let Bucket::Values(1.., Distinct::Sketch(registers)) = &**bucket {
+        put(bytes, count + OTHER);
+        bytes.extend_from_slice(&registers[..]);
     } else {
         put(bytes, OTHER);
         encode_into(bytes, bucket);
@@ -107,6 +113,11 @@ fn take_cell(bytes: &mut &[u8], measure: WindowMeasure) -> Option<Cell> {
         COUNT => Bucket::Events(count),
         ONE_AMOUNT => Bucket::of_amount(measure, take_amounts::<1>(bytes)?[0]),
         AMOUNTS => Bucket::Amounts(Amounts::of_totals(count, take_amounts(bytes)?)),
+        _ if count > 0 => {
+            let (registers, rest) = bytes.split_first_chunk()?;
+            *bytes = rest;
+            Bucket::Values(count, Distinct::Sketch(Box::new(*registers)))
+        }
         _ => decode(bytes)?,
     }))
 }

@@ -165,6 +165,22 @@ fn a_refill_restores_the_oldest_events_and_removals_of_ever() {
 }
 
 #[test]
+fn a_sketch_keeps_its_estimate_through_folds_in_both_layouts() {
+    let store = store(1);
+    let mut bytes = vec![0; 10];
+    for value in 0..300 {
+        record(&store, &events(1, NOW, value), None);
+        append(&mut bytes, Source::new(1, None, NOW.0), events(1, NOW, value));
+    }
+
+    let query = query(1, Distinct, NOW);
+    for layout in [Layout::Compact, Layout::First, Layout::Compact] {
+        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, layout).unwrap();
+        assert_eq!(content(&bytes, None).unwrap().read(query, None, false), store.read(query));
+    }
+}
+
+#[test]
 fn an_entry_that_arrives_during_a_fold_keeps_its_table() {
     for layout in [Layout::First, Layout::Compact] {
         let mut bytes = vec![0; 10];
