@@ -104,6 +104,16 @@ impl Journal {
         let Some(segment) = self.first_segment(range) else {
             return Ok(PlacePage { rows: Vec::new(), next: range.end });
         };
+
+        // Most segments have no record of a rare flow, which their summary shows without a read.
+        let has_flow = segment.with_pack(|pack| {
+            pack.summary.flows.iter().any(|flow| flows.contains(&flow.name.as_str()))
+        });
+        if has_flow == Some(false) {
+            let next = Place::new(segment.number + 1, 0).min(range.end);
+            return Ok(PlacePage { rows: Vec::new(), next });
+        }
+
         let page = |columns: &Columns| {
             let flows: Vec<_> = flows.iter().filter_map(|flow| columns.number_of(flow)).collect();
             PlacePage::of(segment.number, &columns.rows, |row| row.offset, range)
