@@ -10,7 +10,8 @@
 //! ```
 //!
 //! A flow is durable before the first record names it. It is deleted when its [`FlowLease`] has been
-//! dropped and retention has dropped the segment of its last record.
+//! dropped and retention has dropped the segment of its last record, or has left only held records of
+//! other flows up to that segment.
 
 mod chunks;
 mod manifest;
@@ -72,6 +73,8 @@ struct Entry {
     /// Hash of the compiled flow; `None` if the manifest was corrupted at the start. Its chunks are
     /// not counted then.
     compiled: Option<ContentHash>,
+    /// The flows among its objects. Its records have one of these names. Empty if unknown.
+    names: Vec<String>,
     /// Size of the manifest's file.
     bytes: u64,
     /// The segment in the file's name; `None` while the flow is leased.
@@ -135,8 +138,9 @@ impl FlowStore {
                 }
             };
             total += bytes + manifest.as_ref().map_or(0, |manifest| inventory.chunks.add(manifest));
+            let names = manifest.as_ref().map(Manifest::flow_names).unwrap_or_default();
             let compiled = manifest.map(|manifest| manifest.compiled);
-            let mut entry = Entry { compiled, bytes, last_segment: named_segment };
+            let mut entry = Entry { compiled, names, bytes, last_segment: named_segment };
             // A flow that the previous process had leased may have records up to the end.
             entry.set_last_segment(&folder, hash, named_segment.or(newest_segment))?;
             inventory.flows.insert(hash, entry);
@@ -166,7 +170,12 @@ impl FlowStore {
         files::ensure_file(&self.folder, &file_name(hash, known_segment), &content)?;
         let entry = inventory.flows.entry(hash).or_insert_with(|| {
             self.bytes.fetch_add(content.len() as u64, Ordering::Relaxed);
-            Entry { compiled: None, bytes: content.len() as u64, last_segment: None }
+            Entry {
+                compiled: None,
+                names: manifest.flow_names(),
+                bytes: content.len() as u64,
+                last_segment: None,
+            }
         });
         if entry.compiled.replace(flow.compiled).is_none() {
             self.bytes.fetch_add(inventory.chunks.add(&manifest), Ordering::Relaxed);
@@ -288,6 +297,26 @@ impl FlowStore {
             |entry: &Entry| entry.last_segment.is_some_and(|last| last < oldest_segment);
         let expired = inventory.flows.iter().filter(|(_, entry)| is_expired(entry));
         unused.extend(expired.map(|(hash, _)| *hash));
+        unused.into_iter().try_for_each(|hash| self.delete(inventory, hash))
+    }
+
+    /// Deletes the flows without a lease whose last record is before the segment `end`. `held` has each
+    /// name that still has records there, with its oldest segment.
+    pub(super) fn collect_unheld(
+        &self,
+        end: u64,
+        held: &HashMap<String, u64>,
+    ) -> Result<(), JournalError> {
+        let inventory = &mut *self.inventory.lock();
+        let mut unused = Vec::new();
+        for (hash, entry) in &inventory.flows {
+            let oldest =
+                entry.names.iter().map(|name| held.get(name).copied().unwrap_or(end)).min();
+            if entry.last_segment.zip(oldest).is_some_and(|(last, oldest)| last < oldest.min(end)) {
+                unused.push(*hash);
+            }
+        }
+
         unused.into_iter().try_for_each(|hash| self.delete(inventory, hash))
     }
 

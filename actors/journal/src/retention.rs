@@ -1,6 +1,6 @@
 //! The upkeep of closed segments: which are compacted, cut, dropped, or left to the archive.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -15,7 +15,9 @@ use super::policy::{Policy, Retention};
 use super::segment::{Segment, SegmentIndex};
 use super::segment_tree::{Extent, Order};
 use super::tail::unread_range;
-use super::{DecisionId, Journal, JournalError, JournalPart, JournalRole, files, sidecar};
+use super::{
+    DecisionId, IMPORT_PREFIX, Journal, JournalError, JournalPart, JournalRole, files, sidecar,
+};
 
 /// Time after which a segment that could not be compacted is tried again.
 const RETRY_AFTER: Duration = Duration::from_secs(600);
@@ -102,11 +104,44 @@ impl JournalCore {
             self.flows.collect(self.oldest())?;
             bytes = self.disk_bytes();
         }
+        self.collect_unheld_flows()?;
         if self.collected.swap(self.oldest(), Ordering::Relaxed) != self.oldest() {
             self.keys.collect(self.oldest())?;
             self.tombstones.collect(self.oldest())?;
         }
         self.release.store(&self.folder)
+    }
+
+    /// Deletes the stored flows whose records have expired around held ones. Otherwise one monitored
+    /// merchant would keep each later version of every flow, with its lists.
+    fn collect_unheld_flows(&self) -> Result<(), JournalError> {
+        let repairs = self.repairs();
+        let mut held: HashMap<String, u64> = HashMap::new();
+        let mut end = 0;
+        for segment in self.segments_where(0..u64::MAX, Order::OldestFirst, |_| true) {
+            end = segment.number;
+            let flows = segment.with_pack(|pack| pack.summary.flows.clone());
+            let Some(flows) = flows.filter(|flows| flows.iter().all(|flow| flow.is_held)) else {
+                break;
+            };
+
+            for flow in flows {
+                let name = flow.name.strip_prefix(IMPORT_PREFIX).unwrap_or(&flow.name);
+                held.entry(name.to_owned()).or_insert(end);
+            }
+        }
+        if held.is_empty() {
+            return Ok(());
+        }
+
+        // A segment that returns may have records of any flow.
+        for part in repairs.pending.keys().chain(repairs.lost.keys()) {
+            if let JournalPart::Segment(number) = part {
+                end = end.min(*number);
+            }
+        }
+
+        self.flows.collect_unheld(end, &held)
     }
 
     fn count_undelivered(&self, segment: &Segment) {

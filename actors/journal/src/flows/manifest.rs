@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use verdict_config::ObjectId;
+use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::ContentHash;
 use verdict_decisions::RecordTemplate;
 
@@ -78,6 +78,12 @@ impl Manifest {
 
     pub fn chunks(&self) -> impl Iterator<Item = &Chunk> {
         self.objects.iter().flat_map(|object| &object.chunks)
+    }
+
+    /// Returns the name of the flow, and those of the flows whose windows it reads.
+    pub fn flow_names(&self) -> Vec<String> {
+        let flows = self.objects.iter().filter(|object| object.id.kind == ObjectKind::Flow);
+        flows.map(|object| object.id.name.as_str().to_owned()).collect()
     }
 
     pub fn record_template(&self, hash: ContentHash) -> RecordTemplate {

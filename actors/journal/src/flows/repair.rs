@@ -83,7 +83,12 @@ impl FlowStore {
         let manifest = Manifest::read(&self.folder.join(name), hash)?;
         let entry = inventory.flows.entry(hash).or_insert_with(|| {
             self.bytes.fetch_add(content.len() as u64, Ordering::Relaxed);
-            Entry { compiled: None, bytes: content.len() as u64, last_segment }
+            Entry {
+                compiled: None,
+                names: manifest.flow_names(),
+                bytes: content.len() as u64,
+                last_segment,
+            }
         });
         if entry.compiled.replace(manifest.compiled).is_none() {
             self.bytes.fetch_add(inventory.chunks.add(&manifest), Ordering::Relaxed);

@@ -66,6 +66,34 @@ fn a_flow_stays_while_it_has_a_lease_or_a_record() {
 }
 
 #[test]
+fn a_held_record_keeps_no_version_of_another_flow() {
+    let folder = tempfile::tempdir().unwrap();
+    let (flows, _) = open(folder.path(), 1);
+    let versions = [("onboarding", 2_u64), ("onboarding", 3), ("payment", 7), ("payment", 8)];
+    let hashes = versions.map(|(name, last_segment)| {
+        let kind = ObjectKind::Flow;
+        let id = ObjectId { kind, name: ObjectName::new(kind, name).unwrap() };
+        let objects = [Arc::new(Object::new(id, name.as_bytes().into(), last_segment))];
+        let flow =
+            NewFlow { compiled: objects[0].hash, template: b"common".into(), objects: &objects };
+
+        let lease = flows.store(flow).unwrap();
+        lease.extend_to(last_segment);
+        ContentHash(lease.template.flow)
+    });
+    let (nameless, lease) = store(&flows, "nameless");
+    lease.extend_to(2);
+    drop(lease);
+    flows.collect(1).unwrap();
+
+    let (flows, _) = open(folder.path(), 9);
+    flows.collect_unheld(8, &HashMap::from([("onboarding".to_owned(), 3)])).unwrap();
+    assert_eq!(hashes.map(|hash| flows.objects(hash).is_ok()), [false, true, false, true]);
+    assert!(flows.objects(nameless).is_ok());
+    assert_eq!(flows.bytes(), bytes_on_disk(&flows));
+}
+
+#[test]
 fn versions_of_a_long_list_share_their_bytes() {
     let folder = tempfile::tempdir().unwrap();
     let (flows, _) = open(folder.path(), 1);

@@ -5,8 +5,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use verdict_config::{Code, TimestampMs, Value};
+use verdict_config::{Code, ObjectId, ObjectKind, ObjectName, TimestampMs, Value};
+use verdict_consensus::{ContentHash, Object};
 use verdict_experiments::event::UnitId;
+use verdict_journal::flows::NewFlow;
 use verdict_journal::{
     Archive, DecisionId, FileKind, FlowPolicy, Journal, JournalHost, JournalId, JournalRole,
     NewOutcome, OutcomeState, OutcomeTarget, Place, Policy, Reservation, SearchQuery, Sensitive,
@@ -157,6 +159,38 @@ async fn each_flow_has_its_own_days_and_a_hold_keeps_a_unit_with_its_outcomes() 
     assert_eq!(kept_after(0), ([false, true, false], [0, 1]));
     journal.set_policy(policy).unwrap();
     assert_eq!(kept_after(0), ([false, false, false], [0, 0]));
+}
+
+#[test]
+fn a_stored_flow_goes_with_its_records_beside_a_held_one() {
+    let bench = Bench::new();
+    let mut policy = policy();
+    policy.holds.insert(UnitId::new(&UNIT_KEY, "held"));
+    let journal = open(&bench, policy);
+
+    let kind = ObjectKind::Flow;
+    let id = ObjectId { kind, name: ObjectName::new(kind, FLOW).unwrap() };
+    let objects = [Arc::new(Object::new(id, b"{}".as_slice().into(), 1))];
+    let flow = NewFlow { compiled: objects[0].hash, template: b"common".into(), objects: &objects };
+    let lease = journal.flows().store(flow).unwrap();
+    let hash = ContentHash(lease.template.flow);
+
+    let payment = bench.append(&journal, RecordValues::default()).0;
+    let held = expose(&bench, &journal, "held");
+    journal.retain_flow(&lease);
+    drop(lease);
+
+    for (days, is_kept) in [(89, true), (2, false)] {
+        bench.pass(days * DAY_MS);
+        journal.compact().unwrap();
+
+        assert!(journal.contains(held).unwrap());
+        assert_eq!(journal.contains(payment).unwrap(), is_kept);
+        assert_eq!(journal.flows().objects(hash).is_ok(), is_kept);
+
+        let page = journal.decisions_in(FLOW, &journal.places()).unwrap();
+        assert_eq!(page.rows.len(), usize::from(is_kept));
+    }
 }
 
 #[test]
