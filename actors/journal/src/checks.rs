@@ -18,19 +18,29 @@ pub fn segment_of(name: &str) -> Option<u64> {
 /// checksum, or only a key can check it.
 #[must_use]
 pub fn is_intact(name: &str, bytes: &[u8]) -> bool {
-    let has_hash =
-        |bytes: &[u8]| name.starts_with(&format!("flows/{}", hex::encode(sha256(bytes))));
+    matches_checksums(name, bytes, &|| sha256(bytes))
+}
+
+/// Returns the SHA-256 of a file in hex if [`is_intact`] accepts it. The check uses the same hash.
+#[must_use]
+pub fn hash_if_intact(name: &str, bytes: &[u8]) -> Option<String> {
+    let hash = sha256(bytes);
+    matches_checksums(name, bytes, &|| hash).then(|| hex::encode(hash))
+}
+
+fn matches_checksums(name: &str, bytes: &[u8], file_hash: &dyn Fn() -> [u8; 32]) -> bool {
+    let has_hash = |hash: [u8; 32]| name.starts_with(&format!("flows/{}", hex::encode(hash)));
     match name.rsplit_once('.').map_or(name, |(_, ending)| ending) {
         "vj" => intact_length(name, bytes) == bytes.len() && !bytes.is_empty(),
         "vp" => {
-            let content = sha256(bytes).first_chunk().copied().map_or(0, u64::from_le_bytes);
+            let content = file_hash().first_chunk().copied().map_or(0, u64::from_le_bytes);
             name.ends_with(&format!("-{content:016x}.vp"))
         }
         "vi" => sidecar::is_intact(bytes),
-        "chunk" => has_hash(bytes),
+        "chunk" => has_hash(file_hash()),
         "flow" => {
             let (first, second) = bytes.split_at(bytes.len() / 2);
-            first == second && has_hash(first)
+            first == second && has_hash(sha256(first))
         }
         "keys/units" => bytes.as_chunks().0.iter().all(Keys::is_intact_slot),
         "keys/master" | "retention" => strip_checksum(bytes).is_some(),
@@ -67,7 +77,7 @@ pub fn gaps(file: &[u8]) -> impl Iterator<Item = std::ops::Range<usize>> {
 mod tests {
     use verdict_consensus::ContentHash;
 
-    use super::is_intact;
+    use super::{hash_if_intact, is_intact};
 
     #[test]
     fn a_file_matches_the_hash_that_its_writer_has_put_in_its_name() {
@@ -78,6 +88,8 @@ mod tests {
         for name in [blocks, chunk] {
             assert!(is_intact(&name, &bytes), "{name}");
             assert!(!is_intact(&name, &bytes[1..]), "{name}");
+            assert_eq!(hash_if_intact(&name, &bytes), Some(ContentHash::of(&bytes).to_string()));
+            assert_eq!(hash_if_intact(&name, &bytes[1..]), None);
         }
     }
 }

@@ -114,7 +114,7 @@ use verdict_rules::window::WindowReading;
 use verdict_supervision::spawn;
 use verdict_windows::Query;
 
-pub use checks::is_intact;
+pub use checks::{hash_if_intact, is_intact};
 pub use copy::{CopyFolder, CopyLink, Holdings, Likeness, LinkProgress, Piece, Push, Witness};
 pub use counts::{Distinctions, TimedOutcome};
 pub use entries::{CompactedSegment, SegmentEntry};

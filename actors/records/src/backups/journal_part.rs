@@ -8,7 +8,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use verdict_journal::JournalPart as CheckedPart;
-use verdict_journal::{FileKind, Journal, JournalFile, JournalRole, Place, files, is_intact};
+use verdict_journal::{
+    FileKind, Journal, JournalFile, JournalRole, Place, files, hash_if_intact, is_intact,
+};
 use verdict_store::{StoreError, journal_object};
 
 use super::lanes::in_lanes;
@@ -235,27 +237,28 @@ fn share_all<'a>(
 ) -> Step<Vec<(&'a JournalFile, Option<Item>, bool)>> {
     in_lanes(shared, |file| {
         let (name, local) = (&file.name, files::read_if_present(folder, &file.name)?);
-        let is_good = local.as_deref().is_some_and(|content| is_intact(name, content));
-        if !is_good && file.kind != FileKind::Evicted {
+        let hash = local.as_deref().and_then(|content| hash_if_intact(name, content));
+        if hash.is_none() && file.kind != FileKind::Evicted {
             journal.suspect(name);
         }
         let (item, is_stored) =
-            share(places, name, journal_object(journal.id(), name), local, is_good, apart)?;
+            share(places, name, journal_object(journal.id(), name), local, hash, apart)?;
         Ok((file, item, is_stored))
     })
 }
 
 /// Makes sure that the store has the best content of a file that backups share with the archive. Returns
 /// its entry in the manifest, and whether that content is intact. If the archive is another cluster's, a
-/// file that differs from it goes below the prefix `apart`.
+/// file that differs from it goes below the prefix `apart`. Only an intact local file has a `local_hash`.
 fn share(
     places: &Places,
     name: &str,
     object: String,
     local: Option<Vec<u8>>,
-    is_local_good: bool,
+    local_hash: Option<String>,
     apart: Option<&str>,
 ) -> Step<(Option<Item>, bool)> {
+    let is_local_good = local_hash.is_some();
     let stored = match places.data.get(&object, None) {
         Err(StoreError::Absent(_)) => None,
         stored => Some(stored?),
@@ -268,13 +271,15 @@ fn share(
     }
 
     // A comparison costs far less than another hash of the same bytes.
-    let is_stored_good = match stored == local {
-        true => is_local_good,
-        false => stored.as_deref().is_some_and(|content| is_intact(name, content)),
+    let stored_hash = match stored == local {
+        true => local_hash,
+        false => stored.as_deref().and_then(|content| hash_if_intact(name, content)),
     };
+    let is_stored_good = stored_hash.is_some();
     match (stored.filter(|_| is_stored_good || !is_local_good), local) {
         (Some(content), _) => {
-            let (bytes, sha256) = (content.len() as u64, Some(hash_bytes(&content)));
+            let bytes = content.len() as u64;
+            let sha256 = Some(stored_hash.unwrap_or_else(|| hash_bytes(&content)));
             let item = Item { name: name.to_owned(), object, bytes, sha256, key: None };
             Ok((Some(item), is_stored_good))
         }

@@ -302,13 +302,19 @@ impl Places {
     /// Reads a manifest. The inner error says why its content is of no use.
     pub fn manifest(&self, id: &str) -> Result<Result<Manifest, String>, StoreError> {
         let bytes = self.data.get(&manifest_object(id), None)?;
+        if let Ok(manifest) = serde_json::from_slice::<Manifest>(&bytes)
+            && manifest.format <= FORMAT
+        {
+            return Ok(Ok(manifest));
+        }
+
+        // A tree of values costs several times the time and memory, so it only explains a failure.
         let json: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
         Ok(match json["format"].as_u64() {
             Some(format) if format > u64::from(FORMAT) => {
                 Err(format!("a newer program wrote backup {id}: use that one"))
             }
-            _ => serde_json::from_value(json)
-                .map_err(|_| format!("the manifest of backup {id} is corrupted: name another one")),
+            _ => Err(format!("the manifest of backup {id} is corrupted: name another one")),
         })
     }
 
