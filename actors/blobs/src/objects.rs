@@ -99,6 +99,7 @@ impl BlobStore {
     pub fn fetch_object(&self, hash: &str, size: u64, first: Option<u64>) -> Result<(), BlobError> {
         check_length(size)?;
         check_hash(hash)?;
+        self.renew_retention(hash);
         let is_here = || self.object(hash).is_ok_and(|body| body.len() as u64 == size);
         self.fetch_with(hash, first, is_here, |node, sources| {
             self.fetch_object_from(node, hash, size, sources)
@@ -126,7 +127,11 @@ impl BlobStore {
 
 impl BlobLoader for BlobStore {
     fn load(&self, body: BlobRef) -> Option<Vec<u8>> {
-        self.object(&body.hash.to_hex()).ok().filter(|bytes| bytes.len() as u64 == body.bytes)
+        // A new entry may name an old value again, so the wait for the log's purge begins anew.
+        let hash = body.hash.to_hex();
+        self.renew_retention(&hash);
+
+        self.object(&hash).ok().filter(|bytes| bytes.len() as u64 == body.bytes)
     }
 
     fn fetch(&self, body: BlobRef) -> Option<Vec<u8>> {

@@ -353,6 +353,28 @@ fn a_restart_does_not_keep_an_object_that_only_purged_entries_name() {
 }
 
 #[test]
+fn an_old_value_stays_for_a_new_entry_that_names_it() {
+    use verdict_consensus::{BlobLoader, BlobRef, ContentHash};
+
+    let folder = tempfile::tempdir().unwrap();
+    let store = BlobStore::open(folder.path()).unwrap();
+    let hash = store.put_object(b"old").unwrap();
+    let start = CalendarInstant::now();
+    let collect = |purged_index: u64, hours: u32| {
+        let span =
+            LogSpan { purged_index, snapshot_index: purged_index, last_index: purged_index + 10 };
+        let now = start + UNREFERENCED_RETENTION * hours;
+        store.collect_garbage(&BTreeSet::new(), span, now).unwrap()
+    };
+    assert!(collect(0, 0).is_empty());
+
+    BlobLoader::load(&store, BlobRef { hash: ContentHash::of(b"old"), bytes: 3 }).unwrap();
+    assert!(collect(10, 1).is_empty());
+    assert!(collect(19, 2).is_empty());
+    assert_eq!(collect(20, 2), [hash]);
+}
+
+#[test]
 fn an_unfinished_folder_leaves_no_files() {
     let folder = tempfile::tempdir().unwrap();
     let store = BlobStore::open(folder.path()).unwrap();
