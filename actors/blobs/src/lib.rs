@@ -10,7 +10,7 @@
 //! Incoming bytes are hashed as a stream and written under a temporary name. Every file and folder
 //! is synced, and then the blob is renamed to its hash. So a blob under its hash is complete.
 //!
-//! Every load verifies the hash again, and a periodic check reads all blobs
+//! Every load verifies the hash again, and a periodic check reads all that can be repaired
 //! (`Handle::check_blobs`). A corrupted blob is fetched from another node. A blob that no retained
 //! revision names is removed after an hour, the time that a client has between staging a folder and
 //! proposing the change.

@@ -87,6 +87,14 @@ impl Catalogue {
         (ContentHash::of(&text) == version.hash).then(|| text.into())
     }
 
+    /// Returns the bytes of the values that changes after a revision have put beside the log.
+    pub(crate) fn blob_bytes_since(&self, revision: u64) -> u64 {
+        let entries = self.history.entries.range_from(&(revision.saturating_add(1), 0));
+        let whole = entries.filter(|(_, entry)| entry.patch.is_none() || entry.is_import());
+        let sizes = whole.filter_map(|(_, entry)| Some(entry.after.as_ref()?.bytes));
+        sizes.filter(|bytes| *bytes > crate::command::INLINE_BYTES_MAX as u64).sum()
+    }
+
     /// Returns the bytes of the lists that patches have written after a revision.
     pub(crate) fn patched_bytes_since(&self, revision: u64) -> u64 {
         let entries = self.history.entries.range_from(&(revision.saturating_add(1), 0));

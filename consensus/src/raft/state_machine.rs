@@ -464,6 +464,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let changes = state.catalogue.revision().saturating_sub(revision);
         // A patch is short, but a restart that applies it again copies its whole list.
         bytes += state.catalogue.patched_bytes_since(revision) / 64;
+        // A blob stays on the disk, and a restart reads it, for as long as its entry does.
+        bytes += state.catalogue.blob_bytes_since(revision);
         shared.bytes_since_snapshot.fetch_add(bytes, Ordering::Relaxed);
         shared.changes_since_snapshot.fetch_add(changes, Ordering::Relaxed);
         let shown = catch_panic(|| {

@@ -1,5 +1,6 @@
 //! Check and repair of corrupted blobs.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,14 +16,13 @@ use crate::handle::parts::Models;
 const CHECK_BYTES_PER_S: f64 = (32 << 20) as f64;
 
 impl Models<'_> {
-    /// Verifies every blob of this node at a limited rate, and repairs corrupted ones. Returns the
+    /// Verifies the blobs of this node at a limited rate, and repairs corrupted ones. Returns the
     /// number of blobs that are still corrupted because no node provided them.
     ///
     /// # Errors
     /// A disk error.
     pub async fn check_blobs(self) -> Result<usize, RuntimeError> {
-        let hashes =
-            self.handle.blocking("list blobs", |core| core.blobs.hashes().map_err(model_error));
+        let hashes = self.handle.blocking("list blobs", list_checked);
         let mut damaged = 0;
         for hash in hashes.await? {
             let checking = self.handle.blocking("check a blob", move |core| Ok(check(core, &hash)));
@@ -48,6 +48,20 @@ impl Models<'_> {
         };
         drop(self.core.spawner.spawn_blocking("mend", work));
     }
+}
+
+/// Lists the blobs without the values that the history has dropped. No repair could replace these, and
+/// in a quiet cluster they wait long for the log's purge. Each read still verifies them.
+fn list_checked(core: &RuntimeCore) -> Result<BTreeSet<String>, RuntimeError> {
+    let catalogue = core.log.catalogue();
+    let mut known: BTreeSet<String> = catalogue.blob_hashes().map(|hash| hash.to_hex()).collect();
+    for entry in catalogue.history_entries() {
+        known.extend(entry.before.iter().chain(&entry.after).map(|version| version.hash.to_hex()));
+    }
+
+    let mut hashes = core.blobs.hashes().map_err(model_error)?;
+    hashes.retain(|hash| known.contains(hash) || !core.blobs.contains_object(hash));
+    Ok(hashes)
 }
 
 /// Verifies a blob, and repairs a corrupted one. Returns the bytes read, and whether it is intact
