@@ -2,6 +2,7 @@
 
 import time
 from contextlib import ExitStack
+from datetime import UTC, datetime
 from pathlib import Path
 
 from deploy_checks.common import TIMEOUT_S, Json, require, wait
@@ -12,7 +13,7 @@ RESENT = "verdict_valkey_resent_total"
 
 
 def check_refill(stack: ExitStack, program: Path) -> None:
-    """A refill skips expired events, restores the short window first, and continues after a kill."""
+    """A refill skips expired events, restores the short window first, keeps ties, and continues after a kill."""
     batches = 300
     cards = [f"card-{number}" for number in range(200)]
     server = Server(stack)
@@ -28,6 +29,8 @@ def check_refill(stack: ExitStack, program: Path) -> None:
     node.put_flow("long", "30d")
     for _ in range(batches):
         node.pay("long", cards)
+    as_of = datetime.now(UTC).isoformat(timespec="seconds")
+    node.visit("long", "earlier", as_of)
     node.pay("short", ["last"])
     wait("these payments are older than the short window", lambda: node.peek("short", "last") == (0, []))
     server.ask("flushall")
@@ -37,10 +40,15 @@ def check_refill(stack: ExitStack, program: Path) -> None:
         require(time.monotonic() < deadline, "the short window has not recovered during the refill")
     require("windows_evicted" in node.peek("long", cards[0])[1], "the long window has no mark during its refill")
 
+    node.visit("long", "later", as_of)
     node.pay("long", cards)
     node.start()
     for card in cards[::2]:
         node.expect("long", card, batches + 1)
+
+    node.expect("long", "visitor", 2)
+    shop = node.visit("long", "next", as_of)
+    require(shop == "later", f"of two payments with the same time, the last is {shop}")
 
 
 def lose_zone(stack: ExitStack, program: Path, copies: bool) -> tuple[Node, Node]:

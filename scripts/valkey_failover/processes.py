@@ -108,11 +108,12 @@ class Node(Process):
         return str(self.call("/v1/status")["runtime"]["warnings"])
 
     def put_flow(self, name: str, over: str) -> None:
+        count = {"of": "count", "over": over, "key": "card"}
         flow = {
             "flow": name,
             "unit": "card",
-            "fields": {"card": {"type": "string"}},
-            "windows": {"payments": {"of": "count", "over": over, "key": "card"}},
+            "fields": {"card": {"type": "string"}, "shop": {"type": "string"}},
+            "windows": {"payments": count, "previous_shop": count | {"of": "last", "value": "shop"}},
             "rules": [name],
             "window_store": "valkey",
             "on_failure": {"windows": "review"},
@@ -129,6 +130,12 @@ class Node(Process):
         items = [{"input": {"card": card}, "test": test} for card in cards]
         response = self.call(f"/v1/decisions/{flow}:batch", {"items": items})
         return list(response["items"])
+
+    def visit(self, flow: str, shop: str, as_of: str) -> Json:
+        """Pays at a shop, always with the same card. Returns the previous shop, or None with a mark."""
+        decision = self.call(f"/v1/decisions/{flow}", {"input": {"card": "visitor", "shop": shop}, "as_of": as_of})
+        windows = self.call(f"/v1/decisions/{decision['decision_id']}")["windows"]
+        return None if decision["degraded"] else windows[-1].get("value")
 
     def peek(self, flow: str, card: str) -> tuple[Json, list[str]]:
         """Returns a card's count and the marks, without a payment."""
