@@ -23,6 +23,8 @@ INPUTS = ["requests", "outcomes"]
 OUTPUTS = ["decisions", "resolutions", "records", "faults"]
 PARTITIONS = range(4)
 DAY_S = 86_400
+# A client for each call would load all root certificates again.
+HTTP = httpx2.Client(timeout=60, limits=httpx2.Limits(max_keepalive_connections=0))
 PROPERTIES = """
 process.roles=broker,controller
 node.id=1
@@ -214,7 +216,7 @@ class Stage:
     def ask(self, path="/healthz"):
         """Returns the status and the text of the newest bridge's response."""
         try:
-            response = httpx2.get(f"http://{self.listener}{path}", timeout=60)
+            response = HTTP.get(f"http://{self.listener}{path}")
         except httpx2.ConnectError:
             return ""
         return f"{response.status_code} {response.text}"
@@ -246,6 +248,10 @@ class Stage:
         assert not any(SECRET.encode() in it.key() + it.value() for it in self.seen)
         return [json.loads(it.value()) for it in self.seen if it.topic() == self.name(topic)]
 
+    def read_ranges(self, error="gap"):
+        faults = [fault for fault in self.read("faults") if fault["error"] == error]
+        return sorted((fault["partition"], fault["offset"], fault["end_offset"], fault["cause"]) for fault in faults)
+
     def committed(self, topic="requests", group="bridge"):
         consumer = self.consumer(group if topic == "requests" else f"{group}-{topic}")
         return sum(max(it.offset, 0) for it in retry(lambda: consumer.committed(self.list_partitions(topic), 60)))
@@ -254,7 +260,7 @@ class Stage:
         headers = {"Authorization": request.headers["Authorization"], "Content-Type": "application/json"}
         method = "POST" if request.body else "GET"
         url = self.nodes.urls[node] + request.path
-        response = httpx2.request(method, url, content=request.body, headers=headers, timeout=60)
+        response = HTTP.request(method, url, content=request.body, headers=headers)
         return response.status_code, {}, response.content
 
     def count_records(self):

@@ -160,7 +160,8 @@ def test_an_outcome_waits_behind_a_transaction_and_aborted_requests_are_no_gap(s
     assert "cannot read" not in stage.log()
 
 
-def test_retention_is_a_gap_for_a_stopped_and_for_a_running_bridge(stage):
+@pytest.mark.parametrize("reset", ["earliest", "latest"])
+def test_retention_is_a_gap_for_a_stopped_and_for_a_running_bridge(stage, reset):
     stage.send("requests", [payment()] * 10, partition=0)
     stage.start()
     eventually(lambda: stage.committed() == 10)
@@ -168,6 +169,7 @@ def test_retention_is_a_gap_for_a_stopped_and_for_a_running_bridge(stage):
 
     stage.send("requests", [payment()] * 10, partition=0)
     stage.expire(0, before=20)
+    stage.configure(f"auto.offset.reset={reset}")
     bridge = stage.start()
     eventually(lambda: stage.committed() == 20)
     assert read_gaps(stage) == [(10, 20, "expired")]
@@ -181,6 +183,7 @@ def test_retention_is_a_gap_for_a_stopped_and_for_a_running_bridge(stage):
     # A fetch that was open may have got the first messages.
     lost = [offset for first, end, _ in read_gaps(stage) for offset in range(first, end)]
     assert sorted([*lost, *(it["message"]["offset"] for it in stage.read("decisions"))]) == list(range(30))
+    assert (29 in lost) == (reset == "latest")
 
 
 def test_moved_offsets_give_a_gap_or_the_first_decisions(stage):
@@ -195,13 +198,53 @@ def test_moved_offsets_give_a_gap_or_the_first_decisions(stage):
     stage.send("requests", [payment()] * 3, partition=0, timestamp=milliseconds_ago(2 * DAY_S))
     stage.send("requests", [payment()] * 2, partition=0)
     sent = 5
-    assert [run_from(0), run_from(0), run_from(0, "--resend-all")] == [5, 7, 12]
+    assert [run_from(0), run_from(0, "--resend-all")] == [5, 10]
     stage.check_one_decision_each(5)
+    assert run_from(0) == 12
+    assert stage.count_records() == 5
 
     stage.send("requests", [payment()] * 5, partition=0)
     sent = 10
     assert run_from(8) == 14
-    assert read_gaps(stage) == [(5, 8, "skipped")]
+    assert read_gaps(stage) == [(0, 5, "too_old"), (5, 8, "skipped")]
+
+
+def test_latest_skips_with_a_gap_and_a_replay_leaves_no_request_unreported(stage):
+    def send_old():
+        stage.send("requests", [payment()] * 10, partition=0, timestamp=milliseconds_ago(2 * DAY_S))
+
+    def run_until(offset, *options, group="bridge"):
+        stage.start(*options, group=group)
+        eventually(lambda: stage.committed(group=group) == offset)
+        stage.stop()
+
+    stage.configure("auto.offset.reset=latest")
+    send_old()
+    run_until(10)
+    send_old()
+    stage.expire(0, before=15)
+    run_until(20)
+    send_old()
+    run_until(30, group="renamed")
+    assert read_gaps(stage) == [(10, 15, "expired"), (15, 20, "skipped"), (20, 30, "skipped")]
+
+    stage.configure()
+    run_until(30, group="earliest")
+    assert (stage.read_ranges("replay"), stage.read("decisions")) == ([(0, 15, 30, "too_old")], [])
+    run_until(30, "--resend-all", group="all")
+    assert len(stage.read("decisions")) == 15
+
+
+def test_error_leaves_a_partition_unread_and_the_bridge_unhealthy(stage):
+    retry(lambda: stage.consumer("bridge").commit(offsets=stage.list_partitions("requests", 0), asynchronous=False))
+    stage.send("requests", [payment()] * 5, partition=0)
+    stage.send("requests", [payment()], partition=1)
+    stage.expire(0, before=2)
+
+    stage.configure("auto.offset.reset=error")
+    stage.start(topics=["requests", "decisions", "faults"])
+    eventually(lambda: "cannot read the partitions [0]" in stage.ask())
+    stage.check_one_decision_each(1)
 
 
 def test_unreadable_messages_stop_each_start_until_they_are_mapped(stage):
@@ -216,12 +259,14 @@ def test_unreadable_messages_stop_each_start_until_they_are_mapped(stage):
     assert stage.count_records() == 1_200
 
 
-def test_sasl_works_and_a_wrong_password_ends_the_bridge(stage):
+def test_sasl_works_and_a_wrong_password_is_unhealthy(stage):
     brokers = f"--brokers={stage.broker.sasl_address}"
     scram = ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=bridge"]
     stage.configure(*scram, "sasl.password=wrong")
-    assert stage.start(brokers).wait(60) == 1
-    assert "check --config" in stage.log()
+    stage.start(brokers)
+    eventually(lambda: "cannot log in" in stage.ask() and "check --config" in stage.log())
+    assert stage.ask().startswith("503")
+    stage.stop()
 
     stage.configure(*scram, f"sasl.password={PASSWORD}")
     stage.send("requests", [payment()])
@@ -270,18 +315,24 @@ def test_an_older_cluster_decides_a_recreated_topic_too(stage):
     assert (stage.count_records(), stage.read("faults")) == (8, [])
 
 
-def test_the_bridge_waits_for_valkey(stage, valkey):
+def test_the_bridge_waits_for_valkey_only_on_request(stage, valkey):
     stage.put_flow("windows.tries >= 7", "decline", window_store="valkey")
     eventually(lambda: not stage.nodes.client.decide(stage.flow, {"card": "c"}, test=True)["degraded"])
 
     valkey.send_signal(signal.SIGSTOP)
     try:
-        stage.send("requests", [payment()] * 100)
+        stage.send("requests", [payment(card="other")])
         stage.start()
+        [degraded] = eventually(lambda: stage.read("decisions"))
+        assert degraded["outcome"] == "approve" and degraded["degraded"]
+        stage.stop()
+
+        stage.send("requests", [payment()] * 100)
+        stage.start("--wait-for-valkey")
         eventually(lambda: "Valkey" in stage.ask())
-        assert stage.read("decisions") == []
+        assert stage.read("decisions") == [degraded]
     finally:
         valkey.send_signal(signal.SIGCONT)
 
-    eventually(lambda: stage.committed() == 100)
-    assert sum(it["outcome"] == "approve" for it in stage.read("decisions")) == 7
+    eventually(lambda: stage.committed() == 101)
+    assert sum(it["outcome"] == "approve" for it in stage.read("decisions")) == 1 + 7

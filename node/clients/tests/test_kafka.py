@@ -156,14 +156,9 @@ def test_verdict_remembers_offsets_for_another_group_and_a_recreated_topic(stage
     stage.send("requests", [payment()], partition=3)
     [new] = eventually(lambda: [it for it in stage.read("decisions") if it["message"]["partition"] == 3])
     assert new["request_id"].startswith(stage.name("requests:3:0:"))
-    [gap] = stage.read("faults")
-    assert (gap["error"], gap["cause"], gap["partition"], gap["offset"], gap["end_offset"]) == (
-        "gap",
-        "expired",
-        1,
-        3,
-        5,
-    )
+    assert stage.read_ranges() == [(1, 3, 5, "expired")]
+    assert stage.read_ranges("replay") == [(0, 0, 3, "too_old")]
+    assert len(stage.read("faults")) == 2
 
 
 def test_avro_and_json_of_a_registry_are_mapped_and_wait_for_it(stage):

@@ -1,13 +1,15 @@
 """The bridge's options and marks, without a broker or a node."""
 
 import json
+import threading
+from argparse import Namespace
 from unittest.mock import Mock
 
 import pytest
 from confluent_kafka import KafkaException, Message
 
 from verdict import errors
-from verdict.kafka.__main__ import parse_options
+from verdict.kafka.__main__ import add_defaults, parse_options
 from verdict.kafka._messages import Item
 from verdict.kafka._observer import Commit
 from verdict.kafka._outcomes import Outcomes
@@ -35,9 +37,12 @@ def observer(monkeypatch):
     observer.read_ends.return_value = {0: 2}
     observer.read_commits.return_value = {0: Commit(1, time_ms=NOW_MS - 60_000)}
 
-    for name in ("_connection.Consumer", "_connection.Producer", "_connection.Observer", "_outcomes.Observer"):
-        monkeypatch.setattr(f"verdict.kafka.{name}", lambda *_: Mock(partitions=[]))
-    monkeypatch.setattr("verdict.kafka._requests.Observer", lambda *_: observer)
+    def observe(topic, group, settings):
+        return observer if group.endswith("-outcomes") else Mock(partitions=[])
+
+    for name in ("Consumer", "Producer"):
+        monkeypatch.setattr(f"verdict.kafka._connection.{name}", lambda *_: Mock(assignment=list))
+    monkeypatch.setattr("verdict.kafka._connection.Observer", observe)
     monkeypatch.setattr("verdict.kafka._requests.read_clock", lambda: NOW_MS)
     return observer
 
@@ -57,6 +62,22 @@ def test_each_released_abbreviation_keeps_its_meaning(monkeypatch, name):
             assert parse(monkeypatch, [prefix if other == name else other for other in RELEASED]) == expected
 
 
+def test_a_caller_may_set_only_the_released_options(monkeypatch):
+    parsed = parse(monkeypatch, RELEASED)
+    assert add_defaults(Namespace(**{name: getattr(parsed, name) for name in RELEASED})) == parsed
+
+
+def test_a_client_that_hangs_does_not_keep_the_bridge_from_ending(observer, options, monkeypatch, caplog):
+    monkeypatch.setattr("verdict.kafka._connection.CLOSE_MAX_S", 0)
+    released = threading.Event()
+    requests = Requests("requests", Mock(), options, {})
+    requests.consumer.close = released.wait
+
+    requests.run(Mock(is_set=lambda: True))
+    released.set()
+    assert "did not close" in caplog.text
+
+
 def test_a_batch_is_split_and_marked_where_outcomes_may_be_pending(observer, options):
     client = Mock()
     client.decide_in_order.return_value = [errors.InvalidRequest("refused")]
@@ -74,7 +95,7 @@ def test_a_batch_is_split_and_marked_where_outcomes_may_be_pending(observer, opt
         requests.send([item])
     calls = [call.kwargs for call in client.decide_in_order.call_args_list]
     assert [call["outcomes_pending"] for call in calls] == [False, True, False]
-    assert not any(call["out_of_order"] for call in calls)
+    assert not any(call["out_of_order"] or call["require_windows"] for call in calls)
 
 
 def test_live_requests_are_marked_only_while_outcomes_are_stuck_or_unreadable(observer):

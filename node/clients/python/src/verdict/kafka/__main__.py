@@ -24,7 +24,7 @@ from typing import Any
 from confluent_kafka import KafkaException
 
 from verdict import VerdictError
-from verdict.kafka._connection import FIXED_SETTINGS, Connection, Stopped
+from verdict.kafka._connection import FIXED_SETTINGS, POLL_S, Connection, Stopped
 from verdict.kafka._health import listen
 from verdict.kafka._nodes import BridgeClient
 from verdict.kafka._outcomes import Outcomes
@@ -65,7 +65,7 @@ def add_reading_options(parser: argparse.ArgumentParser) -> None:
 
     add = parser.add_argument_group("backlogs and replays").add_argument
     add("--backlog-after", type=float, default=5, metavar="S", help="lag that marks decisions; inf: none; default: 5")
-    add("--no-wait", action="store_true", help="decide without windows while Valkey is unavailable")
+    add("--wait-for-valkey", action="store_true", help="pause in an outage of Valkey, in place of on_failure.windows")
     add("--resend-all", action="store_true", help="in a replay, also send messages that are older than 23 hours")
 
 
@@ -136,8 +136,17 @@ def take_registry_settings(settings: dict[str, Any], url: str | None) -> dict[st
     return {**taken, "url": url} if url else taken
 
 
+def add_defaults(options: argparse.Namespace) -> argparse.Namespace:
+    """Returns a complete copy. A program that calls `run` may set only the options of an earlier release."""
+    parser = argparse.ArgumentParser()
+    add_reading_options(parser)
+    parser.set_defaults(listen=None)
+    return parser.parse_args([], argparse.Namespace(**vars(options)))
+
+
 def run(options: argparse.Namespace) -> None:
     """Gives each direction a thread, so that one that waits delays no other. The first failure ends all."""
+    options = add_defaults(options)
     settings = {**read_settings(options.config), "bootstrap.servers": options.brokers}
     options.registry = take_registry_settings(settings, options.schema_registry)
     options.decoder = options.decoder and load_function(options.decoder)
@@ -153,9 +162,15 @@ def run(options: argparse.Namespace) -> None:
         if options.listen:
             listen(options.listen, [connection.status for connection in chosen])
         running = [threads.submit(connection.run, stop) for connection in chosen]
-        for ended in futures.as_completed(running):
-            stop.set()
-            ended.result()
+
+        # Python handles signals only in this thread, and one that reaches another thread does not end its wait.
+        while not (ended := futures.wait(running, POLL_S, futures.FIRST_COMPLETED).done):
+            for connection in chosen:
+                connection.status.check_progress()
+
+        stop.set()
+        for direction in [*ended, *running]:
+            direction.result()
 
 
 def main() -> None:

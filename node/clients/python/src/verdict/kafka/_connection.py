@@ -17,10 +17,14 @@ from verdict.kafka._observer import BROKER_TIMEOUT_S, Observer
 POLL_S = 0.5
 # A group waits 45 s for a member that was killed.
 JOIN_MAX_S = 60
-# A broker that stops during a handshake causes the same error as a wrong password, but only once.
-LOGIN_FAILURES_MAX = 3
-# A new topic or partition would otherwise stay unread for five minutes.
-CONSUMER_DEFAULTS = {"topic.metadata.refresh.interval.ms": 10_000}
+CLOSE_MAX_S = 15
+CONSUMER_DEFAULTS = {
+    "auto.offset.reset": "earliest",
+    # A new topic or partition would otherwise stay unread for five minutes.
+    "topic.metadata.refresh.interval.ms": 10_000,
+    # The merge waits for each partition, and a full queue would otherwise delay its fetch by a second.
+    "fetch.queue.backoff.ms": 100,
+}
 CONSUMER_SETTINGS = {"enable.auto.commit": False, "enable.partition.eof": True}
 PRODUCER_SETTINGS = {"enable.idempotence": True}
 FIXED_SETTINGS = {"bootstrap.servers", "group.id", *CONSUMER_SETTINGS, *PRODUCER_SETTINGS}
@@ -51,15 +55,21 @@ class Connection(abc.ABC):
         self.settings = settings
         self._group = options.group if name == "requests" else f"{options.group}-{name}"
         self._failure: str | None = None
-        self._login_failures: list[str] = []
+        self._login_failure: str | None = None
+        self.assigned_at = time.monotonic()
 
-        self.observer = Observer(self.topic, self._group, settings)
+        self._observers: list[Observer] = []
+        self.observer = self.observe(self.topic, self._group)
         self._producer = Producer({**settings, **PRODUCER_SETTINGS})
         self.join()
 
+    def observe(self, topic: str, group: str) -> Observer:
+        observer = Observer(topic, group, self.settings)
+        self._observers.append(observer)
+        return observer
+
     def join(self) -> None:
-        # After an offset that is out of range, the bridge reads all that is left, and reports the rest.
-        own = {"group.id": self._group, "auto.offset.reset": "earliest", "error_cb": self._on_error}
+        own = {"group.id": self._group, "error_cb": self._on_error}
         self.joined_at = time.monotonic()
         self._outside_since: float | None = self.joined_at
         self.consumer = Consumer({**CONSUMER_DEFAULTS, **self.settings, **CONSUMER_SETTINGS, **own})
@@ -87,23 +97,39 @@ class Connection(abc.ABC):
                     stop.wait(POLL_S)
             self.forget(self.list_assigned())
         finally:
+            # librdkafka can hang while it destroys a client, and the process must still end.
+            closing = threading.Thread(target=self._close, daemon=True)
+            closing.start()
+            closing.join(CLOSE_MAX_S)
+            if closing.is_alive():
+                self.log.warning("the clients of Kafka did not close: topic=%s", self.topic)
+
+    def _close(self) -> None:
+        try:
             self.consumer.close()
-            self.observer.close()
+        except (Stopped, KafkaException) as error:
+            self.log.warning("the last commit failed: %s", error)
+
+        for observer in self._observers:
+            observer.close()
+        del self._producer
 
     def _try_step(self) -> str | None:
         """Returns a problem that can pass."""
         self._producer.poll(0)
-        self.observer.serve_callbacks()
+        for observer in self._observers:
+            observer.serve_callbacks()
+
         try:
             self.step()
         except errors.Unavailable as error:
             return f"paused cause={error.code or error.detail}"
         except KafkaException as error:
             check_passing(error.args[0])
-            if len(self._login_failures) >= LOGIN_FAILURES_MAX:
-                raise Stopped(f"cannot read {self.topic}, so check --config: {self._login_failures[-1]}") from None
+            if self._login_failure:
+                return f"cannot log in, so check --config: {self._login_failure}"
             return f"cannot read the topic: {error.args[0].str()}"
-        self._login_failures.clear()
+        self._login_failure = None
         return None
 
     def _check_membership(self) -> None:
@@ -111,12 +137,14 @@ class Connection(abc.ABC):
         self.status.set_problem("group", f"cannot join the group {self._group}" if is_outside else None)
 
     def _on_error(self, error: KafkaError) -> None:
-        if error.code() == KafkaError._AUTHENTICATION:
-            self._login_failures.append(error.str())
+        # Each text has another duration, and would be logged as a new problem.
+        if error.code() == KafkaError._AUTHENTICATION and not self._login_failure:
+            self._login_failure = error.str()
 
     def _on_assign(self, _: Consumer, partitions: list[TopicPartition]) -> None:
         self.log.info("assigned topic=%s partitions=%s", self.topic, [it.partition for it in partitions])
         self.status.is_starting = False
+        self.assigned_at = time.monotonic()
         self._outside_since = None
 
     def _on_revoke(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:

@@ -48,12 +48,15 @@ class Status:
             self._logged_at[part] = time.monotonic()
         self._problems[part] = problem
 
+    def check_progress(self) -> None:
+        """Runs in the main thread, because a direction that hangs cannot report that."""
+        is_stuck = time.monotonic() - self.stepped_at > self._step_max_s
+        self.set_problem("progress", "a call of Kafka or of a node does not end" if is_stuck else None)
+
     def list_problems(self) -> list[str]:
         problems = list(self._problems.copy().values())
         if self.is_starting:
             problems.append("the bridge has not joined its group yet")
-        if time.monotonic() - self.stepped_at > self._step_max_s:
-            problems.append("a call of Kafka or of a node does not end")
         return problems
 
 

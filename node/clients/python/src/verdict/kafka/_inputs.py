@@ -50,7 +50,7 @@ class Input(Reader):
     def read(self, message: Message) -> Item:
         item = Item.of(message)
         if self.is_repeat(item):
-            self.status.values["repeats_total"] += 1
+            self.report_repeats(item.place["partition"], item.place["offset"], 1)
             return item
         if message.value() is None and self.options.skip_tombstones:
             return item
@@ -81,6 +81,7 @@ class Input(Reader):
         is_idle = not self._batch and not any(partition.count_messages() for partition in self.partitions.values())
         self.fetch(POLL_S if is_idle else 0, 1)
 
+        # The offsets of a recreated topic would look like gaps, so each step checks it first.
         if not (self.check_topic() and self.begin_partitions()):
             return
         self.commit_if_due()

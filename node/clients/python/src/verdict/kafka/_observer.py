@@ -30,6 +30,8 @@ class Commit:
     time_ms: int = 0
     # The unreadable messages in a row, so that each restart does not commit more of them.
     unreadable: int = 0
+    # Whether the group was moved back or is new, and has not reached Verdict's offset yet.
+    is_replay: bool = False
 
     def encode(self) -> str:
         return json.dumps(dataclasses.asdict(self))
@@ -67,6 +69,7 @@ class Observer:
     def close(self) -> None:
         self._stable.close()
         self._unstable.close()
+        del self._admin
 
     def serve_callbacks(self) -> None:
         """Lets the clients report errors and renew their tokens."""

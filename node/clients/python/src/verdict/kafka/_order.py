@@ -43,6 +43,7 @@ class Partition:
     buffer_bytes: int = 0
     heads: deque[Item] = field(default_factory=deque)
     is_paused: bool = False
+    has_reported_replay: bool = False
     waited_s: float = 0
     # Each expected offset that did not come, with the offset that came in its place.
     jumps: list[tuple[int, int]] = field(default_factory=list)
@@ -103,7 +104,8 @@ class Partition:
     def finish(self, unreadable: int) -> None:
         if self.offset >= self.remembered.offset:
             self.timestamp_ms = max(self.timestamp_ms, self.remembered.timestamp_ms)
-        self.done = Commit(self.offset, self.done.topic_id, self.timestamp_ms, self.time_ms, unreadable)
+        is_replay = self.done.is_replay and self.offset < self.remembered.offset
+        self.done = Commit(self.offset, self.done.topic_id, self.timestamp_ms, self.time_ms, unreadable, is_replay)
 
 
 def merge(partitions: Mapping[int, Partition], read: Callable[[Message], Item]) -> Iterator[Item]:

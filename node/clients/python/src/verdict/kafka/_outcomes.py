@@ -21,7 +21,7 @@ class Outcomes(Input):
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
         topic = self.options.requests
-        self._requests = Observer(topic, self.options.group, self.settings) if topic else None
+        self._requests = self.observe(topic, self.options.group) if topic else None
         self._early: set[Item] = set()
         self._awaited: dict[int, int] = {}
 
@@ -31,11 +31,6 @@ class Outcomes(Input):
         if item.body is not None and (at_ms := read_time(item.body.get("at", ""))):
             item.time_ms = min(at_ms, item.timestamp_ms)
         return item
-
-    def step(self) -> None:
-        if self._requests:
-            self._requests.serve_callbacks()
-        super().step()
 
     def send(self, items: list[Item]) -> list[Item]:
         if self._requests and not self._early.isdisjoint(items) and not self._has_caught_up(self._requests):

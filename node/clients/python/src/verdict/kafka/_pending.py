@@ -21,7 +21,6 @@ class PendingOutcomes:
         self._failed_ms: int | None = None
 
     def survey(self, now_ms: int) -> None:
-        self._observer.serve_callbacks()
         if self._failed_ms is not None and 0 <= now_ms - self._failed_ms < FAILURE_PAUSE_MS:
             return
 

@@ -1,6 +1,7 @@
 """The reading of a topic: where each partition begins, its messages in the order of time, and the commit."""
 
 import abc
+import dataclasses
 import math
 import time
 from collections.abc import Iterator
@@ -8,7 +9,7 @@ from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 
-from verdict.kafka._connection import POLL_S, Connection, Stopped
+from verdict.kafka._connection import POLL_S, Connection
 from verdict.kafka._messages import Item, name_place
 from verdict.kafka._nodes import Memory
 from verdict.kafka._observer import Commit
@@ -21,6 +22,7 @@ FETCH_MESSAGES = 500
 REJOIN_INTERVAL_S = 60
 # Records last a day or more. So a younger message of a replay is sent again, and gets its first decision.
 RESEND_MS = 23 * 3_600_000
+LATEST = ("latest", "largest", "end")
 
 
 def read_clock() -> int:
@@ -36,6 +38,7 @@ class Reader(Connection):
         self.memory = Memory(self.client, self.options.flow, "", self.status)
         self.ends: dict[int, int] = {}
         self.unreadable = 0
+        self._reset = self.settings.get("auto.offset.reset", "").lower()
         self._committed: dict[int, Commit] = {}
         self._committed_at = -math.inf
         # What was left of partitions that have just been revoked. The cause may be the deletion of the topic.
@@ -102,7 +105,7 @@ class Reader(Connection):
         self.join()
 
     def begin_partitions(self) -> bool:
-        """Finds the start of each new partition that has a leader. Returns whether the consumer was ready for all."""
+        """Finds the start of each new partition that has a leader. Returns whether reading can begin."""
         new = self.list_assigned() - self.partitions.keys()
         if not new:
             return True
@@ -111,47 +114,56 @@ class Reader(Connection):
         commits = self.observer.read_commits()
         beginnings = self.observer.read_beginnings()
         ends = self.observer.read_ends()
+        is_ready = True
         for number in new & beginnings.keys() & ends.keys():
+            # All messages of a new partition or a recreated topic are due, so a later start is a gap.
+            is_added = number not in commits and (remembered or self.memory.is_recreated)
+            known = remembered.get(number, Commit(beginnings[number]) if is_added else None)
             try:
-                self._begin(
-                    number, commits.get(number), remembered.get(number), range(beginnings[number], ends[number])
-                )
+                self._begin(number, commits.get(number), known, range(beginnings[number], ends[number]))
             except KafkaException as error:
                 if error.args[0].code() != KafkaError._STATE:
                     raise
-                return False
-        return True
+                is_ready = False
+        # After that time the other partitions go on, and this one counts as unreadable.
+        return is_ready or time.monotonic() - self.assigned_at > STALL_S
 
     def _begin(self, number: int, commit: Commit | None, remembered: Commit | None, kept: range) -> None:
-        start = commit or Commit(self._choose_start(remembered, kept))
-        known = remembered or Commit(0)
-        offset = start.offset
-        if offset < known.offset:
-            self.log.warning("replay partition=%d offset=%d done_before=%d", number, offset, known.offset)
-            # Messages that expired after their decision are no gap.
-            offset = max(offset, min(known.offset, max(kept.start, self._skip_repeats(number, known))))
+        start = self._choose_start(number, commit, kept)
+        if start is None:
+            return
 
-        first = offset if kept.start <= offset <= kept.stop else kept.start
+        known = remembered or Commit(0)
+        first = start
+        if start < known.offset <= kept.stop:
+            self.log.warning("replay partition=%d offset=%d done_before=%d", number, start, known.offset)
+            first = max(start, min(known.offset, self._skip_repeats(number, known)))
         self.consumer.seek(TopicPartition(self.topic, number, first))
 
-        if remembered and not start.topic_id:
-            self._report_gap(number, remembered.offset, offset, "skipped" if commit else "expired")
-        done = Commit(offset, self.memory.topic_id, start.timestamp_ms, start.time_ms, start.unreadable)
+        # After a kill, the bridge's own commit can be behind Verdict's offset. That is no replay.
+        notes = commit if commit and commit.topic_id else Commit(start, is_replay=start < known.offset)
+        done = dataclasses.replace(notes, offset=first, topic_id=self.memory.topic_id)
         self.partitions[number] = Partition(
-            done, known, offset, first, timestamp_ms=start.timestamp_ms, time_ms=start.time_ms
+            done, known, first, first, timestamp_ms=done.timestamp_ms, time_ms=done.time_ms
         )
-        self.unreadable = max(self.unreadable, start.unreadable)
+        self.unreadable = max(self.unreadable, done.unreadable)
 
-    def _choose_start(self, remembered: Commit | None, kept: range) -> int:
-        """Returns the start of a group that has no offset."""
-        choice = self.settings.get("auto.offset.reset", "earliest").lower()
-        if choice in ("earliest", "smallest", "beginning"):
-            return kept.start
-        if remembered:
-            return remembered.offset
-        if choice == "error":
-            raise Stopped(f"the group has no offset in {self.topic}, and auto.offset.reset is error: set its offsets")
-        return kept.stop
+        if commit and commit.offset > kept.stop:
+            self._report_gap(number, start, commit.offset, "truncated")
+        elif commit and (commit.topic_id or not remembered):
+            self._report_loss(number, commit.offset, start, kept.start)
+        elif remembered:
+            self._report_loss(number, remembered.offset, start, kept.start)
+        if first > start:
+            self.report_repeats(number, start, first - start)
+
+    def _choose_start(self, number: int, commit: Commit | None, kept: range) -> int | None:
+        """Applies `auto.offset.reset` as librdkafka does. With `error`, a partition can have no start."""
+        if commit and kept.start <= commit.offset <= kept.stop:
+            return commit.offset
+        if self._reset in LATEST:
+            return self.observer.read_stable_ends().get(number)
+        return None if self._reset == "error" else kept.start
 
     def _find_resend_time(self, remembered: Commit) -> int:
         """Returns the timestamp from which messages before the remembered offset are sent again."""
@@ -163,6 +175,15 @@ class Reader(Connection):
     def is_repeat(self, item: Item) -> bool:
         remembered = self.partitions[item.place["partition"]].remembered
         return item.place["offset"] < remembered.offset and item.timestamp_ms < self._find_resend_time(remembered)
+
+    def report_repeats(self, number: int, first: int, count: int) -> None:
+        """Publishes one fault for a partition's replay, because a skipped message may never have had a decision."""
+        self.status.values["repeats_total"] += count
+        partition = self.partitions[number]
+        if partition.done.is_replay and not partition.has_reported_replay:
+            partition.has_reported_replay = True
+            self.log.warning("old messages of the replay are skipped, unless you give --resend-all")
+            self._publish_range("replay", number, range(first, partition.remembered.offset), "too_old")
 
     def take(self) -> Iterator[Item]:
         """Yields the messages that the brokers have now. It ends early if they are slow, or partitions move."""
@@ -241,16 +262,24 @@ class Reader(Connection):
             for expected, found in partition.jumps:
                 if found < expected:
                     self._report_gap(number, found, expected, "truncated")
-                else:
-                    first = max(expected, partition.remembered.offset)
-                    self._report_gap(number, first, min(found, beginnings[number]), "expired")
+                elif expected < beginnings[number]:
+                    end = found if self._reset in LATEST else min(found, beginnings[number])
+                    self._report_loss(number, expected, end, beginnings[number])
             partition.jumps.clear()
 
+    def _report_loss(self, number: int, first: int, end: int, beginning: int) -> None:
+        # Messages that expired after their decision are no gap.
+        first = max(first, self.partitions[number].remembered.offset)
+        self._report_gap(number, first, min(end, beginning), "expired")
+        self._report_gap(number, max(first, beginning), end, "skipped")
+
     def _report_gap(self, number: int, first: int, end: int, cause: str) -> None:
-        if first >= end:
-            return
-        place = {"topic": self.topic, "partition": number, "offset": first}
-        self.log.error("gap place=%s end_offset=%d cause=%s", name_place(place), end, cause)
-        self.status.values["gaps_total"] += 1
-        gap: dict[str, object] = {"code": None, "error": "gap", "faults": [], "end_offset": end, "cause": cause}
-        self.publish(self.options.faults, name_place(place), place | gap)
+        if first < end:
+            self.status.values["gaps_total"] += 1
+            self._publish_range("gap", number, range(first, end), cause)
+
+    def _publish_range(self, error: str, number: int, offsets: range, cause: str) -> None:
+        place = {"topic": self.topic, "partition": number, "offset": offsets.start}
+        self.log.error("%s place=%s end_offset=%d cause=%s", error, name_place(place), offsets.stop, cause)
+        fault = {**place, "code": None, "error": error, "faults": [], "end_offset": offsets.stop, "cause": cause}
+        self.publish(self.options.faults, name_place(place), fault)

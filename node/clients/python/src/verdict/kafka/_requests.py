@@ -8,7 +8,7 @@ from confluent_kafka import Message
 from verdict import errors
 from verdict.kafka._inputs import Input
 from verdict.kafka._messages import Item, read_time, show_decision
-from verdict.kafka._observer import Commit, Observer
+from verdict.kafka._observer import Commit
 from verdict.kafka._order import Horizon, Remainder
 from verdict.kafka._pending import PendingOutcomes
 from verdict.kafka._reader import read_clock
@@ -32,7 +32,7 @@ class Requests(Input):
 
         self._outcomes: PendingOutcomes | None = None
         if self.options.outcomes and math.isfinite(backlog_ms):
-            observer = Observer(self.options.outcomes, f"{self.options.group}-outcomes", self.settings)
+            observer = self.observe(self.options.outcomes, f"{self.options.group}-outcomes")
             self._outcomes = PendingOutcomes(observer, backlog_ms)
 
     def read(self, message: Message) -> Item:
@@ -85,7 +85,8 @@ class Requests(Input):
     def send(self, items: list[Item]) -> list[Item]:
         oldest_ms = min(min(item.time_ms, item.timestamp_ms) for item in items)
         options = {
-            "ordered": not self.options.no_wait,
+            "ordered": True,
+            "require_windows": self.options.wait_for_valkey,
             "out_of_order": not items[0].is_in_order,
             "outcomes_pending": items[0].may_lack_outcomes,
             "redelivered": read_clock() - oldest_ms > REMEMBERED_MS,
