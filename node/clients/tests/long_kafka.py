@@ -228,11 +228,15 @@ def test_latest_skips_with_a_gap_and_a_replay_leaves_no_request_unreported(stage
     run_until(30, group="renamed")
     assert read_gaps(stage) == [(10, 15, "expired"), (15, 20, "skipped"), (20, 30, "skipped")]
 
+    # Verdict's offset and timestamp now pass the skipped requests.
+    send_old()
+    run_until(40, group="renamed")
+
     stage.configure()
-    run_until(30, group="earliest")
-    assert (stage.read_ranges("replay"), stage.read("decisions")) == ([(0, 15, 30, "too_old")], [])
-    run_until(30, "--resend-all", group="all")
-    assert len(stage.read("decisions")) == 15
+    run_until(40, group="earliest")
+    assert (stage.read_ranges("replay"), stage.count_records()) == ([(0, 15, 40, "too_old")], 10)
+    run_until(40, "--resend-all", group="all")
+    assert stage.count_records() == 25
 
 
 def test_error_leaves_a_partition_unread_and_the_bridge_unhealthy(stage):
