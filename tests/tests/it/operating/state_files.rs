@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
 use verdict_disk::state_files::{
-    ALL, FORMING, IDENTITY, ROLLOUT_PLAN, ROLLOUT_TALLY, VOTERS, WINDOWS_LOST,
+    ALL, FORMING, IDENTITY, ROLLOUT_PLAN, ROLLOUT_TALLY, VOTERS, WINDOWS_LOST, WINDOWS_SEEN,
 };
 use verdict_disk::{OnDamage, StateFile};
 
@@ -108,7 +108,7 @@ fn a_node_reports_each_other_corrupted_file_and_keeps_its_records() {
     let mut node = Node::spawn_with(&first.folder, first.address.clone(), &variables);
 
     // The damage of other files has made the node replace windows.lost before reading it.
-    eventually(|| unreported(&node), |names| names == &[WINDOWS_LOST.name]);
+    eventually(|| unreported(&node), |names| names == &[WINDOWS_LOST.name, WINDOWS_SEEN.name]);
     assert_eq!(count_records(&node), recorded);
     assert_eq!(pay(&node)["windows"]["partial"], true);
 
@@ -117,8 +117,15 @@ fn a_node_reports_each_other_corrupted_file_and_keeps_its_records() {
 
     node.terminate();
     corrupt(&path_of(&node, &WINDOWS_LOST));
+
+    // Only a node with an address of Valkey reads windows.seen.
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let urls = json!([format!("redis://{}", silent.local_addr().unwrap())]).to_string();
+    let variables = [variables[0], ("VERDICT_WINDOWS_VALKEY", Path::new(&urls))];
     let restarted = Node::spawn_with(&node.folder, node.address.clone(), &variables);
-    eventually(|| unreported(&restarted), |names| !names.contains(&WINDOWS_LOST.name));
+    for file in [WINDOWS_LOST, WINDOWS_SEEN] {
+        eventually(|| unreported(&restarted), |names| !names.contains(&file.name));
+    }
 }
 
 /// Returns the files for which the node's log has no warning with the effect.
