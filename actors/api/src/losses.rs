@@ -66,6 +66,9 @@ pub struct StopSafety {
     pub safe: bool,
     /// What depends on it.
     pub reasons: Vec<String>,
+    /// How its stop can degrade decisions, although nothing is lost. These do not change `safe`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// `GET /v1/admin/losses`.

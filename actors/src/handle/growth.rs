@@ -10,6 +10,7 @@ use verdict_time::CalendarInstant;
 
 use crate::core::RuntimeCore;
 use crate::limits::{Limit, LimitUse};
+use crate::windows::{SENTINELS_ALERT, VALKEY_ALERT};
 
 /// The time after an eviction for which its alert fires.
 const EVICTION_ALERT_TIME: Duration = Duration::from_hours(1);
@@ -21,7 +22,6 @@ const DEGRADED_ALERT: &str = "decisions_degraded";
 const LIMIT_ALERT: &str = "limit_near";
 const EVICTION_ALERT: &str = "windows_evicted";
 const SOURCE_ALERT: &str = "source_failing";
-const VALKEY_ALERT: &str = "valkey_failing";
 
 /// Measures the limits, if that is due. Blocking.
 pub(super) fn measure(core: &RuntimeCore) {
@@ -102,6 +102,31 @@ fn valkey_trouble(core: &RuntimeCore) -> Option<String> {
     valkey.trouble().or_else(|| absent.map(|peer| describe(peer.node_id)))
 }
 
+/// Returns a warning for each absent member that makes windows in Valkey partial. Its absence has its own alert.
+pub(super) fn awaited_members(core: &RuntimeCore) -> Vec<String> {
+    let Some(valkey) = &core.valkey else { return Vec::new() };
+    let state = core.serving.state();
+    let roster = core.window_peers.roster();
+
+    let mut warnings = Vec::new();
+    for peer in roster.iter().filter(|peer| valkey.waits_for(peer)) {
+        let shares_flow = state.flows.values().any(|served| {
+            let flow = served.flow.definition();
+            flow.uses_valkey()
+                && allows_region(&flow.regions, &peer.region)
+                && core.check_serves(&state, served).is_ok()
+        });
+        if shares_flow {
+            warnings.push(format!(
+                "node {} is away, and Valkey may lack its last events, so decisions say \
+                 windows_partial. Start that node, or remove it",
+                peer.node_id
+            ));
+        }
+    }
+    warnings
+}
+
 /// Returns each warning with the name of its alert. A limit, flow or source follows that name after a slash.
 pub(super) fn troubles(core: &RuntimeCore) -> Vec<(String, String)> {
     let describe = |LimitUse { limit: Limit { name, remedy }, used, max, .. }| {
@@ -111,7 +136,12 @@ pub(super) fn troubles(core: &RuntimeCore) -> Vec<(String, String)> {
         )
     };
     let near = core.limits.list().into_iter().filter(LimitUse::is_near).map(describe);
-    let others = [(EVICTION_ALERT, evictions(core)), (VALKEY_ALERT, valkey_trouble(core))];
+    let sentinels = core.valkey.as_ref().and_then(|valkey| valkey.describe_sentinels());
+    let others = [
+        (EVICTION_ALERT, evictions(core)),
+        (VALKEY_ALERT, valkey_trouble(core)),
+        (SENTINELS_ALERT, sentinels),
+    ];
 
     // A drill decides without its Valkey and its sources on purpose.
     let degraded =

@@ -236,6 +236,7 @@ impl<'a> Health<'a> {
                 .into_iter()
                 .chain(of_growth)
                 .chain(of_windows)
+                .chain(super::growth::awaited_members(self.core))
                 .collect(),
             requests_running: self.core.gate.running(),
             publisher: (*self.core.serving.status()).clone(),

@@ -78,6 +78,8 @@ pub(crate) struct Valkey {
     seconds_left: Mutex<[Option<u64>; 2]>,
     /// The cause of the last failure.
     failure: Mutex<Option<String>>,
+    /// Why no Sentinel names a primary any more.
+    sentinel_failure: Mutex<Option<String>>,
     /// The servers by the name of their process, each with the time of its check.
     servers: Mutex<BTreeMap<String, (Instant, ServerState)>>,
 }
@@ -88,8 +90,7 @@ impl Valkey {
         if filling.peers.settings().valkey.is_empty() {
             return Ok(None);
         }
-        read_addresses(filling.peers.settings())?;
-        Credentials::read(filling.peers.settings())?;
+        Self::check_settings(filling.peers.settings())?;
 
         let journal = kept.own.clone();
         journal.start_valkey(journal.places().end);
@@ -107,8 +108,17 @@ impl Valkey {
             storage: Storage::default(),
             seconds_left: Mutex::default(),
             failure: Mutex::default(),
+            sentinel_failure: Mutex::default(),
             servers: Mutex::default(),
         })))
+    }
+
+    /// Reads the addresses and the files of the settings. It opens no connection.
+    pub fn check_settings(settings: &WindowsSettings) -> Result<(), Fault> {
+        if !read_addresses(settings)?.is_empty() {
+            Credentials::read(settings)?;
+        }
+        Ok(())
     }
 
     fn settings(&self) -> &WindowsSettings {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::Instant;
 use verdict_actors::Handle;
+use verdict_actors::windows::{SENTINELS_ALERT, VALKEY_ALERT};
 use verdict_api::StopSafety;
 use verdict_cluster::ClusterError;
 use verdict_cluster::journals::{Sources, listings};
@@ -48,7 +49,10 @@ impl Records {
                 reasons.push("it has erasures that the store has not taken yet".to_owned());
             }
             if reasons.is_empty() || started.elapsed() >= CATCH_UP_MAX {
-                return Ok(StopSafety { node_id, safe: reasons.is_empty(), reasons });
+                let troubles = listing.iter().flat_map(|listing| &listing.troubles);
+                let warnings =
+                    troubles.filter_map(|(alert, text)| describe_risk(alert, text)).collect();
+                return Ok(StopSafety { node_id, safe: reasons.is_empty(), reasons, warnings });
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -100,5 +104,17 @@ impl Records {
         } else {
             self.log().leader().is_none().then(|| "the cluster has no leader".to_owned())
         }
+    }
+}
+
+/// Returns a warning if a member's alert means that its stop can degrade decisions.
+fn describe_risk(alert: &str, text: &str) -> Option<String> {
+    match alert {
+        VALKEY_ALERT => Some(format!(
+            "if it stops before Valkey has all its events, decisions say windows_partial until it \
+             is back. It reports: {text}"
+        )),
+        SENTINELS_ALERT => Some(text.to_owned()),
+        _ => None,
     }
 }

@@ -26,6 +26,8 @@ pub(super) enum Mode {
 pub(super) struct Link {
     pub address: ConnectionInfo,
     pub mode: Mode,
+    /// The name of the server's process, unless the server hides it.
+    pub run: Option<String>,
     connection: MultiplexedConnection,
 }
 
@@ -136,7 +138,8 @@ impl Credentials {
         address: &ConnectionInfo,
         login: RedisConnectionInfo,
     ) -> RedisResult<Link> {
-        let target = address.clone().set_redis_settings(login);
+        // `CLIENT SETINFO` would need one more permission.
+        let target = address.clone().set_redis_settings(login.set_skip_set_lib_name());
         let client = match self.certificates.clone() {
             Some(certificates) => redis::Client::build_with_tls(target, certificates)?,
             None => redis::Client::open(target)?,
@@ -146,9 +149,11 @@ impl Credentials {
             .set_response_timeout(Some(TIMEOUT))
             .set_pipeline_buffer_size(1_024);
         let connection = client.get_multiplexed_async_connection_with_config(&config).await?;
-        let mut link = Link { address: address.clone(), mode: Mode::Standalone, connection };
+        let mut link =
+            Link { address: address.clone(), mode: Mode::Standalone, run: None, connection };
 
         let info: InfoDict = link.query(&redis::cmd("INFO")).await?;
+        link.run = info.get("run_id");
         if info.get::<u64>("sentinel_masters").is_some() {
             link.mode = Mode::Sentinel;
         } else if info.get::<u64>("cluster_enabled") == Some(1) {

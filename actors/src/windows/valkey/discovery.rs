@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use redis::cluster_routing::Slot;
@@ -17,6 +18,8 @@ use super::cursor::Cursor;
 const SLOTS: u16 = 16_384;
 /// The most servers of a cluster that a node connects to: each lane's primary with three replicas.
 const MEMBERS_MAX: usize = 4 * LANES;
+/// The time without any Sentinel after which a node warns. One timeout is shorter.
+const SENTINEL_GRACE: Duration = Duration::from_secs(2);
 
 /// The servers of a range of slots, the primary first.
 struct Shard {
@@ -43,6 +46,14 @@ enum Report {
     Unusable(String),
 }
 
+/// The primary that a Sentinel has named last.
+struct Elected {
+    address: ConnectionInfo,
+    /// The name of its process.
+    run: Option<String>,
+    named_at: Instant,
+}
+
 pub(super) struct Discovery {
     client: Arc<Client>,
     /// The slot of each lane; empty without a cluster.
@@ -50,11 +61,21 @@ pub(super) struct Discovery {
     /// The servers that the last search has found.
     members: Vec<ConnectionInfo>,
     searches: usize,
+    elected: Option<Elected>,
+    /// Why no Sentinel names a primary any more.
+    pub sentinel_failure: Option<String>,
 }
 
 impl Discovery {
     pub const fn new(client: Arc<Client>) -> Self {
-        Self { client, slots: Vec::new(), members: Vec::new(), searches: 0 }
+        Self {
+            client,
+            slots: Vec::new(),
+            members: Vec::new(),
+            searches: 0,
+            elected: None,
+            sentinel_failure: None,
+        }
     }
 
     /// Returns whether the primary can change while the old one still takes writes.
@@ -89,16 +110,19 @@ impl Discovery {
             }
         }
 
+        self.sentinel_failure = None;
+
         // A member that is cut off has an old map, so the members take turns.
         self.searches += 1;
         let routed = if let Some(turn) = self.searches.checked_rem(clusters.len()) {
+            self.elected = None;
             self.route_to_shards(&clusters[turn], down).await
-        } else if let Some((_, primary)) = primaries.iter().min_by_key(|(rank, _)| *rank) {
+        } else if let Some((rank, primary)) = primaries.iter().min_by_key(|(rank, _)| *rank) {
             self.slots.clear();
             self.members = distinct(listed.iter().chain([&**primary]));
-            self.route_to_primary(primary).await
+            self.route_to_primary(primary, *rank).await
         } else {
-            Err(causes.join("; "))
+            self.route_to_last_elected(causes.join("; "), down).await
         };
 
         self.client.retain_links(|link| {
@@ -107,16 +131,57 @@ impl Discovery {
         routed
     }
 
-    async fn route_to_primary(&self, primary: &ConnectionInfo) -> Result<(), String> {
+    async fn route_to_primary(
+        &mut self,
+        primary: &ConnectionInfo,
+        rank: Rank,
+    ) -> Result<(), String> {
+        // A replaced primary is no fallback, even if its successor cannot be reached.
+        self.elected.take_if(|elected| elected.address.addr() != primary.addr());
+
         let link = self.client.link(primary).await?;
+        self.elected = matches!(rank, Rank::Elected(_)).then(|| Elected {
+            address: primary.clone(),
+            run: link.run.clone(),
+            named_at: Instant::now(),
+        });
         if self.client.route(0).is_some_and(|old| old.address.addr() != primary.addr()) {
             tracing::info!(primary = %primary.addr(), "Valkey has another primary");
         }
 
-        for lane in 0..LANES {
-            self.client.set_route(lane, Some(Arc::clone(&link)));
-        }
+        self.route_all(&link);
         Ok(())
+    }
+
+    /// Connects again without a Sentinel. To the same process, that is as safe as a connection that has lasted.
+    async fn route_to_last_elected(&mut self, cause: String, down: &[usize]) -> Result<(), String> {
+        let Some(elected) = &self.elected else { return Err(cause) };
+        if elected.named_at.elapsed() >= SENTINEL_GRACE {
+            self.sentinel_failure = Some(cause.clone());
+        }
+        if down.is_empty() {
+            return Ok(());
+        }
+
+        let describe = |own: String| format!("{own}, and no Sentinel names a primary: {cause}");
+        if let Report::Unusable(own) = Box::pin(ask(&self.client, &elected.address)).await {
+            return Err(describe(own));
+        }
+
+        // A server that has restarted calls itself a primary, also after a failover.
+        let link = self.client.link(&elected.address).await.map_err(describe)?;
+        if link.run.is_none() || link.run != elected.run {
+            return Err(describe(format!("{} may have restarted", elected.address.addr())));
+        }
+
+        self.route_all(&link);
+        Ok(())
+    }
+
+    fn route_all(&self, link: &Arc<Link>) {
+        for lane in 0..LANES {
+            self.client.set_route(lane, Some(Arc::clone(link)));
+        }
     }
 
     async fn route_to_shards(&mut self, shards: &[Shard], down: &[usize]) -> Result<(), String> {

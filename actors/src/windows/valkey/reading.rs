@@ -23,6 +23,7 @@ use super::key_read::KeyRequest;
 use super::view::View;
 use crate::windows::filling::window_id;
 use crate::windows::peers::Horizon;
+use crate::windows::peers::WindowPeer;
 use crate::windows::reserved::Reservations;
 
 const CANCELLED_MAX: usize = 1_024;
@@ -174,21 +175,24 @@ impl Valkey {
         if peers.is_alone() {
             return;
         }
-        let since = peers.now().saturating_sub(view.asked);
         for peer in peers.roster().iter().filter(|peer| allows_region(regions, &peer.region)) {
-            let lag_ms = view
-                .age_of(peer.node_id)
-                .map_or(LAG_UNKNOWN_MS, |age| (age + since).as_millis() as u64 + 1);
-            // A member announces its stop only once Valkey has all its events.
-            let is_known = lag_ms != LAG_UNKNOWN_MS || !peer.quiet.has_stopped();
-            let quiet_ms = lag::lag_ms(peer.quiet.until().filter(|_| is_known), peers.now());
-            found.lag_ms = found.lag_ms.max(lag_ms.min(quiet_ms));
+            found.lag_ms = found.lag_ms.max(member_lag_ms(view, peer, peers.now()));
         }
         for gone in peers.departures().iter().filter(|it| as_of < span.leaves_at(it.removed_at)) {
             let last_ms = gone.removed_at.0 - peers.last_counts_wait().as_millis() as i64;
             found.is_partial |=
                 !view.has_until(gone.node_id, last_ms) && !peers.is_settled(gone.node_id);
         }
+    }
+
+    /// Returns whether decisions are partial because a member is away without an orderly stop.
+    pub fn waits_for(&self, peer: &WindowPeer) -> bool {
+        let now = self.filling.peers.now();
+        let is_lagging = |lane: usize| {
+            let view = self.lanes[lane].view.load();
+            self.is_up(lane) && member_lag_ms(&view, peer, now) >= self.settings().partial_after_ms
+        };
+        self.is_away(peer.node_id) && (0..self.lanes.len()).any(is_lagging)
     }
 
     async fn read_key(&self, client: &Client, key: Key, lookup: &Lookup<'_>) -> Option<KeyRead> {
@@ -230,4 +234,17 @@ impl Valkey {
         let has_lost = sent < floor || lacks_inherited || is_set_back;
         Some(KeyRead { content: stored.into_content(waiting, &lookup.reader), view, has_lost })
     }
+}
+
+/// Returns how far a lane may be behind a member.
+fn member_lag_ms(view: &View, peer: &WindowPeer, now: Duration) -> u64 {
+    let since = now.saturating_sub(view.asked);
+    let lag_ms = view
+        .age_of(peer.node_id)
+        .map_or(LAG_UNKNOWN_MS, |age| (age + since).as_millis() as u64 + 1);
+
+    // A member announces its stop only once Valkey has all its events.
+    let is_known = lag_ms != LAG_UNKNOWN_MS || !peer.quiet.has_stopped();
+    let quiet_ms = lag::lag_ms(peer.quiet.until().filter(|_| is_known), now);
+    lag_ms.min(quiet_ms)
 }

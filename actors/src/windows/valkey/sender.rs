@@ -178,6 +178,7 @@ impl Valkey {
         let cancelled = std::mem::take(&mut *lane.cancelled.lock());
         let write = Write { field: &field, step, cancelled: &cancelled, layout: self.layout() };
         let asked = self.filling.peers.now();
+        let server = client.route(number);
         let result = self.storage.write(client, number, write).await;
         if batch.is_some() {
             lane.has_failed_batch.store(result.is_err(), Ordering::Relaxed);
@@ -185,7 +186,8 @@ impl Valkey {
         let Written { server_ms, age_ms, cursors } = match result {
             Ok(written) => written,
             Err(error) => {
-                self.fail(&[number], error.to_string());
+                let address = server.map(|link| format!("{}: ", link.address.addr()));
+                self.fail(&[number], format!("{}{error}", address.unwrap_or_default()));
                 return false;
             }
         };

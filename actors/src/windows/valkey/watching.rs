@@ -50,6 +50,7 @@ impl Valkey {
             {
                 self.fail(&down, cause);
             }
+            self.record_sentinels(discovery.sentinel_failure.as_deref());
 
             turn = (turn + 1) % LANES;
             let links = links_of(&client, &[&down[..], &[turn][..]].concat());
@@ -61,6 +62,25 @@ impl Valkey {
             metrics::gauge!("verdict_valkey_lanes_down").set(self.lanes_down() as f64);
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
+    }
+
+    fn record_sentinels(&self, failure: Option<&str>) {
+        let mut known = self.sentinel_failure.lock();
+        match (known.is_some(), failure) {
+            (false, Some(cause)) => tracing::warn!(cause, "no Sentinel names Valkey's primary"),
+            (true, None) => tracing::info!("a Sentinel names Valkey's primary again"),
+            _ => {}
+        }
+        *known = failure.map(str::to_owned);
+    }
+
+    /// Returns a warning while all Sentinels refuse this node or are away.
+    pub fn describe_sentinels(&self) -> Option<String> {
+        let cause = self.sentinel_failure.lock().clone()?;
+        Some(format!(
+            "no Sentinel names Valkey's primary, so this node finds none after a failover or a \
+             restart: {cause}"
+        ))
     }
 
     /// Checks a server, and reads the cursors of its lanes that have no recent view.

@@ -87,6 +87,7 @@ pub fn safe_to_stop(node: &str, client: &mut dyn Client, output: &Output) -> Com
         let (style, text) = if safety.safe { (GOOD, "can stop") } else { (BAD, "must not stop") };
         output.print(format!("Node {} {}.", safety.node_id, output.styled(style, text)));
         safety.reasons.iter().for_each(|reason| output.print(format!("  {reason}")));
+        safety.warnings.iter().for_each(|warning| output.warn(warning));
     }
     Ok(if safety.safe { EXIT_OK } else { EXIT_FAULTS })
 }
