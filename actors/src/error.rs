@@ -1,7 +1,7 @@
 //! Errors of this crate's public interface.
 
 use verdict_compiler::{CheckReport, ObjectFault};
-use verdict_config::{Code, Faults};
+use verdict_config::{Code, Fault, Faults};
 use verdict_consensus::{ChangeRejected, ProposeError, ReadError};
 use verdict_decisions::RequestRejected;
 
@@ -197,6 +197,9 @@ pub enum StartError {
     /// The log's catalogue cannot be compiled.
     #[error("the catalogue cannot be served: {}", .0.first().map_or_else(String::new, |fault| fault.fault.to_string()))]
     Catalogue(Vec<ObjectFault>),
+    /// A setting, or a file that it names, is invalid.
+    #[error("{}: {}", .0.path, .0.message)]
+    Setting(Box<Fault>),
     /// The journal cannot be opened.
     #[error("{detail}")]
     Journal {
@@ -219,6 +222,7 @@ impl StartError {
     pub const fn code(&self) -> Code {
         match self {
             Self::Catalogue(_) => Code::ChangeInvalid,
+            Self::Setting(fault) => fault.code,
             Self::Journal { code, .. } => *code,
             Self::Blobs(error) => error.code(),
             Self::Tree(_) => Code::Internal,

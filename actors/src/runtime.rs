@@ -211,6 +211,15 @@ impl RuntimeOptions {
 pub struct Runtime;
 
 impl Runtime {
+    /// Returns the faults in the settings of sources and Valkey that would stop a start. It reads
+    /// their files, and opens no connection.
+    #[must_use]
+    pub fn check_settings(settings: &verdict_config::settings::Settings) -> verdict_config::Faults {
+        let of_sources = crate::sources::Sources::new(&settings.sources).err();
+        let of_valkey = crate::windows::valkey::Valkey::check_settings(&settings.windows).err();
+        of_sources.into_iter().chain(of_valkey).collect()
+    }
+
     /// Opens the journal and the blob store, compiles the catalogue and starts the tree. Returns
     /// when the node can decide.
     ///
@@ -230,14 +239,12 @@ impl Runtime {
         let Prepared { options, journals, recovery, blobs, inference, serving, filling, monitor } =
             prepared;
         let sources = crate::sources::Sources::new(&options.sources);
-        let sources =
-            sources.map_err(|it| StartError::Journal { code: it.code, detail: it.to_string() })?;
+        let sources = sources.map_err(|fault| StartError::Setting(Box::new(fault)))?;
         let journal = journals.own.clone();
         let journals = Arc::new(journals);
         let valkey =
             crate::windows::valkey::Valkey::new(Arc::clone(&journals), Arc::clone(&filling));
-        let valkey =
-            valkey.map_err(|it| StartError::Journal { code: it.code, detail: it.to_string() })?;
+        let valkey = valkey.map_err(|fault| StartError::Setting(Box::new(fault)))?;
         let rules = Pool::new(PoolOptions {
             name: "rules",
             workers: workers_or_cores(options.rules_workers),

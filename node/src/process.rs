@@ -49,6 +49,7 @@ use verdict_server::http::{Gateway, GatewayOptions, REVISION_WAIT_MAX};
 use verdict_server::listener::tls::HttpCertificate;
 use verdict_server::listener::{Server, ServerOptions};
 use verdict_server::metrics;
+use verdict_server::metrics::process::list_client_certificates;
 use verdict_server::rejections::RecentRejections;
 use verdict_server::telemetry::Telemetry;
 use verdict_supervision::spawn;
@@ -180,6 +181,7 @@ async fn serve(
         runtime: runtime.clone(),
         http: settings.http.clone(),
         flags_strict: settings.flags.strict,
+        client_certificates: list_client_certificates(settings),
         keys,
         prometheus,
         telemetry: telemetry.clone(),

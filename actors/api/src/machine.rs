@@ -70,6 +70,7 @@ pub struct Disk {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CertificateValidity {
     /// `http` for the HTTP port, `node` for the other ports, or `authority` for the signer of `node`.
+    /// Client certificates are `valkey`, `source:NAME` and `webhook:NAME`.
     pub name: String,
     /// The beginning.
     pub from: TimestampMs,

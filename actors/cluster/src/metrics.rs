@@ -247,7 +247,7 @@ pub fn record(cluster: &Cluster) {
 }
 
 /// Sets the gauge for the end of a certificate, DER.
-pub fn record_certificate(name: &'static str, certificate: &[u8]) {
+pub fn record_certificate(name: &str, certificate: &[u8]) {
     let certificate = CertificateDer::from(certificate);
     let Ok(parsed) = webpki::EndEntityCert::try_from(&certificate) else { return };
     // The library gives the end only in the error for a later time.
@@ -255,6 +255,6 @@ pub fn record_certificate(name: &'static str, certificate: &[u8]) {
     let checked = parsed.verify_for_usage(&[], &[], &[], late, usage, None, None);
     if let Err(webpki::Error::CertExpired { not_after, .. }) = checked {
         let end = not_after.as_secs() as f64;
-        gauge!("verdict_certificate_end_seconds", "certificate" => name).set(end);
+        gauge!("verdict_certificate_end_seconds", "certificate" => name.to_owned()).set(end);
     }
 }

@@ -9,6 +9,7 @@
 //! It is one function rather than a stack of middleware: each step is a few instructions on a path
 //! with response times of microseconds, and the order is easy to see.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
@@ -126,6 +127,8 @@ pub struct GatewayOptions {
     pub http: HttpSettings,
     /// The setting `flags.strict`.
     pub flags_strict: bool,
+    /// The files of the client certificates, by name.
+    pub client_certificates: BTreeMap<String, String>,
     /// Accepted API keys.
     pub keys: KeyRing,
     /// Renders `/metrics`.
@@ -184,6 +187,7 @@ impl Gateway {
             runtime,
             http,
             flags_strict,
+            client_certificates: options.client_certificates,
             prometheus,
             telemetry: options.telemetry,
             metrics: HttpMetrics::register(routes.labels()),

@@ -1,5 +1,6 @@
 //! The facts about this machine that `verdict doctor` checks, with or without a running node.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ pub struct NodeFacts<'a> {
     pub chain: &'a [Vec<u8>],
     /// The trusted certificate authorities, DER. The first one signs.
     pub authorities: &'a [Vec<u8>],
+    /// The files of the client certificates, by name.
+    pub client_certificates: &'a BTreeMap<String, String>,
     /// Whether `cluster.id` is set.
     pub has_cluster_id: bool,
 }
@@ -36,6 +39,10 @@ pub fn read(node: NodeFacts<'_>) -> Machine {
         let (from, until) = validity(chain.first()?)?;
         Some(CertificateValidity { name: name.to_owned(), from, until })
     };
+    let clients = node.client_certificates.iter();
+    let clients = clients
+        .filter_map(|(name, file)| describe((name.as_str(), read_certificates(file).as_slice())));
+
     let journal = node.data_dir.join("journal");
     let growth = node.journal_bytes_max.saturating_sub(verdict_journal::stored_bytes(&journal));
     let disk = verdict_journal::disk_space(&journal).map(|(free_bytes, total_bytes)| Disk {
@@ -56,7 +63,7 @@ pub fn read(node: NodeFacts<'_>) -> Machine {
         connections_max: node.http.connections_max as u64,
         memory: None,
         disk,
-        certificates: chains.into_iter().filter_map(describe).collect(),
+        certificates: chains.into_iter().filter_map(describe).chain(clients).collect(),
         has_cluster_id: node.has_cluster_id,
     }
 }

@@ -15,6 +15,7 @@ use verdict_config::settings::Settings;
 use verdict_consensus::peers::StoredIdentity;
 use verdict_records::backups::others::read_overview;
 use verdict_server::machine::{self, NodeFacts};
+use verdict_server::metrics::process::list_client_certificates;
 
 use crate::process;
 
@@ -89,7 +90,16 @@ fn check_here(settings: &Settings, report: &mut Report) {
     };
     let (http, chain, authorities) = (&settings.http, &chain[..], &authorities[..]);
     let has_cluster_id = !cluster.id.is_empty();
-    let facts = NodeFacts { data_dir, http, journal_bytes_max, chain, authorities, has_cluster_id };
+    let client_certificates = &list_client_certificates(settings);
+    let facts = NodeFacts {
+        data_dir,
+        http,
+        journal_bytes_max,
+        chain,
+        authorities,
+        client_certificates,
+        has_cluster_id,
+    };
     let machine = machine::read(facts);
     check_clock(data_dir, machine.now, report);
     check_machine(&machine, report);

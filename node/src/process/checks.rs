@@ -58,5 +58,6 @@ pub fn check_settings(settings: &Settings) -> Faults {
     ];
     let of_cluster = verdict_cluster::start::check_settings(settings);
     let of_provider = verdict_people::Provider::open(&settings.sign_on).err();
-    faults.into_iter().flatten().chain(of_cluster).chain(of_provider).collect()
+    let of_runtime = verdict_actors::Runtime::check_settings(settings);
+    faults.into_iter().flatten().chain(of_cluster).chain(of_provider).chain(of_runtime).collect()
 }

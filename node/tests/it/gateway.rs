@@ -97,6 +97,7 @@ impl World {
             runtime: handle.clone(),
             http: settings.http.clone(),
             flags_strict: true,
+            client_certificates: std::collections::BTreeMap::new(),
             keys: KeyRing::new(vec![
                 key("decider", Role::Decider),
                 key("viewer", Role::Viewer),

@@ -107,6 +107,38 @@ fn the_doctor_finds_the_faults_of_a_machine_before_a_start() {
 }
 
 #[test]
+fn the_doctor_checks_client_certificates() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let mut parameters = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap();
+    parameters.not_after = rcgen::date_time_ymd(2001, 2, 3);
+    let certificate = parameters.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
+    let other_key = rcgen::KeyPair::generate().unwrap().serialize_pem();
+    write_files(folder, &[("tls.pem", &certificate), ("tls.key", &other_key)]);
+
+    let [closed, ..] = reserve_addresses();
+    let service = format!("url = 'https://{closed}'\ncert_file = 'tls.pem'\nkey_file = 'tls.key'");
+    let more = format!(
+        "[windows]\nvalkey = ['rediss://{closed}']\n\
+         valkey_cert_file = 'tls.pem'\nvalkey_key_file = 'tls.key'\n\
+         [sources.registry]\n{service}\n\
+         [alerts]\nallow_hosts = ['127.0.0.1']\nallow_networks = ['127.0.0.0/8']\n\
+         [[alerts.targets]]\nname = 'chat'\nformat = 'slack'\n{service}\n"
+    );
+    write_settings(folder, &more);
+
+    let found = findings(&run(folder, KEY, &["doctor", "--json", "--config", "node.toml"]));
+    let expected = [
+        "windows.valkey_cert_file: tls.pem and tls.key are no pair",
+        "sources.registry.cert_file: tls.pem and tls.key are no pair",
+        "failure: the valkey certificate ended at 2001",
+        "failure: the source:registry certificate ended at 2001",
+        "failure: the webhook:chat certificate ended at 2001",
+    ];
+    assert_has(&found, &expected);
+}
+
+#[test]
 fn the_doctor_names_a_member_that_does_not_respond() {
     let operator = Operator::new(3);
     let (node, key) = (&operator.cluster.nodes[0].http, &operator.cluster.key);

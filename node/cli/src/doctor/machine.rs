@@ -80,7 +80,11 @@ fn check_certificate(certificate: &CertificateValidity, now: TimestampMs, report
     let remedy = match name.as_str() {
         "http" => "Replace the files of http.tls_certificate and http.tls_key.",
         "node" => "Let the node reach its cluster, or replace the file of cluster.tls_certificate.",
-        _ => "Rotate it with `verdict admin authority`, or replace cluster.tls_authorities.",
+        "authority" => {
+            "Rotate it with `verdict admin authority`, or replace cluster.tls_authorities."
+        }
+        "valkey" => "Replace the files of windows.valkey_cert_file and windows.valkey_key_file.",
+        _ => "Replace the files of its cert_file and key_file.",
     };
     report.add("certificates", level, &format!("the {name} certificate {verb} at {until}"), remedy);
 }

@@ -1,5 +1,6 @@
 //! The services that handlers share.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -38,6 +39,8 @@ pub struct Services {
     pub http: HttpSettings,
     /// The setting `flags.strict`.
     pub flags_strict: bool,
+    /// The files of the client certificates, by name.
+    pub client_certificates: BTreeMap<String, String>,
     /// Renders `/metrics`.
     pub prometheus: Registry,
     pub(crate) telemetry: Option<Arc<Telemetry>>,

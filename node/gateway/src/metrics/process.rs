@@ -1,6 +1,7 @@
 //! Metrics of the process, its disk and its certificate files. The series `process_*` have the names
 //! that Prometheus' client libraries use. They come from `/proc`, so only Linux has them.
 
+use std::collections::BTreeMap;
 use std::fs::{read_dir, read_to_string};
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,6 +64,29 @@ pub fn find_number(text: &str, name: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
 }
 
+/// Returns the files of the certificates that the node presents to other systems, by their names
+/// in metrics and in `verdict doctor`.
+#[must_use]
+pub fn list_client_certificates(settings: &Settings) -> BTreeMap<String, String> {
+    let mut files = BTreeMap::new();
+    let mut add = |name: String, file: Option<&String>| {
+        if let Some(file) = file {
+            files.insert(name, file.clone());
+        }
+    };
+
+    if !settings.windows.valkey.is_empty() {
+        add("valkey".to_owned(), settings.windows.valkey_cert_file.as_ref());
+    }
+    for (name, source) in &settings.sources {
+        add(format!("source:{name}"), source.cert_file.as_ref());
+    }
+    for target in &settings.alerts.targets {
+        add(format!("webhook:{}", target.name), target.cert_file.as_ref());
+    }
+    files
+}
+
 fn record(settings: &Settings) {
     record_process();
     set("verdict_memory_limit_bytes", Some(settings.node.memory_bytes).filter(|bytes| *bytes > 0));
@@ -70,7 +94,9 @@ fn record(settings: &Settings) {
     set("verdict_disk_free_bytes", disk.map(|(free, _)| free));
     set("verdict_disk_size_bytes", disk.map(|(_, size)| size));
     let (http, node) = (&settings.http.tls_certificate, &settings.cluster.tls_certificate);
-    for (name, file) in [("http", http), ("node", node)] {
+    let clients = list_client_certificates(settings);
+    let clients = clients.iter().map(|(name, file)| (name.as_str(), file));
+    for (name, file) in [("http", http), ("node", node)].into_iter().chain(clients) {
         if let Ok(certificate) = CertificateDer::from_pem_file(file) {
             record_certificate(name, &certificate);
         }

@@ -68,6 +68,7 @@ async fn read_machine(services: &Arc<Services>, cluster: &Cluster) -> HandlerRes
             journal_bytes_max: services.runtime.journals().current().status().bytes_max,
             chain: &identity.chain,
             authorities: &identity.authorities,
+            client_certificates: &services.client_certificates,
             has_cluster_id,
         });
         let limits =
