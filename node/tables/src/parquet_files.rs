@@ -27,7 +27,12 @@ use crate::json::cell_text;
 const GROUP_CELLS: usize = 500_000;
 
 /// Writes each row as a JSON object. `limit` bounds the unpacked size of the columns.
-pub fn to_json_lines(file: File, limit: u64, to: &mut impl Write) -> io::Result<()> {
+pub fn to_json_lines(
+    file: File,
+    limit: u64,
+    notes: &mut Vec<String>,
+    to: &mut impl Write,
+) -> io::Result<()> {
     let convert = || {
         let reader = SerializedFileReader::new(file)?;
         let sizes = reader.metadata().row_groups().iter().map(|group| group.total_byte_size());
@@ -36,6 +41,17 @@ pub fn to_json_lines(file: File, limit: u64, to: &mut impl Write) -> io::Result<
         }
         let columns = reader.metadata().file_metadata().schema().get_fields().to_vec();
         let binary = find_binary_columns(&reader)?;
+        for column in &columns {
+            let name = column.name();
+            let is_uuid = column.get_basic_info().logical_type_ref() == Some(&LogicalType::Uuid);
+            if binary.contains(name) && !is_uuid {
+                notes.push(format!(
+                    "column `{name}` has bytes that are no text, so all its values are read as hex, \
+                     such as 0x00ff: if it has texts, save it as strings in UTF-8"
+                ));
+            }
+        }
+
         for row in reader.get_row_iter(None)? {
             let cells =
                 row?.into_columns().into_iter().zip(&columns).map(|((name, field), column)| {
@@ -262,7 +278,8 @@ mod tests {
 
     use super::*;
 
-    fn read_back(keys: &[&[u8]]) -> Vec<Json> {
+    /// Returns the cells and the notes.
+    fn read_back(keys: &[&[u8]]) -> (Vec<Json>, String) {
         let file = tempfile::tempfile().unwrap();
         let schema = Arc::new(parse_message_type("message rows { optional binary key; }").unwrap());
         let mut writer = SerializedFileWriter::new(&file, schema, Arc::default()).unwrap();
@@ -276,15 +293,22 @@ mod tests {
         writer.close().unwrap();
 
         let mut lines = Vec::new();
-        to_json_lines(file, u64::MAX, &mut lines).unwrap();
+        let mut notes = Vec::new();
+        to_json_lines(file, u64::MAX, &mut notes, &mut lines).unwrap();
         let rows = serde_json::Deserializer::from_slice(&lines).into_iter::<Json>();
-        rows.map(|row| row.unwrap()["key"].take()).collect()
+        (rows.map(|row| row.unwrap()["key"].take()).collect(), notes.join("; "))
     }
 
     #[test]
     fn binary_keys_stay_distinct_and_unmarked_texts_stay_texts() {
-        assert_eq!(read_back(&[b"-", b"\xfe", b"\xff"]), ["0x2d", "0xfe", "0xff"]);
-        assert_eq!(read_back(&[b"a", b"a\0"]), ["0x61", "0x6100"]);
-        assert_eq!(read_back(&[b"DE", b"a\nb"]), ["DE", "a\nb"]);
+        assert_eq!(read_back(&[b"-", b"\xfe", b"\xff"]).0, ["0x2d", "0xfe", "0xff"]);
+        assert_eq!(read_back(&[b"a", b"a\0"]).0, ["0x61", "0x6100"]);
+        assert_eq!(read_back(&[b"DE", b"a\nb"]).0, ["DE", "a\nb"]);
+    }
+
+    #[test]
+    fn a_column_that_is_read_as_hex_gets_a_note() {
+        assert!(read_back(&[b"Bar", b"Caf\xe9"]).1.starts_with("column `key` has bytes"));
+        assert_eq!(read_back(&[b"Bar"]).1, "");
     }
 }

@@ -93,7 +93,7 @@ pub fn unpack(mut file: File, sheet: Option<&str>, notes: &mut Vec<String>) -> R
     }
     if start.starts_with(b"PAR1\x15") {
         // JSON repeats the names in every row, and Parquet stores a repeated value once.
-        let file = spool(BYTES_MAX, |to| parquet_files::to_json_lines(file, limit, to))?;
+        let file = spool(BYTES_MAX, |to| parquet_files::to_json_lines(file, limit, notes, to))?;
         return Ok(Text { file, is_json: true });
     }
     let file = decode(file, notes)?;
