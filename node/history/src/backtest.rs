@@ -225,6 +225,11 @@ fn recorded_windows(flow: &CompiledFlow) -> Vec<RecordedWindow> {
 
 fn plain_keys(flow: &CompiledFlow, history: &History) -> Vec<Column> {
     let table = history.table();
+    // A recorded empty key counts as it did on the node.
+    if table.is_recorded() {
+        return Vec::new();
+    }
+
     let column = |name: &String| {
         let field = flow.definition().fields.get(name)?;
         let is_text = matches!(field.field_type, FieldType::Symbol | FieldType::String);

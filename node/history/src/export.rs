@@ -11,13 +11,11 @@ use verdict_decisions::{ColumnSource, CompiledFlow};
 use verdict_experiments::event::{OutcomeValue, TextHash};
 use verdict_experiments::label::Label;
 use verdict_labels::fate::Waiver;
+pub use verdict_tables::RECORD_MEMBER;
 use verdict_tables::Row;
 
 use crate::FileOutcome;
 use crate::labelled::Labelled;
-
-/// The member of a row that has these parts.
-pub const RECORD_MEMBER: &str = "verdict:record";
 
 /// Returns the value of [`RECORD_MEMBER`] for a line of an export.
 #[must_use]

@@ -235,7 +235,9 @@ fn write_work(
         let keys = flow.key_fields();
         for (name, field) in flow.schema().fields() {
             let Some(column) = table.column_of(name) else { continue };
-            extent.note_column(table, column, field.field_type, keys.iter().any(|key| key == name));
+            // A recorded key has only one reading.
+            let is_key = !table.is_recorded() && keys.iter().any(|key| key == name);
+            extent.note_column(table, column, field.field_type, is_key);
         }
     }
     Ok(json!(extent))

@@ -5,6 +5,7 @@ pub use verdict_values::cell::plain_time;
 use verdict_values::cell::{Spelling, SpellingEvidence, typed_text, typed_value};
 use verdict_values::{Code, Fault, FieldType};
 
+use crate::records::unescape;
 use crate::{Row, TableReader};
 
 struct Field {
@@ -16,10 +17,20 @@ struct Field {
     column: Option<usize>,
     /// What the column shows, if the field is a text that is a key.
     key: Option<SpellingEvidence>,
+    /// Whether a node has recorded the values.
+    is_recorded: bool,
 }
 
 impl Field {
+    fn read_cell(&self, cell: &str) -> Result<Json, String> {
+        if self.is_recorded { self.read_text(&unescape(cell)) } else { self.read_text(cell) }
+    }
+
     fn read_text(&self, text: &str) -> Result<Json, String> {
+        if self.is_recorded && matches!(self.field_type, FieldType::Symbol | FieldType::String) {
+            return Ok(text.into());
+        }
+
         match &self.key {
             Some(evidence) => Ok(evidence.key(text).into()),
             None => typed_text(self.field_type, text, &self.spelling),
@@ -48,6 +59,7 @@ impl Fields {
     ) -> Self {
         // An export has what the application sent.
         let is_export = table.header().find_column("decision_id").is_some();
+        let is_recorded = table.is_recorded();
         let field = |(name, field_type): (&String, _)| {
             let source = table.column_of(name).unwrap_or(name);
             let column = table.header().find_column(source);
@@ -60,6 +72,7 @@ impl Fields {
                 source: source.to_owned(),
                 column,
                 key: is_key.then(|| table.evidence(source)),
+                is_recorded,
             }
         };
         Self(fields.map(field).collect())
@@ -84,7 +97,7 @@ impl Fields {
             }
             None => self.collect(|it| {
                 let text = row.cells.get(it.column?).filter(|text| !text.is_empty())?;
-                Some(it.read_text(text))
+                Some(it.read_cell(text))
             }),
         }
     }

@@ -4,8 +4,8 @@
 use std::io::{Seek, Write};
 
 use serde_json::json;
-use verdict_tables::{Format, ReadOptions, TableReader, TableWriter};
-use verdict_values::{Code, Faults};
+use verdict_tables::{Fields, Format, ReadOptions, TableReader, TableWriter};
+use verdict_values::{Code, Faults, FieldType};
 
 fn open(bytes: &[u8], options: &ReadOptions) -> Result<TableReader, Faults> {
     TableReader::from_stream(bytes, "rows", options, &mut |_, _| {})
@@ -32,6 +32,33 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 }
 
 const CLEAN: &str = "shop,amount,day\nCafé,1234,2026-02-01\nB,7.5,2026-02-13\nC,,2026-02-14\n";
+
+#[test]
+fn only_recorded_keys_skip_the_clean_up() {
+    let read_key = |text: &str| {
+        let mut table = open(text.as_bytes(), &ReadOptions::default()).unwrap();
+        let keys = ["card".to_owned()];
+        let fields = Fields::new(keys.iter().map(|key| (key, FieldType::Symbol)), &keys, &table);
+
+        let row = table.read().unwrap().unwrap();
+        fields.input_of(&row).unwrap().get("card").cloned()
+    };
+    let in_archive = |cell: &str| {
+        read_key(&format!("verdict:record,card\nx,\"{}\"\n", cell.replace('"', "\"\"")))
+    };
+
+    for key in [" a", " ", "NA", "null", "4711.0"] {
+        assert_eq!(in_archive(key), Some(json!(key)));
+    }
+    for key in ["", "\"a\"", " a\0\r"] {
+        assert_eq!(in_archive(&json!(key).to_string()), Some(json!(key)));
+
+        let record = json!({"decision": {}, "flow_hash": "00", "input": {"card": key}});
+        assert_eq!(read_key(&record.to_string()), Some(json!(key)));
+    }
+    assert_eq!(in_archive(""), None);
+    assert_eq!(read_key("id,card\nx, a\n"), Some(json!("a")));
+}
 
 #[test]
 fn every_form_gives_the_clean_rows() {

@@ -6,7 +6,7 @@ use std::io::{BufWriter, Write};
 use serde_json::{Map, Value as Json};
 use verdict_decisions::decision::REDACTED;
 use verdict_history_files::{RECORD_MEMBER, attachment_of};
-use verdict_tables::{ReadOptions, TableReader};
+use verdict_tables::{EXPORT_COLUMNS, ReadOptions, TableReader};
 
 use super::Purpose;
 use crate::Failure;
@@ -18,7 +18,7 @@ const NAMES_MAX: usize = 32;
 /// Returns whether a table has the columns of an export.
 #[must_use]
 pub fn is_export(columns: &[String]) -> bool {
-    ["decision", "flow_hash", "input"].iter().all(|name| columns.iter().any(|it| it == name))
+    EXPORT_COLUMNS.iter().all(|name| columns.iter().any(|it| it == name))
 }
 
 /// Returns a table with one row for each record.

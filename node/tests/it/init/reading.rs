@@ -112,6 +112,30 @@ fn a_backtest_warns_of_an_empty_key_unless_its_field_says_absent() {
 }
 
 #[test]
+fn the_keys_of_an_export_stay_as_the_node_has_recorded_them() {
+    let folder = files("", "");
+    let folder = folder.path();
+
+    let keys = ["a", " a", "", " ", "NA", "null", "4711.0", "4711", "\"a\""];
+    let mut lines = String::new();
+    for (minute, key) in keys.iter().chain(&keys).enumerate() {
+        let as_of = format!("2026-01-01T00:{minute:02}:00Z");
+        let record = json!({
+            "decision": {"decision_id": minute, "as_of": as_of, "outcome": "approve"},
+            "flow_hash": "00", "input": {"card_no": key}, "observed": [],
+        });
+        writeln!(lines, "{record}").unwrap();
+    }
+    fs::write(folder.join("e.jsonl"), lines).unwrap();
+
+    let line = FEATURES.replace("p.csv", "e.jsonl");
+    assert_eq!(read(folder, &line, "tries").0, "0,0,0,0,0,0,0,0,0,1,1,1,1,1,1,1,1,1");
+
+    let report = succeed(folder, "backtest --catalogue c --flow pay --data e.jsonl");
+    assert_eq!(report["problems"], json!({}));
+}
+
+#[test]
 fn headers_may_be_in_capitals() {
     let folder = files("", "ID,TIME,METRIC,VALUE|a,2026-01-03,back,0|b,2026-01-04,back,1");
     let payments = "ID,TIME,CARD NO\na,2026-01-01,c\nb,2026-01-02,c\nc,2026-02-01,c\n";
