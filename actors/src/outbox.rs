@@ -15,14 +15,17 @@ mod file;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use verdict_config::{Code, TimestampMs};
 use verdict_journal::JournalError;
+use verdict_windows::Origin;
 
 use crate::outcome_input::NewOutcomeInput;
+use crate::windows::peers::{OutcomeNames, WindowPeers};
 use file::{OutboxFile, Row};
 
 /// An entry for another node.
@@ -52,8 +55,11 @@ impl OutboxEntry {
         Self::Order { unit, sealed: hex::encode(sealed), issued_ms }
     }
 
-    const fn is_erasure(&self) -> bool {
-        matches!(self, Self::Erasure(_) | Self::Order { .. })
+    fn outcome_hash(&self) -> Option<u64> {
+        match self {
+            Self::Outcome(outcome) => Some(OutcomeNames::hash_name(&outcome.metric)),
+            Self::Erasure(_) | Self::Order { .. } => None,
+        }
     }
 }
 
@@ -120,6 +126,10 @@ struct OutboxState {
     rows: BTreeMap<u64, VecDeque<Row>>,
     /// Waiting entries by the hash of their node and content.
     known: HashMap<u128, u64>,
+    /// The number of waiting outcomes by their hashed name.
+    outcomes: BTreeMap<u64, u64>,
+    /// The windows that get these names.
+    windows: Weak<WindowPeers>,
     entries: usize,
     bytes: u64,
     next_sequence: u64,
@@ -154,6 +164,8 @@ impl Outbox {
             file,
             rows: BTreeMap::new(),
             known: HashMap::new(),
+            outcomes: BTreeMap::new(),
+            windows: Weak::new(),
             entries: 0,
             bytes: 0,
             next_sequence: found.next_sequence,
@@ -167,6 +179,13 @@ impl Outbox {
         let (folder, changed) = (folder.to_owned(), Notify::new());
         let outbox = Self { folder, limits, state, changed, corrupted_at };
         Ok((outbox, found.damaged))
+    }
+
+    /// Reports the names of the waiting outcomes to the windows, now and after each change.
+    pub fn report_to(&self, windows: &Arc<WindowPeers>) {
+        let mut state = self.state.lock();
+        state.windows = Arc::downgrade(windows);
+        state.report_outcomes();
     }
 
     /// Stores entries for a node, in order. Returns when they survive a machine crash.
@@ -203,6 +222,7 @@ impl Outbox {
             for row in rows {
                 state.push(node_id, row);
             }
+            state.report_outcomes();
             state.file.handle()
         };
         // The sync is outside the lock, so that it covers concurrent writes too.
@@ -257,7 +277,8 @@ impl Outbox {
         let (rows, file) = {
             let state = self.state.lock();
             let rows = state.rows.get(&node_id).into_iter().flatten();
-            let wanted = rows.filter(|row| row.erasure && row.sequence > after).take(count);
+            let wanted =
+                rows.filter(|row| row.outcome.is_none() && row.sequence > after).take(count);
             (wanted.copied().collect::<Vec<_>>(), state.file.handle())
         };
         rows.into_iter()
@@ -309,10 +330,13 @@ impl Outbox {
     /// A disk error. The entries are then sent again.
     pub fn done(&self, node_id: u64, through: u64) -> Result<(), JournalError> {
         let mut state = self.state.lock();
-        let OutboxState { rows, known, entries, bytes, .. } = &mut *state;
+        let OutboxState { rows, known, outcomes, entries, bytes, .. } = &mut *state;
         let Some(waiting) = rows.get_mut(&node_id) else { return Ok(()) };
         while let Some(row) = waiting.front().filter(|row| row.sequence <= through) {
             known.remove(&row.content);
+            if let Some(count) = row.outcome.and_then(|hash| outcomes.get_mut(&hash)) {
+                *count -= 1;
+            }
             *entries -= 1;
             *bytes -= row.bytes;
             waiting.pop_front();
@@ -320,6 +344,9 @@ impl Outbox {
         if waiting.is_empty() {
             rows.remove(&node_id);
         }
+        outcomes.retain(|_, count| *count > 0);
+        state.report_outcomes();
+
         state.file.done(node_id, through)?;
         let OutboxState { file, rows, .. } = &mut *state;
         file.compact(rows)
@@ -368,5 +395,15 @@ impl OutboxState {
         self.bytes += row.bytes;
         self.known.insert(row.content, row.sequence);
         self.rows.entry(node_id).or_default().push_back(row);
+        if let Some(hash) = row.outcome {
+            *self.outcomes.entry(hash).or_default() += 1;
+        }
+    }
+
+    fn report_outcomes(&self) {
+        if let Some(windows) = self.windows.upgrade() {
+            let names = OutcomeNames::new(self.outcomes.keys().copied());
+            windows.set_pending_outcomes(Origin::Own, names);
+        }
     }
 }

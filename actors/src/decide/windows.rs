@@ -67,6 +67,7 @@ impl Decision<'_> {
             }
         }
 
+        self.check_outboxes(session, &mut read, started);
         self.finish_read(session, read);
         self.durations.windows = Some(started.elapsed());
         self.durations.starts_us.windows = self.timing.microseconds_until(started) as u32;
@@ -126,6 +127,20 @@ impl Decision<'_> {
         if is_partial && !read.causes.marks().is_partial {
             let is_dated = session.as_of() != self.timing.received_at;
             read.causes.add(if is_dated { Cause::Time } else { Cause::MissingEvents });
+        }
+    }
+
+    /// Adds the causes for which a window over labels may lack an acknowledged outcome.
+    fn check_outboxes(&self, session: &Session, read: &mut Read, started: Instant) {
+        let peers = &self.core.window_peers;
+        for query in session.window_queries().iter().filter(|query| query.read.counts_labels()) {
+            let may_lack =
+                peers.may_lack_label(&self.served.flow, &query.read, started, read.lag_ms);
+            read.causes.add_if(Cause::PendingLabel, may_lack);
+
+            // Only batches report outboxes, so their lag also matters for a window in Valkey.
+            let lag_ms = read.horizon.map_or(0, |horizon| peers.judge(horizon).0);
+            read.causes.add_if(Cause::Lag, lag_ms >= peers.settings().partial_after_ms);
         }
     }
 

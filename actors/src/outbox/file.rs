@@ -31,7 +31,8 @@ pub struct Row {
     pub at: TimestampMs,
     /// Hash of its node and content.
     pub content: u128,
-    pub erasure: bool,
+    /// The hashed name of an outcome; `None` for an erasure.
+    pub outcome: Option<u64>,
     /// Size of its frame in bytes.
     pub bytes: u64,
     offset: u64,
@@ -150,7 +151,7 @@ impl OutboxFile {
                 sequence,
                 at: frame.put.at,
                 content: frame.content,
-                erasure: frame.put.kept.is_erasure(),
+                outcome: frame.put.kept.outcome_hash(),
                 bytes: written,
                 offset,
             });
@@ -249,7 +250,7 @@ fn recover(bytes: &[u8]) -> Result<(RecoveredEntries, u64), JournalError> {
                     sequence: put.sequence,
                     at: put.at,
                     content: content_hash_for_node(put.node_id, &put.kept)?,
-                    erasure: put.kept.is_erasure(),
+                    outcome: put.kept.outcome_hash(),
                     bytes: (HEADER_BYTES + header.length) as u64,
                     offset: at as u64,
                 };

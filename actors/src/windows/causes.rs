@@ -13,6 +13,8 @@ pub(crate) enum Cause {
     Time,
     /// The sender may have earlier requests that are undecided, or outcomes that are unreported.
     Order,
+    /// An acknowledged outcome waits for the journal of its decision.
+    PendingLabel,
     /// A window may include the first attempt of this retry.
     Retry,
     /// A full store or Valkey has dropped counts.
@@ -26,12 +28,13 @@ pub(crate) enum Cause {
 }
 
 /// The causes of `windows_partial`, with their names in the metric and the status.
-const PARTIAL: [(Cause, &str); 7] = [
+const PARTIAL: [(Cause, &str); 8] = [
     (Cause::Lag, "windows_lag"),
     (Cause::Backfill, "windows_backfill"),
     (Cause::MissingEvents, "windows_missing_events"),
     (Cause::Time, "windows_time"),
     (Cause::Order, "windows_order"),
+    (Cause::PendingLabel, "windows_pending_label"),
     (Cause::Retry, "windows_retry"),
     (Cause::Evicted, "windows_evicted"),
 ];

@@ -4,6 +4,7 @@
 //! the roster is empty, and a decision pays for one atomic load.
 
 mod departures;
+mod pending;
 mod quiet;
 
 use std::path::Path;
@@ -13,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use futures::future::BoxFuture;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use verdict_compiler::ServingState;
@@ -22,13 +23,17 @@ use verdict_config::definition::allows_region;
 use verdict_config::settings::WindowsSettings;
 use verdict_decisions::CompiledFlow;
 use verdict_journal::JournalError;
+use verdict_rules::WindowRead;
 use verdict_time::BootInstant;
+use verdict_windows::Origin;
 use verdict_windows::lag::{self, Departure};
 
 use crate::placement::PlacedMember;
 use crate::recording::DecisionResponse;
 use crate::windows::readings::Readings;
 use departures::DepartureFile;
+pub use pending::OutcomeNames;
+use pending::PendingOutcomes;
 pub use quiet::{Quiet, START_HOLD, StopProof};
 
 /// The longest wait of a removal for the member's last counts.
@@ -107,6 +112,7 @@ pub struct WindowPeers {
     roster: ArcSwap<Vec<WindowPeer>>,
     roster_version: AtomicU64,
     departures: DepartureFile,
+    pending: RwLock<PendingOutcomes>,
     /// Whether there is no other member, and no removed one.
     is_alone: AtomicBool,
     recorded: Notify,
@@ -134,6 +140,7 @@ impl WindowPeers {
             roster_version: AtomicU64::new(0),
             is_alone: AtomicBool::new(departures.list.load().is_empty()),
             departures,
+            pending: RwLock::default(),
             recorded: Notify::new(),
             active_until: Mutex::default(),
             first_decisions: OnceLock::new(),
@@ -190,6 +197,79 @@ impl WindowPeers {
         self.roster.store(Arc::new(roster));
         self.roster_version.fetch_add(1, Ordering::Release);
         self.is_alone.store(is_alone, Ordering::Release);
+
+        let mut pending = self.pending.write();
+        for removed in known.iter().filter(|peer| !self.is_member(peer.node_id)) {
+            pending.set(Origin::Member(removed.node_id), OutcomeNames::default(), self.now());
+        }
+    }
+
+    fn is_member(&self, node_id: u64) -> bool {
+        self.roster.load().iter().any(|peer| peer.node_id == node_id)
+    }
+
+    /// Returns the names of the outcomes that wait in a node's outbox.
+    #[must_use]
+    pub fn pending_outcomes(&self, holder: Origin) -> OutcomeNames {
+        self.pending.read().names_at(holder)
+    }
+
+    /// Replaces the names of the outcomes that wait in a node's outbox.
+    pub fn set_pending_outcomes(&self, holder: Origin, names: OutcomeNames) {
+        if self.pending_outcomes(holder) == names {
+            return;
+        }
+
+        let mut pending = self.pending.write();
+        // Nothing would end the late report of a removed member.
+        if matches!(holder, Origin::Member(node_id) if !self.is_member(node_id)) {
+            return;
+        }
+        let now = self.now();
+        pending.forget_deliveries(now.saturating_sub(self.unmarked_lag_max()));
+        pending.set(holder, names, now);
+        drop(pending);
+
+        self.note_activity();
+        self.notify_record();
+    }
+
+    /// Returns the longest time for which this node can lack a member's event without a mark for its lag.
+    fn unmarked_lag_max(&self) -> Duration {
+        START_HOLD + Duration::from_millis(self.settings.partial_after_ms)
+    }
+
+    /// Returns whether a window may lack a label that waits in an outbox, or has just left one.
+    /// The read of the window `began` at that instant, and its store has reported `lag_ms`.
+    pub(crate) fn may_lack_label(
+        &self,
+        flow: &CompiledFlow,
+        window: &WindowRead,
+        began: Instant,
+        lag_ms: u64,
+    ) -> bool {
+        if !window.counts_labels() {
+            return false;
+        }
+
+        let pending = self.pending.read();
+        let now = self.now();
+        let oldest = now.saturating_sub(self.unmarked_lag_max());
+        if pending.is_empty_since(oldest) {
+            return false;
+        }
+
+        // A starting member takes outcomes during its quiet time, so only its batches count here.
+        let mut counted_until = now.saturating_sub(began.elapsed() + Duration::from_millis(lag_ms));
+        for peer in self.roster.load().iter() {
+            counted_until = counted_until.min(peer.complete_at().unwrap_or_default());
+        }
+
+        let since = counted_until.max(oldest);
+        let label = flow.counted_label(window.counted_flow(flow.name()));
+        label.is_some_and(|label| {
+            label.outcome_names().any(|name| pending.has_waited_since(name, since))
+        })
     }
 
     /// Makes the coverage of a new member count.

@@ -16,6 +16,8 @@ mod idle;
 mod language;
 #[path = "regions/long_memory.rs"]
 mod long_memory;
+#[path = "regions/pending_labels.rs"]
+mod pending_labels;
 #[path = "regions/placement.rs"]
 mod placement;
 #[path = "regions/proof.rs"]

@@ -25,10 +25,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
+use verdict_actors::windows::peers::OutcomeNames;
 use verdict_actors::windows::readings::BatchReadings;
 use verdict_actors::{Handle, ReplicaPage};
-use verdict_consensus::{Log, PeerChannel, REGIONS_SINCE};
+use verdict_consensus::{FATES_SINCE, Log, PeerChannel, REGIONS_SINCE};
 use verdict_supervision::spawn;
+use verdict_windows::Origin;
 
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::windows::links::task_error;
@@ -77,6 +79,8 @@ pub(crate) enum WindowResponse {
     Replica(Option<ReplicaPage>),
     /// The state of that member's stop.
     Stop(witnesses::StopReport),
+    /// A batch with readings, while outcomes wait in the origin's outbox. From cluster version 13 on.
+    BatchWithOutbox(Box<origin::BatchResponse>, BatchReadings, OutcomeNames),
 }
 
 impl Topic for WindowRequest {
@@ -101,8 +105,15 @@ impl Topic for WindowRequest {
                 WindowResponse::Batch(Box::new(response))
             }
             Self::BatchWithReadings(request) => {
+                let Incoming { cluster, runtime, .. } = incoming;
                 let (response, readings) = next_batch(incoming, request).await?;
-                WindowResponse::BatchWithReadings(Box::new(response), readings)
+
+                let pending = runtime.windows().window_peers().pending_outcomes(Origin::Own);
+                if pending.is_empty() || cluster.log().command_version() < FATES_SINCE {
+                    WindowResponse::BatchWithReadings(Box::new(response), readings)
+                } else {
+                    WindowResponse::BatchWithOutbox(Box::new(response), readings, pending)
+                }
             }
             Self::Stop(request) => {
                 let Incoming { cluster, runtime, .. } = incoming;

@@ -1,6 +1,7 @@
 //! Exact windows for other members, and the windows of one key for operators.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use verdict_config::{TimestampMs, Value};
 use verdict_journal::slot_of_key;
@@ -58,6 +59,7 @@ impl<'a> Windows<'a> {
         key: &Value,
         as_of: TimestampMs,
     ) -> Option<WindowParts> {
+        let started = Instant::now();
         let (core, journal) = (&self.core, &self.core.recording.journal);
         let horizon = core.window_peers.horizon(state, &served.flow, as_of);
         let lacks_past = core.filling.lacks_past(state, served, as_of, |it| it.text == read.text);
@@ -93,6 +95,7 @@ impl<'a> Windows<'a> {
             reserved: Vec::new(),
             deadline: None,
         };
+        let mut lag_ms = horizon.map_or(0, |horizon| core.window_peers.judge(horizon).0);
         if read.storage.in_valkey {
             parts = WindowParts { value: None, is_partial: true, home: None, ..parts };
         }
@@ -100,10 +103,15 @@ impl<'a> Windows<'a> {
             && let Some(mut found) = valkey.look_up(&lookup).await
             && let Some(reading) = found.readings.pop().flatten()
         {
+            lag_ms = lag_ms.max(found.lag_ms);
             parts.value = reading.value.ok();
             parts.is_partial =
                 lacks_past || found.is_partial || horizon.is_some_and(|it| it.has_gap);
         }
+
+        let peers = &core.window_peers;
+        parts.is_partial |= read.counts_labels() && lag_ms >= peers.settings().partial_after_ms;
+        parts.is_partial |= peers.may_lack_label(&served.flow, read, started, lag_ms);
         Some(parts)
     }
 }

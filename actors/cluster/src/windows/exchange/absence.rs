@@ -8,6 +8,7 @@ use std::time::Duration;
 use verdict_actors::windows::peers::{Quiet, START_HOLD};
 use verdict_config::Code;
 use verdict_consensus::{Log, PeerError};
+use verdict_windows::Origin;
 
 use super::witnesses::{self, StopReport};
 use crate::duty::Agent;
@@ -74,7 +75,13 @@ impl Absence {
 
         for report in witnesses::request_reports(agent, self.node_id).await {
             match report {
-                StopReport::Holds(proof) => self.quiet.adopt(proof, now),
+                StopReport::Holds(proof, pending) => {
+                    if !pending.is_empty() {
+                        let peers = agent.runtime.windows().window_peers();
+                        peers.set_pending_outcomes(Origin::Member(self.node_id), pending);
+                    }
+                    self.quiet.adopt(proof, now);
+                }
                 StopReport::Returned => {
                     tracing::debug!(node_id = self.node_id, "a stopped member has reached another");
                     self.quiet.note_return();

@@ -10,11 +10,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-use verdict_actors::windows::peers::{Quiet, WindowPeer};
+use verdict_actors::windows::peers::{OutcomeNames, Quiet, WindowPeer};
+use verdict_actors::windows::readings::BatchReadings;
 use verdict_backoff::BackOff;
 use verdict_config::Code;
 use verdict_consensus::{APPLICATIONS_SINCE, FATES_SINCE, Log};
-use verdict_windows::{Batch, lag};
+use verdict_windows::{Batch, Origin, lag};
 
 use super::absence::Absence;
 use super::origin::{BatchRequest, BatchResponse};
@@ -49,7 +50,10 @@ impl Duty for ExchangeWindows {
     const PERIOD: Duration = Duration::from_millis(500);
 
     fn new(agent: &Agent) -> Self {
-        agent.runtime.windows().window_peers().set_first_decisions(Arc::new(agent.cluster.clone()));
+        let peers = agent.runtime.windows().window_peers();
+        peers.set_first_decisions(Arc::new(agent.cluster.clone()));
+        agent.cluster.outbox().report_to(peers);
+
         Self {
             tasks: JoinSet::new(),
             pulling: BTreeMap::new(),
@@ -298,12 +302,15 @@ impl Receiver {
             true => WindowRequest::BatchWithReadings(request),
             false => WindowRequest::Batch(request),
         };
-        let response = match cluster.request(self.node_id, &request).await? {
-            WindowResponse::Batch(response) => response,
+        let (response, readings, pending) = match cluster.request(self.node_id, &request).await? {
+            WindowResponse::Batch(response) => {
+                (response, BatchReadings::default(), OutcomeNames::default())
+            }
             WindowResponse::BatchWithReadings(response, readings) => {
-                // They must be here before the batch, which makes their requests known.
-                peers.readings.receive(self.node_id, readings);
-                response
+                (response, readings, OutcomeNames::default())
+            }
+            WindowResponse::BatchWithOutbox(response, readings, pending) => {
+                (response, readings, pending)
             }
             WindowResponse::Key(_)
             | WindowResponse::Relay(_)
@@ -312,6 +319,11 @@ impl Receiver {
                 return Err(ClusterError::unexpected_response());
             }
         };
+
+        // Both must be here before the batch, which makes requests known and ends the lag.
+        peers.readings.receive(self.node_id, readings);
+        peers.set_pending_outcomes(Origin::Member(self.node_id), pending);
+
         let BatchResponse { batch, held_us, withheld, newest_member, departures } = *response;
         let complete_at = lag::complete_at(sent, Duration::from_micros(held_us), peers.now());
         if key::in_use(&cluster, &runtime) != Some(key) {

@@ -7,9 +7,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
-use verdict_actors::windows::peers::StopProof;
+use verdict_actors::windows::peers::{OutcomeNames, StopProof};
 use verdict_consensus::{FATES_SINCE, Log};
-use verdict_windows::{Cursor, Scope};
+use verdict_windows::{Cursor, Origin, Scope};
 
 use super::relay::served_flows;
 use super::{WindowRequest, WindowResponse};
@@ -29,8 +29,8 @@ pub(crate) struct StopRequest {
 /// The state of that stop at the member that responds.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum StopReport {
-    /// The stopped member has decided nothing after that batch.
-    Holds(StopProof),
+    /// The stopped member has decided nothing after that batch, and these outcomes wait in its outbox.
+    Holds(StopProof, OutcomeNames),
     /// It has run again.
     Returned,
     Unknown,
@@ -63,7 +63,7 @@ pub(super) async fn request_reports(agent: &Agent, node_id: u64) -> Vec<StopRepo
 
     // This region may have got a flow since the stop, whose counts no batch has brought.
     if served_flows(&agent.runtime).iter().any(|flow| cursor.lacks(Scope::of_flow(flow))) {
-        reports.retain(|report| !matches!(report, StopReport::Holds(_)));
+        reports.retain(|report| !matches!(report, StopReport::Holds(..)));
     }
     reports
 }
@@ -92,5 +92,8 @@ pub(super) fn report(runtime: &Handle, request: &StopRequest) -> StopReport {
     }
 
     let sender_has_all = cursor.sequence() <= request.cursor.sequence();
-    proof.filter(|_| sender_has_all).map_or(StopReport::Unknown, StopReport::Holds)
+    let pending = peers.pending_outcomes(Origin::Member(request.node_id));
+    proof
+        .filter(|_| sender_has_all)
+        .map_or(StopReport::Unknown, |proof| StopReport::Holds(proof, pending))
 }
