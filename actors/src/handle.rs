@@ -32,7 +32,7 @@ use verdict_supervision::spawn::TaskError;
 use verdict_supervision::supervisor::{ChildSpec, SupervisorMessage, TreeNode};
 
 use crate::core::RuntimeCore;
-use crate::decide::{Timing, catch_panic, decide};
+use crate::decide::{Timing, catch_panic, decide, supply_ahead};
 use crate::error::RuntimeError;
 use crate::monitoring::monitor::Monitor;
 use crate::observation::Subscription;
@@ -44,6 +44,7 @@ pub use changes::plan::apply_offline;
 pub use changes::{Proposal, Proposed, Rollback};
 pub use experiments::export::{EventPage, EventQuery};
 pub use experiments::exposures::ExposurePage;
+pub use growth::{SENTINELS_ALERT, VALKEY_ALERT};
 pub use health::{Readiness, RuntimeStatus};
 pub(crate) use journals::{apply_policy, retention_child};
 pub use models::infer::{Inferred, RowError};
@@ -123,7 +124,7 @@ impl Handle {
         let _admitted = self.admit()?;
         self.core.fitness.check().map_err(RuntimeError::OutOfService)?;
         let state = self.state_for(options).await?;
-        catch_panic(decide(&self.core, &state, flow, request, options.timing)).await
+        catch_panic(decide(&self.core, &state, flow, request, options.timing, None)).await
     }
 
     /// Parses the body of a request to a flow, for [`Self::decide_parsed`].
@@ -157,7 +158,7 @@ impl Handle {
 
         // Pinned here, the future is not copied into the one around it.
         let deciding =
-            std::pin::pin!(decide(&self.core, &parsed.state, parsed.flow, parsed.request, timing));
+            std::pin::pin!(decide(&self.core, &parsed.state, parsed.flow, parsed.request, timing, None));
         catch_panic(deciding).await
     }
 
@@ -182,27 +183,41 @@ impl Handle {
         self.core.check_serves(&state, served)?;
         let (core, state) = (&self.core, &state);
         let rollout = state.rollouts.of_flow(flow);
-        let other = rollout.and_then(|it| it.other_flow()).filter(|it| !served.has_windows_of(it));
+        let other = rollout.and_then(|it| it.other_flow());
+        let has_sources =
+            other.iter().chain([served]).any(|arm| !arm.flow.definition().sources.is_empty());
+        let other = other.filter(|it| !served.has_windows_of(it));
         let other = other.as_ref().map(|other| &*other.flow);
-        let mut order = BatchOrder::new(&core.recording.journal, &served.flow, other);
+        let mut order = BatchOrder::new(&core.recording.journal, &served.flow, other, has_sources);
         let refusal = &OnceLock::<RuntimeError>::new();
         let deciding = requests.into_iter().map(|request| {
             let turn = request.as_ref().map(|request| order.add(request)).unwrap_or_default();
             async move {
+                let timing = Timing { is_patient: true, ..options.timing };
+                let ahead = match &request {
+                    Ok(request) if turn.asks_ahead && refusal.get().is_none() => {
+                        let asking = Box::pin(supply_ahead(core, state, served, request, timing));
+                        // The decision meets the same error, and reports it.
+                        catch_panic(asking).await.ok().flatten()
+                    }
+                    _ => None,
+                };
+
                 let _end_signal = turn.wait().await;
                 // Most decisions wait for nothing. Without a pause, a batch would keep other
                 // requests from this thread.
                 tokio::task::yield_now().await;
-                // An item's time starts with its turn. The deadline applies to the whole batch.
-                let received = std::time::Instant::now();
-                let timing = Timing { received, is_patient: true, ..options.timing };
+                // An item's time lacks the wait for its turn. The deadline applies to the whole batch.
+                let now = std::time::Instant::now();
+                let received = ahead.as_ref().and_then(|ahead| now.checked_sub(ahead.took));
+                let timing = Timing { received: received.unwrap_or(now), ..timing };
                 let request = request?;
                 // This item would overtake the refused one, and its windows would lack that.
                 if let Some(error) = refusal.get() {
                     return Err(error.clone());
                 }
 
-                let result = catch_panic(decide(core, state, flow, request, timing)).await;
+                let result = catch_panic(decide(core, state, flow, request, timing, ahead)).await;
                 if let Err(error) = &result
                     && timing.is_ordered
                     && error.is_retryable()

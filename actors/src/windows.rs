@@ -9,8 +9,3 @@ pub mod peers;
 pub mod readings;
 pub(crate) mod reserved;
 pub(crate) mod valkey;
-
-/// The alert of a node whose Valkey cannot be used, or lacks events.
-pub const VALKEY_ALERT: &str = "valkey_failing";
-/// The alert of a node to which no Sentinel names Valkey's primary.
-pub const SENTINELS_ALERT: &str = "sentinels_failing";

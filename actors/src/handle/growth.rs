@@ -10,7 +10,6 @@ use verdict_time::CalendarInstant;
 
 use crate::core::RuntimeCore;
 use crate::limits::{Limit, LimitUse};
-use crate::windows::{SENTINELS_ALERT, VALKEY_ALERT};
 
 /// The time after an eviction for which its alert fires.
 const EVICTION_ALERT_TIME: Duration = Duration::from_hours(1);
@@ -22,6 +21,10 @@ const DEGRADED_ALERT: &str = "decisions_degraded";
 const LIMIT_ALERT: &str = "limit_near";
 const EVICTION_ALERT: &str = "windows_evicted";
 const SOURCE_ALERT: &str = "source_failing";
+/// The alert of a node whose Valkey cannot be used, or lacks events.
+pub const VALKEY_ALERT: &str = "valkey_failing";
+/// The alert of a node to which no Sentinel names Valkey's primary.
+pub const SENTINELS_ALERT: &str = "sentinels_failing";
 
 /// Measures the limits, if that is due. Blocking.
 pub(super) fn measure(core: &RuntimeCore) {

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::Instant;
-use verdict_actors::Handle;
-use verdict_actors::windows::{SENTINELS_ALERT, VALKEY_ALERT};
+use verdict_actors::{Handle, SENTINELS_ALERT, VALKEY_ALERT};
 use verdict_api::StopSafety;
 use verdict_cluster::ClusterError;
 use verdict_cluster::journals::{Sources, listings};
