@@ -10,6 +10,7 @@ from . import losses, primaries
 
 CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "sentinel": primaries.check_sentinel,
+    "absent-sentinel": primaries.check_absent_sentinel,
     "two-primaries": primaries.check_two_primaries,
     "credentials": primaries.check_credentials,
     "hidden-policy": primaries.check_hidden_policy,

@@ -85,6 +85,7 @@ def check_zone_with_replica(stack: ExitStack, program: Path) -> None:
     """The holder of a replica sends the lost events of its owner, and the owner does not repeat them."""
     first, lost = lose_zone(stack, program, copies=True)
     wait("the events are back", lambda: first.peek("long", "card") == (7, ["windows_partial"]))
+    wait("a warning names the node", lambda: "node 3 is away" in first.warnings())
 
     lost.start()
     first.expect("long", "card", 7)

@@ -8,7 +8,7 @@ import threading
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from deploy_checks.common import make_certificate, require, wait
+from deploy_checks.common import attempt, make_certificate, require, wait
 
 from .processes import Node, Server, free_port
 
@@ -43,6 +43,34 @@ def check_sentinel(stack: ExitStack, program: Path) -> None:
     sentinel.kill()
     node.pay("long", ["card"])
     node.expect("long", "card", 8)
+
+
+def check_absent_sentinel(stack: ExitStack, program: Path) -> None:
+    """Without its Sentinel a node warns, and connects again only to the same process as a primary."""
+    server = Server(stack, "user verdict on >data ~* +@all -client")
+    sentinel = Server(stack, f"sentinel monitor shop 127.0.0.1 {server.port} 1", "user verdict on >data +@all")
+    node = Node(stack, program, [sentinel.url.replace("//", "//verdict:data@")])
+    node.put_flow("long", "1h")
+    require("setinfo" not in server.ask("acl log"), "a connection leaves a denial")
+
+    sentinel.kill()
+    wait("a warning names the Sentinel", lambda: f":{sentinel.port}" in node.warnings())
+    require("no Sentinel" in str(node.call("/v1/admin/safe-to-stop")["warnings"]), "safe-to-stop does not warn")
+    server.ask("client kill user verdict")
+    node.pay("long", ["card"])
+    node.expect("long", "card", 1)
+
+    other = Server(stack)
+    server.ask(f"replicaof 127.0.0.1 {other.port}")
+    wait("the node refuses a replica", lambda: "is a replica" in node.warnings())
+    server.kill()
+    server.start()
+    wait("the node refuses a new process", lambda: "may have restarted" in node.warnings())
+    require("windows_partial" in str(node.call("/v1/admin/safe-to-stop")["warnings"]), "safe-to-stop does not warn")
+
+    sentinel.start()
+    node.expect("long", "card", 1)
+    wait("the warning ends", lambda: "Sentinel" not in node.warnings())
 
 
 def check_two_primaries(stack: ExitStack, program: Path) -> None:
@@ -87,6 +115,15 @@ def check_credentials(stack: ExitStack, program: Path) -> None:
     server.login = [*login, "second"]
     server.start()
     node.expect("long", "card", 1)
+    wait("a metric has its end", lambda: node.metric('verdict_certificate_end_seconds{certificate="valkey"}'))
+
+    node.kill()
+    make_certificate(Path("other.crt"), key, "localhost")
+    for command in ["check-config", "node"]:
+        data_dir = f"node.data_dir={node.folder / 'data'}"
+        done = attempt(program, command, "--config", node.folder / "node.toml", "--set", data_dir)
+        text = done.stdout + done.stderr
+        require(done.returncode and "no pair" in text and "VD0812 VD0812" not in text, f"{command} prints {text}")
 
 
 def check_hidden_policy(stack: ExitStack, program: Path) -> None:
@@ -128,6 +165,7 @@ def check_hung_primary(stack: ExitStack, program: Path) -> None:
     node.put_flow("long", "1h")
     hung.signal(signal.SIGSTOP)
     wait("its lanes are down", lambda: node.metric("verdict_valkey_lanes_down") >= own_lanes)
+    wait("a warning has its address", lambda: f":{hung.port}" in node.warnings())
 
     cards = [f"card-{number}" for number in range(30)]
     made = zip(cards, node.pay("long", cards), strict=True)
