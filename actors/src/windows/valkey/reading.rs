@@ -22,8 +22,7 @@ use super::feed::next_place;
 use super::key_read::KeyRequest;
 use super::view::View;
 use crate::windows::filling::window_id;
-use crate::windows::peers::Horizon;
-use crate::windows::peers::WindowPeer;
+use crate::windows::peers::{Horizon, WindowPeer};
 use crate::windows::reserved::Reservations;
 
 const CANCELLED_MAX: usize = 1_024;
