@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-from . import losses, primaries
+from . import labels, losses, primaries
 
 CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "sentinel": primaries.check_sentinel,
@@ -16,6 +16,7 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "hidden-policy": primaries.check_hidden_policy,
     "hung-primary": primaries.check_hung_primary,
     "refill": losses.check_refill,
+    "pending-label": labels.check_pending_label,
     "zone-with-replica": losses.check_zone_with_replica,
     "zone-without-replica": losses.check_zone_without_replica,
 }

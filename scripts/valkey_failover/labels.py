@@ -1,0 +1,57 @@
+"""A window over labels in Valkey, while the node of a decision is away."""
+
+import signal
+from contextlib import ExitStack
+from pathlib import Path
+
+from deploy_checks.common import require, wait
+
+from .processes import Node, Server
+
+
+def put_label_flow(node: Node) -> None:
+    label = {"label": "fraud", "outcomes": [{"outcome": "chargeback", "means": "positive"}], "mature_after": "9d"}
+    flow = {
+        "flow": "pay",
+        "label": "fraud",
+        "fields": {"card": {"type": "string"}},
+        "windows": {"frauds": {"of": "count", "over": "30d", "key": "card", "where": 'label == "positive"'}},
+        "window_store": "valkey",
+    }
+    changes = [
+        {"kind": "label", "name": "fraud", "op": "put", "body": label},
+        {"kind": "flow", "name": "pay", "op": "put", "body": flow},
+    ]
+    change = {"request_id": "label-flow", "why": "a check", "changes": changes}
+    wait("the flow is applied", lambda: node.call("/v1/changes", change))
+
+
+def check_pending_label(stack: ExitStack, program: Path) -> None:
+    """A chargeback that waits for a stopped or killed node marks its window on every node until it counts."""
+    urls = [Server(stack).url]
+    first = Node(stack, program, urls)
+    second = Node(stack, program, urls, {"cluster.join": first.call("/v1/admin/tokens", {})["token"]})
+    away = Node(stack, program, urls, {"cluster.join": first.call("/v1/admin/tokens", {})["token"]})
+    put_label_flow(first)
+
+    def check_absence(card: str, ending: signal.Signals) -> None:
+        for node in (away, second, first):
+            node.expect("pay", card, 0)
+        [payment] = away.pay("pay", [card])
+        wait("the record is stored", lambda: away.call(f"/v1/decisions/{payment['decision_id']}"))
+
+        away.signal(ending)
+        wait("the node has ended", lambda: away.child and away.child.poll() is not None)
+
+        outcome = {"id": card, "decision_id": payment["decision_id"], "metric": "chargeback", "value": True}
+        [receipt] = first.call("/v1/outcomes", {"outcomes": [outcome]})["outcomes"]
+        require(receipt["state"] == "pending", f"the chargeback does not wait: {receipt}")
+        require("windows_partial" in first.peek("pay", card)[1], "the node with the chargeback has no mark")
+        wait("another node has the mark", lambda: "windows_partial" in second.peek("pay", card)[1])
+
+        away.start()
+        for node in (away, second, first):
+            node.expect("pay", card, 1)
+
+    check_absence("stopped", signal.SIGTERM)
+    check_absence("killed", signal.SIGKILL)
