@@ -27,8 +27,12 @@ def check_refill(stack: ExitStack, program: Path) -> None:
     require(node.metric(RESENT) == before, "expired events are sent again")
 
     node.put_flow("long", "30d")
-    for _ in range(batches):
+    # Enough payments for a fold, so that the erased ones could share a bucket with the new ones.
+    node.pay("long", ["returned"] * 40)
+    for batch in range(batches):
         node.pay("long", cards)
+        if batch == batches // 2:
+            node.fetch("/v1/units/returned", method="DELETE")
     as_of = datetime.now(UTC).isoformat(timespec="seconds")
     node.visit("long", "earlier", as_of)
     node.pay("short", ["last"])
@@ -41,11 +45,13 @@ def check_refill(stack: ExitStack, program: Path) -> None:
     require("windows_evicted" in node.peek("long", cards[0])[1], "the long window has no mark during its refill")
 
     node.visit("long", "later", as_of)
+    node.pay("long", ["returned"] * 40)
     node.pay("long", cards)
     node.start()
     for card in cards[::2]:
         node.expect("long", card, batches + 1)
 
+    node.expect("long", "returned", 40)
     node.expect("long", "visitor", 2)
     shop = node.visit("long", "next", as_of)
     require(shop == "later", f"of two payments with the same time, the last is {shop}")

@@ -91,10 +91,10 @@ class Node(Process):
         self.spawn(self.program, "node", "--config", "node.toml")
         wait("the node is ready", lambda: self.fetch("/readyz") is not None)
 
-    def fetch(self, path: str, body: Json = None) -> str:
+    def fetch(self, path: str, body: Json = None, method: str | None = None) -> str:
         headers = {"X-API-Key": KEY, "Content-Type": "application/json"}
         data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(f"http://127.0.0.1:{self.port}{path}", data, headers)
+        request = urllib.request.Request(f"http://127.0.0.1:{self.port}{path}", data, headers, method=method)
         with urllib.request.urlopen(request, timeout=60) as response:
             return str(response.read().decode())
 

@@ -32,8 +32,8 @@ end
 """
 
 
-def record(kind: int, content: str) -> bytes:
-    return struct.pack("<I", len(content) << 8 | kind) + content.encode()
+def record(kind: int, content: bytes) -> bytes:
+    return struct.pack("<I", len(content) << 8 | kind) + content
 
 
 @dataclass(frozen=True)
@@ -61,7 +61,7 @@ class Lane:
 
     def __init__(self, admin: Connection) -> None:
         self.admin = admin
-        self.start_ms = int(admin.call("TIME")[0]) * 1000
+        self.start_ms = int(admin.call("TIME")[0]) * 1000 - 60_000
         admin.call("ACL", "SETUSER", *documented_user("secret"))
         self.user = Connection(admin.port)
         self.user.call("AUTH", "verdict", "secret")
@@ -70,13 +70,20 @@ class Lane:
         script = GUARD + read_script(name).partition("\n")[2]
         return self.user.call("EVAL", script, 2 + len(keys), PREFIX, CURSORS, *keys, *arguments, fails_at)
 
+    def encode(self, entry: Entry) -> bytes:
+        """Returns a record with the flags, ids and time of a real entry. A payment has a request id."""
+        ids = b"\2" + bytes(16) if "payment" in entry.text else bytes(9)
+        number = 2 * (self.start_ms + entry.received)
+        time = bytes([*(number >> shift & 127 | 128 for shift in range(0, 42, 7)), number >> 42])
+        return record(255, ids + time + entry.text.encode())
+
     def send(self, journal: str, entries: list[Entry], fails_at: int = 0, failing_call: int = 0) -> bool:
         """Sends the first batch of a journal. Returns False after a planned failure."""
         keys = [f"{CURSORS}e", f"{CURSORS}b"]
         arguments: list[Word] = [journal, bytes(16), b"n" * 24 + b"suffix", ""]
         for entry in entries:
             arguments += [3 + len(keys), entry.text, self.start_ms + entry.received, entry.lifetime]
-            arguments += [record(254, entry.table), record(255, entry.text)]
+            arguments += [record(254, entry.table.encode()), self.encode(entry)]
             keys += [PREFIX + entry.key, f"{PREFIX}{entry.key}r", f"{PREFIX}{entry.key[:15]}p"]
 
         wanted: list[bytes] = []
@@ -95,8 +102,9 @@ class Lane:
     def content(self, key: str) -> bytes:
         return bytes(self.admin.call("GET", PREFIX + key))
 
-    def fold(self, key: str, tail: bytes) -> bool:
-        return bool(self.run("fold", [PREFIX + key], bytes(6), tail, b"v" * 6 + b"\7\0\0\0buckets"))
+    def fold(self, key: str, tail: bytes, buckets: bytes = b"buckets") -> bool:
+        folded = b"v" * 6 + struct.pack("<I", len(buckets)) + buckets
+        return bool(self.run("fold", [PREFIX + key], bytes(6), tail, folded))
 
     def prepare(self) -> None:
         self.admin.call("FLUSHALL")
@@ -167,12 +175,13 @@ def check_folds(lane: Lane) -> None:
     tail = lane.content(CARD)[16:]
     lane.send("own", [Entry(CARD, "meanwhile")])
     require(lane.fold(CARD, tail) and not lane.fold(CARD, tail), "a fold does not happen once")
-    require(lane.content(CARD)[16:] == b"buckets" + record(255, "meanwhile"), "a fold loses an entry")
+    require(lane.content(CARD)[16:] == b"buckets" + lane.encode(Entry(CARD, "meanwhile")), "a fold loses an entry")
 
 
 def check_erasures(lane: Lane) -> None:
     """After a loss, each member sends an erasure again, and a later payment can arrive before them."""
     lane.prepare()
+    lane.fold(ERASED, lane.content(ERASED)[16:])
     lane.send("pairs", [Entry(f"{ERASED}{number:016x}", "old", 50) for number in range(2500)])
     for member in ["one", "two"]:
         lane.send(member, [Entry(ERASED, "mark", 100, ERASES)])
@@ -191,6 +200,34 @@ def check_erasures(lane: Lane) -> None:
     require(lane.admin.call("ZCARD", f"{CURSORS}e") == 1, "an old lane keeps all erasures")
 
 
+def check_late_erasures(lane: Lane) -> None:
+    """An erasure keeps what was received after it. Each member has its own time for the same erasure."""
+    new = Entry(NEW, "new payment")
+    for oldest, newest, kept in [(10, 100, "new"), (102, 150, "buckets new"), (100, 150, "mark")]:
+        lane.prepare()
+        lane.send("own", [Entry(NEW, "old", 50, table="old table"), Entry(NEW, "old payment", 101), new])
+        times = b"".join((lane.start_ms + time).to_bytes(6, "little") for time in [oldest, newest])
+        lane.fold(NEW, b"", b"\2" + times + b"buckets")
+        for ordered in [100, 101]:
+            lane.send(f"member {ordered}", [Entry(NEW, "mark", ordered, ERASES)])
+
+        content = lane.content(NEW)
+        found = " ".join(word for word in ["old", "buckets", "new", "mark"] if word.encode() in content)
+        require(found == kept, f"with buckets from {oldest} to {newest}, an erasure leaves {found}")
+        require(kept == "mark" or content.endswith(b"series" + lane.encode(new)), "an entry has lost its table")
+
+    lane.prepare()
+    lane.send("pairs", [Entry(f"{NEW}{number:016x}", "pair", 50 + number % 2 * 100) for number in range(5000)])
+    for ordered, keys in [(100, 2501), (200, 0)]:
+        lane.send(f"member {ordered}", [Entry(NEW, "mark", ordered, ERASES)])
+        require(len(lane.admin.call("KEYS", f"{PREFIX}{NEW}*")) == keys, f"the erasure at {ordered} leaves wrong pairs")
+
+    lane.send("fast clock", [Entry(NEW, "payment", DAY_MS)])
+    now = (int(lane.admin.call("TIME")[0]) + 1) * 1000 - lane.start_ms
+    lane.send("right clock", [Entry(NEW, "mark", now, ERASES)])
+    require(b"payment" not in lane.content(NEW), "an erasure keeps the payment of a node whose clock is ahead")
+
+
 def check_claims(lane: Lane) -> None:
     """An heir without witnesses continues only beyond the range that the lost owner has claimed."""
     keys = [f"{CURSORS}f1"]
@@ -206,5 +243,6 @@ def check_scripts() -> None:
         check_failed_commands(lane)
         check_folds(lane)
         check_erasures(lane)
+        check_late_erasures(lane)
         check_claims(lane)
     print("ok: a write can be repeated after each of its commands", flush=True)

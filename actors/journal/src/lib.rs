@@ -94,6 +94,7 @@ mod synced_length;
 mod tail;
 mod tombstones;
 mod valkey_access;
+mod valkey_erasures;
 mod valkey_outbox;
 mod window_access;
 mod window_checkpoints;
@@ -156,6 +157,7 @@ pub use space::{default_bytes_max, disk_space, room_to_resume, stored_bytes, tri
 pub use tail::{EventBatch, EventFrame};
 pub use tombstones::TOMBSTONES_MAX;
 pub use valkey_access::{ValkeyExtent, ValkeySegment};
+pub use valkey_erasures::ValkeyErasures;
 pub use valkey_outbox::{ValkeyOutbox, ValkeyStart};
 
 use self::core::{Counts, JournalCore, Writer};

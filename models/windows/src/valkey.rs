@@ -8,6 +8,7 @@ mod attempts;
 mod buckets;
 mod content;
 mod outbox;
+mod receipts;
 mod tail;
 mod ties;
 mod varint;

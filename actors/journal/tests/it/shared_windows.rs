@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 use verdict_config::{FieldType, Value};
 use verdict_journal::{
     DecisionId, Journal, JournalError, KeyWindows, NewWindowEvent, Reservation, SearchQuery,
+    ValkeyErasures,
 };
 use verdict_rules::{WindowFunction, WindowRead};
+use verdict_windows::UnitTag;
 
 use super::support::{Bench, FLOW, RecordValues, count, counted, read, read_window};
 
@@ -247,4 +249,37 @@ fn a_removal_has_the_receipt_time_of_its_events_for_valkey() {
     let sources = page.entries.iter().map(|placed| placed.entry.source);
     let found: Vec<_> = sources.map(|source| (source.takes_out, source.received_ms)).collect();
     assert_eq!(found, [(false, at.0), (true, at.0)]);
+}
+
+#[test]
+fn a_refill_finds_the_erasure_in_a_later_segment_and_keeps_newer_events() {
+    let bench = Bench::with(|options| options.segment_bytes = 4_096);
+    let journal = open_shared(&bench);
+    let mut read = count("1h");
+    read.storage.in_valkey = true;
+    let series = || journal.series(FLOW, &read, &Value::Text("card".into()));
+    let since_ms = bench.at().0;
+
+    for id in 1..=300 {
+        let at = bench.at();
+        let event =
+            NewWindowEvent { read: &read, series: series(), value: None, at, settled: None };
+        journal.append_window_events(id, FLOW, &[event]).unwrap();
+        if id == 120 {
+            journal.erase_in_valkey(UnitTag::of(series().name()), at).unwrap();
+        }
+        bench.pass(1);
+    }
+
+    let mut erasures = ValkeyErasures::default();
+    while !erasures.read_back(&journal, since_ms).unwrap() {}
+
+    let mut covered = Vec::new();
+    let mut range = journal.places();
+    while !range.is_empty() {
+        let page = journal.valkey_page(&range).unwrap();
+        covered.extend(page.entries.iter().map(|placed| erasures.covers(placed)));
+        range.start = page.next;
+    }
+    assert_eq!(covered, [vec![true; 120], vec![false; 181]].concat());
 }

@@ -159,7 +159,9 @@ impl StoredKey {
 
             if entry.is_erasure() {
                 erased_ms = Some(received_ms);
-                folded = Arc::default();
+                if !folded.begins_after(received_ms) {
+                    folded = Arc::default();
+                }
                 entries.retain(|kept| kept.source.received_ms > received_ms);
             } else {
                 entries.push(Arc::unwrap_or_clone(entry));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use verdict_journal::{JournalError, JournalId, Place};
+use verdict_journal::{JournalError, JournalId, Place, ValkeyErasures};
 use verdict_supervision::{clock, spawn};
 use verdict_windows::valkey::{LANES, Placed};
 
@@ -32,6 +32,7 @@ struct Refill {
     read_bytes: u64,
     /// Lanes that lack little take turns with those that lack much.
     prefers_newest: bool,
+    erasures: ValkeyErasures,
 }
 
 /// A lane that lacks entries.
@@ -52,6 +53,11 @@ impl Need {
 struct Page {
     range: Range<u64>,
     entries: Vec<Placed>,
+}
+
+async fn pause_after(error: &str) {
+    tracing::warn!(%error, "the journal cannot be read for Valkey: check the disk and the archive");
+    tokio::time::sleep(RETRY_INTERVAL).await;
 }
 
 impl Valkey {
@@ -167,6 +173,7 @@ impl Valkey {
                 started: now,
                 read_bytes: 0,
                 prefers_newest: false,
+                erasures: ValkeyErasures::default(),
             },
         };
 
@@ -179,7 +186,10 @@ impl Valkey {
             let starts = needs.iter().map(Need::start);
             let from = if refill.prefers_newest { starts.max() } else { starts.min() }?;
 
-            let page = self.read_page(feed, Place(from)..end).await?;
+            let mut page = self.read_page(feed, Place(from)..end).await?;
+            refill.erasures = self.read_erasures(feed, &page, refill.erasures).await?;
+            page.entries.retain(|placed| !refill.erasures.covers(placed));
+
             let sends = needs.iter().map(|need| self.send_page(&client, feed, need.lane, &page));
             join_all(sends).await;
             refill.read_bytes += refill.plan.bytes_in(page.range);
@@ -258,11 +268,48 @@ impl Valkey {
         match spawn::blocking("valkey", read).await.ok()? {
             Ok(page) => Some(page).filter(|page| !page.range.is_empty()),
             Err(error) => {
-                tracing::warn!(%error, "the journal cannot be read for Valkey: check the disk and the archive");
-                tokio::time::sleep(RETRY_INTERVAL).await;
+                pause_after(&error).await;
                 None
             }
         }
+    }
+
+    /// Adds the erasures that can cover the entries of a page.
+    async fn read_erasures(
+        &self,
+        feed: &Feed,
+        page: &Page,
+        mut erasures: ValkeyErasures,
+    ) -> Option<ValkeyErasures> {
+        // A removal or an erasure can have a much older time than its frame.
+        let additions = page
+            .entries
+            .iter()
+            .filter(|placed| !placed.entry.source.takes_out && !placed.entry.is_erasure());
+        let oldest_ms = additions.map(|placed| placed.entry.source.received_ms).min();
+        let Some(since_ms) = oldest_ms.filter(|at_ms| feed.journal.may_have_erased(*at_ms)) else {
+            return Some(erasures);
+        };
+
+        // Only the own journal has the erasures since the owner of another one has left.
+        let mut journals = vec![feed.journal.clone(), self.journal.clone()];
+        while let Some(journal) = journals.last().cloned() {
+            let read =
+                move || erasures.read_back(&journal, since_ms).map(|is_done| (erasures, is_done));
+            match spawn::blocking("valkey", read).await.ok()? {
+                Ok((more, is_done)) => {
+                    erasures = more;
+                    if is_done {
+                        journals.pop();
+                    }
+                }
+                Err(error) => {
+                    pause_after(&error.to_string()).await;
+                    return None;
+                }
+            }
+        }
+        Some(erasures)
     }
 
     /// Sends a lane's share of a page, if the lane continues within it.

@@ -15,13 +15,15 @@ local prefix, cursors, erasures, created = unpack(KEYS, 1, 4)
 local FIRST_ENTRY, ENTRY_ARGUMENTS = 5, 6
 local HEAD, HEAD_BYTES = '<I6I6I4', 16
 local UNIT_DIGITS = 15
-local TABLE_RECORD = 254
+local TABLE_RECORD, COMPACT_BUCKETS, HAS_REQUEST = 254, 2, 2
 -- APPEND doubles the memory of a value, so a smaller value is written again as a whole.
 local REWRITTEN_BYTES_MAX = 4096
 -- A script blocks its server, so one call erases a limited number of pairs.
 local ERASED_PAIRS_MAX = 1000
 -- Other journals may still send events from before an erasure, for as long as the longest window.
 local ERASURE_LIFETIME = 501 * 86400000
+-- The time within which an erasure arrives if nothing fails.
+local ERASURE_DELAY = 2000
 
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -60,29 +62,91 @@ local function is_erased(key, received)
   return ordered and received <= tonumber(ordered)
 end
 
--- Buckets cannot spare the events after the order, so a key that has any keeps a mark.
-local function erase_key(key, ordered, mark)
-  local head = redis.call('GETRANGE', key, '0', '5')
-  local newest = head ~= '' and struct.unpack('<I6', head)
-  if newest and newest > ordered then
-    -- The newest receipt stays, so that a repetition keeps the mark.
-    redis.call('SET', key, struct.pack(HEAD, newest, 0, 0) .. mark, 'KEEPTTL')
-  else
-    redis.call('DEL', key)
+-- Returns the time of receipt in the record of an entry: a signed LEB128 after the flags and one or two ids.
+local function read_receipt(record)
+  local first = bit.band(record:byte(5), HAS_REQUEST) == 0 and 14 or 22
+  local number = 0
+  for at = first, #record do
+    local byte = record:byte(at)
+    number = number + byte % 128 * 128 ^ (at - first)
+    if byte < 128 then
+      break
+    end
   end
+  return number % 2 == 0 and number / 2 or 0
+end
+
+-- Returns the entries of a tail that were received after a time, with their tables; nil for the first layout.
+local function tail_after(bytes, at, ordered)
+  local kept, last_table = {}, ''
+  while at < #bytes do
+    local kind, length = struct.unpack('<BI3', bytes, at)
+    local record = bytes:sub(at, at + 3 + length)
+    if kind < TABLE_RECORD then
+      return nil
+    elseif kind == TABLE_RECORD then
+      last_table = record
+    elseif read_receipt(record) > ordered then
+      kept[#kept + 1] = last_table .. record
+      last_table = ''
+    end
+    at = at + #record
+  end
+  return table.concat(kept)
+end
+
+-- Returns a key's content without what was received until a time; nil if the two cannot be separated.
+local function content_after(content, ordered)
+  local newest, _, folded = struct.unpack(HEAD, content)
+  local tail = tail_after(content, HEAD_BYTES + folded + 1, ordered)
+  if not tail or (folded > 0 and content:byte(HEAD_BYTES + 1) ~= COMPACT_BUCKETS) then
+    return nil
+  end
+
+  if folded > 0 then
+    local oldest_folded, newest_folded = struct.unpack('<I6I6', content, HEAD_BYTES + 2)
+    if oldest_folded > ordered then
+      return content:sub(1, HEAD_BYTES + folded) .. tail
+    elseif newest_folded > ordered then
+      return nil
+    end
+  end
+  return tail ~= '' and struct.pack(HEAD, newest, 0, 0) .. tail or nil
+end
+
+-- Keeps the events after the order, or else a mark in their place. Returns whether the key stays.
+local function erase_key(key, ordered, mark)
+  local content = redis.call('GET', key)
+  local newest = content and struct.unpack('<I6', content)
+  if not newest or newest <= ordered then
+    redis.call('DEL', key)
+    return false
+  end
+
+  -- If a node's clock is ahead, its events only seem to be later than the order.
+  local is_doubtful = newest > now and math.abs(now - ordered) < ERASURE_DELAY
+  local kept = not is_doubtful and content_after(content, ordered)
+  -- The newest receipt stays, so that a repetition keeps the mark.
+  redis.call('SET', key, kept or struct.pack(HEAD, newest, 0, 0) .. mark, 'KEEPTTL')
+  return true
+end
+
+-- A pair that stays has the negated time of the order as its score, so only a later order visits it again.
+local function pairs_to_erase(index, ordered, count)
+  return redis.call('ZRANGE', index, 1 - ordered, '+inf', 'BYSCORE', 'LIMIT', 0, count)
 end
 
 local function erase(key, index, ordered, mark)
-  for _, name in ipairs(redis.call('ZRANGE', index, 0, 2 * ERASED_PAIRS_MAX - 1)) do
+  for _, name in ipairs(pairs_to_erase(index, ordered, 2 * ERASED_PAIRS_MAX)) do
     if #wanted < ERASED_PAIRS_MAX and require_key(prefix .. name) then
-      erase_key(prefix .. name, ordered, mark)
+      local stays = erase_key(prefix .. name, ordered, mark)
       -- The ACLs of earlier releases lack ZREM.
-      redis.call('ZADD', index, 0, name)
+      redis.call('ZADD', index, stays and -ordered or 0, name)
     end
   end
   redis.call('ZREMRANGEBYSCORE', index, 0, 0)
 
-  local remaining = redis.call('ZRANGE', index, 0, 0)[1]
+  local remaining = pairs_to_erase(index, ordered, 1)[1]
   if remaining then
     wanted[#wanted + 1] = prefix .. remaining
     return

@@ -8,6 +8,7 @@ use verdict_rules::window::{Bucket, WindowMeasure, WindowReading, WindowSeries};
 
 use super::attempts::{ATTEMPTS_MS, Attempts};
 use super::buckets::FoldedSeries;
+use super::receipts::Receipts;
 use super::tail::Tail;
 use super::{Entry, Layout, Source, StoredEvent, decode};
 use crate::marks::NEVER;
@@ -83,6 +84,8 @@ pub struct Folded {
     missing_until_ms: Option<i64>,
     series: Vec<FoldedSeries>,
     attempts: Attempts,
+    #[serde(skip, default = "Receipts::unknown")]
+    receipts: Receipts,
 }
 
 impl Folded {
@@ -93,13 +96,20 @@ impl Folded {
             return if bytes.is_empty() { Some(Self::default()) } else { decode(&mut bytes) };
         };
 
+        let receipts = Receipts::take(&mut bytes)?;
         let missing_until_ms = decode(&mut bytes)?;
         let attempts = decode(&mut bytes)?;
         let mut series = Vec::new();
         while !bytes.is_empty() {
             series.push(FoldedSeries::take(&mut bytes)?);
         }
-        Some(Self { missing_until_ms, series, attempts })
+        Some(Self { missing_until_ms, series, attempts, receipts })
+    }
+
+    /// Returns whether all its events were received after a time.
+    #[must_use]
+    pub const fn begins_after(&self, received_ms: i64) -> bool {
+        self.receipts.oldest_ms > received_ms
     }
 
     fn encode(&self, layout: Layout) -> Vec<u8> {
@@ -110,6 +120,7 @@ impl Folded {
         }
 
         bytes.push(COMPACT);
+        self.receipts.put(&mut bytes);
         encode_into(&mut bytes, &self.missing_until_ms);
         encode_into(&mut bytes, &self.attempts);
         self.series.iter().for_each(|series| series.put(&mut bytes));
@@ -124,6 +135,7 @@ impl Folded {
     }
 
     fn add(&mut self, Entry { source, events }: &Entry, now: TimestampMs) {
+        self.receipts.add(source.received_ms);
         if events.is_empty() {
             self.missing_until_ms = self.missing_until_ms.max(Some(source.received_ms));
         }

@@ -270,3 +270,20 @@ fn the_events_of_a_replica_add_to_those_in_valkey() {
         assert_eq!(content.read_with(query, &parts, None, false), whole.read(query));
     }
 }
+
+#[test]
+fn buckets_have_their_times_of_receipt_where_an_erasure_reads_them() {
+    let mut bytes = vec![0; 10];
+    for ms in [5, 9, 2, 7] {
+        append(&mut bytes, Source::new(1, None, after(ms).0), events(1, NOW, 1));
+        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+    }
+    assert_eq!(bytes[11..17], after(2).0.to_le_bytes()[..6]);
+    assert_eq!(bytes[17..23], after(9).0.to_le_bytes()[..6]);
+
+    // The first layout has no times, so its buckets may have erased events.
+    for layout in [Layout::First, Layout::Compact] {
+        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, layout).unwrap();
+    }
+    assert_eq!(bytes[11..23], [[0_u8; 6], [u8::MAX; 6]].concat());
+}
