@@ -58,6 +58,8 @@ use crate::windows::causes::Causes;
 use crate::windows::readings::Reading;
 pub(crate) use models::ModelCaller;
 pub(crate) use shadow::shadow_child;
+use supply::Supplied;
+pub(crate) use supply::supply_ahead;
 pub use timing::Timing;
 
 /// Runs a request and turns a panic in it into an internal error of that request.
@@ -79,13 +81,14 @@ pub(crate) fn catch_panic<T>(
     })
 }
 
-/// Decides one request on one state.
+/// Decides one request on one state. `ahead` is the result of [`supply_ahead`].
 pub(crate) async fn decide(
     core: &RuntimeCore,
     state: &Arc<ServingState>,
     flow: &str,
     request: DecideRequest,
     timing: Timing,
+    ahead: Option<Box<Supplied>>,
 ) -> Result<DecisionResponse, RuntimeError> {
     let Some(served) = state.flows.get(flow) else {
         return Err(RuntimeError::FlowNotFound(flow.chars().take(80).collect()));
@@ -95,7 +98,7 @@ pub(crate) async fn decide(
     let span = tracing::debug_span!("decide", flow, revision = state.revision);
     let mut decision = Decision::new(core, state, served, timing);
     let is_test = request.test;
-    let result = pin!(decision.run(request)).instrument(span).await;
+    let result = pin!(decision.run(request, ahead)).instrument(span).await;
     if let Err(error) = &result {
         core.monitoring.failed(served.flow.name(), timing.received_at, error.code());
         if let Some(intake) = core.monitor.intake().filter(|_| !is_test) {
@@ -193,7 +196,11 @@ impl<'a> Decision<'a> {
         hash.unwrap_or_default() as u32
     }
 
-    async fn run(&mut self, mut request: DecideRequest) -> Result<DecisionResponse, RuntimeError> {
+    async fn run(
+        &mut self,
+        mut request: DecideRequest,
+        ahead: Option<Box<Supplied>>,
+    ) -> Result<DecisionResponse, RuntimeError> {
         // Dropping the guard without a record releases the request id.
         let mut guard = None;
         if let Some(request_id) = &request.request_id {
@@ -211,7 +218,9 @@ impl<'a> Decision<'a> {
             .of_flow(self.served.flow.name())
             .filter(|_| request.supplied.is_empty());
         let other = rollout.and_then(|it| it.other_flow());
-        if supply::needs_supply(&self.served.flow)
+        if let Some(ahead) = ahead {
+            request.supplied = ahead.fields;
+        } else if supply::needs_supply(&self.served.flow)
             || other.is_some_and(|it| supply::needs_supply(&it.flow))
         {
             Box::pin(self.supply(&mut request)).await?;

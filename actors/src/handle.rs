@@ -157,8 +157,14 @@ impl Handle {
         self.core.fitness.check().map_err(RuntimeError::OutOfService)?;
 
         // Pinned here, the future is not copied into the one around it.
-        let deciding =
-            std::pin::pin!(decide(&self.core, &parsed.state, parsed.flow, parsed.request, timing, None));
+        let deciding = std::pin::pin!(decide(
+            &self.core,
+            &parsed.state,
+            parsed.flow,
+            parsed.request,
+            timing,
+            None
+        ));
         catch_panic(deciding).await
     }
 

@@ -12,23 +12,25 @@ use futures::FutureExt;
 use futures::channel::oneshot;
 use futures::future::Shared;
 use moka::sync::Cache;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value as Json;
 use verdict_config::definition::FlowDefinition;
 use verdict_config::settings::SourceSettings;
 use verdict_config::{Fault, TimestampMs};
 use verdict_consensus::ContentHash;
-use verdict_decisions::sources::{FAILED, NOT_FOUND, SourceCall};
+use verdict_decisions::CompiledFlow;
+use verdict_decisions::sources::{ANSWERED, FAILED, NOT_FOUND, SourceCall};
 use verdict_supervision::{clock, spawn};
 
 use endpoint::{Endpoint, Reply};
-use health::{Breaker, CallKey, Outage};
+use health::{Breaker, CallKey, Failure, Outages};
 use slots::{Slot, Slots};
 
 const CACHE_BYTES_MAX: u64 = 32 << 20;
 const CACHE_TIME_MAX: Duration = Duration::from_secs(86_400);
-/// The shortest time between two log lines about a source's failures.
+/// The shortest time between two log lines about a source's failures of one kind.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
+const LATE_CAUSE: &str = "a decision had too little time for the answer: raise http.request_timeout_ms, or send smaller batches";
 
 /// The JSON of an answer, or the state without one.
 type Answer = Result<Arc<[u8]>, &'static str>;
@@ -51,15 +53,17 @@ pub(crate) struct Source {
 #[derive(Default)]
 struct State {
     breaker: Breaker,
-    outage: Outage,
+    outages: Outages,
     /// The calls under way. Each has a slot, which bounds their number.
     running: BTreeMap<CallKey, PendingAnswer>,
-    logged_at: Option<Instant>,
+    logged_at: [Option<Instant>; Failure::ALL.len()],
 }
 
 /// The terms on which a decision asks a source.
 #[derive(Clone, Copy)]
-pub(crate) struct AskOptions {
+pub(crate) struct AskOptions<'a> {
+    /// The flow that reads the answer.
+    pub flow: &'a Arc<CompiledFlow>,
     pub deadline: Instant,
     /// Whether the decision is one of a batch, which limits its own rows and so may wait for a slot.
     pub is_batch: bool,
@@ -86,12 +90,19 @@ impl Sources {
         }
     }
 
-    /// Returns the name of each source that keeps failing, with the text of its alert.
-    pub fn failing(&self) -> impl Iterator<Item = (&str, String)> {
-        self.0.iter().filter_map(|(name, source)| {
-            let outage = source.state.lock().outage.describe(Instant::now())?;
-            Some((name.as_str(), format!("decisions lack the source {name}: {outage}")))
-        })
+    /// Returns `SOURCE/KIND` for each lasting kind of failure, with the text of its alert.
+    pub fn failing(&self) -> impl Iterator<Item = (String, String)> {
+        let mut failing = Vec::new();
+        for (name, source) in &self.0 {
+            for kind in Failure::ALL {
+                let outage = source.state.lock().outages.describe(kind, Instant::now());
+                if let Some(outage) = outage {
+                    let text = format!("decisions lack the source {name}: {outage}");
+                    failing.push((format!("{name}/{}", kind.name()), text));
+                }
+            }
+        }
+        failing.into_iter()
     }
 }
 
@@ -104,7 +115,7 @@ impl Source {
         metrics::gauge!("verdict_source_calls_max", "source" => name.to_owned())
             .set(settings.calls_max as f64);
         // Prometheus sees the first increase only of a series that existed before.
-        for result in ["ok", "failed", "over_limit"] {
+        for result in Failure::ALL.map(Failure::name).into_iter().chain(["ok"]) {
             metrics::counter!("verdict_source_calls_total", "source" => name.to_owned(), "result" => result).increment(0);
         }
 
@@ -125,7 +136,7 @@ impl Source {
     pub async fn ask(
         self: &Arc<Self>,
         call: SourceCall,
-        options: AskOptions,
+        options: AskOptions<'_>,
         is_fresh: impl FnOnce(TimestampMs, Option<&Json>) -> bool,
     ) -> Result<Json, &'static str> {
         let key = ContentHash::of(format!("{call:?}").as_bytes()).0;
@@ -150,33 +161,51 @@ impl Source {
         }
     }
 
-    fn join(&self, state: &State, key: CallKey, options: AskOptions) -> Option<PendingAnswer> {
+    fn join(&self, state: &State, key: CallKey, options: AskOptions<'_>) -> Option<PendingAnswer> {
         let pending = state.running.get(&key).filter(|_| options.may_join)?;
         self.count("joined");
         Some(pending.clone())
     }
 
-    /// Starts a call, unless the limit or the breaker refuses it.
+    /// Starts a call, unless it is too late, or the limit or the breaker refuses it.
     async fn start(
         self: &Arc<Self>,
         call: SourceCall,
         key: CallKey,
-        options: AskOptions,
+        options: AskOptions<'_>,
     ) -> Option<PendingAnswer> {
-        let slot = self.slots.take(options.deadline, options.is_batch).await;
+        let deadline = options.deadline;
+        let now = Instant::now();
+        if deadline <= now {
+            return None;
+        }
+        if options.is_batch && self.slots.is_too_late(deadline, now) {
+            self.note_failure(&mut self.state.lock(), Failure::Late, LATE_CAUSE);
+            return None;
+        }
 
-        let mut state = self.state.lock();
+        let slot = self.slots.take(deadline, options.is_batch).await;
+
+        // During a pause, no call would find new credentials.
+        let is_paused = self.state.lock().breaker.stops(key, Instant::now());
+        if is_paused && slot.is_some() && self.endpoint.is_reading_due() {
+            let source = Arc::clone(self);
+            let reading = spawn::blocking("source", move || source.endpoint.read_files());
+            let _ = tokio::time::timeout_at(deadline.into(), reading).await;
+        }
+
+        let mut state = self.lock_state();
         if let Some(pending) = self.join(&state, key, options) {
             return Some(pending);
         }
         let Some(slot) = slot else {
             let Self { name, calls_max, .. } = &**self;
             let cause = format!("{calls_max} calls are under way: raise sources.{name}.calls_max");
-            self.note_failure(&mut state, "over_limit", &cause);
+            self.note_failure(&mut state, Failure::OverLimit, &cause);
             return None;
         };
         if !state.breaker.admit(key, Instant::now()) {
-            state.outage.note_failure(None, Instant::now());
+            state.outages.note_failure(Failure::Failed, None, Instant::now());
             self.count("paused");
             return None;
         }
@@ -188,48 +217,70 @@ impl Source {
 
         // The call goes on after the decision's deadline, so that the breaker and the cache learn of it.
         let running = RunningCall::new(self, key, slot);
+        let flow = Arc::clone(options.flow);
         drop(spawn::blocking("source", move || {
-            let answer = running.source.call(&call, key, options.deadline);
+            let answer = running.source.call(&call, key, &flow, deadline);
             drop(running);
             let _ = sender.send(answer);
         }));
         Some(pending)
     }
 
+    /// Locks the state. New credentials end the pauses that the earlier ones have caused.
+    fn lock_state(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        if self.endpoint.take_rotation() {
+            state.breaker = Breaker::default();
+        }
+        state
+    }
+
     /// Makes a call, and notes its result. Blocking.
-    fn call(&self, call: &SourceCall, key: CallKey, deadline: Instant) -> Answer {
+    fn call(
+        &self,
+        call: &SourceCall,
+        key: CallKey,
+        flow: &CompiledFlow,
+        deadline: Instant,
+    ) -> Answer {
         let started = Instant::now();
         let reply = self.endpoint.call(call);
         let ended = Instant::now();
 
-        self.slots.note_time(ended - started);
+        self.slots.note_time(ended - started, ended);
         metrics::histogram!("verdict_source_call_seconds", "source" => Arc::clone(&self.name))
             .record((ended - started).as_secs_f64());
 
-        let mut state = self.state.lock();
+        let result = match &reply {
+            Reply::Found(body) => self.check_answer(flow, body),
+            _ => Ok(NOT_FOUND),
+        };
+
+        let mut state = self.lock_state();
         let answer = match reply {
             Reply::Found(body) => Ok(body),
             Reply::NotFound => Err(NOT_FOUND),
             Reply::Refused(status) => {
                 state.breaker.note_response();
-                self.note_failure(&mut state, "refused", &format!("status {status}"));
+                self.note_failure(&mut state, Failure::Refused, &format!("status {status}"));
                 return Err(FAILED);
             }
             Reply::Failed { mut cause, pause } => {
                 state.breaker.note_failure(key, pause, ended);
                 cause.extend(pause.map(|pause| format!(", retry after {} s", pause.as_secs())));
-                self.note_failure(&mut state, "failed", &cause);
+                self.note_failure(&mut state, Failure::Failed, &cause);
                 return Err(FAILED);
             }
         };
 
         state.breaker.note_response();
-        if ended > deadline {
-            let cause = "the answer came too late for its decision: raise http.request_timeout_ms";
-            self.note_failure(&mut state, "late", cause);
-        } else {
-            state.outage.note_answer();
-            self.count(if answer.is_ok() { "ok" } else { "not_found" });
+        match result {
+            Err(cause) => self.note_failure(&mut state, Failure::Invalid, &cause),
+            Ok(_) if ended > deadline => self.note_failure(&mut state, Failure::Late, LATE_CAUSE),
+            Ok(result) => {
+                state.outages.note_answer();
+                self.count(result);
+            }
         }
         drop(state);
 
@@ -237,13 +288,40 @@ impl Source {
         answer
     }
 
-    fn note_failure(&self, state: &mut State, result: &'static str, cause: &str) {
+    /// Returns the state that a flow reads in an answer, or why the answer is invalid. The cause
+    /// has no value of the answer, because alerts leave the cluster.
+    fn check_answer(&self, flow: &CompiledFlow, body: &[u8]) -> Result<&'static str, String> {
+        let name = &*self.name;
+        let answer: Json =
+            serde_json::from_slice(body).map_err(|_| "the answer is unreadable".to_owned())?;
+        let fields = flow.read_answer(name, Ok(&answer));
+
+        match fields.get(&format!("sources.{name}")).and_then(Json::as_str) {
+            Some(ANSWERED) => return Ok(ANSWERED),
+            Some(NOT_FOUND) => return Ok(NOT_FOUND),
+            _ => {}
+        }
+
+        let written = flow.definition().sources.get(name);
+        let parts = written.into_iter().flat_map(|source| source.fields.keys());
+        let mut unread: Vec<_> = parts.map(|part| format!("sources.{name}.{part}")).collect();
+        unread.retain(|field| !fields.contains_key(field));
+        Err(format!(
+            "the answer has no valid value for {} of flow {}",
+            unread.join(", "),
+            flow.name()
+        ))
+    }
+
+    fn note_failure(&self, state: &mut State, kind: Failure, cause: &str) {
         let now = Instant::now();
-        state.outage.note_failure(Some(cause), now);
+        let result = kind.name();
+        state.outages.note_failure(kind, Some(cause), now);
         self.count(result);
 
-        if state.logged_at.is_none_or(|at| now - at >= LOG_INTERVAL) {
-            state.logged_at = Some(now);
+        let logged_at = &mut state.logged_at[kind as usize];
+        if logged_at.is_none_or(|at| now - at >= LOG_INTERVAL) {
+            *logged_at = Some(now);
             tracing::warn!(source = &*self.name, result, cause, "a source has failed");
         }
     }

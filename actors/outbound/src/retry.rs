@@ -41,5 +41,8 @@ impl RetryPauses {
 pub fn read_retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
     let text = headers.get("retry-after")?.to_str().ok()?;
     let until_date = || httpdate::parse_http_date(text).ok()?.duration_since(now).ok();
-    text.parse().ok().map(Duration::from_secs).or_else(until_date)
+
+    // The standard has only whole seconds, but some services send a fraction.
+    let seconds = text.parse::<f64>().ok().filter(|number| number.is_finite() && *number >= 0.0);
+    seconds.map(|seconds| Duration::from_secs(seconds.ceil() as u64)).or_else(until_date)
 }

@@ -1,6 +1,7 @@
 //! The fields that the node adds to a request: the answers of sources, and the unit's dismissals.
 
-use std::time::Instant;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use serde_json::{Map, Value as Json};
@@ -9,18 +10,69 @@ use verdict_config::time::MINUTE_MS;
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_decisions::sources::{ANSWERED, FAILED};
 use verdict_decisions::{CompiledFlow, DecideRequest, RequestRejected, Session};
-use verdict_journal::DecisionId;
+use verdict_journal::{DecisionId, Reservation};
 
-use super::Decision;
+use super::{Decision, Timing};
+use crate::core::RuntimeCore;
 use crate::dismissals::dismissed_keys;
 use crate::error::RuntimeError;
+use crate::serving::{ServedFlow, ServingState};
 use crate::sources::AskOptions;
+
+/// The fields that an item of a batch has got ahead of its turn.
+pub(crate) struct Supplied {
+    pub fields: Vec<([u8; 32], Map<String, Json>)>,
+    pub took: Duration,
+}
+
+/// Asks the sources for an item of a batch, unless it is a retry. It keeps no reservation of the
+/// request id, because two batches could then wait for each other.
+pub(crate) async fn supply_ahead(
+    core: &RuntimeCore,
+    state: &Arc<ServingState>,
+    served: &Arc<ServedFlow>,
+    request: &DecideRequest,
+    timing: Timing,
+) -> Result<Option<Box<Supplied>>, RuntimeError> {
+    let started = Instant::now();
+    let decision = Decision::new(core, state, served, timing);
+    if decision.is_retry(request)? {
+        return Ok(None);
+    }
+
+    let mut request = request.clone();
+    served.flow.read_raw_row(&mut request)?;
+    decision.supply(&mut request).await?;
+    Ok(Some(Box::new(Supplied { fields: request.supplied, took: started.elapsed() })))
+}
 
 pub(super) fn needs_supply(flow: &CompiledFlow) -> bool {
     flow.schema().fields().len() > flow.definition().fields.len()
 }
 
 impl Decision<'_> {
+    /// Returns whether a journal of this node or an announcement of a peer has the request id.
+    fn is_retry(&self, request: &DecideRequest) -> Result<bool, RuntimeError> {
+        let Some(request_id) = &request.request_id else { return Ok(false) };
+        let flow = self.served.flow.name();
+        let own = &self.core.recording.journal;
+
+        let shared = own.shared_request(flow, request_id);
+        let now = self.timing.received_at;
+        if shared.is_some_and(|shared| own.windows().first_decision(shared, now).is_some()) {
+            return Ok(true);
+        }
+
+        let body_sha256 = request.body_sha256();
+        let inherited: Vec<_> = self.core.journals.inherited.read().values().cloned().collect();
+        for journal in inherited.iter().chain([own]) {
+            if !matches!(journal.reserve(flow, request_id, &body_sha256)?, Reservation::New(_)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Supplies the fields for the served flow, and for the other one of a rollout.
     pub(super) async fn supply(&self, request: &mut DecideRequest) -> Result<(), RuntimeError> {
         if let Some(name) = request.input.keys().find(|name| is_supplied(name)) {
@@ -78,8 +130,12 @@ impl Decision<'_> {
                     && !session.unit().is_some_and(|unit| journal.is_name_erased(unit, at))
             };
 
-            let options =
-                AskOptions { deadline, is_batch: self.timing.is_patient, may_join: cache_ms > 0 };
+            let options = AskOptions {
+                flow,
+                deadline,
+                is_batch: self.timing.is_patient,
+                may_join: cache_ms > 0,
+            };
             let answer = match (call, self.core.sources.find(flow.definition(), name)) {
                 (Ok(call), Ok(source)) => source.ask(call, options, is_fresh).await,
                 (call, _) => Err(call.err().unwrap_or(FAILED)),

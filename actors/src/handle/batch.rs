@@ -1,5 +1,6 @@
 //! Order of the requests of a batch. Requests that share a window's key run one after the other, so that
-//! each counts those before it. All others run concurrently.
+//! each counts those before it. All others run concurrently. Sources read no window, so a request
+//! asks them ahead of its turn.
 
 use std::collections::HashMap;
 
@@ -15,6 +16,9 @@ pub(super) struct BatchOrder<'a> {
     other: Option<&'a CompiledFlow>,
     /// Signal for the end of the last request with each key. The sender is dropped at the end.
     last_ends: HashMap<SeriesId, watch::Receiver<()>>,
+    /// The same by request id. A request that asks ahead has not yet reserved its id.
+    last_ends_by_id: HashMap<Box<str>, watch::Receiver<()>>,
+    has_sources: bool,
 }
 
 /// Turn of one request. The default turn waits for no other request.
@@ -22,6 +26,8 @@ pub(super) struct BatchOrder<'a> {
 pub(super) struct BatchTurn {
     earlier_ends: Vec<watch::Receiver<()>>,
     end_signal: Option<watch::Sender<()>>,
+    /// Whether the request asks its sources before it waits.
+    pub asks_ahead: bool,
 }
 
 impl<'a> BatchOrder<'a> {
@@ -29,26 +35,40 @@ impl<'a> BatchOrder<'a> {
         journal: &'a Journal,
         flow: &'a CompiledFlow,
         other: Option<&'a CompiledFlow>,
+        has_sources: bool,
     ) -> Self {
-        Self { journal, flow, other, last_ends: HashMap::new() }
+        Self {
+            journal,
+            flow,
+            other,
+            last_ends: HashMap::new(),
+            last_ends_by_id: HashMap::new(),
+            has_sources,
+        }
     }
 
     /// Adds the next request. Its turn comes after the last earlier request with any of its keys.
     pub(super) fn add(&mut self, request: &DecideRequest) -> BatchTurn {
         let mut keys = self.flow.window_keys(request);
         keys.extend(self.other.into_iter().flat_map(|other| other.window_keys(request)));
-        if keys.is_empty() {
+        if keys.is_empty() && !self.has_sources {
             return BatchTurn::default();
         }
         let (end_signal, end) = watch::channel(());
         let series =
             keys.iter().map(|(read, key)| self.journal.series(self.flow.name(), read, key));
-        let earlier_ends = series
+        let mut earlier_ends: Vec<_> = series
             .filter_map(|series| self.last_ends.insert(series, end.clone()))
             // Both arms may have a series, and a request must not wait for itself.
             .filter(|earlier| !earlier.same_channel(&end))
             .collect();
-        BatchTurn { earlier_ends, end_signal: Some(end_signal) }
+
+        let id = request.request_id.as_deref().filter(|_| self.has_sources);
+        let same_id = id.and_then(|id| self.last_ends_by_id.insert(id.into(), end));
+        let asks_ahead = self.has_sources && !keys.is_empty() && same_id.is_none();
+        earlier_ends.extend(same_id);
+
+        BatchTurn { earlier_ends, end_signal: Some(end_signal), asks_ahead }
     }
 }
 

@@ -131,22 +131,21 @@ impl Monitoring {
         self.ignored.recent(now)
     }
 
-    /// Returns each flow with a lasting share of degraded decisions, and a sentence about it.
-    pub(crate) fn degraded_flows(&self, now: TimestampMs) -> Vec<(Arc<str>, String)> {
+    /// Returns `FLOW/CAUSE` for each lasting share of degraded decisions, and a sentence about it.
+    pub(crate) fn degraded_flows(&self, now: TimestampMs) -> Vec<(String, String)> {
         let newest = now.0.div_euclid(60_000);
         let minutes = newest - ALERT_MINUTES + 1..=newest;
 
         let mut found = Vec::new();
-        for (flow, ring) in self.flows.lock().iter() {
+        for (flow, ring) in self.flows.lock().iter_mut() {
             let recent = ring.minutes.iter().filter(|minute| minutes.contains(&minute.number));
             let decisions = recent.flat_map(|minute| minute.outcomes).sum();
-            let causes = ring.degraded.lasting(&minutes, decisions).join(", ");
-            if !causes.is_empty() {
+            for (cause, percent) in ring.degraded.update_alerts(&minutes, decisions) {
                 let text = format!(
                     "decisions of flow {flow} were degraded in the last {ALERT_MINUTES} minutes, \
-                     {causes}: look up the cause in the runbook under decisions_degraded"
+                     {percent} % by {cause}: look up the cause in the runbook under decisions_degraded"
                 );
-                found.push((Arc::clone(flow), text));
+                found.push((format!("{flow}/{cause}"), text));
             }
         }
         found

@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use arc_swap::ArcSwap;
@@ -113,6 +114,7 @@ pub(super) struct Endpoint {
     settings: SourceSettings,
     pool: ArcSwap<Pool>,
     reading: Mutex<Reading>,
+    has_rotated: AtomicBool,
 }
 
 impl Endpoint {
@@ -122,7 +124,22 @@ impl Endpoint {
             settings: settings.clone(),
             pool: ArcSwap::new(Pool::new(Credentials::read(name, settings)?)),
             reading: Mutex::new(Reading { at: Instant::now(), has_failed: false }),
+            has_rotated: AtomicBool::new(false),
         })
+    }
+
+    /// Returns whether the credentials have changed since the last question. It does not block.
+    pub fn take_rotation(&self) -> bool {
+        self.has_rotated.swap(false, Ordering::Relaxed)
+    }
+
+    /// Returns whether [`Self::read_files`] has work to do. It does not block.
+    pub fn is_reading_due(&self) -> bool {
+        self.reading.try_lock().is_some_and(|reading| reading.at.elapsed() >= FILES_AGE_MAX)
+    }
+
+    pub fn read_files(&self) {
+        self.refresh(FILES_AGE_MAX);
     }
 
     /// Returns the pool for the present files. While they are invalid, the earlier pool stays.
@@ -139,6 +156,7 @@ impl Endpoint {
             Ok(new) if new != pool.credentials && !new.has_lost_header_of(&pool.credentials) => {
                 tracing::info!(source = self.name, "a source has new credentials");
                 self.pool.store(Pool::new(new));
+                self.has_rotated.store(true, Ordering::Relaxed);
             }
             Err(fault) if !reading.has_failed => {
                 tracing::warn!(source = self.name, %fault, "a source keeps its earlier credentials");

@@ -26,11 +26,15 @@ pub(super) struct Breaker {
 }
 
 impl Breaker {
-    /// Returns whether a call may go out. An open breaker admits one after each pause.
-    pub fn admit(&mut self, call: CallKey, now: Instant) -> bool {
+    pub fn stops(&self, call: CallKey, now: Instant) -> bool {
         let is_open =
             self.failures >= FAILURES_MAX && self.only_call.is_none_or(|only| only == call);
-        if Some(now) < self.paused_until || (is_open && Some(now) < self.next_try) {
+        Some(now) < self.paused_until || (is_open && Some(now) < self.next_try)
+    }
+
+    /// Returns whether a call may go out. An open breaker admits one after each pause.
+    pub fn admit(&mut self, call: CallKey, now: Instant) -> bool {
+        if self.stops(call, now) {
             return false;
         }
 
@@ -55,9 +59,73 @@ impl Breaker {
     }
 }
 
-/// The failures since the source last worked.
+/// The kind of a failure. Each has its own alert, because a firing alert keeps its first text and
+/// would hide another kind.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Failure {
+    Failed,
+    Refused,
+    Invalid,
+    Late,
+    OverLimit,
+}
+
+impl Failure {
+    pub const ALL: [Self; 5] =
+        [Self::Failed, Self::Refused, Self::Invalid, Self::Late, Self::OverLimit];
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Failed => "failed",
+            Self::Refused => "refused",
+            Self::Invalid => "invalid",
+            Self::Late => "late",
+            Self::OverLimit => "over_limit",
+        }
+    }
+}
+
+/// The outages of a source by kind.
 #[derive(Default)]
-pub(super) struct Outage {
+pub(super) struct Outages {
+    by_kind: [Outage; Failure::ALL.len()],
+    /// The failure of the last call.
+    latest: Option<Failure>,
+}
+
+impl Outages {
+    pub fn note_answer(&mut self) {
+        self.latest = None;
+        for outage in &mut self.by_kind {
+            outage.answers_in_row = outage.answers_in_row.saturating_add(1);
+        }
+
+        // Refusals between answers are about single subjects, not about the source.
+        self.by_kind[Failure::Refused as usize].period = None;
+    }
+
+    /// Counts a failure. A call that the breaker has stopped has no cause of its own.
+    pub fn note_failure(&mut self, kind: Failure, cause: Option<&str>, now: Instant) {
+        self.latest = Some(kind);
+        self.by_kind[kind as usize].note_failure(cause, now);
+    }
+
+    /// Describes an outage if it deserves the alert.
+    pub fn describe(&self, kind: Failure, now: Instant) -> Option<String> {
+        let outage = &self.by_kind[kind as usize];
+        let (first, last) = outage.period_at(now)?;
+        let end = if self.latest == Some(kind) { now } else { last };
+        let length = end.duration_since(first);
+
+        let Outage { failures, cause, .. } = outage;
+        (*failures >= FAILURES_MAX && length >= ALERT_DELAY)
+            .then(|| format!("{failures} calls have failed in {} s: {cause}", length.as_secs()))
+    }
+}
+
+/// The failures of one kind since the source last worked.
+#[derive(Default)]
+struct Outage {
     /// The times of the first and the last failure.
     period: Option<(Instant, Instant)>,
     failures: u32,
@@ -72,12 +140,7 @@ impl Outage {
         })
     }
 
-    pub const fn note_answer(&mut self) {
-        self.answers_in_row = self.answers_in_row.saturating_add(1);
-    }
-
-    /// Counts a failure. A call that the breaker has stopped has no cause of its own.
-    pub fn note_failure(&mut self, cause: Option<&str>, now: Instant) {
+    fn note_failure(&mut self, cause: Option<&str>, now: Instant) {
         let first = self.period_at(now).map(|(first, _)| first);
         self.failures = if first.is_some() { self.failures.saturating_add(1) } else { 1 };
         self.period = Some((first.unwrap_or(now), now));
@@ -86,17 +149,6 @@ impl Outage {
         if let Some(cause) = cause {
             cause.clone_into(&mut self.cause);
         }
-    }
-
-    /// Describes the outage if it deserves the alert.
-    pub fn describe(&self, now: Instant) -> Option<String> {
-        let (first, last) = self.period_at(now)?;
-        let end = if self.answers_in_row == 0 { now } else { last };
-        let length = end.duration_since(first);
-
-        (self.failures >= FAILURES_MAX && length >= ALERT_DELAY).then(|| {
-            format!("{} calls have failed in {} s: {}", self.failures, length.as_secs(), self.cause)
-        })
     }
 }
 
@@ -141,20 +193,45 @@ mod tests {
     fn only_a_lasting_outage_raises_the_alert() {
         let start = Instant::now();
         let later = start + ALERT_DELAY;
-        let mut outage = Outage::default();
+        let kind = Failure::Failed;
+        let mut outages = Outages::default();
 
-        (0..FAILURES_MAX).for_each(|_| outage.note_failure(Some("status 401"), start));
-        assert_eq!(outage.describe(start), None);
-        assert!(outage.describe(later).is_some());
+        (0..FAILURES_MAX).for_each(|_| outages.note_failure(kind, Some("status 401"), start));
+        assert_eq!(outages.describe(kind, start), None);
+        assert!(outages.describe(kind, later).is_some());
 
-        outage.note_answer();
-        assert_eq!(outage.describe(later), None);
+        outages.note_answer();
+        assert_eq!(outages.describe(kind, later), None);
 
-        outage.note_failure(None, later);
-        assert_eq!(outage.describe(later).unwrap(), "6 calls have failed in 30 s: status 401");
-        assert_eq!(outage.describe(later + RECOVERY_TIME), None);
+        outages.note_failure(kind, None, later);
+        assert_eq!(
+            outages.describe(kind, later).unwrap(),
+            "6 calls have failed in 30 s: status 401"
+        );
+        assert_eq!(outages.describe(kind, later + RECOVERY_TIME), None);
 
-        (0..RECOVERY_ANSWERS).for_each(|_| outage.note_answer());
-        assert_eq!(outage.describe(later), None);
+        (0..RECOVERY_ANSWERS).for_each(|_| outages.note_answer());
+        assert_eq!(outages.describe(kind, later), None);
+    }
+
+    #[test]
+    fn refusals_between_answers_raise_no_alert_and_no_kind_hides_another() {
+        let mut now = Instant::now();
+        let mut outages = Outages::default();
+
+        for _ in 0..2 * FAILURES_MAX {
+            now += ALERT_DELAY;
+            outages.note_answer();
+            outages.note_failure(Failure::Refused, Some("status 403"), now);
+            assert_eq!(outages.describe(Failure::Refused, now), None);
+        }
+
+        for _ in 0..FAILURES_MAX {
+            now += ALERT_DELAY;
+            outages.note_failure(Failure::Failed, Some("status 500"), now);
+            outages.note_failure(Failure::Refused, Some("status 403"), now);
+        }
+        assert!(outages.describe(Failure::Failed, now).unwrap().ends_with("status 500"));
+        assert!(outages.describe(Failure::Refused, now).unwrap().ends_with("status 403"));
     }
 }

@@ -17,8 +17,15 @@ pub(super) struct Slots {
     /// The share of batches that have to wait. The other slots stay free for live decisions.
     batch_share: Arc<Semaphore>,
     batch_share_max: usize,
-    /// A moving mean of the time of a call.
-    usual_time: Mutex<Option<Duration>>,
+    times: Mutex<Option<CallTimes>>,
+}
+
+#[derive(Clone, Copy)]
+struct CallTimes {
+    /// A moving mean.
+    usual: Duration,
+    last: Duration,
+    last_end: Instant,
 }
 
 /// The right to make one call.
@@ -34,13 +41,23 @@ impl Slots {
             free: Arc::new(Semaphore::new(calls_max)),
             batch_share: Arc::new(Semaphore::new(batch_share_max)),
             batch_share_max,
-            usual_time: Mutex::default(),
+            times: Mutex::default(),
         }
     }
 
-    pub fn note_time(&self, took: Duration) {
-        let mut usual = self.usual_time.lock();
-        *usual = Some(usual.map_or(took, |usual| (usual * 7 + took) / 8));
+    pub fn note_time(&self, took: Duration, now: Instant) {
+        let mut times = self.times.lock();
+        let usual = times.map_or(took, |times| (times.usual * 7 + took) / 8);
+        *times = Some(CallTimes { usual, last: took, last_end: now });
+    }
+
+    /// Returns whether an answer would miss the deadline. Only a call that has just ended shows
+    /// that: otherwise a service that was once slow would never be called again.
+    pub fn is_too_late(&self, deadline: Instant, now: Instant) -> bool {
+        self.times.lock().is_some_and(|times| {
+            let needed = times.usual.min(times.last);
+            now < times.last_end + needed * 2 && deadline < now + needed
+        })
     }
 
     /// Returns a slot, or `None` for the surplus. Nobody waits beyond the time that an answer needs.
@@ -50,7 +67,7 @@ impl Slots {
             return Some(Slot { _own: own, _of_batch: None });
         }
 
-        let usual_time = self.usual_time.lock().unwrap_or_default();
+        let usual_time = self.times.lock().map_or(Duration::ZERO, |times| times.usual);
         let mut latest = deadline.checked_sub(usual_time + usual_time / 4)?;
         let mut of_batch = None;
         if is_batch {
@@ -75,11 +92,25 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn only_a_recent_call_shows_that_an_answer_would_be_late() {
+        let now = Instant::now();
+        let took = Duration::from_secs(1);
+        let slots = Slots::new(1);
+        slots.note_time(took, now);
+
+        assert!(slots.is_too_late(now + took / 2, now));
+        assert!(!slots.is_too_late(now + took, now));
+
+        let later = now + took * 2;
+        assert!(!slots.is_too_late(later + took / 2, later));
+    }
+
     #[tokio::test]
     async fn the_surplus_is_refused_at_once_and_a_batch_waits() {
         let deadline = Instant::now() + Duration::from_secs(600);
         let slots = Slots::new(1);
-        slots.note_time(Duration::from_millis(600));
+        slots.note_time(Duration::from_millis(600), Instant::now());
         let taken = slots.take(deadline, false).await.unwrap();
 
         assert!(matches!(slots.take(deadline, false).now_or_never(), Some(None)));

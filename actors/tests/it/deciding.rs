@@ -211,8 +211,8 @@ async fn only_a_drill_raises_no_alert_without_its_valkey() {
         }
 
         let troubles = handle.journals().troubles();
-        for alert in ["valkey_failing", "decisions_degraded/payment"] {
-            let fires = troubles.iter().any(|(name, _)| name == alert);
+        for alert in ["valkey_failing", "decisions_degraded/payment/"] {
+            let fires = troubles.iter().any(|(name, _)| name.starts_with(alert));
             assert_eq!(fires, !is_drill, "{alert}: {troubles:?}");
         }
     }

@@ -361,7 +361,8 @@ impl Records<'_> {
         let recording = Recording { journal: self.core.journals.own.clone() };
         let core = RuntimeCore { recording, shared: Arc::clone(&self.core.shared) };
         let decided =
-            catch_panic(Box::pin(decide(&core, &state, flow.name(), request, timing))).await?;
+            catch_panic(Box::pin(decide(&core, &state, flow.name(), request, timing, None)))
+                .await?;
         core.recording.journal.sync_all_written().await?;
         Ok(decided.decision_id.parse().ok())
     }

@@ -13,6 +13,8 @@ pub(super) const ALERT_MINUTES: i64 = 10;
 /// The alert needs a cause in this many of them, so a crash with a quick restart raises none.
 const AFFECTED_MINUTES_MIN: usize = 3;
 const PERCENT_MIN: u64 = 10;
+/// A firing alert stays down to this share, so that it does not flap at its threshold.
+const FIRING_PERCENT_MIN: u64 = 5;
 /// The decisions in a row without a cause that end its alert. At the lowest share that is no chance.
 const RECOVERY_DECISIONS: u64 = 100;
 
@@ -50,6 +52,9 @@ struct CauseCounts {
     by_minute: BTreeMap<i64, u64>,
     /// The number of the last decision with this cause.
     last_decision: u64,
+    is_firing: bool,
+    /// The last minute of an alert that has ended. Only later minutes can raise the next one.
+    reported_until: Option<i64>,
     metric: Counter,
 }
 
@@ -69,6 +74,8 @@ impl Degraded {
             let counts = self.causes.entry(cause.to_owned()).or_insert_with(|| CauseCounts {
                 by_minute: BTreeMap::new(),
                 last_decision: 0,
+                is_firing: false,
+                reported_until: None,
                 metric: metrics::counter!(
                     "verdict_decisions_degraded_total",
                     "flow" => Arc::clone(flow),
@@ -97,19 +104,34 @@ impl Degraded {
         sums
     }
 
-    /// Describes each cause that deserves the alert. The flow made `decisions` in these minutes.
-    pub fn lasting(&self, minutes: &RangeInclusive<i64>, decisions: u64) -> Vec<String> {
+    /// Returns each cause that deserves an alert, with its percentage. The flow made `decisions` in
+    /// these minutes.
+    pub fn update_alerts(
+        &mut self,
+        minutes: &RangeInclusive<i64>,
+        decisions: u64,
+    ) -> Vec<(&str, u64)> {
         let mut lasting = Vec::new();
-        for (cause, counts) in &self.causes {
-            let recent = counts.by_minute.range(minutes.clone()).map(|(_, count)| count);
-            let percent = 100 * recent.clone().sum::<u64>() / decisions.max(1);
-            let is_frequent = percent >= PERCENT_MIN && recent.count() >= AFFECTED_MINUTES_MIN;
+        for (cause, counts) in &mut self.causes {
+            // The clock may have been set back.
+            let reported_until = counts.reported_until.filter(|minute| minute <= minutes.end());
+            let recent = counts.by_minute.range(minutes.clone());
+            let recent = recent.filter(|(minute, _)| Some(**minute) > reported_until);
+
+            let degraded: u64 = recent.clone().map(|(_, count)| count).sum();
+            let percent = 100 * degraded / decisions.max(1);
+            let percent_min = if counts.is_firing { FIRING_PERCENT_MIN } else { PERCENT_MIN };
+            let is_frequent = percent >= percent_min && recent.count() >= AFFECTED_MINUTES_MIN;
             let has_ended = self.decisions - counts.last_decision >= RECOVERY_DECISIONS;
             let is_expected = cause.ends_with("_off") || WITHOUT_ALERT.contains(&cause.as_str());
 
-            if is_frequent && !has_ended && !is_expected {
-                lasting.push(format!("{percent} % by {cause}"));
+            let fires = is_frequent && !has_ended && !is_expected;
+            if fires {
+                lasting.push((cause.as_str(), percent));
+            } else if counts.is_firing {
+                counts.reported_until = counts.by_minute.keys().next_back().copied();
             }
+            counts.is_firing = fires;
         }
         lasting
     }
@@ -136,14 +158,22 @@ mod tests {
         let mut degraded = Degraded::default();
 
         for minute in 0..3 {
-            assert!(degraded.lasting(&minutes, 6).is_empty());
+            assert!(degraded.update_alerts(&minutes, 6).is_empty());
             degraded.count(&flow, minute, &["rules_off", "windows_lag"]);
         }
-        assert_eq!(degraded.lasting(&minutes, 6), ["50 % by windows_lag"]);
-        assert!(degraded.lasting(&minutes, 60).is_empty());
+        assert!(degraded.update_alerts(&minutes, 60).is_empty());
+        assert_eq!(degraded.update_alerts(&minutes, 6), [("windows_lag", 50)]);
+        assert_eq!(degraded.update_alerts(&minutes, 60), [("windows_lag", 5)]);
 
         (0..RECOVERY_DECISIONS).for_each(|_| degraded.count(&flow, 3, &[]));
-        assert!(degraded.lasting(&minutes, 6).is_empty());
+        assert!(degraded.update_alerts(&minutes, 6).is_empty());
         assert_eq!(degraded.by_cause(&(1..=9))["windows_lag"], 2);
+
+        // The failures of the alert that has ended raise no second one.
+        for minute in 3..6 {
+            assert!(degraded.update_alerts(&minutes, 6).is_empty());
+            degraded.count(&flow, minute, &["windows_lag"]);
+        }
+        assert_eq!(degraded.update_alerts(&minutes, 6), [("windows_lag", 50)]);
     }
 }

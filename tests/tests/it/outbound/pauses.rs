@@ -32,5 +32,8 @@ fn pauses_double_vary_and_follow_a_date_for_at_most_an_hour() {
     };
     assert!((600..750).contains(&ask("Thu, 01 Jan 1970 00:10:00 GMT")));
     assert!((3_600..4_500).contains(&ask("18446744073709551615")));
-    assert!((64..80).contains(&ask("soon")));
+    assert!((100..125).contains(&ask("99.5")));
+    for invalid in ["soon", "-100", "inf", "NaN"] {
+        assert!((64..80).contains(&ask(invalid)), "{invalid}");
+    }
 }
