@@ -165,6 +165,29 @@ tests:
     alert_rule_test:
       - { alertname: VerdictArchiveTrouble, eval_time: 1h, exp_alerts: [] }
 
+  - name: DecisionsDegraded fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_decisions_total{job="verdict",flow="payment"}', values: 0+100x60 }
+      - { series: 'verdict_decisions_degraded_total{job="verdict",flow="payment",cause="source_invalid"}', values: 0+11x60 }
+    alert_rule_test:
+      - alertname: VerdictDecisionsDegraded
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, flow: payment, cause: source_invalid }
+            exp_annotations:
+              summary: One cause degrades more than 10 % of a flow's decisions. The runbook has its remedy.
+              runbook: docs/runbook.md#verdictdecisionsdegraded
+  - name: DecisionsDegraded does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_decisions_total{job="verdict",flow="payment"}', values: 0+100x60 }
+      - { series: 'verdict_decisions_degraded_total{job="verdict",flow="payment",cause="windows_lag"}', values: 0+9x60 }
+      - { series: 'verdict_decisions_degraded_total{job="verdict",flow="payment",cause="rules_off"}', values: 0+100x60 }
+      - { series: 'verdict_decisions_degraded_total{job="verdict",flow="payment",cause="source_not_found"}', values: 0+50x60 }
+    alert_rule_test:
+      - { alertname: VerdictDecisionsDegraded, eval_time: 1h, exp_alerts: [] }
+
   - name: SourceFailing fires
     interval: 1m
     input_series:
@@ -174,7 +197,7 @@ tests:
       - alertname: VerdictSourceFailing
         eval_time: 1h
         exp_alerts:
-          - exp_labels: { severity: warning, job: verdict, source: registry }
+          - exp_labels: { severity: warning, job: verdict, source: registry, result: over_limit }
             exp_annotations:
               summary: More than 5 % of a source's calls fail. The node's log has the cause.
               runbook: docs/runbook.md#verdictsourcefailing

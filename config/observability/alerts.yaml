@@ -114,10 +114,20 @@ groups:
         annotations:
           summary: Decisions lack their windows. Check Valkey.
           runbook: docs/runbook.md#verdictwindowsunavailable
+      - alert: VerdictDecisionsDegraded
+        expr: >-
+          sum by (job, flow, cause) (rate(verdict_decisions_degraded_total{
+          cause!~".*_off|out_of_range|text_cut|source_not_found|list_stale|model_skipped|reasons_partial"}[5m]))
+          / on (job, flow) group_left sum by (job, flow) (rate(verdict_decisions_total[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: One cause degrades more than 10 % of a flow's decisions. The runbook has its remedy.
+          runbook: docs/runbook.md#verdictdecisionsdegraded
       - alert: VerdictSourceFailing
         expr: >-
-          sum by (job, source) (rate(verdict_source_calls_total{result!~"ok|not_found|cached|joined"}[5m]))
-          / sum by (job, source) (rate(verdict_source_calls_total[5m])) > 0.05
+          sum by (job, source, result) (rate(verdict_source_calls_total{result!~"ok|not_found|cached|joined"}[5m]))
+          / on (job, source) group_left sum by (job, source) (rate(verdict_source_calls_total[5m])) > 0.05
         for: 5m
         labels: { severity: warning }
         annotations:
