@@ -9,6 +9,9 @@ from typing import Any
 from .single_node import start_node, wait
 
 PAYMENTS = 300
+# A node tells all of these apart. The clean-up of a table would merge or drop them.
+SHOPS = ["a", " a", "", " ", "NA", "null", "4711.0", "4711", '"a"', "a\r\n", None]
+FEES = ["1234567890.123456789", "12345678.9", "0.0001"]
 FLOW = """flow: payment
 unit: card
 label: fraud
@@ -19,6 +22,8 @@ fields:
   holder: { type: string, sensitive: true, need: required }
   amount: { type: decimal }
   tags: { type: set }
+  shop: { type: symbol }
+  fee: { type: decimal }
 windows:
   spent: { of: sum, over: 30d, key: card, value: amount }
   cards: { of: distinct, over: 2d, key: device, value: card }
@@ -28,10 +33,13 @@ flow: payment
 rules:
   - { id: much, when: windows.spent > 900, then: { outcome: decline } }
   - { id: shared, when: 'windows.cards > 3 && "new" in tags', then: { outcome: challenge } }
+  - { id: odd, when: 'has(shop) && shop in ["", " a", "NA", "null", "4711.0"]', then: { outcome: challenge } }
+  - { id: fee, when: 'fee == 1234567890.123456789 && amount > 80', then: { outcome: review } }
 """
 NEW_RULES = {
     "served": "",
-    "candidate": """  - { id: quick, when: 'window_count("1d", device) > 3', then: { outcome: review } }\n""",
+    "candidate": """  - { id: quick, when: 'window_count("1d", device) > 3', then: { outcome: review } }
+  - { id: busy, when: 'window_count("9d", shop) == 7', then: { outcome: block } }\n""",
     "by-value": """  - { id: stolen, when: 'card == "secret-3"', then: { outcome: block } }\n""",
 }
 LABEL = "label: fraud\nmature_after: 7d\noutcomes: [{ outcome: chargeback, means: positive }]\n"
@@ -70,6 +78,7 @@ def write_archive(program: str) -> list[tuple[str, str]]:
             card = f"secret-{draw.randrange(20)}"
             fields = {"card": card, "device": draw.randrange(9), "holder": "secret"}
             fields |= {"amount": round(draw.uniform(1, 99), 3), "tags": [draw.choice(["new", "old"])]}
+            fields |= {"shop": SHOPS[number % len(SHOPS)], "fee": FEES[number % len(FEES)]}
             request = {"request_id": f"r{number}", "as_of": at.isoformat(), "input": fields}
             decision = node.call("/v1/decisions/payment", request)
             cards.append((f"r{number}", card))

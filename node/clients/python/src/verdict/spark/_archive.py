@@ -66,6 +66,9 @@ class ArchiveRows:
         self.options = {option: self._avoid_fields(name) for option, name in columns.items()}
         self.options |= {"decimal": "point", "time_zone": "UTC"}
 
+    def is_field(self, name: str) -> bool:
+        return name in self._fields
+
     def _avoid_fields(self, name: str) -> str:
         return f"verdict_{name}" if name in self._fields else name
 

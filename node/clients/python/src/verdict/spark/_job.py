@@ -63,6 +63,7 @@ class Job:
         if archive is not None:
             data = archive.history(plan["fields"])
             self.notes = archive.notes
+            self.worker.recorded_columns = {own for own, name in self.worker.columns.items() if archive.is_field(name)}
         self.added_names = [_find_free_name(name, self._names) for name, _ in plan["added"]]
 
         self.worker.binary_columns = _find_binary(data, self.worker.columns)
@@ -173,7 +174,11 @@ def _name_columns(frame: DataFrame) -> dict[str, str]:
 
 def _find_binary(frame: DataFrame, read: dict[str, str]) -> set[str]:
     names = _name_columns(frame)
-    return find_binary_columns(frame.toDF(*names), names.keys() & read.keys())
+    binary = find_binary_columns(frame.toDF(*names), names.keys() & read.keys())
+    for own in sorted(binary):
+        message = f"column `{names[own]}` has bytes that are no text, so all its values are read as hex, such as 0x00ff"
+        warnings.warn(f"{message}: if it has texts, decode it to strings", stacklevel=2)
+    return binary
 
 
 def _find_free_name(name: str, taken: list[str]) -> str:

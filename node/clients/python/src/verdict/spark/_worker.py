@@ -9,7 +9,7 @@ import io
 import json
 import os
 import tempfile
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +27,8 @@ WORK = pyarrow.schema(
 VALUES = pyarrow.schema({"part": "int64", "lines": "string", "summary": "string"})
 BLOCK_BYTES = 2 << 20
 WHOLE_FLOAT_MAX = float(1 << 53)
+# In CSV an empty text is no value, and some control characters are refused. A quote marks an escaped text.
+NEEDS_ESCAPE = r'^$|^"|[\x00-\x1f]'
 
 
 class Worker:
@@ -46,6 +48,8 @@ class Worker:
         # Those of them that are written as hex.
         self.binary_columns: set[str] = set()
         self.binary_outcome_columns: set[str] = set()
+        # The fields of an archive, whose texts the program must get exactly.
+        self.recorded_columns: set[str] = set()
         self.has_session_zone = False
         self.added = pyarrow.schema([])
         self.is_in_order = False
@@ -63,7 +67,7 @@ class Worker:
             (folder / "extents").write_text(self.extent)
             if self.has_session_zone:
                 (folder / "session_zone").touch()
-            data = _make_csv(rows, self.columns, self.binary_columns)
+            data = _make_csv(rows, self.columns, self.binary_columns, self.recorded_columns)
             (folder / "data").write_bytes(_make_header(self.columns) + data)
             outcomes = _make_csv(_find_outcomes(beside), self.outcome_columns, self.binary_outcome_columns)
             (folder / "outcomes").write_bytes(_make_header(self.outcome_columns) + outcomes)
@@ -130,7 +134,7 @@ class Worker:
         numbers = set(map(str, rows["row"].to_pylist()))
         lines = (line for text in _find_values(beside) for line in text.splitlines())
         files = {
-            "data": _make_csv(rows.sort_by("row"), self.columns, self.binary_columns),
+            "data": _make_csv(rows.sort_by("row"), self.columns, self.binary_columns, self.recorded_columns),
             "outcomes": _make_csv(outcomes, self.outcome_columns, self.binary_outcome_columns),
             "values": "".join(f"{line}\n" for line in lines if line.partition(",")[0] in numbers).encode(),
         }
@@ -199,12 +203,23 @@ def _make_header(columns: Mapping[str, str]) -> bytes:
     return (",".join('"' + name.replace('"', '""') + '"' for name in columns.values()) + "\n").encode()
 
 
-def _make_csv(table: "Table | None", columns: Iterable[str], binary: set[str]) -> bytes:
+def _make_csv(table: "Table | None", columns: Iterable[str], binary: set[str], recorded: Container[str] = ()) -> bytes:
     file = io.BytesIO()
     if table:
         cells = pyarrow.table({name: _make_cells(table[name], name in binary) for name in columns})
+        for at, name in enumerate(cells.column_names):
+            if name in recorded:
+                cells = cells.set_column(at, name, _escape(cells[name].cast("string")))
         csv.write_csv(cells, file, csv.WriteOptions(include_header=False))
     return file.getvalue()
+
+
+def _escape(texts: Any) -> Any:
+    """Writes some texts as JSON strings, for `unescape` in node/tables/src/records.rs."""
+    texts = texts.combine_chunks()
+    needs_escape = compute.match_substring_regex(texts, NEEDS_ESCAPE).fill_null(False)
+    escaped = [json.dumps(text, ensure_ascii=False) for text in texts.filter(needs_escape).to_pylist()]
+    return compute.replace_with_mask(texts, needs_escape, pyarrow.array(escaped, "string"))
 
 
 def _make_cells(column: Any, is_binary: bool) -> Any:
