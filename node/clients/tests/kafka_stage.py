@@ -12,7 +12,7 @@ from types import SimpleNamespace
 
 import httpx2
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 from conftest import FLOW, ROOT, catch_up, eventually, program, put
 
 import verdict
@@ -43,6 +43,9 @@ offsets.topic.replication.factor=1
 transaction.state.log.num.partitions=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users=User:ANONYMOUS
+allow.everyone.if.no.acl.found=true
 sasl.enabled.mechanisms=SCRAM-SHA-512,OAUTHBEARER
 listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config={security}.scram.ScramLoginModule required;
 listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config={security}.oauthbearer.OAuthBearerLoginModule required;
@@ -181,12 +184,19 @@ class Stage:
         eventually(lambda: set(map(self.name, topics)) <= self.admin.list_topics(timeout=60).topics.keys())
         self.producer = Producer({**self.settings, "message.max.bytes": 4_000_000, "enable.idempotence": True})
 
+    def add_partition(self, topic):
+        name = self.name(topic)
+        self.admin.create_partitions([NewPartitions(name, len(PARTITIONS) + 1)])[name].result()
+        eventually(lambda: len(PARTITIONS) in self.producer.list_topics(name, 60).topics[name].partitions)
+
     def delete(self, topic):
         self.admin.delete_topics([self.name(topic)])[self.name(topic)].result()
         eventually(lambda: self.name(topic) not in self.admin.list_topics(timeout=60).topics)
 
     def expire(self, partition, before):
         """Has the effect of retention."""
+        # The client may not have seen an added partition yet.
+        self.admin.list_topics(self.name("requests"), 60)
         [deleted] = self.admin.delete_records([TopicPartition(self.name("requests"), partition, before)]).values()
         deleted.result()
 
@@ -220,6 +230,11 @@ class Stage:
         except httpx2.ConnectError:
             return ""
         return f"{response.status_code} {response.text}"
+
+    def read_metric(self, name, topic="requests"):
+        prefix = f'verdict_kafka_{name}{{direction="{topic}"'
+        values = [line.split()[-1] for line in self.ask("/metrics").splitlines() if line.startswith(prefix)]
+        return float(values[0] if values else "nan")
 
     def send(self, topic, values, **options):
         for at, value in enumerate(values):

@@ -3,9 +3,11 @@
 import json
 import signal
 import subprocess
+import threading
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AclBinding, AclBindingFilter
 from conftest import Server, eventually
 from kafka_stage import (
     DAY_S,
@@ -113,6 +115,7 @@ def test_bridges_that_share_a_backlog_mark_what_they_may_lack(stage, setting):
     slow.send_signal(signal.SIGCONT)
     stage.check_one_decision_each(200)
     assert count_passed(stage) <= 70
+    assert all("windows_partial" in it["degraded"] for it in stage.read("decisions")), "the slow one reads later ones"
 
     stage.send("requests", [payment(card=f"live{at}", request_id=f"live{at}") for at in range(20)])
     stage.check_one_decision_each(220)
@@ -305,6 +308,99 @@ def test_a_topic_that_is_deleted_with_open_requests_is_a_gap(stage):
         eventually(lambda: "cannot read the topic" in stage.ask())
         stage.create("requests")
         assert eventually(lambda: read_gaps(stage)) == [(0, 50, "deleted")]
+
+
+def test_added_partitions_are_read_by_a_running_bridge(stage):
+    stage.send("requests", [payment(request_id="first")])
+    stage.start()
+    eventually(lambda: stage.committed() == 1 and stage.read_metric("lag_messages", "outcomes") == 0)
+
+    stage.add_partition("requests")
+    stage.add_partition("outcomes")
+    stage.send("requests", [payment(request_id="added")], partition=4)
+    stage.send("outcomes", [{"request_id": "added", "metric": "chargeback", "value": True}], partition=4)
+    eventually(lambda: stage.read_metric("messages_total", "outcomes") == 1 and stage.ask().startswith("200"))
+    stage.stop()
+    assert (len(stage.read("decisions")), stage.read("faults")) == (2, [])
+
+
+def test_losses_in_new_partitions_and_topics_are_gaps_after_a_stop(stage):
+    def lose_three_of_four(partition):
+        stage.send("requests", [payment()] * 4, partition=partition)
+        stage.expire(partition, before=3)
+        stage.start()
+        eventually(lambda: stage.read_metric("messages_total") == 1)
+        stage.stop()
+        return [(it["partition"], it["offset"], it["end_offset"], it["cause"]) for it in stage.read("faults")]
+
+    assert lose_three_of_four(0) == [], "they expired before the flow's first start"
+    stage.add_partition("requests")
+    assert lose_three_of_four(4) == [(4, 0, 3, "expired")]
+
+    stage.delete("requests")
+    stage.create("requests")
+    deleted = [(number, offset, None, "deleted") for number, offset in enumerate([4, 0, 0, 0, 4])]
+    assert set(lose_three_of_four(0)[1:]) == {*deleted, (0, 0, 3, "expired")}
+    assert lose_three_of_four(1)[7:] == [(1, 0, 3, "expired")]
+
+
+@pytest.mark.parametrize("route", [":batch", "/offsets/"])
+def test_the_lag_grows_while_a_call_of_a_node_hangs(stage, route):
+    released = threading.Event()
+
+    def hang(request):
+        if route in request.path:
+            released.wait(120)
+        return stage.forward(request)
+
+    stage.send("requests", [payment()])
+    with Server(hang) as node:
+        stage.start("--timeout=120", urls=[node.url])
+        eventually(lambda: any(route in request.path for request in node.seen))
+        stage.send("requests", [payment()] * 30)
+        eventually(lambda: stage.read_metric("lag_messages") == 31 and stage.read_metric("lag_seconds") > 0)
+        released.set()
+        eventually(lambda: stage.read_metric("lag_messages") == stage.read_metric("lag_seconds") == 0)
+
+
+def test_unread_outcomes_are_counted_and_refused_ones_name_their_field(stage):
+    stage.send("requests", [payment(request_id="paid")])
+    changes = [{}, {"metric": "CHARGEBACK"}, {"at": "never"}, {"value": None}, {"value": [1]}]
+    good = {"request_id": "paid", "metric": "chargeback", "value": True}
+    stage.send("outcomes", [good | change for change in changes], partition=0)
+    stage.start()
+    eventually(lambda: stage.committed("outcomes") == len(changes))
+
+    assert stage.read_metric("unread_outcomes_total", "outcomes") == 1
+    paths = {it["offset"]: [fault["path"] for fault in it["faults"]] for it in stage.read("faults")}
+    assert paths == {2: ["at"], 3: ["value"], 4: ["value"]}
+
+
+@pytest.mark.parametrize(("kind", "name"), [("topic", "outcomes"), ("group", "bridge")])
+def test_the_rights_of_the_manual_suffice_and_a_missing_one_is_named(stage, kind, name):
+    def allow(kind, name, operation="read"):
+        return kind, stage.name(name), "literal", "User:bridge", "*", operation, "allow"
+
+    # A resource with any ACL refuses all that no ACL allows.
+    rights = [(closed, stage.flow, "prefixed", "User:other", "*", "read", "allow") for closed in ("topic", "group")]
+    rights += [("broker", "kafka-cluster", "literal", "User:other", "*", "describe", "allow")]
+    rights += [allow("topic", topic) for topic in ("requests", "outcomes", "records")]
+    rights += [allow("topic", topic, "write") for topic in ("decisions", "faults", "records")]
+    rights += [allow("group", group) for group in ("bridge", "bridge-outcomes", "bridge-records")]
+    for created in stage.admin.create_acls([AclBinding(*right) for right in rights]).values():
+        created.result()
+
+    scram = ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=bridge"]
+    stage.configure(*scram, f"sasl.password={PASSWORD}")
+    stage.send("requests", [payment(), "bad"])
+    bridge = stage.start(f"--brokers={stage.broker.sasl_address}", f"--records={stage.name('records')}")
+    eventually(lambda: (stage.committed(), stage.committed("records")) == (2, 1) and stage.ask().startswith("200"))
+
+    [deleted] = stage.admin.delete_acls([AclBindingFilter(*allow(kind, name))]).values()
+    deleted.result()
+    stage.send("requests", [payment()])
+    assert bridge.wait(60) == 1
+    assert f"READ on the {kind} {stage.name(name)}:" in stage.log()
 
 
 def test_an_older_cluster_decides_a_recreated_topic_too(stage):

@@ -182,11 +182,12 @@ def test_avro_and_json_of_a_registry_are_mapped_and_wait_for_it(stage):
     stage.send("requests", [*good, "\0\0\0\0\1\2", "\0\0\0\0\3{}", {"id": 3}], partition=0)
     stage.send("outcomes", [{"order": {"id": 1}}])
 
-    options = [f"--map={rule}" for rule in ("request_id=id", "input.card=card", "input.amount=total")]
+    options = [f"--map={rule}" for rule in ("request_id=id", "input.card=card:text", "input.amount=total")]
     options += [f"--map-outcomes={rule}" for rule in ("request_id=order.id", 'metric:="chargeback"', "value:=true")]
     with Server(respond) as registry:
         stage.start(f"--schema-registry={registry.url}", "--skip-tombstones", *options)
         eventually(lambda: "the schema registry failed: 401" in stage.ask())
+        eventually(lambda: stage.read_metric("lag_messages") == 6)
         is_open = True
         eventually(lambda: (stage.committed(), stage.committed("outcomes")) == (6, 1))
 

@@ -1,20 +1,27 @@
 """The bridge's options and marks, without a broker or a node."""
 
+import io
 import json
 import threading
 from argparse import Namespace
 from unittest.mock import Mock
 
+import fastavro
 import pytest
 from confluent_kafka import KafkaException, Message
 
 from verdict import errors
 from verdict.kafka.__main__ import add_defaults, parse_options
-from verdict.kafka._messages import Item
+from verdict.kafka._decoding import Decoder, FieldMap
+from verdict.kafka._health import Status, show_metrics
+from verdict.kafka._lag import Lag
+from verdict.kafka._messages import Item, read_body
 from verdict.kafka._observer import Commit
+from verdict.kafka._order import Horizon, Remainder
 from verdict.kafka._outcomes import Outcomes
 from verdict.kafka._pending import FAILURE_PAUSE_MS, PendingOutcomes
 from verdict.kafka._requests import Requests
+from verdict.kafka._values import extend_avro
 
 RELEASED = ["brokers", "flow", "requests", "decisions", "outcomes", "faults", "resolutions", "records"]
 RELEASED += ["group", "config", "batch", "timeout", "ca"]
@@ -121,3 +128,123 @@ def test_an_outcome_has_the_earlier_of_its_times(observer, options, at, time_ms)
     message = Mock(Message, __len__=lambda _: 1, partition=lambda: 0, offset=lambda: 0, timestamp=lambda: (1, NOW_MS))
     message.value.return_value = json.dumps({"id": "o", "at": at}).encode()
     assert outcomes.read(message).time_ms == time_ms
+
+
+def test_a_request_is_marked_once_another_bridge_may_have_overtaken_it(observer, options, monkeypatch):
+    requests = Requests("requests", Mock(), options, {})
+    requests.observer = observer
+    observer.read_commits.return_value = {0: Commit(2, time_ms=NOW_MS)}
+    requests.survey()
+
+    item = request_at(NOW_MS)
+    requests.count_next([item])
+    assert item.is_in_order
+
+    monkeypatch.setattr("verdict.kafka._requests.read_clock", lambda: NOW_MS + 6_000)
+    requests.count_next([item])
+    assert not item.is_in_order
+
+
+@pytest.mark.parametrize(("end", "age_ms", "is_marked"), [(1, 70_000, False), (2, 70_000, True), (1, 50_000, True)])
+def test_a_new_message_with_an_old_time_is_marked_by_the_progress_of_others(end, age_ms, is_marked):
+    horizon = Horizon(5_000)
+    horizon.note_decided([], [Remainder(1, end, NOW_MS - age_ms)], NOW_MS)
+    assert horizon.may_be_overtaken(Item({}, 0, NOW_MS, NOW_MS - 60_000), NOW_MS) == is_marked
+
+
+def test_a_backlog_is_marked_up_to_the_time_that_an_earlier_owner_reached():
+    horizon = Horizon(5_000)
+    horizon.note_decided([Commit(1, timestamp_ms=at, time_ms=at) for at in (NOW_MS - 60_000, NOW_MS + 1)], [], NOW_MS)
+    assert [horizon.check_order(request_at(NOW_MS - age), NOW_MS) for age in (70_000, 50_000)] == [False, True]
+
+
+def test_the_first_write_has_the_starts_of_other_bridges_too(observer, options):
+    client = Mock(list_offsets=lambda _: [])
+    requests = Requests("requests", client, options, {})
+    requests.list_assigned = lambda: {0}
+    requests.observer = Mock(read_commits=dict, read_beginnings=lambda: {0: 3, 1: 5}, read_ends=lambda: {0: 9, 1: 9})
+
+    requests.begin_partitions()
+    requests.memory.save({0: Commit(4)})
+    assert [saved["offset"] for saved in client.save_offsets.call_args.args[1]["partitions"]] == [4, 5]
+
+
+def test_a_bridge_that_was_cut_off_reports_no_end_of_a_deleted_topic(observer, options):
+    requests = Requests("requests", Mock(), options, {})
+    requests.memory.topic_id = "deleted"
+    requests.partitions[0] = Mock(done=Commit(7), end=7)
+    requests.publish = Mock()
+
+    assert not requests.check_topic()
+    assert requests.publish.call_args.args[2].items() >= {"offset": 7, "end_offset": None, "cause": "deleted"}.items()
+
+
+def test_the_lag_has_the_age_of_a_stuck_partition_and_is_never_stale(observer):
+    status = Status("requests", "topic", 1)
+    lag = Lag(observer, status)
+
+    def measure(now_s, stuck):
+        observer.read_waiting.return_value = {0: range(now_s, now_s + 1), 1: stuck}
+        lag.measure(now_s)
+        return status.values["lag_messages"], status.values["lag_seconds"]
+
+    assert all(measure(now_s, range(3, 5)) == (3, now_s) for now_s in range(300))
+    assert measure(300, range(5, 5)) == (1, 0)
+
+    observer.read_waiting.side_effect = KafkaException()
+    lag.measure(301)
+    assert show_metrics([status]).count(" NaN\n") == 2
+
+
+def map_avro(rule, kind, value, status=None):
+    """Returns the body of a message whose field `x` has this type and value."""
+    kind = {"type": "long", "logicalType": kind} if "timestamp" in kind else kind
+    schema = {"type": "record", "name": "Order", "fields": [{"name": "x", "type": kind}, {"name": "n", "type": "int"}]}
+    content = io.BytesIO()
+    fastavro.schemaless_writer(content, schema, {"x": value, "n": 1})
+    content.seek(0)
+
+    extend_avro()
+    fields = FieldMap([rule, "input.n=n"], status or Status("requests", "topic", 1))
+    decoder = Decoder(None, lambda _: fastavro.schemaless_reader(content, schema), fields)
+    return read_body(Mock(timestamp=lambda: (0, -1)), decoder, "request_id", "as_of")
+
+
+@pytest.mark.parametrize(
+    ("rule", "kind", "value", "expected"),
+    [
+        ("as_of=x", "timestamp-nanos", 10**18, '"2001-09-09T01:46:40+00:00"'),
+        ("as_of=x:utc", "local-timestamp-millis", 10**12, '"2001-09-09T01:46:40+00:00"'),
+        ("request_id=n", "timestamp-millis", 2**63 - 1, "1"),
+        ("request_id=x", "bytes", b"\xff", "ff"),
+        ("request_id=x?", "null", None, None),
+        ("unit=x:text?", "long", 7, '"7"'),
+    ],
+)
+def test_values_of_avro_are_converted(rule, kind, value, expected):
+    assert map_avro(rule, kind, value).get(rule.partition("=")[0]) == expected
+
+
+@pytest.mark.parametrize(
+    ("rule", "kind", "value", "error"),
+    [
+        ("input.amount=x", "bytes", b"\x04\xe2", "input.amount has bytes"),
+        ("input=.", "bytes", b"\x04\xe2", "input has bytes"),
+        ("as_of=x", "timestamp-millis", 0, "as_of is not between"),
+        ("as_of=x", "string", "0001-01-01T00:00:00Z", "as_of is not between"),
+        ("as_of=x", "timestamp-millis", 2**63 - 1, "as_of has a value"),
+        ("request_id=renamed", "string", "a", "lacks the mapped request_id"),
+        ("request_id=x", "string", "", "lacks the mapped request_id"),
+        ("id=x", "null", None, "lacks the mapped id"),
+    ],
+)
+def test_a_value_that_would_count_wrongly_is_a_fault(rule, kind, value, error):
+    with pytest.raises(errors.InvalidRequest, match=error):
+        map_avro(rule, kind, value)
+
+
+@pytest.mark.parametrize(("path", "count"), [("renamed", 1), ("renamed?", 0), ("x", 0)])
+def test_an_absent_path_is_counted_unless_it_is_optional(path, count):
+    status = Status("requests", "topic", 1)
+    map_avro(f"input.shop={path}", "null", None, status)
+    assert status.values["absent_fields_total"] == count

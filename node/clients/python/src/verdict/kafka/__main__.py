@@ -9,6 +9,8 @@ Example:
 The same for orders in Avro:
   python -m verdict.kafka --brokers 127.0.0.1:9092 --flow payment --requests orders --decisions decisions \\
       --faults faults --schema-registry http://127.0.0.1:8081 --map request_id=id --map input.amount=total.value
+
+PATH:text turns bytes or an integer into a text, PATH:utc gives a local timestamp that zone, and PATH? may be absent.
 """
 
 import argparse
@@ -26,6 +28,8 @@ from confluent_kafka import KafkaException
 from verdict import VerdictError
 from verdict.kafka._connection import FIXED_SETTINGS, POLL_S, Connection, Stopped
 from verdict.kafka._health import listen
+from verdict.kafka._inputs import Input
+from verdict.kafka._lag import Lag
 from verdict.kafka._nodes import BridgeClient
 from verdict.kafka._outcomes import Outcomes
 from verdict.kafka._requests import Requests
@@ -157,11 +161,13 @@ def run(options: argparse.Namespace) -> None:
     kinds: dict[str, type[Connection]]
     kinds = {"requests": Requests, "outcomes": Outcomes, "resolutions": Stream, "records": Stream}
     client = BridgeClient(timeout=options.timeout, ca=options.ca)
-    with client, futures.ThreadPoolExecutor(len(kinds)) as threads:
+    with client, futures.ThreadPoolExecutor(2 * len(kinds)) as threads:
         chosen = [kind(name, client, options, settings) for name, kind in kinds.items() if getattr(options, name)]
+        tasks = [connection.run for connection in chosen]
         if options.listen:
             listen(options.listen, [connection.status for connection in chosen])
-        running = [threads.submit(connection.run, stop) for connection in chosen]
+            tasks += [Lag(reader.observer, reader.status).run for reader in chosen if isinstance(reader, Input)]
+        running = [threads.submit(task, stop) for task in tasks]
 
         # Python handles signals only in this thread, and one that reaches another thread does not end its wait.
         while not (ended := futures.wait(running, POLL_S, futures.FIRST_COMPLETED).done):

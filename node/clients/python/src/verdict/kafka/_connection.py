@@ -28,7 +28,6 @@ CONSUMER_DEFAULTS = {
 CONSUMER_SETTINGS = {"enable.auto.commit": False, "enable.partition.eof": True}
 PRODUCER_SETTINGS = {"enable.idempotence": True}
 FIXED_SETTINGS = {"bootstrap.servers", "group.id", *CONSUMER_SETTINGS, *PRODUCER_SETTINGS}
-FORBIDDEN = (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.GROUP_AUTHORIZATION_FAILED)
 # The consumer would skip such messages, and the next commit would lose them.
 UNREADABLE = (KafkaError._BAD_COMPRESSION, KafkaError._BAD_MSG, KafkaError._NOT_IMPLEMENTED)
 
@@ -37,9 +36,14 @@ class Stopped(Exception):
     """A failure that ends the bridge, because only a person can correct it."""
 
 
-def check_passing(error: KafkaError) -> None:
-    if error.fatal() or error.code() in FORBIDDEN + UNREADABLE:
-        raise Stopped(error)
+def check_passing(error: KafkaError, source: Observer) -> None:
+    """Raises an error that cannot pass. The brokers' text names neither the topic nor the group."""
+    if error.code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:
+        raise Stopped(f"the bridge needs the right READ on the topic {source.topic}: {error}")
+    if error.code() == KafkaError.GROUP_AUTHORIZATION_FAILED:
+        raise Stopped(f"the bridge needs the right READ on the group {source.group}: {error}")
+    if error.fatal() or error.code() in UNREADABLE:
+        raise Stopped(f"cannot read the topic {source.topic}: {error}")
 
 
 class Connection(abc.ABC):
@@ -125,7 +129,7 @@ class Connection(abc.ABC):
         except errors.Unavailable as error:
             return f"paused cause={error.code or error.detail}"
         except KafkaException as error:
-            check_passing(error.args[0])
+            check_passing(error.args[0], self.observer)
             if self._login_failure:
                 return f"cannot log in, so check --config: {self._login_failure}"
             return f"cannot read the topic: {error.args[0].str()}"
@@ -166,7 +170,7 @@ class Connection(abc.ABC):
 
     def report(self, error: KafkaError) -> None:
         """Logs an error that can pass, and raises any other."""
-        check_passing(error)
+        check_passing(error, self.observer)
         self.log.warning("Kafka failed: %s", error.str())
 
     def publish(self, topic: str, key: object, value: object) -> None:

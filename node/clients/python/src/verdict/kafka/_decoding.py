@@ -1,6 +1,5 @@
 """From the bytes of a message to the fields of a request or an outcome: JSON, a schema registry, and a mapping."""
 
-import datetime
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -12,12 +11,13 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 
 from verdict import errors
 from verdict.kafka._health import Status
+from verdict.kafka._values import NOT_JSON, extend_avro, to_json
 
-NOT_JSON = "VD0401"
 # A zero, and the id of a schema.
 FRAME_BYTES = 5
 SCHEMA_NOT_FOUND = 40403
 ABSENT = object()
+ID_FIELDS = ("request_id", "id", "decision_id")
 
 
 def _read_object(fields: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -32,17 +32,6 @@ def read_json(content: bytes) -> Any:
     return json.loads(text, parse_float=Decimal, parse_constant=int, object_pairs_hook=_read_object)
 
 
-def _to_json(value: Any) -> Any:
-    """Converts the values of Avro that a request cannot have. Hexadecimal digits keep binary keys distinct."""
-    if isinstance(value, dict):
-        return {name: _to_json(field) for name, field in value.items()}
-    if isinstance(value, list):
-        return [_to_json(item) for item in value]
-    if isinstance(value, datetime.time | datetime.datetime):
-        return value.isoformat()
-    return value.hex() if isinstance(value, bytes) else value
-
-
 class Registry:
     """A schema registry. Its client keeps the schemas."""
 
@@ -51,6 +40,7 @@ class Registry:
         from confluent_kafka.schema_registry import SchemaRegistryClient
         from confluent_kafka.schema_registry.avro import AvroDeserializer
 
+        extend_avro()
         self._client = SchemaRegistryClient(settings)
         self._avro = AvroDeserializer(self._client)
         self._types: dict[int, str] = {}
@@ -80,11 +70,28 @@ class Registry:
             self._types[schema_id] = self._client.get_schema(schema_id).schema_type or "AVRO"
 
         if self._types[schema_id] == "AVRO":
-            return _to_json(self._avro(content, SerializationContext(topic, MessageField.VALUE)))
+            return self._avro(content, SerializationContext(topic, MessageField.VALUE))
         if self._types[schema_id] == "JSON":
             # The library's reader would round decimals.
             return read_json(content[FRAME_BYTES:])
         raise errors.InvalidRequest("the message is neither JSON nor Avro: give --decoder", NOT_JSON)
+
+
+@dataclass
+class Source:
+    """The right side of a rule: a path, then perhaps `:text` or `:utc`, then perhaps `?`."""
+
+    path: list[str]
+    form: str | None
+    is_optional: bool
+
+    @classmethod
+    def parse(cls, text: str) -> "Source":
+        path = text.removesuffix("?")
+        form = None
+        if path.endswith((":text", ":utc")):
+            path, _, form = path.rpartition(":")
+        return cls([name for name in path.split(".") if name], form, text.endswith("?"))
 
 
 class FieldMap:
@@ -92,16 +99,16 @@ class FieldMap:
 
     def __init__(self, rules: Sequence[str], status: Status) -> None:
         self._status = status
-        self._paths: dict[str, list[str]] = {}
+        self._sources: dict[str, Source] = {}
         self._constants: dict[str, Any] = {}
         self._reported: set[str] = set()
         for rule in rules:
             target, _, source = rule.partition("=")
             field = target.removesuffix(":")
-            if not (field and source) or field in self._paths | self._constants:
+            if not (field and source) or field in self._sources | self._constants:
                 raise ValueError(f"{rule}: write FIELD=PATH or FIELD:=JSON, once for each field")
             if field == target:
-                self._paths[field] = [name for name in source.split(".") if name]
+                self._sources[field] = Source.parse(source)
                 continue
             try:
                 self._constants[field] = read_json(source.encode())
@@ -109,11 +116,17 @@ class FieldMap:
                 raise ValueError(f"{rule}: the constant is no JSON; a text needs double quotes") from None
 
     def apply(self, message: Any) -> dict[str, Any]:
-        found = {field: self._find(field, message) for field in self._paths}
-        values = {field: value for field, value in found.items() if value is not ABSENT}
+        values = {}
+        for field, source in self._sources.items():
+            value = self._find(field, message)
+            if value is not ABSENT:
+                values[field] = to_json(value, field, "text" if field in ID_FIELDS else source.form)
+            # With the offset as its id, a message that was sent twice would count twice.
+            if field in ID_FIELDS and not source.is_optional and values.get(field) in (None, ""):
+                raise errors.InvalidRequest(f"the message lacks the mapped {field}", NOT_JSON)
 
         # A producer has changed its format. The flow would approve such requests for lack of any value.
-        needed = [field for field in found if field.partition(".")[0] == "input"] or list(found)
+        needed = [field for field in self._sources if field.partition(".")[0] == "input"] or list(self._sources)
         if all(values.get(field) is None for field in needed):
             raise errors.InvalidRequest("the message lacks the mapped fields", NOT_JSON)
 
@@ -124,7 +137,7 @@ class FieldMap:
         return body
 
     def _find(self, field: str, value: Any) -> Any:
-        path = self._paths[field]
+        path = self._sources[field].path
         for name in path:
             if isinstance(value, list) and name.isdecimal() and int(name) < len(value):
                 value = value[int(name)]
@@ -136,11 +149,15 @@ class FieldMap:
 
         if isinstance(value, dict):
             # A flow refuses unknown fields, such as the id in a flat message.
-            taken = {other[len(path)] for other in self._paths.values() if other != path == other[: len(path)]}
+            paths = (source.path for source in self._sources.values())
+            taken = {other[len(path)] for other in paths if other != path == other[: len(path)]}
             return {name: inner for name, inner in value.items() if name not in taken}
         return value
 
     def _count_absent(self, field: str) -> None:
+        if self._sources[field].is_optional:
+            return
+
         self._status.values["absent_fields_total"] += 1
         if field not in self._reported:
             self._reported.add(field)
@@ -155,14 +172,19 @@ class Decoder:
     function: Callable[[Message], Any] | None
     fields: FieldMap | None
 
+    def is_plain(self) -> bool:
+        return not (self.registry or self.function or self.fields)
+
     def decode(self, message: Message) -> Any:
         value = self._read(message)
-        return self.fields.apply(value) if self.fields else value
+        if self.fields:
+            return self.fields.apply(value)
+        return value if self.is_plain() else to_json(value)
 
     def _read(self, message: Message) -> Any:
         if self.function:
             try:
-                return _to_json(self.function(message))
+                return self.function(message)
             except errors.Unavailable:
                 raise
             except Exception as error:

@@ -12,13 +12,15 @@ from collections.abc import Sequence
 REMINDER_S = 60
 METRICS = {
     "healthy": "Whether the bridge can pass on the messages of this topic.",
-    "lag_messages": "Offsets of the bridge's partitions that are not done.",
+    "lag_messages": "Offsets of the topic that the group has not committed.",
+    "lag_seconds": "Time since the bridge first saw the oldest of those offsets.",
     "messages_total": "Messages that are done.",
     "faults_total": "Messages that were published as faults.",
     "gaps_total": "Ranges of messages that are lost or were skipped.",
     "repeats_total": "Old messages of a replay that were not sent again.",
-    "out_of_order_total": "Requests that were sent while earlier ones may have been undecided.",
+    "out_of_order_total": "Requests that were sent with the mark of a backlog.",
     "absent_fields_total": "Mapped fields that a message did not have.",
+    "unread_outcomes_total": "Stored outcomes that no metric or label reads.",
     "save_failures_total": "Attempts in which Verdict did not store the offsets.",
 }
 
@@ -30,7 +32,7 @@ class Status:
         self.name = name
         self.topic = topic
         self.log = logging.getLogger(f"verdict.kafka.{name}")
-        self.values = dict.fromkeys(METRICS, 0)
+        self.values: dict[str, float] = dict.fromkeys(METRICS, 0)
         self.is_starting = True
         self.stepped_at = time.monotonic()
         self._step_max_s = step_max_s
@@ -68,7 +70,7 @@ def show_metrics(statuses: Sequence[Status]) -> str:
         lines.append(f"# TYPE {name} {'counter' if name.endswith('_total') else 'gauge'}")
         for status in statuses:
             value = int(not status.list_problems()) if short_name == "healthy" else status.values[short_name]
-            lines.append(f'{name}{{direction="{status.name}",topic={json.dumps(status.topic)}}} {value}')
+            lines.append(f'{name}{{direction="{status.name}",topic={json.dumps(status.topic)}}} {json.dumps(value)}')
     return "\n".join(lines) + "\n"
 
 

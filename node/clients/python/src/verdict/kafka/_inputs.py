@@ -111,8 +111,6 @@ class Input(Reader):
 
     def survey(self) -> None:
         self.ends = self.observer.read_ends()
-        lags = [self.ends.get(number, 0) - partition.done.offset for number, partition in self.partitions.items()]
-        self.status.values["lag_messages"] = sum(max(lag, 0) for lag in lags)
         self._surveyed_at = time.monotonic()
 
     def _fill(self) -> None:
@@ -163,7 +161,8 @@ class Input(Reader):
                 raise Stopped(
                     f"{self.unreadable} messages in a row are unreadable, so this batch is not committed. The last is "
                     f"{name_place(item.place)}: {show_error(error)}. Correct the flow, --map or --schema-registry, "
-                    "or pass over them with --unreadable-max 0"
+                    "move the group back to the first fault, and give --resend-all. "
+                    "Or pass over them with --unreadable-max 0"
                 )
         elif item.body is not None:
             self.unreadable = 0

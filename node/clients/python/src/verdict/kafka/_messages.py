@@ -11,7 +11,8 @@ from confluent_kafka import Message
 
 from verdict import errors
 from verdict._json import Encoded, dumps, to_plain
-from verdict.kafka._decoding import NOT_JSON, Decoder
+from verdict.kafka._decoding import Decoder
+from verdict.kafka._values import NOT_JSON
 
 ID_CHARACTERS_MAX = 128
 # The path of such a fault is a text of the message.
@@ -66,6 +67,11 @@ def read_body(message: Message, decoder: Decoder, id_field: str, time_field: str
         encoded: dict[str, str] = {name: Encoded(dumps(value)) for name, value in body.items() if value is not None}
     except (ValueError, TypeError, AttributeError, ArithmeticError, RecursionError):
         raise errors.InvalidRequest("the message is no JSON object", NOT_JSON) from None
+
+    # Avro and Protobuf write 0 for a time that was not set, and all windows are empty in 1970.
+    time_ms = None if decoder.is_plain() else read_time(encoded.get(time_field, ""))
+    if time_ms is not None and time_ms not in TIMESTAMPS:
+        raise errors.InvalidRequest(f"{time_field} is not between 1973 and 2286", NOT_JSON)
 
     if own_id is not None and type(own_id) not in (str, int):
         raise errors.InvalidRequest(f"{id_field} is no text", NOT_JSON)

@@ -10,7 +10,7 @@ from typing import Any
 from verdict import Client, _replies, errors
 from verdict._calls import _path
 from verdict.kafka._health import Status
-from verdict.kafka._observer import Commit, is_other_topic
+from verdict.kafka._observer import CLUSTER_PREFIX, Commit, is_other_topic
 
 # Nodes decide without a leader, so the bridge does not wait long for one.
 SAVE_TIMEOUT_S = 2
@@ -48,6 +48,10 @@ class Memory:
         self.topic_id = topic_id
         self.is_supported = False
         self.is_recreated = False
+        # The offsets of the deleted topic of this name, until the new one has any.
+        self.deleted: dict[int, int] = {}
+        # The start of each partition when the flow first read the topic. It goes with the first write.
+        self.baseline: dict[int, Commit] = {}
         self._client = client
         self._flow = flow
         self._status = status
@@ -67,8 +71,13 @@ class Memory:
         self.is_supported = True
         by_id = {topic["topic_id"]: topic for topic in topics if topic["topic"] == self._status.topic}
         own = by_id.get(self.topic_id)
+        self.deleted = {}
         if own is None:
-            self.is_recreated = any(is_other_topic(other, self.topic_id) for other in by_id)
+            earlier = [topic for other, topic in by_id.items() if is_other_topic(other, self.topic_id)]
+            self.is_recreated = bool(earlier)
+            # Another id of the cluster shows a move, and no deletion.
+            if earlier and not self.topic_id.startswith(CLUSTER_PREFIX):
+                self.deleted = {stored["partition"]: stored["offset"] for stored in earlier[0]["partitions"]}
             if self.is_recreated:
                 self._status.log.warning("an earlier topic had this name, so ids end with :%s", self.topic_id)
             return {}
@@ -80,7 +89,7 @@ class Memory:
         """Stores what has changed. After a failure, a later call does."""
         partitions = [
             {"partition": number, "offset": commit.offset, "timestamp_ms": commit.timestamp_ms}
-            for number, commit in commits.items()
+            for number, commit in {**self.baseline, **commits}.items()
             if commit != self._saved.get(number)
         ]
         if not partitions or time.monotonic() < self._paused_until:
@@ -93,6 +102,7 @@ class Memory:
             topic = {"topic": self._status.topic, "topic_id": self.topic_id, "is_recreated": self.is_recreated}
             self._client.save_offsets(self._flow, {**topic, "partitions": partitions})
             self._saved.update(commits)
+            self.baseline = {}
         except errors.VerdictError as error:
             self._status.log.warning("Verdict did not store the offsets: %s", error)
             self._status.values["save_failures_total"] += 1

@@ -2,6 +2,7 @@
 
 import dataclasses
 import json
+import threading
 from dataclasses import dataclass
 from typing import Any
 
@@ -55,18 +56,23 @@ class Observer:
         self.topic_id = ""
         self.partitions: list[int] = []
         self._with_leader: list[int] = []
-        self._group = group
+        self.group = group
+        # Keeps the clients open while the thread of the lag uses them.
+        self._closing = threading.Lock()
         # The consumer logs each failed connection already.
         self._settings = {"log_level": 2, "allow.auto.create.topics": False, **settings}
         self._open()
 
     def _open(self) -> None:
-        settings = {**self._settings, "group.id": self._group, "enable.auto.commit": False}
+        settings = {**self._settings, "group.id": self.group, "enable.auto.commit": False}
         self._admin = AdminClient(self._settings)
         self._stable = Consumer(settings)
         self._unstable = Consumer({**settings, "isolation.level": "read_uncommitted"})
+        self._is_open = True
 
     def close(self) -> None:
+        with self._closing:
+            self._is_open = False
         self._stable.close()
         self._unstable.close()
         del self._admin
@@ -122,16 +128,31 @@ class Observer:
     def read_ends(self) -> dict[int, int]:
         return self._read_offsets(self._unstable, OFFSET_END)
 
+    def read_waiting(self) -> dict[int, range] | None:
+        """Returns the offsets that the group has not committed, if all are known. Another thread may call it."""
+        with self._closing:
+            if not (self._is_open and self.topic_id):
+                return None
+            ends = self.read_ends()
+            starts = self.read_beginnings()
+            commits = self.read_commits()
+
+        if not ends.keys() == starts.keys() == set(self.partitions):
+            return None
+        return {at: range(max(starts[at], commits.get(at, Commit(0)).offset), end) for at, end in ends.items()}
+
     def _read_offsets(self, consumer: Consumer, which: int) -> dict[int, int]:
         """Leaves out partitions without a leader."""
         asked = [TopicPartition(self.topic, number, which) for number in self._with_leader]
+        offsets = {}
         try:
             found = consumer.offsets_for_times(asked, BROKER_TIMEOUT_S) if asked else []
-        except KafkaException:
-            # This client fetches nothing, so it can have outdated leaders.
-            consumer.list_topics(self.topic, BROKER_TIMEOUT_S)
-            raise
-        return {it.partition: it.offset for it in found if not it.error and it.offset >= 0}
+            offsets = {it.partition: it.offset for it in found if not it.error and it.offset >= 0}
+        finally:
+            # This client fetches nothing, so it detects neither new leaders nor added partitions by itself.
+            if len(offsets) < len(asked):
+                consumer.list_topics(self.topic, BROKER_TIMEOUT_S)
+        return offsets
 
     def find_offset(self, partition: int, timestamp_ms: int) -> int:
         """Returns the first offset with at least this timestamp, or a negative number."""

@@ -149,6 +149,8 @@ class Horizon:
         self._for_backlog = math.inf
         self._for_all = math.inf
         self._newest_ms = 0
+        # The latest time that another bridge may have decided. None if this one has all partitions.
+        self._foreign_ms: float | None = None
 
     def is_old(self, time_ms: float, now_ms: int) -> bool:
         return now_ms - time_ms > self._backlog_ms
@@ -167,6 +169,22 @@ class Horizon:
                 self._for_backlog = min(self._for_backlog, remainder.time_ms)
                 if self.is_old(since_ms, now_ms):
                     self._for_all = min(self._for_all, remainder.time_ms)
+
+    def note_decided(self, own: list[Commit], foreign: list[Remainder], now_ms: int) -> None:
+        """Notes the progress of earlier owners and of other bridges, because a window also counts later requests."""
+        for commit in own:
+            if (time_ms := min(commit.time_ms, commit.timestamp_ms)) <= now_ms:
+                self._newest_ms = max(self._newest_ms, time_ms)
+
+        # A bridge decides before it commits.
+        times = (math.inf if other.offset < other.end else other.time_ms for other in foreign)
+        self._foreign_ms = max(times, default=None)
+
+    def may_be_overtaken(self, item: Item, now_ms: int) -> bool:
+        """Returns whether another bridge may decide later requests first. In a backlog, no commit rules that out."""
+        if self._foreign_ms is None or not self.is_old(item.time_ms, now_ms):
+            return False
+        return self.is_old(item.timestamp_ms, now_ms) or item.time_ms < self._foreign_ms
 
     def check_order(self, item: Item, now_ms: int) -> bool:
         """Returns whether a request is in order. Call it once for each, as they are decided."""

@@ -1,15 +1,26 @@
 """The topic of outcomes."""
 
+import json
 from typing import Any
 
-from confluent_kafka import Message
+from confluent_kafka import KafkaException, Message
 
-from verdict import errors
+from verdict import errors, types
+from verdict.kafka._connection import check_passing
 from verdict.kafka._inputs import DECISION_NOT_FOUND, Input
 from verdict.kafka._messages import Item, read_time
 from verdict.kafka._observer import Commit, Observer
 
 OUTCOME_INVALID = "VD0408"
+FIELDS = ("id", "decision_id", "request_id", "flow", "unit", "metric", "value", "at", "source")
+
+
+def read_refusal(item: Item, code: str, message: str) -> errors.InvalidRequest:
+    """Keeps only the names of the wrong fields, because the node's message can quote values."""
+    named = {reason.partition(": ")[0] for reason in message.split("; ")}
+    named |= {"metric", "value"} - item.body.keys()
+    faults: list[types.Fault] = [{"code": code, "path": field, "message": ""} for field in FIELDS if field in named]
+    return errors.InvalidRequest("the node refuses the outcome", code, faults=faults)
 
 
 class Outcomes(Input):
@@ -39,11 +50,13 @@ class Outcomes(Input):
         result = self._report(items)
         refused = {it["index"]: it for it in result.get("refused") or []}
         states = (it["state"] for it in result["outcomes"])
+        unread = set(map(json.dumps, result["unread"]))
         waiting = []
         early = set()
         for at, item in enumerate(items):
             if (refusal := refused.get(at)) is None:
                 if next(states) != "conflict":
+                    self.status.values["unread_outcomes_total"] += item.body.get("metric") in unread
                     continue
                 if not self.rename(item):
                     item.error = errors.Conflict("another outcome has this id", OUTCOME_INVALID)
@@ -52,7 +65,7 @@ class Outcomes(Input):
             elif refusal["retryable"]:
                 self.cause = refusal["code"]
             else:
-                item.error = errors.InvalidRequest("the node refuses the outcome", refusal["code"])
+                item.error = read_refusal(item, refusal["code"], refusal["message"])
             if item.error is None:
                 waiting.append(item)
 
@@ -74,12 +87,18 @@ class Outcomes(Input):
             return error.result
 
     def _has_caught_up(self, requests: Observer) -> bool:
-        requests.describe()
+        try:
+            requests.describe()
+            ends = requests.read_ends()
+            commits = requests.read_commits()
+        except KafkaException as error:
+            check_passing(error.args[0], requests)
+            raise
+
         # An end goes back when the topic is created again.
-        for number, end in requests.read_ends().items():
+        for number, end in ends.items():
             self._awaited[number] = min(end, self._awaited.get(number, end))
 
-        commits = requests.read_commits()
         return all(
             number in self._awaited and commits.get(number, Commit(0)).offset >= self._awaited[number]
             for number in requests.partitions

@@ -20,6 +20,8 @@ COMMIT_INTERVAL_S = 0.5
 BUFFER_BYTES = 128 << 20
 FETCH_MESSAGES = 500
 REJOIN_INTERVAL_S = 60
+# After a longer time without a look at the topic, its last known end says too little.
+UNWATCHED_S = 25
 # Records last a day or more. So a younger message of a replay is sent again, and gets its first decision.
 RESEND_MS = 23 * 3_600_000
 LATEST = ("latest", "largest", "end")
@@ -43,6 +45,8 @@ class Reader(Connection):
         self._committed_at = -math.inf
         # What was left of partitions that have just been revoked. The cause may be the deletion of the topic.
         self._unfinished: dict[int, range] = {}
+        self._has_reported_deletion = False
+        self._watched_at = -math.inf
 
     @abc.abstractmethod
     def read(self, message: Message) -> Item:
@@ -82,7 +86,16 @@ class Reader(Connection):
 
     def check_topic(self) -> bool:
         """Returns whether the topic is the known one. If it is new, all state is dropped."""
-        self.observer.describe()
+        is_watched = time.monotonic() - self._watched_at < UNWATCHED_S
+        try:
+            self.observer.describe()
+        except KafkaException as error:
+            # A missing topic gets no messages.
+            if is_watched and error.args[0].code() == KafkaError.UNKNOWN_TOPIC_OR_PART:
+                self._watched_at = time.monotonic()
+            raise
+        self._watched_at = time.monotonic()
+
         if self.observer.topic_id == self.memory.topic_id:
             self._unfinished.clear()
             return True
@@ -91,9 +104,10 @@ class Reader(Connection):
             self.log.warning("the topic was created again: topic=%s id=%s", self.topic, self.observer.topic_id)
             self._drop(set(self.partitions))
             self.ends = {}
+            self._has_reported_deletion = bool(self._unfinished)
             while self._unfinished:
                 number, lost = self._unfinished.popitem()
-                self._report_gap(number, lost.start, lost.stop, "deleted")
+                self._report_gap(number, lost.start, lost.stop if is_watched else None, "deleted")
             self._rejoin()
         self.memory = Memory(self.client, self.options.flow, self.observer.topic_id, self.status)
         return False
@@ -111,14 +125,23 @@ class Reader(Connection):
             return True
 
         remembered = self.memory.load()
+        self._report_deletion()
+
         commits = self.observer.read_commits()
         beginnings = self.observer.read_beginnings()
         ends = self.observer.read_ends()
+
+        is_first = not (remembered or self.memory.is_recreated)
+        if is_first:
+            # Without it, the partitions of another bridge would look as if they were added later.
+            starts = self.observer.read_stable_ends() if self._reset in LATEST else beginnings
+            self.memory.baseline = {number: Commit(starts[number]) for number in starts.keys() - commits.keys()}
+
         is_ready = True
         for number in new & beginnings.keys() & ends.keys():
             # All messages of a new partition or a recreated topic are due, so a later start is a gap.
-            is_added = number not in commits and (remembered or self.memory.is_recreated)
-            known = remembered.get(number, Commit(beginnings[number]) if is_added else None)
+            is_added = number not in commits and not is_first
+            known = remembered.get(number, Commit(0) if is_added else None)
             try:
                 self._begin(number, commits.get(number), known, range(beginnings[number], ends[number]))
             except KafkaException as error:
@@ -127,6 +150,13 @@ class Reader(Connection):
                 is_ready = False
         # After that time the other partitions go on, and this one counts as unreadable.
         return is_ready or time.monotonic() - self.assigned_at > STALL_S
+
+    def _report_deletion(self) -> None:
+        """Reports a topic that was recreated while the bridge was stopped. Its last offsets are gone with it."""
+        if not self._has_reported_deletion:
+            for number, offset in self.memory.deleted.items():
+                self._report_gap(number, offset, None, "deleted")
+            self._has_reported_deletion = True
 
     def _begin(self, number: int, commit: Commit | None, remembered: Commit | None, kept: range) -> None:
         start = self._choose_start(number, commit, kept)
@@ -183,7 +213,7 @@ class Reader(Connection):
         if partition.done.is_replay and not partition.has_reported_replay:
             partition.has_reported_replay = True
             self.log.warning("old messages of the replay are skipped, unless you give --resend-all")
-            self._publish_range("replay", number, range(first, partition.remembered.offset), "too_old")
+            self._publish_range("replay", number, first, partition.remembered.offset, "too_old")
 
     def take(self) -> Iterator[Item]:
         """Yields the messages that the brokers have now. It ends early if they are slow, or partitions move."""
@@ -273,13 +303,13 @@ class Reader(Connection):
         self._report_gap(number, first, min(end, beginning), "expired")
         self._report_gap(number, max(first, beginning), end, "skipped")
 
-    def _report_gap(self, number: int, first: int, end: int, cause: str) -> None:
-        if first < end:
+    def _report_gap(self, number: int, first: int, end: int | None, cause: str) -> None:
+        if end is None or first < end:
             self.status.values["gaps_total"] += 1
-            self._publish_range("gap", number, range(first, end), cause)
+            self._publish_range("gap", number, first, end, cause)
 
-    def _publish_range(self, error: str, number: int, offsets: range, cause: str) -> None:
-        place = {"topic": self.topic, "partition": number, "offset": offsets.start}
-        self.log.error("%s place=%s end_offset=%d cause=%s", error, name_place(place), offsets.stop, cause)
-        fault = {**place, "code": None, "error": error, "faults": [], "end_offset": offsets.stop, "cause": cause}
+    def _publish_range(self, error: str, number: int, first: int, end: int | None, cause: str) -> None:
+        place = {"topic": self.topic, "partition": number, "offset": first}
+        self.log.error("%s place=%s end_offset=%s cause=%s", error, name_place(place), end, cause)
+        fault = {**place, "code": None, "error": error, "faults": [], "end_offset": end, "cause": cause}
         self.publish(self.options.faults, name_place(place), fault)

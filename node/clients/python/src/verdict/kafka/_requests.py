@@ -65,9 +65,20 @@ class Requests(Input):
                 remainders[number] = Remainder(readable, end, own.time_ms)
         self._horizon.update(remainders, read_clock())
 
+        done = [partition.done for partition in self.partitions.values()]
+        self._horizon.note_decided(done, [remainders[number] for number in foreign], read_clock())
+
     def count_next(self, items: list[Item]) -> int:
         if items[0].is_in_order is None:
             self._check_order(items)
+
+        # A batch that waits for a node becomes a backlog, so each attempt checks this.
+        now_ms = read_clock()
+        for item in items:
+            if item.is_in_order and self._horizon.may_be_overtaken(item, now_ms):
+                item.is_in_order = False
+                self.status.values["out_of_order_total"] += 1
+
         # A mark applies to a whole call.
         marks = [(item.is_in_order, item.may_lack_outcomes) for item in items]
         return next((at for at, mark in enumerate(marks) if mark != marks[0]), len(items))
