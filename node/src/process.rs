@@ -181,7 +181,7 @@ async fn serve(
         runtime: runtime.clone(),
         http: settings.http.clone(),
         flags_strict: settings.flags.strict,
-        client_certificates: list_client_certificates(settings),
+        client_certificates: list_client_certificates(&settings),
         keys,
         prometheus,
         telemetry: telemetry.clone(),
