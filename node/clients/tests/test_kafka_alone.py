@@ -145,6 +145,25 @@ def test_a_request_is_marked_once_another_bridge_may_have_overtaken_it(observer,
     assert not item.is_in_order
 
 
+@pytest.mark.parametrize(("call_ms", "marks"), [(100, []), (6_000, ["windows_partial"])])
+def test_a_decision_is_marked_if_another_bridge_went_on_during_its_call(observer, options, monkeypatch, call_ms, marks):
+    def decide(*_, **__):
+        monkeypatch.setattr("verdict.kafka._requests.read_clock", lambda: NOW_MS + call_ms)
+        return [{"request_id": "r", "degraded": [], "reasons": [], "windows": {"lag_ms": 0}}]
+
+    requests = Requests("requests", Mock(decide_in_order=decide), options, {})
+    requests.memory.is_supported = True
+    requests.observer = observer
+    requests.publish = Mock()
+    observer.read_commits.return_value = {0: Commit(2, time_ms=NOW_MS)}
+    requests.survey()
+
+    items = [request_at(NOW_MS)]
+    requests.count_next(items)
+    requests.send(items)
+    assert requests.publish.call_args.args[2]["degraded"] == marks
+
+
 @pytest.mark.parametrize(("end", "age_ms", "is_marked"), [(1, 70_000, False), (2, 70_000, True), (1, 50_000, True)])
 def test_a_new_message_with_an_old_time_is_marked_by_the_progress_of_others(end, age_ms, is_marked):
     horizon = Horizon(5_000)

@@ -123,10 +123,14 @@ class Requests(Input):
     def _publish_decision(self, item: Item, decision: Any) -> None:
         shown = {**show_decision(decision), "message": item.place}
 
-        # An older cluster cannot put the mark into its record.
+        # The record lacks the mark in an older cluster, and if the call itself took too long.
         is_whole = item.is_in_order and not item.may_lack_outcomes
-        needs_mark = not (is_whole or self.memory.is_supported or PARTIAL in shown["degraded"])
-        if needs_mark and decision["windows"]["lag_ms"] is not None:
+        needs_mark = not (is_whole or self.memory.is_supported)
+        if item.is_in_order and self._horizon.may_be_overtaken(item, read_clock()):
+            needs_mark = True
+            self.status.values["out_of_order_total"] += 1
+
+        if needs_mark and PARTIAL not in shown["degraded"] and decision["windows"]["lag_ms"] is not None:
             shown["degraded"].append(PARTIAL)
 
         # The message's own key may be a card's number.
