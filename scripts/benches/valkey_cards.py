@@ -30,6 +30,7 @@ FIELDS = {"card": {"type": "string"}, "shop": {"type": "string"}, "amount": {"ty
 # 518 a month is 20,000 payments a second over 100 million cards.
 AGES = [1, 10, 52, 518]
 HOT_PER_SECOND = 166
+PAYMENTS_PER_FOLD = 12
 LANES = 64
 BATCH = 200
 COPIES_AT_ONCE = 2_000
@@ -59,7 +60,7 @@ class Cards:
         for first in range(0, len(items), BATCH):
             body = json.dumps({"items": items[first : first + BATCH]}).encode()
             request = urllib.request.Request(f"{job.URL}:batch", body, headers)
-            # A busy machine may refuse a batch. The request ids make a retry safe.
+            # A busy machine may refuse a whole batch.
             with wait("the node takes a batch", partial(urllib.request.urlopen, request)) as response:
                 response.read()
 
@@ -69,7 +70,12 @@ class Cards:
         items = [payment(card, shops) for card in range(cards) for _ in range(payments)]
         for item in items:
             item["as_of"] = (now - timedelta(days=days * random.random())).isoformat(timespec="milliseconds")
-        self.decide(sorted(items, key=lambda item: item["as_of"]))
+        items.sort(key=lambda item: item["as_of"])
+
+        # A key keeps the request ids of the last second. Here that second would cover weeks.
+        for item in items[: -cards * PAYMENTS_PER_FOLD]:
+            del item["request_id"]
+        self.decide(items)
 
         wait("Valkey has all payments", lambda: not self.valkey.call("KEYS", "vd*r"))
         return [key for key in self.valkey.call("KEYS", "vd*") if b":" not in key]
@@ -88,8 +94,7 @@ class Cards:
         return {name: round((value - before[name]) / decisions) for name, value in self.counters().items()}
 
     def measure_decisions(self, cards: int) -> dict[str, float]:
-        # Twelve payments of a card include one fold.
-        bodies = [json.dumps(payment(card)) for _ in range(12) for card in range(cards)]
+        bodies = [json.dumps(payment(card)) for _ in range(PAYMENTS_PER_FOLD) for card in range(cards)]
         before = self.counters()
         job.send_each(self.key, bodies)
         return self.cost_since(before, len(bodies))
