@@ -153,7 +153,8 @@ pub(crate) fn hash_bytes(bytes: &[u8]) -> String {
 
 /// Returns the SHA-256 of a file of any size.
 fn hash_file(path: &Path) -> Step<String> {
-    let (mut file, mut hash) = (std::fs::File::open(path)?, Context::new(&SHA256));
+    let mut file = std::fs::File::open(path)?;
+    let mut hash = Context::new(&SHA256);
     let mut buffer = vec![0; 1 << 16];
     loop {
         match file.read(&mut buffer)? {
@@ -228,7 +229,8 @@ impl Places {
 
     pub fn put(&self, name: &str, object: String, bytes: &[u8]) -> Step<Item> {
         self.store_of(&object).put(&object, bytes)?;
-        let (name, sha256) = (name.to_owned(), Some(hash_bytes(bytes)));
+        let name = name.to_owned();
+        let sha256 = Some(hash_bytes(bytes));
         Ok(Item { name, object, bytes: bytes.len() as u64, sha256, key: None })
     }
 
