@@ -13,7 +13,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 
-from deploy_checks.common import Json, wait
+from deploy_checks.common import Json, require, wait
 from valkey_storage.connection import Connection, Word, read_script
 
 from . import job
@@ -31,6 +31,8 @@ FIELDS = {"card": {"type": "string"}, "shop": {"type": "string"}, "amount": {"ty
 AGES = [1, 10, 52, 518]
 HOT_PER_SECOND = 166
 PAYMENTS_PER_FOLD = 12
+REFILLED_CARDS = 10_000
+REFILLED_PAYMENTS = 52
 LANES = 64
 BATCH = 200
 COPIES_AT_ONCE = 2_000
@@ -55,14 +57,21 @@ class Cards:
     pid: int
     key: str
 
-    def decide(self, items: list[Json]) -> None:
+    def decide(self, items: list[Json]) -> int:
+        """Returns the number of decisions without a mark."""
         headers = {"X-API-Key": self.key, "Content-Type": "application/json"}
+        unmarked = 0
         for first in range(0, len(items), BATCH):
             body = json.dumps({"items": items[first : first + BATCH]}).encode()
             request = urllib.request.Request(f"{job.URL}:batch", body, headers)
             # A busy machine may refuse a whole batch.
             with wait("the node takes a batch", partial(urllib.request.urlopen, request)) as response:
-                response.read()
+                unmarked += response.read().count(b'"degraded":[]')
+
+        return unmarked
+
+    def are_whole(self, cards: int) -> bool:
+        return self.decide([payment(card) | {"test": True} for card in range(cards)]) == cards
 
     def load(self, cards: int, payments: int, days: int = 30, shops: int = 1_000) -> list[bytes]:
         """Decides the payments in the order of their times. Returns the keys."""
@@ -142,6 +151,36 @@ class Bench:
                 used_mb = int(self.valkey.info("used_memory")) // 1_000_000
                 row = f"{count:,} cards with {payments} payments"
                 figures[row] = {"valkey_mb": used_mb, **cards.measure_decisions(self.sample)}
+
+            figures[row]["seconds"] = self.measure_reload()
+        return figures
+
+    def measure_reload(self) -> float:
+        """Returns the seconds in which Valkey drops its keys and loads them from a snapshot."""
+        self.valkey.call("SAVE")
+        started = time.monotonic()
+        self.valkey.call("DEBUG", "RELOAD", "NOSAVE")
+
+        return round(time.monotonic() - started, 1)
+
+    def measure_refill(self) -> Figures:
+        """Empties Valkey, and waits until decisions have no mark."""
+        figures = {}
+        for count in [REFILLED_CARDS // 10, REFILLED_CARDS]:
+            with self.start() as cards:
+                keys = cards.load(count, REFILLED_PAYMENTS, days=29)
+                self.valkey.call("FLUSHALL", "SYNC")
+                before = cards.counters()
+                started = time.monotonic()
+
+                # One card is cheap to ask for, and a batch reaches nearly all lanes.
+                wait("the refill ends", lambda: cards.are_whole(1) and cards.are_whole(BATCH))
+                seconds = round(time.monotonic() - started, 1)
+
+                payments = count * REFILLED_PAYMENTS
+                cost = cards.cost_since(before, payments)
+                require(self.valkey.call("EXISTS", *keys) == len(keys), "cards are missing after the refill")
+                figures[f"a refill of {payments:,} payments"] = {"seconds": seconds, **cost}
         return figures
 
     def measure_hot_key(self) -> Figures:
