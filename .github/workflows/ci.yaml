@@ -26,7 +26,7 @@ jobs:
         arguments: >-
           ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[""]' || '["",
           "--long rustdoc tests year faults", "--long clients console deploy imports drift learning spark",
-          "--long kernels gpu", "--long upgrade", "--long release speed", "--long bugs"]') }}
+          "--long kafka", "--long kernels gpu", "--long upgrade", "--long release speed", "--long bugs"]') }}
     # The checks install Debian's packages, and make namespaces.
     container:
       image: rust:1.95-bookworm

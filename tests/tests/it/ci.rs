@@ -50,6 +50,20 @@ fn every_verify_script_is_in_the_short_or_the_long_run() {
 }
 
 #[test]
+fn the_weekly_workflow_has_every_part_of_the_long_run() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let run = std::fs::read_to_string(root.join(".ci/run")).unwrap();
+    let workflow = std::fs::read_to_string(root.join(".github/workflows/ci.yaml")).unwrap();
+
+    let jobs = workflow.split('"').filter_map(|text| text.strip_prefix("--long "));
+    let scheduled: BTreeSet<&str> = jobs.flat_map(str::split_whitespace).collect();
+    let parts = run.lines().find_map(|line| line.strip_prefix("long_parts=")).unwrap();
+    let parts: BTreeSet<&str> = parts.trim_matches(['(', ')']).split(' ').collect();
+
+    assert_eq!(scheduled, parts);
+}
+
+#[test]
 fn only_a_step_counts_as_a_run() {
     let words = words_of_steps("# step \"old\" first\necho second\nA=1 step \"new\" \\\n third");
 
