@@ -13,7 +13,7 @@ use super::id_file::writer::IdWriter;
 use super::id_file::{Covered, ENTRY_BYTES, Entry, IdFile};
 use super::segment::Segment;
 use super::sidecar::IdKind;
-use super::{Journal, JournalError, JournalRole, files, low_priority, space};
+use super::{Journal, JournalError, JournalRole, files, low_priority};
 
 /// Fewer segments than these cost a lookup less than a file does.
 const BATCH_SEGMENTS_MIN: usize = 8;
@@ -55,21 +55,33 @@ impl JournalCore {
     /// Does all work that is due, unless the journal closes.
     pub fn index_ids(&self) -> Result<(), JournalError> {
         let mut states = self.indexing_states.lock();
+        let mut results: [Result<(), JournalError>; 2] = [Ok(()), Ok(())];
         let mut has_worked = true;
 
         while std::mem::take(&mut has_worked) && !self.indexing.is_closing() {
             for (kind, state) in IdKind::ALL.into_iter().zip(states.iter_mut()) {
-                let step = self.index_step(kind, state);
-                // Unfinished files must not keep space on a disk that may be full.
-                has_worked |= step.inspect_err(|_| state.merges.clear())?;
+                // The other kind goes on, because it may free space.
+                if results[kind as usize].is_err() {
+                    continue;
+                }
+
+                match self.index_step(kind, state) {
+                    Ok(had_work) => has_worked |= had_work,
+                    Err(error) => {
+                        // Unfinished files must not keep space on a disk that may be full.
+                        state.merges.clear();
+                        results[kind as usize] = Err(error);
+                    }
+                }
             }
         }
-        Ok(())
+        results.into_iter().collect()
     }
 
     /// Returns whether there was work.
     fn index_step(&self, kind: IdKind, state: &mut IndexingState) -> Result<bool, JournalError> {
-        let has_added = self.index_segments(kind)?;
+        // Its error waits for the merges, which delete outdated files from a full disk.
+        let added = self.index_segments(kind);
 
         if let Some(sources) = self.choose_merge(kind, state) {
             let is_current = |covered: &Covered| self.is_current(kind, covered);
@@ -78,13 +90,20 @@ impl JournalCore {
         }
 
         state.merges.sort_by_key(|merge| std::cmp::Reverse(merge.entries_left));
-        let Some(shortest) = state.merges.pop() else { return Ok(has_added) };
+        let Some(shortest) = state.merges.pop() else { return added };
         state.merges.extend(self.advance_merge(kind, shortest)?);
         Ok(true)
     }
 
     fn index_error(&self, error: &io::Error) -> JournalError {
         JournalError::io(&self.folder, error)
+    }
+
+    fn require_spare(&self, entries: usize) -> Result<(), JournalError> {
+        if self.spare_bytes() >= (entries * ENTRY_BYTES) as u64 {
+            return Ok(());
+        }
+        Err(self.index_error(&io::Error::other("the remaining space is reserved for records")))
     }
 
     /// Writes a file for the newest unindexed segments. Returns whether there were enough.
@@ -114,7 +133,7 @@ impl JournalCore {
             return Ok(false);
         }
 
-        self.require_room()?;
+        self.require_spare(entries.len())?;
         let write = || {
             entries.sort_unstable();
             let mut writer = IdWriter::create(&self.folder, kind.file_prefix(), covered)?;
@@ -149,8 +168,8 @@ impl JournalCore {
         let changes_min = segments.len() as u64 / SEGMENTS_PER_CHANGE;
         drop(segments);
 
-        // A merge of two files may take half of the free space.
-        let entries_max = space::free_bytes(&self.folder) / 4 / ENTRY_BYTES as u64;
+        // A merge of two files may take half of the spare space.
+        let entries_max = self.spare_bytes() / 4 / ENTRY_BYTES as u64;
         idle.retain(|file| !state.merges.iter().any(|merge| merge.reads(file)));
         idle.sort_by_key(|file| file.entries());
         let is_due = |pair: &&[Arc<IdFile>]| {
@@ -177,7 +196,9 @@ impl JournalCore {
 
     /// Does a step of a merge, and returns the merge unless it has ended.
     fn advance_merge(&self, kind: IdKind, mut merge: Merge) -> Result<Option<Merge>, JournalError> {
-        self.require_room()?;
+        if merge.keeps_entries() {
+            self.require_spare(1)?;
+        }
 
         match low_priority::run(u64::MAX, true, || Ok(merge.step()))? {
             Ok(false) => Ok(Some(merge)),

@@ -409,8 +409,16 @@ impl Pack {
     /// Returns the offsets of a request's records, oldest first.
     pub fn offsets_of_request(&self, request: u128) -> Result<Vec<u32>, JournalError> {
         let wanted = term(request, TermKind::Request);
-        let may_have = self.index.may_contain(REQUEST_FILTER, wanted.into());
-        if may_have { self.offsets_of(wanted) } else { Ok(Vec::new()) }
+        if self.may_have_request(request) { self.offsets_of(wanted) } else { Ok(Vec::new()) }
+    }
+
+    pub fn may_have_request(&self, request: u128) -> bool {
+        self.index.may_contain(REQUEST_FILTER, term(request, TermKind::Request).into())
+    }
+
+    /// Does [`Sidecar::confirm_miss`] for a request.
+    pub fn confirm_missing_request(&self) -> Result<(), JournalError> {
+        self.index.confirm_miss(REQUEST_FILTER, TERMS)
     }
 
     /// Reads the terms of all requests.

@@ -165,15 +165,19 @@ impl Journal {
     /// Returns the retained decisions and imported events with a request's hash; at most 16.
     pub fn records_of_request(&self, request: u128) -> Result<Vec<DecisionId>, JournalError> {
         let keys = [request, import_key(self.import_id(request, TimestampMs(0)).0)];
+
+        // Each key asks only its own candidates, because a miss in an indexed segment is costly.
+        let mut candidates = Vec::new();
+        for key in keys {
+            let segments = self.core().segments_with_request(key, i64::MIN);
+            candidates.extend(segments.into_iter().map(|segment| (segment, key)));
+        }
+        candidates.sort_by_key(|(segment, _)| std::cmp::Reverse(segment.number));
+
         let mut ids = Vec::new();
-        let mut candidates = self.core().segments_with_request(keys[0], i64::MIN);
-        candidates.extend(self.core().segments_with_request(keys[1], i64::MIN));
-        super::segment_choice::sort_newest_first(&mut candidates);
-        for segment in candidates {
-            for key in keys {
-                let found = segment.ids_of_request(key, REQUEST_RECORDS_MAX - ids.len())?;
-                ids.extend(found.into_iter().map(DecisionId));
-            }
+        for (segment, key) in candidates {
+            let found = segment.ids_of_request(key, REQUEST_RECORDS_MAX - ids.len())?;
+            ids.extend(found.into_iter().map(DecisionId));
         }
         Ok(ids)
     }

@@ -321,6 +321,10 @@ fn requests_in(
     request: u128,
     limit: usize,
 ) -> Result<Vec<KnownRequest>, JournalError> {
+    if limit == 0 || !pack.may_have_request(request) {
+        return Ok(Vec::new());
+    }
+
     let mut found = Vec::new();
     for offset in pack.offsets_of_request(request)?.into_iter().rev().take(limit) {
         let (kind, payload) = pack.frame(offset)?;
@@ -329,6 +333,10 @@ fn requests_in(
             let (_, body) = request_of(&head).filter(|(it, _)| *it as u64 == request as u64)?;
             Some(KnownRequest { id: head.id, at_ms: head.at_ms, body: body as u64 })
         }));
+    }
+
+    if found.is_empty() {
+        pack.confirm_missing_request()?;
     }
     Ok(found)
 }

@@ -124,16 +124,11 @@ impl JournalCore {
         drop(segments);
 
         for file in files {
-            match file.find(hash) {
-                Ok(numbers) => {
-                    found
-                        .extend(numbers.into_iter().filter_map(|number| self.find_segment(number)));
-                }
-                Err(error) => {
-                    self.discard_id_file(kind, &file, &error);
-                    return self.newest_first().into();
-                }
-            }
+            let numbers = file.find(hash).unwrap_or_else(|error| {
+                self.discard_id_file(kind, &file, &error);
+                file.covered().iter().map(|covered| covered.segment).collect()
+            });
+            found.extend(numbers.into_iter().filter_map(|number| self.find_segment(number)));
         }
 
         sort_newest_first(&mut found);

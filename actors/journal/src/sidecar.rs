@@ -29,6 +29,8 @@ const SEGMENT_BYTES_OFFSET: usize = 16;
 const ENTRY_BYTES: usize = 20;
 const ROW_BYTES: usize = 72;
 const OUTCOME_BYTES: usize = 52;
+/// A section up to this size is cheap enough to check after each false positive of its filter.
+const SMALL_SECTION_BYTES: u32 = 64 << 10;
 
 const ID_FILTER: usize = 0;
 const REQUEST_FILTER: usize = 1;
@@ -421,6 +423,20 @@ impl Sidecar {
         may_contain
     }
 
+    /// Checks a section that lacks a key which its filter has accepted. A binary search reads no
+    /// checksum, so a flipped bit would make a known id look new.
+    pub fn confirm_miss(&self, filter: usize, section: usize) -> Result<(), JournalError> {
+        let is_small = self.sections[section].length <= SMALL_SECTION_BYTES;
+        let must_check = match &*self.filters[filter].read() {
+            Filter::Unneeded => true,
+            Filter::Loaded(_) => is_small || self.is_damaged(),
+            // A damaged filter accepts every key.
+            Filter::Unread => false,
+        };
+
+        if must_check { self.section(section).map(drop) } else { Ok(()) }
+    }
+
     /// Reads the terms of all requests of a segment that is not compacted.
     pub fn request_terms(&self) -> Result<Vec<u128>, JournalError> {
         let term_of = |entry: &[u8; ENTRY_BYTES]| {
@@ -532,6 +548,10 @@ impl Sidecar {
             }
             rows.push(row as usize);
             low += 1;
+        }
+
+        if rows.is_empty() && limit > 0 {
+            self.confirm_miss(filter, section)?;
         }
         Ok(rows)
     }

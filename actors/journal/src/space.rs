@@ -12,6 +12,9 @@ use super::{JournalError, files};
 /// Maximum bytes that the journal leaves free. With smaller segments it leaves one segment.
 const RESERVE_BYTES_MAX: u64 = 32 << 20;
 
+/// The id index leaves this many times the room that a new segment needs.
+const INDEX_MARGIN: u64 = 3;
+
 const NO_RESERVE: &str = "No space left on device beside the reserve";
 
 /// Returns the free bytes that a new segment needs, with the reserve.
@@ -116,6 +119,12 @@ impl JournalCore {
              journal.retention_bytes if the disk cannot hold it",
             self.folder.display()
         )))
+    }
+
+    /// Returns the free bytes that the id index may take. A cache must never stop the journal.
+    pub fn spare_bytes(&self) -> u64 {
+        let margin = INDEX_MARGIN * needed_bytes(self.options.segment_bytes);
+        free_bytes(&self.folder).saturating_sub(margin)
     }
 
     /// Returns the bytes that the disk lacks for a journal at its size limit.

@@ -75,6 +75,11 @@ impl Merge {
         self.sources.iter().any(|source| Arc::ptr_eq(&source.file, file))
     }
 
+    /// Returns whether the new file gets any entry.
+    pub fn keeps_entries(&self) -> bool {
+        self.sources.iter().any(|source| source.outdated.len() < source.file.covered().len())
+    }
+
     /// Moves some entries to the writer. Returns whether it then has all.
     pub fn step(&mut self) -> io::Result<bool> {
         for _ in 0..STEP_ENTRIES {

@@ -6,7 +6,7 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::Outcome;
 use verdict_journal::{
     DecisionId, Journal, JournalRole, KnownOutcome, NewOutcome, NewRecord, OutcomeTarget, Policy,
-    Reservation, SearchQuery, files, request_hash,
+    Reservation, SearchQuery, disk_space, files, request_hash,
 };
 
 use super::copy::{catch_up, hold, link, open, open_copy};
@@ -116,6 +116,63 @@ async fn a_new_id_reads_no_index_of_an_old_segment() {
         Ok(KnownOutcome::Absent)
     ));
     assert!(journal.reserve(FLOW, "own-3", &[1; 32]).is_err());
+}
+
+/// Flips a bit in each key of a sorted section, whose entries have `each` bytes.
+fn corrupt_keys(index: &Path, section: usize, each: usize) {
+    let mut bytes = std::fs::read(index).unwrap();
+    let in_head = &bytes[56 + 16 * section..];
+    let start = u64::from_le_bytes(*in_head.first_chunk().unwrap()) as usize;
+    let length = u32::from_le_bytes(*in_head[8..].first_chunk().unwrap()) as usize;
+
+    for entry in bytes[start..start + length].chunks_mut(each) {
+        entry[8] ^= 1;
+    }
+    std::fs::write(index, bytes).unwrap();
+}
+
+#[tokio::test]
+async fn a_flipped_key_in_the_index_of_a_segment_does_not_make_an_id_new() {
+    let bench = Bench::new();
+    let written = fill(&bench, &open(&bench), "own").await;
+
+    // The id index covers the first segment, and the last one has its filters.
+    for number in [0, SEGMENTS - 1] {
+        let index = &files_ending(bench.path(), ".vi")[number];
+        let (request, id) = &written[number];
+        for (section, each) in [(5, 11), (6, 20), (7, 20)] {
+            corrupt_keys(index, section, each);
+        }
+
+        // The repair may be faster than these reads.
+        let journal = open(&bench);
+        assert!(!matches!(journal.reserve(FLOW, request, &[1; 32]), Ok(Reservation::New(_))));
+        assert!(!matches!(journal.known_outcome(&chargeback(*id)), Ok(KnownOutcome::Absent)));
+        assert!(!matches!(journal.outcomes_of(OutcomeTarget::Decision(*id)).as_deref(), Ok([])));
+
+        journal.compact().unwrap();
+        assert_found(&journal, &written);
+    }
+}
+
+#[tokio::test]
+async fn the_index_leaves_the_last_space_to_records_and_still_deletes_outdated_files() {
+    let mut bench = Bench::new();
+    let written = fill(&bench, &open(&bench), "own").await;
+    let mut kept = files_ending(bench.path(), ".ids");
+    std::fs::remove_file(kept.pop().unwrap()).unwrap();
+
+    let (free, _) = disk_space(bench.path()).unwrap();
+    bench.options.segment_bytes = free * 2 / 3;
+    let journal = open(&bench);
+    assert!(journal.compact().is_err());
+    assert_eq!(files_ending(bench.path(), ".ids"), kept);
+    assert_found(&journal, &written);
+
+    journal.set_policy(Policy { is_current: true, ..journal.policy() }).unwrap();
+    bench.pass(91 * DAY_MS);
+    journal.compact().unwrap();
+    assert!(files_ending(bench.path(), ".ids").is_empty());
 }
 
 #[tokio::test]
