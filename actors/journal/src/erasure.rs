@@ -1,10 +1,12 @@
 //! Erasure of a unit: its key, and its events.
 
+mod late_events;
 mod open_unit;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use parking_lot::RwLockReadGuard;
 use verdict_config::TimestampMs;
 use verdict_experiments::event::{Event, EventKind, UnitId};
 use verdict_supervision::spawn;
@@ -160,6 +162,12 @@ impl Journal {
         self.core().keys.next_erasure_time(unit)
     }
 
+    /// Makes erasures wait. Hold the guard from the read of an old record until windows have its events,
+    /// or these could follow their erasure. A thread may hold only one. Blocking.
+    pub fn delay_erasures(&self) -> RwLockReadGuard<'_, ()> {
+        self.core().windows.erasure_turn.read()
+    }
+
     /// Hides the events of a unit from all readers, and writes the event that deletes its rows.
     /// `ordered` is the time of the order; now if absent. Blocking.
     ///
@@ -172,16 +180,20 @@ impl Journal {
         ordered: Option<TimestampMs>,
     ) -> Result<Appended, JournalError> {
         let core = self.core();
+        let turn = core.windows.erasure_turn.write();
         let now = core.now();
         let ordered_ms = ordered.unwrap_or(now).0;
         // This node's clock may be ahead of the one that dated the order, as for keys.
         let until_ms = now.0.min(ordered_ms.saturating_add(CLOCK_DIFFERENCE_MAX_MS));
         if !core.tombstones.has_order(id, ordered_ms) {
             let tag = unit_tag(unit, |domain, parts| core.keys.window_hash(domain, parts));
+            self.take_out_late_events(tag, ordered_ms, until_ms)?;
             core.erase_series(tag, TimestampMs(ordered_ms))?;
         }
         // A request in progress may write to the next segment.
         core.tombstones.add(id, Tombstone { ordered_ms, until_ms, segment: core.newest() + 1 })?;
+        drop(turn);
+
         core.note_change();
         // An order that arrives again has left the tombstone as it was.
         let erased_ms = core.tombstones.until_ms(id).unwrap_or(until_ms);

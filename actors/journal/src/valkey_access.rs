@@ -149,6 +149,9 @@ impl Journal {
     ) -> Result<(), JournalError> {
         let core = self.core();
         let id = self.fill_id(window, from);
+
+        // An erasure expects the frames of events in the order of their times.
+        let _turn = core.windows.frame_turn.lock();
         let head = WindowEventsHead {
             id,
             takes_out: false,

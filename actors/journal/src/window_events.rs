@@ -33,6 +33,13 @@ fn removal_note(instead: Option<DecisionId>, received_ms: i64) -> Vec<u8> {
     id.chain(received_ms.to_le_bytes()).collect()
 }
 
+/// Returns the id of the removal of one unit's events from a frame. Both halves change alike, so Valkey
+/// sees the id of that frame, and cancels the two entries against each other.
+const fn unit_removal_id(frame: u128, unit: UnitTag) -> u128 {
+    let tag = unit.put_on(0);
+    frame ^ tag ^ (tag >> 64)
+}
+
 impl Journal {
     /// Writes and counts events of windows that count `flow`, one for each series. Returns `None` and
     /// adds nothing if a frame with the id `once` exists. When this returns, the events survive a
@@ -90,10 +97,21 @@ impl Journal {
     pub fn take_out_window_events(&self, once: u128) -> Result<(), JournalError> {
         let core = self.core();
         let _turn = core.windows.frame_turn.lock();
-        let Some((head, events)) = core.counted_once(once)? else { return Ok(()) };
-        if events.is_empty() || core.has_window_events(once, true)? {
+        let Some((mut head, counted)) = core.counted_once(once)? else { return Ok(()) };
+        if counted.is_empty() || core.has_window_events(once, true)? {
             return Ok(());
         }
+
+        // An erasure may have taken out its unit's events already.
+        let mut events = Vec::new();
+        for event in counted {
+            let removal = unit_removal_id(once, UnitTag::of(event.series));
+            if !event.in_valkey || !core.has_window_events(removal, true)? {
+                events.push(event);
+            }
+        }
+        head.windows = events::encode(&core.keys, once, &events, &[]);
+
         let note = removal_note(None, head.received_ms);
         let head = WindowEventsHead { takes_out: true, received_ms: core.now().0, ..head };
         core.write_window_events(&head, &note, || core.windows.store.take_out(once, &events))
@@ -172,6 +190,39 @@ impl JournalCore {
             windows: Vec::new(),
         };
         self.write_window_events(&head, &[], || self.windows.store.erase(&names, ordered)).map(drop)
+    }
+
+    /// Takes out of Valkey, once, what a frame has added from a unit's records until a time.
+    pub(super) fn take_out_unit(
+        &self,
+        added: WindowEventsHead,
+        unit: UnitTag,
+        until_ms: i64,
+    ) -> Result<(), JournalError> {
+        let mut erased = events::decode(&self.keys, added.id, &added.windows).unwrap_or_default();
+        erased.retain(|event| event.in_valkey && UnitTag::of(event.series) == unit);
+        // The frame does not name its records. A later event may be of one that stays.
+        erased.retain(|event| event.at.0.min(added.received_ms) <= until_ms);
+        if added.takes_out || erased.is_empty() {
+            return Ok(());
+        }
+
+        let id = unit_removal_id(added.id, unit);
+        let _turn = self.windows.frame_turn.lock();
+        if self.has_window_events(added.id, true)? || self.has_window_events(id, true)? {
+            return Ok(());
+        }
+
+        let note = removal_note(None, added.received_ms);
+        let head = WindowEventsHead {
+            id,
+            takes_out: true,
+            received_ms: self.now().0,
+            flow: added.flow,
+            windows: events::encode(&self.keys, id, &erased, &[]),
+        };
+        self.write_window_events(&head, &note, || self.windows.store.take_out(id, &erased))
+            .map(drop)
     }
 
     /// Returns the frame with the id `once`, and those of its events that the windows have counted.

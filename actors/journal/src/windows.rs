@@ -9,7 +9,7 @@ pub mod checkpoint;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use verdict_config::TimestampMs;
 use verdict_time::CalendarInstant;
 use verdict_windows::{Change, Request, Scope, UnitTag, WindowStore};
@@ -71,6 +71,8 @@ pub struct Windows {
     pub searched: Mutex<CalendarInstant>,
     /// Lock for frames of events without a decision, so that each id is stored once.
     pub frame_turn: Mutex<()>,
+    /// An erasure holds it alone until its tombstone applies. Labels and backfills share it.
+    pub erasure_turn: RwLock<()>,
     pub recount: Mutex<Recount>,
 }
 

@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use verdict_config::error_messages::{plain_io_error, plain_library_error};
@@ -105,6 +105,7 @@ impl Windows {
             written,
             searched: Mutex::new(CalendarInstant::now()),
             frame_turn,
+            erasure_turn: RwLock::default(),
             recount: Mutex::default(),
         };
         Ok(Loaded { windows, from, damage })

@@ -5,12 +5,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use verdict_config::{FieldType, Value};
+use verdict_decisions::WindowEvent;
+use verdict_experiments::event::UnitId;
 use verdict_journal::{
-    DecisionId, Journal, JournalError, KeyWindows, NewWindowEvent, Reservation, SearchQuery,
-    ValkeyErasures,
+    DecisionId, Journal, JournalError, KeyWindows, NewWindowEvent, PastEvents, Place, Reservation,
+    SearchQuery, ValkeyErasures,
 };
 use verdict_rules::{WindowFunction, WindowRead};
-use verdict_windows::UnitTag;
+use verdict_windows::valkey::{Content, Source};
+use verdict_windows::{Query, UnitTag};
 
 use super::support::{Bench, FLOW, RecordValues, count, counted, read, read_window};
 
@@ -282,4 +285,85 @@ fn a_refill_finds_the_erasure_in_a_later_segment_and_keeps_newer_events() {
         range.start = page.next;
     }
     assert_eq!(covered, [vec![true; 120], vec![false; 181]].concat());
+}
+
+/// Returns a window that an erasure empties in both stores.
+fn year_of_unit(function: WindowFunction, in_valkey: bool) -> WindowRead {
+    let mut window = read(function, "1h");
+    window.window_ms = 365 * 86_400_000;
+    window.storage.unit_position = Some(0);
+    window.storage.in_valkey = in_valkey;
+    window
+}
+
+#[test]
+fn an_erasure_waits_for_a_label_that_has_read_its_record() {
+    let bench = Bench::new();
+    let journal = open_shared(&bench);
+    let read = year_of_unit(WindowFunction::Count, false);
+    let card = Value::Text("card".into());
+    let at = bench.at();
+    let value = || read_window(&journal, &read, &card, at).unwrap().value;
+
+    std::thread::scope(|scope| {
+        let _erasures = journal.delay_erasures();
+        scope.spawn(|| journal.erase_events("card", UnitId([1; 16]), None).unwrap());
+
+        for id in 1..=500 {
+            let series = journal.series(FLOW, &read, &card);
+            let event = NewWindowEvent { read: &read, series, value: None, at, settled: None };
+            journal.append_window_events(id, FLOW, &[event]).unwrap();
+        }
+        assert_eq!(value(), Ok(Value::Int(500)));
+    });
+
+    assert_eq!(value(), Ok(Value::Int(0)));
+}
+
+#[test]
+fn a_late_erasure_takes_the_labels_and_backfills_since_its_order_out_of_valkey() {
+    let bench = Bench::new();
+    let journal = open_shared(&bench);
+    journal.start_valkey(Place::default());
+    let read = Arc::new(year_of_unit(WindowFunction::Sum, true));
+    let series = |card: &str| journal.series(FLOW, &read, &Value::Text(card.into()));
+    let event = |amount: i64| WindowEvent {
+        read: Arc::clone(&read),
+        key: Value::Int(0),
+        value: Some(Value::Int(amount)),
+        at: bench.at(),
+    };
+    let label = |id: u128, amount: i64| {
+        let event = event(amount);
+        let events = ["erased", "other"].map(|card| NewWindowEvent::of(series(card), &event));
+        journal.append_window_events(id, FLOW, &events).unwrap();
+    };
+
+    let ordered = bench.at();
+    bench.pass(10);
+    label(1, 1);
+    let mut past = PastEvents::default();
+    past.add(&journal, series("erased"), &event(10));
+    past.add(&journal, series("other"), &event(10));
+    journal.append_fill(FLOW, 7, Place::default(), &past, &[]).unwrap();
+    journal.erase_events("erased", UnitId([1; 16]), Some(ordered)).unwrap();
+
+    // The card returns, and the order arrives again.
+    bench.pass(10);
+    label(2, 100);
+    journal.erase_events("erased", UnitId([1; 16]), Some(ordered)).unwrap();
+
+    let sum = |card: &str| {
+        let page = journal.valkey_page(&journal.places()).unwrap();
+        let entries = page.entries.into_iter().map(|placed| Arc::unwrap_or_clone(placed.entry));
+        let kept = entries.filter(|entry| entry.source.received_ms > ordered.0).collect();
+        let query = Query::of(series(card).name(), &read, bench.at()).unwrap();
+        let content = Content::new(Arc::default(), kept, &Source::default());
+        content.read(query, None, false).value.unwrap()
+    };
+    assert_eq!([sum("erased"), sum("other")], [Value::Int(100), Value::Int(111)]);
+
+    // The first label belonged to a duplicate.
+    journal.take_out_window_events(1).unwrap();
+    assert_eq!([sum("erased"), sum("other")], [Value::Int(100), Value::Int(110)]);
 }

@@ -53,6 +53,8 @@ fn count_label(
     id: DecisionId,
     new: Vec<TimedOutcome>,
 ) -> Result<(), RuntimeError> {
+    let _erasures = core.journals.own.delay_erasures();
+
     let journal = &core.recording.journal;
     let Some(stored) = journal.get(id)? else {
         count_uncounted("record_absent");

@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
+use verdict_config::time::DAY_MS;
 use verdict_journal::Place;
+use verdict_rules::window::EVER_MS;
 
 /// Hash of a window's definition. It is equal on all nodes.
 pub(super) type WindowId = u64;
@@ -17,10 +19,18 @@ pub(super) type WindowId = u64;
 const GAPS_MAX: usize = 16;
 /// Time in milliseconds by which an event may be newer than its record, with a reserve.
 const AHEAD_MS: u64 = 600_000;
+/// The greatest age of a new loss in a window over `ever`. Its mark then lasts 100 to 200 days.
+const EVER_LOSS_AGE_MS_MAX: i64 = 300 * DAY_MS;
 
 /// Returns the time of receipt before which no record has an event in a window at `now_ms`.
 pub(super) const fn oldest_needed_ms(window_ms: u64, now_ms: i64) -> i64 {
     now_ms.saturating_sub_unsigned(verdict_rules::window::past_needed_ms(window_ms) + AHEAD_MS)
+}
+
+/// Returns the time to record for a loss of events until `until_ms` that is detected now. A window over
+/// `ever` counts events of any age, so their own time could give a mark that has already ended.
+pub(super) fn date_loss(window_ms: u64, until_ms: i64, now_ms: i64) -> i64 {
+    if window_ms == EVER_MS { until_ms.max(now_ms - EVER_LOSS_AGE_MS_MAX) } else { until_ms }
 }
 
 /// The reason why a window lacks events that no fill can bring.
@@ -288,6 +298,9 @@ pub(super) type Progress = BTreeMap<WindowId, Cursor>;
 
 #[cfg(test)]
 mod tests {
+    use verdict_config::TimestampMs;
+    use verdict_rules::window::{WINDOW_MS_MAX, WindowSpan};
+
     use super::*;
 
     const HOUR_MS: i64 = 3_600_000;
@@ -315,6 +328,21 @@ mod tests {
         ledger.stop_others(|_| false, Place(50), HOUR_MS);
         ledger.stop_others(|_| false, Place(60), 3 * HOUR_MS);
         assert!(ledger.windows.is_empty());
+    }
+
+    #[test]
+    fn a_loss_of_any_age_marks_a_window_over_ever_for_a_limited_time() {
+        let span = WindowSpan::new(EVER_MS).unwrap();
+        for today in 20_000..20_100 {
+            for age in [0, 90, 450, 3_000] {
+                let until_ms = (today - age) * DAY_MS;
+                let dated = TimestampMs(date_loss(EVER_MS, until_ms, today * DAY_MS));
+
+                let marked_days = span.leaves_at(dated).0 / DAY_MS - today;
+                assert!((100..=500).contains(&marked_days), "{age}: {marked_days}");
+                assert_eq!(date_loss(WINDOW_MS_MAX, until_ms, today * DAY_MS), until_ms);
+            }
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use verdict_supervision::clock;
 use super::Filling;
 use super::book::Book;
 use super::coverage::{FILLING, coverage_of, partial_until_ms};
-use super::ledger::Cause;
+use super::ledger::{Cause, date_loss};
 use super::plan::{Counter, Plan, window_id};
 use crate::windows::peers::WindowPeer;
 
@@ -184,7 +184,8 @@ impl Filling {
                 Some(name) if self.ages.has_decided(counted) => Cause::Field(name.to_owned()),
                 _ => {
                     let since = self.journal.dropped_after(counted, start.place)?;
-                    let matters = partial_until_ms(read.span(), since.0) > clock::now().0;
+                    let until_ms = date_loss(read.window_ms, since.0, clock::now().0);
+                    let matters = partial_until_ms(read.span(), until_ms) > clock::now().0;
                     matters.then_some(Cause::Retention)?
                 }
             };

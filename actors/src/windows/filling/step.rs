@@ -57,6 +57,8 @@ impl Filling {
         if job.counters.iter().any(|it| it.read.storage.in_valkey) {
             return self.step_in_valkey(sources, &job);
         }
+
+        let _erasures = self.journal.delay_erasures();
         let Scanned { past, next, losses, records, .. } = Scan::new(sources, &job).run()?;
         if self.waits_for_repair(&job) {
             // The scan has just found the damage.

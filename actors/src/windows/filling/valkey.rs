@@ -9,7 +9,7 @@ use verdict_config::TimestampMs;
 use verdict_decisions::CompiledFlow;
 use verdict_journal::{PastEvents, Place};
 
-use super::ledger::{Cursor, WindowId};
+use super::ledger::{Cursor, WindowId, date_loss};
 use super::scan::{Job, Scan, Sources};
 use super::{Filling, coverage, report};
 use crate::error::RuntimeError;
@@ -63,6 +63,7 @@ impl Filling {
             return Ok(false);
         }
 
+        let _erasures = self.journal.delay_erasures();
         let mut scanned = Scan::new(sources, job).run()?;
         if !scanned.for_valkey.is_empty() {
             if self.skip_inherited_steps(job)? {
@@ -210,12 +211,17 @@ impl Filling {
     /// Records the time until which Valkey has lost the events of each flow for good. Blocking.
     pub(crate) fn record_valkey_loss(&self, until: impl Fn(&str) -> Option<TimestampMs>) {
         let Some(book) = &mut self.known.lock().book else { return };
+        let now_ms = verdict_supervision::clock::now().0;
         for entry in book.ledger.windows.values_mut().filter(|entry| entry.in_valkey) {
-            let until_ms = entry.flow.as_deref().and_then(&until).map(|at| at.0);
-            if until_ms > entry.valkey_lost_ms {
-                entry.valkey_lost_ms = until_ms;
+            let Some(flow) = entry.flow.as_deref() else { continue };
+            let Some(TimestampMs(mut until_ms)) = until(flow) else { continue };
+            if self.first_events.get(flow).is_none_or(|first| first.0 <= until_ms) {
+                until_ms = date_loss(entry.window_ms, until_ms, now_ms);
+            }
+
+            if Some(until_ms) > entry.valkey_lost_ms {
+                entry.valkey_lost_ms = Some(until_ms);
                 // An earlier statement that the past is complete was about the lost events.
-                let now_ms = verdict_supervision::clock::now().0;
                 entry
                     .statement
                     .iter_mut()
