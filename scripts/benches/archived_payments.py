@@ -11,6 +11,7 @@ from .single_node import start_node, wait
 PAYMENTS = 300
 # A node tells all of these apart. The clean-up of a table would merge or drop them.
 SHOPS = ["a", " a", "", " ", "NA", "null", "4711.0", "4711", '"a"', "a\r\n", None]
+REQUEST_IDS = dict(enumerate(["a", " a", "null", "NA", "7", "7.0", "  ", " "], 1))
 FEES = ["1234567890.123456789", "12345678.9", "0.0001"]
 FLOW = """flow: payment
 unit: card
@@ -79,9 +80,10 @@ def write_archive(program: str) -> list[tuple[str, str]]:
             fields = {"card": card, "device": draw.randrange(9), "holder": "secret"}
             fields |= {"amount": round(draw.uniform(1, 99), 3), "tags": [draw.choice(["new", "old"])]}
             fields |= {"shop": SHOPS[number % len(SHOPS)], "fee": FEES[number % len(FEES)]}
-            request = {"request_id": f"r{number}", "as_of": at.isoformat(), "input": fields}
+            request_id = REQUEST_IDS.get(number, f"r{number}")
+            request = {"request_id": request_id, "as_of": at.isoformat(), "input": fields}
             decision = node.call("/v1/decisions/payment", request)
-            cards.append((f"r{number}", card))
+            cards.append((request_id, card))
 
             if number % 6 == 0:
                 outcome = {"id": f"o{number}", "decision_id": decision["decision_id"], "metric": "chargeback"}

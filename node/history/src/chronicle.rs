@@ -3,7 +3,7 @@
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_tables::{Progress, Row, TableReader};
 
-use crate::column::{Column, key_of};
+use crate::column::{Column, exact_key_of, key_of};
 use crate::spread::Spread;
 use crate::{ProblemKind, Problems, report};
 
@@ -81,7 +81,7 @@ impl Chronicle {
             before = at;
             each(&row, at);
             let hash = match &id {
-                Some(id) => id.value(&row).map(key_of),
+                Some(id) => id.id(&row).map(exact_key_of),
                 None => Some(key_of(&row.cells.iter().collect::<Vec<_>>().join("\0"))),
             };
             if let Some(hash) = hash {

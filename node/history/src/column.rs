@@ -10,12 +10,15 @@ pub(crate) struct Column {
     pub name: String,
     position: usize,
     pub spelling: Spelling,
+    /// Whether a node has recorded the cells.
+    is_recorded: bool,
 }
 
 impl Column {
     pub fn find(table: &TableReader, name: &str) -> Option<Self> {
         let position = table.position_of(name)?;
-        Some(Self { name: name.to_owned(), position, spelling: table.spelling(name) })
+        let is_recorded = table.is_recorded();
+        Some(Self { name: name.to_owned(), position, spelling: table.spelling(name), is_recorded })
     }
 
     pub fn require(table: &TableReader, name: &str, content: &str) -> Result<Self, Fault> {
@@ -42,6 +45,21 @@ impl Column {
         self.text(row).filter(|text| !is_missing(text))
     }
 
+    /// Returns the text of a cell with its spaces.
+    pub fn exact_text<'r>(&self, row: &'r Row) -> Option<&'r str> {
+        row.cells.get(self.position).filter(|text| !text.is_empty())
+    }
+
+    /// Returns the id of a decision as it is compared. A recorded id gets no clean-up.
+    pub fn id<'r>(&self, row: &'r Row) -> Option<&'r str> {
+        self.recorded_text(row).or_else(|| self.value(row).map(without_point_zero))
+    }
+
+    /// Returns the exact text of a cell, if a node has recorded it.
+    pub fn recorded_text<'r>(&self, row: &'r Row) -> Option<&'r str> {
+        self.exact_text(row).filter(|_| self.is_recorded)
+    }
+
     pub fn time(&self, row: &Row) -> Result<TimestampMs, String> {
         self.spelling.time(self.text(row).ok_or("the row has no time")?)
     }
@@ -53,5 +71,10 @@ impl Column {
 
 /// Returns the key of an id.
 pub fn key_of(id: &str) -> u128 {
-    SipHasher13::new().hash(without_point_zero(id).as_bytes()).as_u128()
+    exact_key_of(without_point_zero(id))
+}
+
+/// Returns the key of an id that needs no further clean-up.
+pub fn exact_key_of(id: &str) -> u128 {
+    SipHasher13::new().hash(id.as_bytes()).as_u128()
 }

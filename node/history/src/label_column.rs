@@ -6,8 +6,9 @@ use verdict_config::cell::{name_words, parse_label};
 use verdict_config::{Code, Fault};
 use verdict_tables::TableReader;
 
-use crate::column::{Column, key_of};
+use crate::column::{Column, exact_key_of, key_of};
 use crate::description::IGNORE;
+use crate::recorded_ids::RecordedIds;
 
 /// Maximum rows of the file, which the memory must hold.
 const OUTCOMES_MAX: u64 = 10_000_000;
@@ -66,9 +67,15 @@ pub fn value_column<'t>(
 ///
 /// # Errors
 /// Those of [`value_column`], or the file is too large.
-pub fn corrected_lines(
+pub fn corrected_lines(table: &mut TableReader, named: [&str; 2]) -> Result<HashSet<u32>, Fault> {
+    find_corrected_lines(table, named, &RecordedIds::default())
+}
+
+/// Does what [`corrected_lines`] does, and keeps recorded ids apart.
+pub fn find_corrected_lines(
     table: &mut TableReader,
     [id, time]: [&str; 2],
+    recorded: &RecordedIds,
 ) -> Result<HashSet<u32>, Fault> {
     let name = value_column(table, [id, time])?.filter(|name| *name != "value");
     let [label, id, time, metric] =
@@ -86,7 +93,8 @@ pub fn corrected_lines(
 
         let at = time.as_ref().and_then(|time| time.time(&row).ok());
         let flow = flow.as_ref().and_then(|flow| flow.text(&row)).map_or(0, key_of);
-        Some((key_of(id.value(&row)?) ^ flow, at, row.line, label.text(&row).and_then(parse_label)))
+        let key = exact_key_of(recorded.exact_id(&id, &row).or_else(|| id.id(&row))?);
+        Some((key ^ flow, at, row.line, label.text(&row).and_then(parse_label)))
     });
     let mut rows: Vec<_> = rows.collect();
     rows.sort_unstable();

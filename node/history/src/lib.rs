@@ -26,6 +26,7 @@ mod outcomes;
 pub mod parts;
 mod problems;
 mod reader;
+mod recorded_ids;
 mod results;
 mod sample;
 mod sorter;

@@ -13,10 +13,11 @@ use verdict_experiments::label::{Attempts, Label};
 use verdict_labels::fate::Reports;
 use verdict_tables::{Row, TableReader};
 
-use crate::column::{Column, key_of};
+use crate::column::{Column, exact_key_of};
 use crate::description::IGNORE;
-use crate::label_column::{check_size, corrected_lines, value_column};
+use crate::label_column::{check_size, find_corrected_lines, value_column};
 use crate::labelled::{Labelled, Observation};
+use crate::recorded_ids::RecordedIds;
 use crate::spread::Spread;
 use crate::{ProblemKind, Problems};
 
@@ -50,6 +51,7 @@ struct Entry {
 pub struct Outcomes {
     pub(crate) table: TableReader,
     id: Column,
+    recorded: RecordedIds,
     time: Column,
     metric: Option<Column>,
     pub(crate) value: Option<Column>,
@@ -69,13 +71,19 @@ impl Outcomes {
         mut table: TableReader,
         [id, time]: [&str; 2],
         definition: &LabelDefinition,
+        decisions: &mut TableReader,
+        decision_id: &Column,
     ) -> Result<Self, Fault> {
         check_size(&table)?;
         let positive = definition.outcomes.iter().find(|rule| rule.means == LabelValue::Positive);
         let positive = positive
             .map(|it| (it.outcome.clone(), it.values.first().cloned().unwrap_or(true.into())));
+
+        let id_column = Column::require(&table, id, "the ids of the decisions (--outcomes-id)")?;
+        let recorded = RecordedIds::find(&mut table, &id_column, decisions, decision_id)?;
+
         let mut all = Self {
-            id: Column::require(&table, id, "the ids of the decisions (--outcomes-id)")?,
+            id: id_column,
             time: Column::require(
                 &table,
                 time,
@@ -85,7 +93,8 @@ impl Outcomes {
             value: value_column(&table, [id, time])?.and_then(|name| Column::find(&table, name)),
             label: Label::new(definition),
             positive: positive.unwrap_or_default(),
-            corrected: corrected_lines(&mut table, [id, time])?,
+            corrected: find_corrected_lines(&mut table, [id, time], &recorded)?,
+            recorded,
             by_id: HashMap::new(),
             kinds: Vec::new(),
             spread: Spread::default(),
@@ -94,13 +103,13 @@ impl Outcomes {
         while let Some(row) = all.table.read().transpose()? {
             let at = all.time.time(&row);
             let kind = all.observe(&row).map(|seen| all.kind_of(seen));
-            let Some(id) = all.id.text(&row) else { continue };
+            let Some(id) = all.id_of(&row) else { continue };
             let flag = all.flag(&row);
             // A good row needs no date of a chargeback.
             if all.corrected.contains(&row.line) || (flag == Some(Some(false)) && at.is_err()) {
                 continue;
             }
-            let entry = all.by_id.entry(key_of(id)).or_default();
+            let entry = all.by_id.entry(exact_key_of(id)).or_default();
             at.iter().for_each(|at| all.spread.add(*at));
             match (at, kind) {
                 (_, Err(_)) => entry.is_invalid |= flag == Some(None),
@@ -115,6 +124,11 @@ impl Outcomes {
             entry.outcomes.sort_unstable_by_key(|(at, kind)| (*at, ranks[*kind]));
         }
         Ok(all)
+    }
+
+    /// Returns the id of a row's decision, as it is compared.
+    fn id_of<'r>(&self, row: &'r Row) -> Option<&'r str> {
+        self.recorded.exact_id(&self.id, row).or_else(|| self.id.text(row).map(without_point_zero))
     }
 
     /// Returns the cell of a column of labels, if the file has that in place of `value`.
@@ -191,15 +205,14 @@ impl Outcomes {
         self.table.rewind()?;
 
         while let Some(row) = self.table.read().transpose()? {
-            if let Some(id) = self.id.text(&row)
+            if let Some(id) = self.id_of(&row)
                 && let Ok(at) = self.time.time(&row)
                 && let Ok((metric, value)) = self.content(&row)
                 && !self.corrected.contains(&row.line)
             {
-                let id = without_point_zero(id).to_owned();
                 listed.push(FileOutcome {
                     line: row.line,
-                    id,
+                    id: id.to_owned(),
                     metric: metric.to_owned(),
                     value,
                     at: Some(at),
@@ -211,7 +224,7 @@ impl Outcomes {
 
     /// Notes that a decision has an id.
     pub fn note_decision(&mut self, id: &str, at: TimestampMs) {
-        if let Some(entry) = self.by_id.get_mut(&key_of(id)) {
+        if let Some(entry) = self.by_id.get_mut(&exact_key_of(id)) {
             (entry.decisions, entry.decided_at) = (entry.decisions.saturating_add(1), at);
         }
     }
@@ -242,9 +255,9 @@ impl Outcomes {
         newest: TimestampMs,
     ) -> Option<(ProblemKind, Code, &Column, String)> {
         use ProblemKind as Kind;
-        let id = self.id.text(row).unwrap_or_default();
+        let id = self.id_of(row).unwrap_or_default();
         let (entry, id) =
-            (self.by_id.get(&key_of(id)).filter(|it| it.decisions > 0), quote_excerpt(id));
+            (self.by_id.get(&exact_key_of(id)).filter(|it| it.decisions > 0), quote_excerpt(id));
         let Some(&Entry { decisions, decided_at, .. }) = entry else {
             let message = format!("no decision has the id {id}");
             return Some((Kind::UnknownId, Code::DecisionNotFound, &self.id, message));
@@ -280,7 +293,7 @@ impl Outcomes {
         // No outcome can name a decision without an id, so its silence means nothing.
         let Some(id) = id else { return Labelled::default() };
         let entry =
-            self.by_id.get(&key_of(id)).filter(|it| it.is_invalid || !it.outcomes.is_empty());
+            self.by_id.get(&exact_key_of(id)).filter(|it| it.is_invalid || !it.outcomes.is_empty());
         let Some(Entry { outcomes, decisions, is_invalid, .. }) = entry else {
             return Labelled::silent();
         };

@@ -137,16 +137,19 @@ impl History {
         let column = |name: &Option<String>, content| {
             name.as_deref().map(|name| Column::require(&table, name, content)).transpose()
         };
-        let outcomes = outcomes.map(|file| match (&options.id, definition) {
-            (Some(_), Some(label)) => Outcomes::read(file, options.outcome_columns(), label),
-            (None, _) => Err(Fault::new(Code::MissingKey, "", "outcomes name their decisions by an id: name its column with --id")),
-            (_, None) => Err(Fault::new(Code::UnknownReference, "", "the flow has no label that says what outcomes mean: write labels/NAME.yaml, and `label: NAME` in the flow")),
-        });
-        let mut outcomes = outcomes.transpose()?;
         let id = column(&options.id, "the ids")?;
         let label = column(&options.label, "the labels")?;
         let label_time = column(&options.label_time, "the times of the labels")?;
         let outcome = column(&options.outcome, "the outcomes of the decisions")?;
+
+        let outcomes = outcomes.map(|file| match (&id, definition) {
+            (Some(id), Some(label)) => {
+                Outcomes::read(file, options.outcome_columns(), label, &mut table, id)
+            }
+            (None, _) => Err(Fault::new(Code::MissingKey, "", "outcomes name their decisions by an id: name its column with --id")),
+            (_, None) => Err(Fault::new(Code::UnknownReference, "", "the flow has no label that says what outcomes mean: write labels/NAME.yaml, and `label: NAME` in the flow")),
+        });
+        let mut outcomes = outcomes.transpose()?;
         let mut times = outcomes.as_ref().map(|it| it.spread.clone()).unwrap_or_default();
         let record = Column::find(&table, RECORD_MEMBER);
         let has_records = table.has_attachment() || record.is_some();
@@ -166,7 +169,7 @@ impl History {
             }
             label_time.iter().flat_map(|it| it.time(row)).for_each(|at| times.add(at));
             if let Some((outcomes, id)) =
-                outcomes.as_mut().zip(id.as_ref().and_then(|id| id.value(row)))
+                outcomes.as_mut().zip(id.as_ref().and_then(|id| id.id(row)))
             {
                 outcomes.note_decision(id, at);
             }
@@ -232,7 +235,9 @@ impl History {
             let Some(row) = self.table.read().transpose()? else { break };
             report(progress, number, self.rows());
             let at = self.chronicle.time_of(&row).map_or(i64::MIN, |at| at.0);
-            let id = self.id.as_ref().and_then(|id| id.text(&row)).unwrap_or_default();
+            let id =
+                self.id.as_ref().and_then(|id| id.recorded_text(&row).or_else(|| id.text(&row)));
+            let id = id.unwrap_or_default();
             let (at, length) = ((at ^ i64::MIN).to_be_bytes(), (id.len() as u32).to_be_bytes());
             let key = [&at[..], &length, id.as_bytes(), &number.to_be_bytes()].concat();
             sorter::encode(key, &row, &number)
@@ -344,8 +349,8 @@ impl History {
     fn id_of(&self, row: &Row) -> Arc<str> {
         // In an export, only some decisions may have a request id.
         let of_record = || row.typed.as_ref()?.get("decision_id")?.as_str();
-        let id = self.id.as_ref().and_then(|id| id.value(row)).or_else(of_record);
-        id.map_or_else(|| format!("line {}", row.line).into(), Into::into)
+        let id = self.id.as_ref().and_then(|id| id.recorded_text(row).or_else(|| id.value(row)));
+        id.or_else(of_record).map_or_else(|| format!("line {}", row.line).into(), Into::into)
     }
 
     /// Leaves the input of each request empty, for a caller that reads the fields itself.
@@ -434,7 +439,7 @@ impl History {
         let outcome = outcome.transpose()?;
 
         let mature_at = TimestampMs(as_of.0.saturating_add(self.definition.mature_after_ms()));
-        let id = self.id.as_ref().and_then(|id| id.value(row));
+        let id = self.id.as_ref().and_then(|id| id.id(row));
         let record = read.record.as_ref().map(Record);
         let mut labelled = match (&self.outcomes, record) {
             (Some(outcomes), _) => outcomes.label_of(id, as_of, self.newest),

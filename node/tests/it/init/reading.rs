@@ -136,6 +136,29 @@ fn the_keys_of_an_export_stay_as_the_node_has_recorded_them() {
 }
 
 #[test]
+fn outcomes_name_the_exact_request_ids_of_an_export() {
+    // No record has the id `8.0`, so that outcome is of `8`.
+    let outcomes = "request_id,as_of,fraud| a,2026-02-01,1|a,2026-02-02,0|NA,2026-02-01,1|\
+                    7.0,2026-02-01,1|8.0,2026-02-01,1| ,2026-02-01,1";
+    let folder = files("", outcomes);
+    let folder = folder.path();
+
+    let mut lines = String::new();
+    for (day, id) in (1..).zip(["a", " a", "NA", "null", "7", "7.0", "8", " "]) {
+        let record = json!({
+            "decision": {"decision_id": day, "request_id": id, "as_of": format!("2026-01-0{day}"),
+                "outcome": "approve"},
+            "flow_hash": "00", "input": {"card_no": "c"}, "observed": [],
+        });
+        writeln!(lines, "{record}").unwrap();
+    }
+    fs::write(folder.join("e.jsonl"), lines).unwrap();
+
+    let line = FEATURES.replace("p.csv", "e.jsonl --outcomes o.csv");
+    assert_eq!(read(folder, &line, "label").0, "0,1,1,0,0,1,1,1");
+}
+
+#[test]
 fn headers_may_be_in_capitals() {
     let folder = files("", "ID,TIME,METRIC,VALUE|a,2026-01-03,back,0|b,2026-01-04,back,1");
     let payments = "ID,TIME,CARD NO\na,2026-01-01,c\nb,2026-01-02,c\nc,2026-02-01,c\n";

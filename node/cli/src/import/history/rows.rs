@@ -44,6 +44,8 @@ pub struct Converter {
     /// The flow's label, if a column has its values.
     label: Option<LabelDefinition>,
     has_ids: bool,
+    /// Whether a node has recorded the ids, which then get no clean-up.
+    is_recorded: bool,
     /// The time of the last row. Only rows with one time can get equal ids.
     at: TimestampMs,
     event_ids: ContentIds,
@@ -70,6 +72,7 @@ impl Converter {
             invalid_rows: 0,
             label: served.label.clone().filter(|_| has_label_column),
             has_ids: history.has_ids(),
+            is_recorded: history.table().is_recorded(),
             at: TimestampMs::default(),
             event_ids: ContentIds::default(),
             rows_by_amount: HashMap::new(),
@@ -151,7 +154,8 @@ impl Converter {
     fn request_id(&mut self, past: &PastDecision, line: u32) -> String {
         // A history names a row with an empty id by its line, which changes with the next export.
         if self.has_ids && *past.id != format!("line {line}") {
-            return read_id(&(*past.id).into());
+            let id = &*past.id;
+            return if self.is_recorded { id.to_owned() } else { read_id(&id.into()) };
         }
 
         let field = self.timeline.flow().definition().amount_field();

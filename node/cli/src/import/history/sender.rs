@@ -17,7 +17,6 @@ use super::rows::Batch;
 use crate::client::{HttpClient, call_with_retries};
 use crate::history::{FolderFlow, HistoryFileArgs};
 use crate::import::events::FAULTS_LISTED_MAX;
-use crate::import::events::rows::read_id;
 use crate::import::outcomes::rows::content_id;
 use crate::import::outcomes::{self, BATCH_OUTCOMES_MAX};
 use crate::output::Output;
@@ -142,7 +141,7 @@ impl Sender {
         let outcome = ReportedOutcome {
             id: String::new(),
             decision_id: None,
-            request_id: Some(read_id(&id.into())),
+            request_id: Some(id),
             flow: Some(self.report.flow.clone()),
             unit: None,
             metric,

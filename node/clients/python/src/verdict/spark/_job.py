@@ -64,17 +64,19 @@ class Job:
             data = archive.history(plan["fields"])
             self.notes = archive.notes
             self.worker.recorded_columns = {own for own, name in self.worker.columns.items() if archive.is_field(name)}
+            self.worker.id_column = f"c{self._names.index(plan['id'])}" if plan["id"] else "id"
         self.added_names = [_find_free_name(name, self._names) for name, _ in plan["added"]]
 
         self.worker.binary_columns = _find_binary(data, self.worker.columns)
-        rows = _store(_number(data, plan["id"], self.worker.binary_columns))
+        rows = _store(_number(data, plan["id"], self.worker.binary_columns, archive is not None))
         count, self.worker.is_in_order = _survey(rows, f"c{self._names.index(plan['time'])}")
         cores = data.sparkSession.sparkContext.defaultParallelism
         self._parts = parts or max(1, math.ceil(count / PART_ROWS), min(cores, count // PART_ROWS_MIN))
         rows = self._assign_parts(rows)
         absent = data.sparkSession.range(0).select()
         outcome_id = plan["outcome_columns"][0]
-        beside = _number(absent if outcomes is None else outcomes, outcome_id, self.worker.binary_outcome_columns)
+        beside = absent if outcomes is None else outcomes
+        beside = _number(beside, outcome_id, self.worker.binary_outcome_columns, archive is not None)
         self._beside = self._assign_parts(_store(beside))
         self._compute_windows(rows)
         fields = [*rows.schema, *from_arrow_schema(self.worker.added), types.StructField("summary", types.StringType())]
@@ -188,8 +190,8 @@ def _find_free_name(name: str, taken: list[str]) -> str:
     return name
 
 
-def _number(frame: DataFrame, id_column: str | None, binary: set[str]) -> DataFrame:
-    """Adds the position of each row, and its id as the program compares it."""
+def _number(frame: DataFrame, id_column: str | None, binary: set[str], is_recorded: bool = False) -> DataFrame:
+    """Adds the position of each row, and its id after the clean-up, so that one part has all its spellings."""
     text = functions.lit(None).cast("string")
     if id_column in frame.columns:
         at = frame.columns.index(id_column)
@@ -202,7 +204,8 @@ def _number(frame: DataFrame, id_column: str | None, binary: set[str]) -> DataFr
         text = functions.when(text.endswith(".0"), functions.regexp_replace(text, r"^(-?\d+)\.0$", "$1")).otherwise(
             text
         )
-        text = functions.nullif(text, functions.lit(""))
+        # A recorded id can consist of spaces.
+        text = text if is_recorded else functions.nullif(text, functions.lit(""))
     return frame.toDF(*_name_columns(frame)).withColumns({"row": functions.monotonically_increasing_id(), "id": text})
 
 

@@ -50,6 +50,8 @@ class Worker:
         self.binary_outcome_columns: set[str] = set()
         # The fields of an archive, whose texts the program must get exactly.
         self.recorded_columns: set[str] = set()
+        # The ids that order equal times. Those of an archive get no clean-up.
+        self.id_column = "id"
         self.has_session_zone = False
         self.added = pyarrow.schema([])
         self.is_in_order = False
@@ -91,7 +93,9 @@ class Worker:
             schema = pyarrow.schema({"at": "int64", "key": "int64", "time": "int64", "payload": "string"})
             work = Table.from_batches(_read_out(folder, schema), schema)
         # As in a file, equal times go by their ids unless all rows are in the order of time.
-        for name in ["part", "row", *([] if self.is_in_order else ["id"])]:
+        if not self.is_in_order:
+            work = work.append_column("id", rows[self.id_column].cast("string").take(work["at"]))
+        for name in ("part", "row"):
             work = work.append_column(name, rows[name].take(work["at"]))
         summary = Table.from_pylist([{"summary": json.dumps(extent)}], WORK)
         return pyarrow.concat_tables([summary, work.drop_columns("at")], promote_options="permissive")
