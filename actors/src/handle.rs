@@ -196,9 +196,16 @@ impl Handle {
         let other = other.as_ref().map(|other| &*other.flow);
         let mut order = BatchOrder::new(&core.recording.journal, &served.flow, other, has_sources);
         let refusal = &OnceLock::<RuntimeError>::new();
+        let last_start = options.timing.last_start().filter(|_| has_sources);
         let deciding = requests.into_iter().map(|request| {
+            let is_late = last_start.is_some_and(|last| last < std::time::Instant::now());
             let turn = request.as_ref().map(|request| order.add(request)).unwrap_or_default();
             async move {
+                // All later items are late too, so none overtakes this one.
+                if is_late {
+                    return Err(RuntimeError::DeadlineExceeded);
+                }
+
                 let timing = Timing { is_patient: true, ..options.timing };
                 let ahead = match &request {
                     Ok(request) if turn.asks_ahead && refusal.get().is_none() => {

@@ -43,6 +43,13 @@ impl Timing {
         }
     }
 
+    /// Returns the time until which an ordered batch begins items with sources. Their calls need
+    /// the rest of the time, and the sender repeats the other items.
+    pub(crate) fn last_start(&self) -> Option<Instant> {
+        let now = Instant::now();
+        self.is_ordered.then(|| now + self.deadline.saturating_duration_since(now) / 3)
+    }
+
     pub(super) fn microseconds_until(&self, now: Instant) -> u64 {
         u64::try_from((now - self.received).as_micros()).unwrap_or(u64::MAX)
     }

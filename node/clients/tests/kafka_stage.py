@@ -113,10 +113,17 @@ def run_broker(folder):
         broker.kill()
 
 
-def run_nodes(folder, count, **variables):
+def run_nodes(folder, count, settings="", **variables):
+    """`settings` are lines of TOML, for what no variable can set."""
     command = ["cluster", "up", str(count), "--empty", "--base-port", "8340"]
     try:
         started = program(*command, cwd=folder, env=os.environ | variables)
+        if settings:
+            program("cluster", "down", cwd=folder)
+            for path in folder.glob("verdict-cluster/*/node.toml"):
+                path.write_text(path.read_text() + settings)
+            started = program(*command, cwd=folder, env=os.environ | variables)
+
         urls, pids = ([node[name] for node in started["nodes"]] for name in ("http", "pid"))
         with verdict.Client(urls, started["api_key"]) as client:
             label = {"label": "pay_fraud", "outcomes": [{"outcome": "chargeback", "means": "positive"}]}

@@ -4,6 +4,7 @@ import json
 import signal
 import subprocess
 import threading
+import time
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
@@ -48,8 +49,17 @@ def valkey(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def nodes(tmp_path_factory, valkey):
-    yield from run_nodes(tmp_path_factory.mktemp("kafka"), 1, VERDICT_WINDOWS_VALKEY=json.dumps([valkey.url]))
+def vendor():
+    with Server(lambda _: time.sleep(0.6) or (200, {}, b'{"risk":1}')) as server:
+        server.socket.listen(64)
+        yield server
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory, valkey, vendor):
+    variables = {"VERDICT_WINDOWS_VALKEY": json.dumps([valkey.url])}
+    settings = f'[sources.vendor]\nurl = "{vendor.url}"\ntimeout_ms = 5000\n'
+    yield from run_nodes(tmp_path_factory.mktemp("kafka"), 1, settings=settings, **variables)
 
 
 @pytest.fixture(scope="module")
@@ -436,3 +446,16 @@ def test_the_bridge_waits_for_valkey_only_on_request(stage, valkey):
 
     eventually(lambda: stage.committed() == 101)
     assert sum(it["outcome"] == "approve" for it in stage.read("decisions")) == 1 + 7
+
+
+@pytest.mark.parametrize("cached", [0, 1_000])
+def test_a_slow_source_answers_for_a_whole_backlog(stage, cached):
+    stage.put_flow(sources={"vendor": {"path": f"/{stage.flow}/{{amount}}", "fields": {"risk": {"type": "int"}}}})
+    # Cached answers let the calls grow, so that only the node can end the next one in time.
+    amounts = [1] * cached + list(range(1, 501))
+    stage.send("requests", [payment(amount, f"c{at}") for at, amount in enumerate(amounts)], partition=0)
+
+    stage.start("--batch=500")
+    eventually(lambda: stage.committed() == len(amounts))
+    failed = ["source_failed:vendor" in decision["degraded"] for decision in stage.read("decisions")]
+    assert (len(failed), sum(failed)) == (len(amounts), 0)

@@ -105,6 +105,20 @@ def test_a_batch_is_split_and_marked_where_outcomes_may_be_pending(observer, opt
     assert not any(call["out_of_order"] or call["require_windows"] for call in calls)
 
 
+def test_the_size_of_a_call_follows_the_time_of_the_last(observer, options, monkeypatch):
+    client = Mock(decide_in_order=lambda _, bodies: [errors.InvalidRequest("refused")] * len(bodies))
+    requests = Requests("requests", client, options, {})
+    items = [request_at(NOW_MS) for _ in range(500)]
+
+    def call(took_s):
+        monkeypatch.setattr("verdict.kafka._requests.time", Mock(monotonic=Mock(side_effect=[0, took_s])))
+        count = requests.count_next(items)
+        requests.send(items[:count])
+        return count
+
+    assert list(map(call, [0, 1, 1, 1, 1, 8, 30, 0])) == [24, 48, 96, 192, 384, 500, 125, 24]
+
+
 def test_live_requests_are_marked_only_while_outcomes_are_stuck_or_unreadable(observer):
     pending = PendingOutcomes(observer, 5_000)
 

@@ -17,6 +17,8 @@ from verdict.kafka._reader import Reader
 BATCH_BYTES = 1 << 20
 SURVEY_INTERVAL_S = 1
 RETRY_S = 0.1
+# After this time a batch goes on in the next step, so that the bridge polls and stays healthy.
+SENDING_MAX_S = 8
 DECISION_NOT_FOUND = "VD0404"
 UNIT_FULL = "VD0409"
 
@@ -94,7 +96,11 @@ class Input(Reader):
             self.survey()
 
         self.cause = ""
+        until = time.monotonic() + SENDING_MAX_S
         while self._waiting:
+            if time.monotonic() > until:
+                return
+
             count = self.count_next(self._waiting)
             refused = self._send_or_split(self._waiting[:count])
             self._waiting[:count] = refused

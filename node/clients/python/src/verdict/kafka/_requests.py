@@ -1,6 +1,7 @@
 """The topic of requests."""
 
 import math
+import time
 from typing import Any
 
 from confluent_kafka import Message
@@ -17,6 +18,10 @@ BUG = "VD0901"
 PARTIAL = "windows_partial"
 # At 20,000 requests a second, a node remembers the ids of the other nodes for 100 s.
 REMEMBERED_MS = 60_000
+# The items of a call share the node's timeout, by default 10 s, and each may wait for a source.
+CALL_TARGET_S = 2
+# By default a node asks a source for this many items at once, so a smaller call is no faster.
+CALL_ITEMS_MIN = 24
 
 
 class Requests(Input):
@@ -29,6 +34,7 @@ class Requests(Input):
         super().__init__(*arguments)
         backlog_ms = self.options.backlog_after * 1_000
         self._horizon = Horizon(backlog_ms)
+        self._call_items = CALL_ITEMS_MIN
 
         self._outcomes: PendingOutcomes | None = None
         if self.options.outcomes and math.isfinite(backlog_ms):
@@ -80,8 +86,8 @@ class Requests(Input):
                 self.status.values["out_of_order_total"] += 1
 
         # A mark applies to a whole call.
-        marks = [(item.is_in_order, item.may_lack_outcomes) for item in items]
-        return next((at for at, mark in enumerate(marks) if mark != marks[0]), len(items))
+        marks = [(item.is_in_order, item.may_lack_outcomes) for item in items[: self._call_items]]
+        return next((at for at, mark in enumerate(marks) if mark != marks[0]), len(marks))
 
     def _check_order(self, items: list[Item]) -> None:
         now_ms = read_clock()
@@ -103,7 +109,9 @@ class Requests(Input):
             "redelivered": read_clock() - oldest_ms > REMEMBERED_MS,
         }
         bodies = [item.body for item in items]
+        started = time.monotonic()
         results = self.client.decide_in_order(self.options.flow, bodies, **options if self.memory.is_supported else {})
+        took_s = time.monotonic() - started
 
         waiting = []
         for item, result in zip(items, results, strict=True):
@@ -116,9 +124,18 @@ class Requests(Input):
                 waiting.append(item)
             else:
                 item.error = result
+
+        self._resize_calls(len(items) - len(waiting), took_s)
         if self.cause:
             self.client.leave_node()
         return waiting
+
+    def _resize_calls(self, done: int, took_s: float) -> None:
+        # A few quick items may have been repeats, so the size at most doubles.
+        count = max(self._call_items, 2 * done)
+        if count * took_s > done * CALL_TARGET_S:
+            count = int(done * CALL_TARGET_S / took_s)
+        self._call_items = max(count, CALL_ITEMS_MIN)
 
     def _publish_decision(self, item: Item, decision: Any) -> None:
         shown = {**show_decision(decision), "message": item.place}
