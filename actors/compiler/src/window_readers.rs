@@ -42,19 +42,12 @@ impl ServingState {
     }
 
     /// Returns the outcomes that decide a label which a window counts, each with a reading flow.
-    /// `is_wanted` selects the counted flows by their regions.
-    pub fn outcomes_of_windows(
-        &self,
-        is_wanted: &dyn Fn(&[String]) -> bool,
-    ) -> BTreeMap<String, Arc<str>> {
+    pub fn outcomes_of_windows(&self) -> BTreeMap<String, Arc<str>> {
         let overlays = self.rollouts.live.iter().filter_map(|rollout| rollout.other_flow());
         let mut names = BTreeMap::new();
         for served in self.flows.values().cloned().chain(overlays) {
             let reader = &served.flow;
-            let counted = reader.counted_flows().iter();
-            let wanted =
-                counted.filter(|flow| is_wanted(self.regions_of_flow(flow).unwrap_or_default()));
-            let labels = wanted.filter_map(|flow| reader.counted_label(flow));
+            let labels = reader.counted_flows().iter().filter_map(|it| reader.counted_label(it));
             let read = labels.flat_map(|label| label.outcome_names());
             names.extend(read.map(|name| (name.to_owned(), Arc::clone(reader.name()))));
         }

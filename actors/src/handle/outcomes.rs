@@ -55,7 +55,7 @@ impl Outcomes<'_> {
         let mut faults = Faults::new();
         let (state, now) = (self.handle.serving(), verdict_supervision::clock::now());
         let readers = meaning::Readers::new(&state);
-        let of_windows = state.outcomes_of_windows(&|_| true);
+        let of_windows = state.outcomes_of_windows();
         for (position, outcome) in outcomes.iter().enumerate() {
             let too_early = (outcome.source.is_some() && !self.records_senders()).then(|| {
                 let message = format!(

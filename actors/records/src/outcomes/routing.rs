@@ -15,8 +15,6 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::journals::Source;
 use verdict_cluster::reading::{AskPart, Part, candidates};
 use verdict_config::Code;
-use verdict_config::definition::{RESOLUTION_OUTCOME, allows_region};
-use verdict_consensus::{FATES_SINCE, Log};
 use verdict_journal::{DecisionId, JournalRole, OutcomeState};
 
 use super::own_ids::{IdRequest, IdResponse};
@@ -144,7 +142,7 @@ impl Records {
         }
         let (mut receipts, waiting) =
             self.store_pending(runtime, node_id, outcomes, checked).await?;
-        self.keep_on_second_node(runtime, node_id, holder, waiting).await?;
+        self.keep_on_second_node(runtime, node_id, holder, waiting).await;
         // A removed node never returns, so its clients have nothing to wait for.
         if !self.member_ids().contains(&node_id) {
             let pending = receipts.iter_mut().filter(|it| it.state == ReceiptState::Pending);
@@ -154,16 +152,16 @@ impl Records {
     }
 
     /// Stores waiting outcomes in the outbox of a second member: the holder of the copy, or else one
-    /// whose region may have them. It fails if windows would lack them without a mark.
+    /// whose region may have them.
     async fn keep_on_second_node(
         &self,
         runtime: &Handle,
         node_id: u64,
         holder: Option<u64>,
         outcomes: Vec<NewOutcomeInput>,
-    ) -> Result<(), ClusterError> {
+    ) {
         if outcomes.is_empty() || !self.serves_any_journal() {
-            return Ok(());
+            return;
         }
         let placement = self.placement();
         let near = [self.node_id(), node_id].map(|id| placement.region_of(id));
@@ -177,56 +175,13 @@ impl Records {
             .filter(|member| ![self.node_id(), node_id].contains(member))
             .collect();
         members.sort_by_key(|member| Some(*member) != holder);
-
-        let is_outside =
-            holder != Some(self.node_id()) && self.is_outside_windows(runtime, node_id, &outcomes);
-        if is_outside {
-            let region = placement.region_of(node_id);
-            members
-                .retain(|member| Some(*member) == holder || placement.region_of(*member) == region);
-        }
-
         let request = OutcomeRequest::Keep { node_id, outcomes };
         for member in members {
             if !self.is_known_away(member).await && self.request(member, &request).await.is_ok() {
-                return Ok(());
+                return;
             }
         }
-
         tracing::debug!(node_id, "outcomes wait in one outbox: no other member takes them");
-        if is_outside {
-            let detail = format!(
-                "Node {node_id} has the decision, and no member of its region takes the outcome, \
-                 which windows there count. Send the outcome again."
-            );
-            return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
-        }
-        Ok(())
-    }
-
-    /// Returns whether windows may count an outcome for a flow that `owner` serves, and this node
-    /// does not. The silence of this node marks no such window, so its outbox is not enough.
-    fn is_outside_windows(
-        &self,
-        runtime: &Handle,
-        owner: u64,
-        outcomes: &[NewOutcomeInput],
-    ) -> bool {
-        if self.log().command_version() < FATES_SINCE {
-            return false;
-        }
-
-        let placement = self.placement();
-        let is_foreign = |regions: &[String]| {
-            !regions.is_empty()
-                && !placement.may_receive(regions, self.node_id())
-                && placement.region_of(owner).is_none_or(|region| allows_region(regions, region))
-        };
-        let mut counted = runtime.serving().outcomes_of_windows(&is_foreign);
-
-        // The resolutions of all regions share one queue, which a refusal would stop.
-        counted.remove(RESOLUTION_OUTCOME);
-        outcomes.iter().any(|outcome| counted.contains_key(&outcome.metric))
     }
 
     /// Returns what a copy knows of outcomes. One that only waits in an outbox is still pending.

@@ -73,26 +73,3 @@ fn a_pending_label_marks_its_windows_on_every_node_until_it_counts() {
         assert_eq!(cluster.record(node, &first_unmarked)["windows"][0]["value"], 1, "node {node}");
     }
 }
-
-#[test]
-fn a_far_member_acknowledges_a_label_only_with_an_outbox_in_the_flows_region() {
-    let places = [Place::voter("us", "a"), Place::learner("eu", "a"), Place::learner("eu", "b")];
-    let layout = Layout::near(&places).with("VERDICT_WINDOWS_PARTIAL_AFTER_MS", "60000");
-    let cluster = Regions::start(layout);
-    let flow = format!("{PAY}regions: [eu]\n");
-    cluster.apply(&[("flows/pay.yaml", flow.as_str()), ("labels/fraud.yaml", LABEL)]);
-
-    let payment = cluster.decide(3, "pay", &json!({ "input": { "card": "one" } }));
-    cluster.stop(3);
-    cluster.stop(2);
-    report_pending(&cluster, &payment, "delivered");
-
-    let id = &payment["decision_id"];
-    let outcome = json!({ "id": "late", "decision_id": id, "metric": "chargeback", "value": true });
-    let report = || cluster.post(1, "/v1/outcomes", &json!({ "outcomes": [outcome] })).body;
-    assert_eq!(report()["code"], "VD0609");
-
-    cluster.start_again(2);
-    eventually(report, |body| body["outcomes"][0]["state"] == "pending");
-    assert_eq!(cluster.get(2, "/v1/status").body["outbox"]["entries"], 1);
-}
