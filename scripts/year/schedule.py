@@ -96,6 +96,7 @@ class Year:
         self.start = start
         self.days = days
         self.day = 0
+        self.waiting: deque[Payment] = deque()
         self.progress_at = time.monotonic()
 
         self.keeps_going = keeps_going
@@ -110,18 +111,28 @@ class Year:
         reason = "the run ended early" if days >= ageing.DAYS_MIN else f"it needs --days {ageing.DAYS_MIN} or more"
         firm.report.ageing = dict.fromkeys(ageing.CHECKS, f"NOT RUN, {reason}")
 
-    def run(self, payments: Iterable[Payment]) -> None:
-        waiting = deque(payments)
+    def set_up(self, payments: Iterable[Payment]) -> None:
+        self.waiting.extend(payments)
         team.set_up(self.firm)
         if self.learning:
             self.learning.flow.set_up()
 
+    def run(self, pause_day: int | None) -> bool:
+        """Returns whether the calendar has ended."""
+        report = self.firm.report
         months = max(1, round(self.days * 12 / 365))
-        for month in range(1, months + 1):
-            while self.day < self.days * month // months:
-                self.run_day(waiting)
-            self.firm.report.close_month(self.cluster, self.day)
 
+        for month in range(len(report.months) + 1, months + 1):
+            while self.day < self.days * month // months:
+                self.run_day(self.waiting)
+                if self.day == pause_day:
+                    return False
+            report.close_month(self.cluster, self.day)
+
+        self.finish()
+        return True
+
+    def finish(self) -> None:
         if self.learning:
             self.attempt(self.learning.check)
             self.learning.pause()
