@@ -188,7 +188,12 @@ impl Journal {
         if !core.tombstones.has_order(id, ordered_ms) {
             let tag = unit_tag(unit, |domain, parts| core.keys.window_hash(domain, parts));
             self.take_out_late_events(tag, ordered_ms, until_ms)?;
-            core.erase_series(tag, TimestampMs(ordered_ms))?;
+            if core.tombstones.covers(id, ordered_ms) {
+                core.erase_series(tag, TimestampMs(ordered_ms))?;
+            } else {
+                // A crash may have left only the frame, and a backfill may have read the records since.
+                core.force_erase_series(tag, TimestampMs(ordered_ms))?;
+            }
         }
         // A request in progress may write to the next segment.
         core.tombstones.add(id, Tombstone { ordered_ms, until_ms, segment: core.newest() + 1 })?;

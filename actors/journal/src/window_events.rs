@@ -40,6 +40,10 @@ const fn unit_removal_id(frame: u128, unit: UnitTag) -> u128 {
     frame ^ tag ^ (tag >> 64)
 }
 
+fn erasure_id(unit: UnitTag, ordered_ms: i64) -> u128 {
+    unit.put_on(ordered_ms.cast_unsigned().into())
+}
+
 impl Journal {
     /// Writes and counts events of windows that count `flow`, one for each series. Returns `None` and
     /// adds nothing if a frame with the id `once` exists. When this returns, the events survive a
@@ -79,7 +83,7 @@ impl Journal {
     /// An index or the frame cannot be read.
     pub fn window_events_once(&self, once: u128) -> Result<Option<Vec<SeriesId>>, JournalError> {
         let found = self.core().counted_once(once)?;
-        Ok(found.map(|(_, events)| events.iter().map(|event| SeriesId(event.series)).collect()))
+        Ok(found.map(|(_, _, events)| events.iter().map(|event| SeriesId(event.series)).collect()))
     }
 
     /// Returns the offset of the frame with the id `once`. Blocking.
@@ -96,15 +100,16 @@ impl Journal {
     /// The errors of [`Self::append`], or an index or the frame cannot be read.
     pub fn take_out_window_events(&self, once: u128) -> Result<(), JournalError> {
         let core = self.core();
+        let _erasures = core.windows.erasure_turn.read_recursive();
         let _turn = core.windows.frame_turn.lock();
-        let Some((mut head, counted)) = core.counted_once(once)? else { return Ok(()) };
+        let Some((place, mut head, counted)) = core.counted_once(once)? else { return Ok(()) };
         if counted.is_empty() || core.has_window_events(once, true)? {
             return Ok(());
         }
 
         // An erasure may have taken out its unit's events already.
         let mut events = Vec::new();
-        for event in counted {
+        for event in core.without_erased(counted, place, head.received_ms)? {
             let removal = unit_removal_id(once, UnitTag::of(event.series));
             if !event.in_valkey || !core.has_window_events(removal, true)? {
                 events.push(event);
@@ -174,22 +179,57 @@ impl Journal {
 impl JournalCore {
     /// Erases the long series of a unit, once for each order. The frame repeats that after a crash.
     pub fn erase_series(&self, unit: UnitTag, ordered: TimestampMs) -> Result<(), JournalError> {
-        let names = self.windows.store.series_of_unit(unit);
-        let id = unit.put_on(ordered.0.cast_unsigned().into());
-        let _turn = self.windows.frame_turn.lock();
-        if (names.is_empty() && self.valkey.start().is_none())
-            || self.has_window_events(id, false)?
-        {
+        if self.has_window_events(erasure_id(unit, ordered.0), false)? {
             return Ok(());
         }
+        self.force_erase_series(unit, ordered)
+    }
+
+    /// Does the same, even if the order has a frame already.
+    pub fn force_erase_series(
+        &self,
+        unit: UnitTag,
+        ordered: TimestampMs,
+    ) -> Result<(), JournalError> {
+        let names = self.windows.store.series_of_unit(unit);
+        if names.is_empty() && self.valkey.start().is_none() {
+            return Ok(());
+        }
+
+        let _turn = self.windows.frame_turn.lock();
         let head = WindowEventsHead {
-            id,
+            id: erasure_id(unit, ordered.0),
             takes_out: false,
             received_ms: self.now().0,
             flow: ERASURE_FLOW.to_owned(),
             windows: Vec::new(),
         };
         self.write_window_events(&head, &[], || self.windows.store.erase(&names, ordered)).map(drop)
+    }
+
+    /// Drops the events of the frame at `place` that a later erasure has removed from the embedded store.
+    /// Taking them out would subtract from the unit's new events. The caller delays erasures.
+    fn without_erased(
+        &self,
+        mut events: Vec<Event>,
+        place: Place,
+        received_ms: i64,
+    ) -> Result<Vec<Event>, JournalError> {
+        let unit_of = |event: &Event| {
+            (!event.in_valkey && event.span.is_long()).then_some(UnitTag::of(event.series))
+        };
+        let mut units: Vec<UnitTag> = events.iter().filter_map(unit_of).collect();
+        units.dedup();
+
+        // A tombstone lacks the unit's tag, so any order may be this unit's.
+        for unit in units {
+            for (_, ordered_ms) in self.tombstones.since(received_ms) {
+                if self.find_window_events(erasure_id(unit, ordered_ms), false)? > Some(place) {
+                    events.retain(|event| unit_of(event) != Some(unit));
+                }
+            }
+        }
+        Ok(events)
     }
 
     /// Takes out of Valkey, once, what a frame has added from a unit's records until a time.
@@ -229,7 +269,7 @@ impl JournalCore {
     fn counted_once(
         &self,
         once: u128,
-    ) -> Result<Option<(WindowEventsHead, Vec<Event>)>, JournalError> {
+    ) -> Result<Option<(Place, WindowEventsHead, Vec<Event>)>, JournalError> {
         let key = window_events_key(once, false);
         let Some((segment, row)) = self.find_outcome(key)? else { return Ok(None) };
         let corrupted = || {
@@ -240,7 +280,8 @@ impl JournalCore {
         let (head, _) = read_head::<WindowEventsHead>(&payload).map_err(|_| corrupted())?;
         let events = events::decode(&self.keys, once, &head.windows).ok_or_else(corrupted)?;
         let is_counted = segment.number >= self.windows.counted_from;
-        Ok(Some((head, events.into_iter().filter(|it| is_counted || it.in_valkey).collect())))
+        let counted = events.into_iter().filter(|it| is_counted || it.in_valkey).collect();
+        Ok(Some((Place::new(segment.number, row.offset), head, counted)))
     }
 
     pub fn has_window_events(&self, id: u128, takes_out: bool) -> Result<bool, JournalError> {
@@ -274,10 +315,10 @@ impl JournalCore {
             return Ok(Some(i64::from_le_bytes(*time)));
         }
 
-        if let Some((label, _)) = self.counted_once(id)? {
+        if let Some((_, label, _)) = self.counted_once(id)? {
             return Ok(Some(label.received_ms));
         }
-        Ok(self.record_head(DecisionId(id))?.map(|record| record.written_ms()))
+        Ok(self.record_head(DecisionId(id))?.map(|(_, record)| record.written_ms()))
     }
 
     /// Writes a frame, and runs `count` before another frame is written. `rest` follows the head,
@@ -307,15 +348,17 @@ impl JournalCore {
     /// Takes out the events of a double, and returns whether it had any. A double without events gets
     /// its frame too, so that a window that is filled later does not count it.
     fn take_out(&self, id: DecisionId, events_of: EventsOf<'_>) -> Result<bool, JournalError> {
+        let _erasures = self.windows.erasure_turn.read_recursive();
         let _turn = self.windows.frame_turn.lock();
         let store = &self.windows.store;
         let record = if self.has_window_events(id.0, true)? { None } else { self.record_head(id)? };
-        let Some(record) = record else {
+        let Some((place, record)) = record else {
             store.take_out(id.0, &[]);
             return Ok(false);
         };
 
-        let note = removal_note(self.announced_first(id), record.written_ms());
+        let written_ms = record.written_ms();
+        let note = removal_note(self.announced_first(id), written_ms);
         let RecordHead { flow, mut windows, .. } = record;
         if let Some(counted) = events::stripped_windows(&windows) {
             let mut found = self.get(id)?.map(|stored| events_of(&stored)).unwrap_or_default();
@@ -324,16 +367,26 @@ impl JournalCore {
             let given: Vec<_> = found.iter().map(|it| NewWindowEvent::of(name(it), it)).collect();
             windows = events::encode(&self.keys, id.0, &self.window_events_of(&given), &[]);
         }
-        let events = events::decode(&self.keys, id.0, &windows).unwrap_or_default();
+
+        let added = events::decode(&self.keys, id.0, &windows).unwrap_or_default();
+        let added_count = added.len();
+        let events = self.without_erased(added, place, written_ms)?;
+        if events.len() < added_count {
+            windows = events::encode(&self.keys, id.0, &events, &[]);
+        }
+
         let (received_ms, flow) = (self.now().0, flow.into_owned());
         let head = WindowEventsHead { id: id.0, takes_out: true, received_ms, flow, windows };
         self.write_window_events(&head, &note, || store.take_out(id.0, &events))?;
-        Ok(!events.is_empty())
+        Ok(added_count > 0)
     }
 
     /// Returns the head of a record; `None` if it is gone. A corrupted record is reported and counts
     /// as gone, because it would otherwise block all later doubles.
-    fn record_head(&self, id: DecisionId) -> Result<Option<RecordHead<'static>>, JournalError> {
+    fn record_head(
+        &self,
+        id: DecisionId,
+    ) -> Result<Option<(Place, RecordHead<'static>)>, JournalError> {
         let Some((segment, offset)) = self.find_record(id)? else { return Ok(None) };
         let head = segment.frame(offset).and_then(|(kind, payload)| {
             let head = Parts::split(kind, &payload).and_then(|parts| read_head(parts.plain));
@@ -349,6 +402,6 @@ impl JournalCore {
             );
             return Ok(None);
         }
-        head.map(Some)
+        head.map(|head| Some((Place::new(segment.number, offset), head)))
     }
 }

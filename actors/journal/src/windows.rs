@@ -71,7 +71,7 @@ pub struct Windows {
     pub searched: Mutex<CalendarInstant>,
     /// Lock for frames of events without a decision, so that each id is stored once.
     pub frame_turn: Mutex<()>,
-    /// An erasure holds it alone until its tombstone applies. Labels and backfills share it.
+    /// An erasure holds it alone until its tombstone applies. Labels, backfills and removals share it.
     pub erasure_turn: RwLock<()>,
     pub recount: Mutex<Recount>,
 }

@@ -4,12 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use verdict_config::definition::Outcome;
 use verdict_config::{FieldType, Value};
 use verdict_decisions::WindowEvent;
 use verdict_experiments::event::UnitId;
 use verdict_journal::{
-    DecisionId, Journal, JournalError, KeyWindows, NewWindowEvent, PastEvents, Place, Reservation,
-    SearchQuery, ValkeyErasures,
+    DecisionId, Journal, JournalError, KeyWindows, NewRecord, NewWindowEvent, PastEvents, Place,
+    Reservation, SearchQuery, ValkeyErasures,
 };
 use verdict_rules::{WindowFunction, WindowRead};
 use verdict_windows::valkey::{Content, Source};
@@ -32,8 +33,9 @@ fn copy_folder(from: &Path, to: &Path) {
         let target = to.join(entry.file_name());
         if entry.path().is_dir() {
             copy_folder(&entry.path(), &target);
-        } else {
-            std::fs::copy(entry.path(), target).unwrap();
+        } else if let Err(error) = std::fs::copy(entry.path(), target) {
+            // Maintenance may have renamed a temporary file.
+            assert_eq!(error.kind(), std::io::ErrorKind::NotFound);
         }
     }
 }
@@ -366,4 +368,94 @@ fn a_late_erasure_takes_the_labels_and_backfills_since_its_order_out_of_valkey()
     // The first label belonged to a duplicate.
     journal.take_out_window_events(1).unwrap();
     assert_eq!([sum("erased"), sum("other")], [Value::Int(100), Value::Int(110)]);
+}
+
+/// Returns an event of each card.
+fn events_of<'a>(
+    bench: &Bench,
+    journal: &Journal,
+    read: &'a WindowRead,
+) -> [NewWindowEvent<'a>; 2] {
+    ["erased", "other"].map(|card| {
+        let series = journal.series(FLOW, read, &Value::Text(card.into()));
+        NewWindowEvent { read, series, value: None, at: bench.at(), settled: None }
+    })
+}
+
+fn assert_counts(bench: &Bench, journal: &Journal, read: &WindowRead, expected: [i64; 2]) {
+    let counts = events_of(bench, journal, read)
+        .map(|event| journal.read_series(event.series, read, event.at).unwrap().value.unwrap());
+    assert_eq!(counts, expected.map(Value::Int));
+}
+
+#[test]
+fn an_erased_double_and_its_label_subtract_nothing_from_new_events() {
+    let other = Bench::new();
+    let peer = open_shared(&other);
+    pay_with_id(&other, &peer, "r");
+
+    let bench = Bench::new();
+    let journal = open_shared(&bench);
+    bench.pass(5);
+    let read = year_of_unit(WindowFunction::Count, false);
+    let events = events_of(&bench, &journal, &read);
+    let Ok(Reservation::New(guard)) = journal.reserve(FLOW, "r", &[0; 32]) else {
+        panic!("the request id is in use");
+    };
+    let double = NewRecord {
+        id: journal.next_id(),
+        at: bench.at(),
+        flow: FLOW,
+        outcome: Outcome::Approve,
+        reasons: &[],
+        test: false,
+        request: Some(guard),
+        unit: None,
+        open: b"open",
+        sensitive: None,
+        window_events: &events,
+    };
+    journal.append(double).unwrap();
+    journal.append_window_events(1, FLOW, &events).unwrap();
+
+    // The clock stands still, so only the order of the frames shows what is erased.
+    journal.erase_events("erased", UnitId([1; 16]), None).unwrap();
+    journal.append_window_events(2, FLOW, &events).unwrap();
+    journal.append_window_events(3, FLOW, &events).unwrap();
+    assert_counts(&bench, &journal, &read, [2, 4]);
+
+    pull(&journal, 1, &peer);
+    assert_eq!(journal.take_out_doubles(&|_| Vec::new()).unwrap(), 1);
+    assert_counts(&bench, &journal, &read, [2, 3]);
+
+    let (bench, journal) = crash(&bench);
+    journal.take_out_window_events(1).unwrap();
+    assert_counts(&bench, &journal, &read, [2, 2]);
+
+    journal.take_out_window_events(2).unwrap();
+    let (bench, journal) = crash(&bench);
+    assert_counts(&bench, &journal, &read, [1, 1]);
+}
+
+#[test]
+fn an_order_without_its_tombstone_erases_again() {
+    let bench = Bench::new();
+    let read = year_of_unit(WindowFunction::Count, false);
+    let add_and_erase = |journal: &Journal, id: u128| {
+        journal.append_window_events(id, FLOW, &events_of(&bench, journal, &read)).unwrap();
+        journal.erase_events("erased", UnitId([1; 16]), Some(bench.at())).unwrap();
+    };
+
+    add_and_erase(&open_shared(&bench), 1);
+    for name in ["tombstones", "tombstones-kept"] {
+        std::fs::remove_file(bench.path().join(name)).unwrap();
+    }
+
+    let (journal, _) = bench.open();
+    add_and_erase(&journal, 2);
+    assert_counts(&bench, &journal, &read, [0, 2]);
+
+    add_and_erase(&journal, 3);
+    let (copy, journal) = crash(&bench);
+    assert_counts(&copy, &journal, &read, [1, 3]);
 }
