@@ -75,6 +75,13 @@ pub(super) struct Loss {
 }
 
 impl Loss {
+    /// Applies [`date_loss`], unless the events are too old for the window anyway.
+    pub fn date(&mut self, window_ms: u64, now_ms: i64) {
+        if self.cause != Cause::Age {
+            self.until_ms = date_loss(window_ms, self.until_ms, now_ms);
+        }
+    }
+
     /// Keeps the loss that lasts longer.
     pub fn raise(self, known: &mut Option<Self>) {
         if known.as_ref().is_none_or(|known| known.until_ms < self.until_ms) {
@@ -343,6 +350,22 @@ mod tests {
                 assert_eq!(date_loss(WINDOW_MS_MAX, until_ms, today * DAY_MS), until_ms);
             }
         }
+    }
+
+    #[test]
+    fn every_old_loss_of_needed_events_marks_a_window_over_ever() {
+        let span = WindowSpan::new(EVER_MS).unwrap();
+        let now_ms = 20_000 * DAY_MS;
+        let is_marked = |cause| {
+            let mut loss = Loss { until_ms: now_ms - 600 * DAY_MS, cause };
+            loss.date(EVER_MS, now_ms);
+            span.leaves_at(TimestampMs(loss.until_ms)).0 > now_ms
+        };
+
+        assert!(is_marked(Cause::Retention));
+        assert!(is_marked(Cause::Unreadable));
+        assert!(is_marked(Cause::Field("fee".to_owned())));
+        assert!(!is_marked(Cause::Age));
     }
 
     #[test]

@@ -19,7 +19,7 @@ use verdict_supervision::pace::Pace;
 use super::coverage::{Note, coverage_of};
 use super::imported::{ImportedRow, counted_flow, import_flow, imported_label_events};
 use super::inherited::{Pass, Selection, Sent, WHOLE};
-use super::ledger::{Cause, Loss, WindowId, date_loss, oldest_needed_ms};
+use super::ledger::{Cause, Loss, WindowId, oldest_needed_ms};
 use super::plan::Counter;
 use super::published::BackfillClaims;
 use super::removals::Removals;
@@ -158,7 +158,6 @@ impl<'a> Scan<'a> {
         if let Some(since) = journal.dropped_after(&job.flow, first_of_flow) {
             let until_ms = job.pass.as_ref().map_or(since.0, |pass| pass.closed_ms.min(since.0));
             if Some(until_ms) >= job.first_event_ms {
-                let until_ms = date_loss(job.window_ms, until_ms, clock::now().0);
                 self.lose_all(until_ms, &Cause::Retention);
             }
         }
@@ -166,6 +165,10 @@ impl<'a> Scan<'a> {
         if job.pass.is_some() && self.found.next >= job.range.end {
             self.doubt_removals()?;
             self.found.next = WHOLE;
+        }
+
+        for loss in self.found.losses.iter_mut().flatten() {
+            loss.date(job.window_ms, clock::now().0);
         }
         Ok(self.found)
     }
