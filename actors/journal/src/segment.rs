@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 
-use super::columns::request_of;
+use super::columns::{Row, request_of};
 use super::event_part::Parts;
 use super::frame::{self, HEADER_BYTES, Header};
 use super::head::{RecordHead, read_head};
@@ -44,8 +44,8 @@ pub struct KnownRequest {
     pub body: u64,
 }
 
-impl From<super::columns::Row> for KnownRequest {
-    fn from(row: super::columns::Row) -> Self {
+impl From<Row> for KnownRequest {
+    fn from(row: Row) -> Self {
         Self { id: row.id, at_ms: row.at_ms, body: row.body as u64 }
     }
 }
@@ -251,7 +251,12 @@ impl Segment {
             SegmentIndex::Live(index) => {
                 index.find_request(request).and_then(|row| index.columns.rows.get(row)).copied()
             }
-            SegmentIndex::Sealed(sidecar) => sidecar.find_request(request)?,
+            SegmentIndex::Sealed(sidecar) => {
+                // A request has several rows only if its id was forgotten in between. Except for tiny
+                // segments, that takes longer than a segment is active.
+                let newest = sidecar.rows_of_request(request, 1_000)?.pop();
+                return Ok(newest.map(|row| self.verify_request(request, row)));
+            }
             SegmentIndex::Packed(pack) => return Ok(requests_in(pack, request, 1)?.pop()),
         };
         Ok(row.map(Into::into))
@@ -261,11 +266,21 @@ impl Segment {
     pub fn ids_of_request(&self, request: u128, limit: usize) -> Result<Vec<u128>, JournalError> {
         match &*self.index.read() {
             SegmentIndex::Live(index) => Ok(index.ids_of_request(request, limit)),
-            SegmentIndex::Sealed(sidecar) => sidecar.ids_of_request(request, limit),
+            SegmentIndex::Sealed(sidecar) => {
+                let rows = sidecar.rows_of_request(request, limit)?;
+                Ok(rows.into_iter().map(|row| self.verify_request(request, row).id).collect())
+            }
             SegmentIndex::Packed(pack) => {
                 Ok(requests_in(pack, request, limit)?.iter().map(|known| known.id).collect())
             }
         }
+    }
+
+    /// Prefers the frame to its row in a sidecar, which is read without a checksum.
+    fn verify_request(&self, request: u128, row: Row) -> KnownRequest {
+        let frame = self.frame(row.offset).ok();
+        let known = frame.and_then(|(kind, payload)| read_request(kind, &payload, request));
+        known.unwrap_or_else(|| row.into())
     }
 
     /// Returns a reported outcome by the hash of its id.
@@ -328,15 +343,19 @@ fn requests_in(
     let mut found = Vec::new();
     for offset in pack.offsets_of_request(request)?.into_iter().rev().take(limit) {
         let (kind, payload) = pack.frame(offset)?;
-        let head = Parts::split(kind, &payload).and_then(|it| read_head::<RecordHead>(it.plain));
-        found.extend(head.ok().and_then(|(head, _)| {
-            let (_, body) = request_of(&head).filter(|(it, _)| *it as u64 == request as u64)?;
-            Some(KnownRequest { id: head.id, at_ms: head.at_ms, body: body as u64 })
-        }));
+        found.extend(read_request(kind, &payload, request));
     }
 
     if found.is_empty() {
         pack.confirm_missing_request()?;
     }
     Ok(found)
+}
+
+/// Reads the record in a frame, if it has the low half of a request's hash.
+fn read_request(kind: u8, payload: &[u8], request: u128) -> Option<KnownRequest> {
+    let parts = Parts::split(kind, payload).ok()?;
+    let (head, _) = read_head::<RecordHead>(parts.plain).ok()?;
+    let (_, body) = request_of(&head).filter(|(it, _)| *it as u64 == request as u64)?;
+    Some(KnownRequest { id: head.id, at_ms: head.at_ms, body: body as u64 })
 }

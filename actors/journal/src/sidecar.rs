@@ -546,6 +546,10 @@ impl Sidecar {
             if found != key {
                 break;
             }
+            if self.key_of_row(section, row as usize).ok() != Some(key) {
+                // A flipped row number would give the row of another key.
+                self.section(section)?;
+            }
             rows.push(row as usize);
             low += 1;
         }
@@ -554,6 +558,16 @@ impl Sidecar {
             self.confirm_miss(filter, section)?;
         }
         Ok(rows)
+    }
+
+    /// Returns the key by which a sorted section finds a row.
+    fn key_of_row(&self, section: usize, row: usize) -> Result<u128, JournalError> {
+        Ok(match section {
+            IDS => self.row(row)?.id,
+            REQUESTS => self.row(row)?.request,
+            OUTCOME_IDS => self.outcome(row)?.id,
+            _ => self.outcome(row)?.target,
+        })
     }
 
     fn row(&self, row: usize) -> Result<Row, JournalError> {
@@ -573,18 +587,10 @@ impl Sidecar {
         row.map(|row| self.row(row)).transpose()
     }
 
-    /// Returns the newest row of a request.
-    pub fn find_request(&self, request: u128) -> Result<Option<Row>, JournalError> {
-        // Equal keys are in row order. A request has several rows only if its id was forgotten in
-        // between. Except for tiny segments, that takes longer than a segment is active.
-        let rows = self.lookup(REQUEST_FILTER, REQUESTS, request, 1_000)?;
-        rows.last().map(|row| self.row(*row)).transpose()
-    }
-
-    /// Returns the ids of at most `limit` records of a request.
-    pub fn ids_of_request(&self, request: u128, limit: usize) -> Result<Vec<u128>, JournalError> {
+    /// Returns at most `limit` rows of a request, oldest first.
+    pub fn rows_of_request(&self, request: u128, limit: usize) -> Result<Vec<Row>, JournalError> {
         let rows = self.lookup(REQUEST_FILTER, REQUESTS, request, limit)?;
-        rows.into_iter().map(|row| self.row(row).map(|row| row.id)).collect()
+        rows.into_iter().map(|row| self.row(row)).collect()
     }
 
     /// Returns a reported outcome by the hash of its id.

@@ -118,15 +118,15 @@ async fn a_new_id_reads_no_index_of_an_old_segment() {
     assert!(journal.reserve(FLOW, "own-3", &[1; 32]).is_err());
 }
 
-/// Flips a bit in each key of a sorted section, whose entries have `each` bytes.
-fn corrupt_keys(index: &Path, section: usize, each: usize) {
+/// Flips a bit in one byte of each entry of a section, whose entries have `each` bytes.
+fn corrupt_entries(index: &Path, section: usize, each: usize, byte: usize) {
     let mut bytes = std::fs::read(index).unwrap();
     let in_head = &bytes[56 + 16 * section..];
     let start = u64::from_le_bytes(*in_head.first_chunk().unwrap()) as usize;
     let length = u32::from_le_bytes(*in_head[8..].first_chunk().unwrap()) as usize;
 
     for entry in bytes[start..start + length].chunks_mut(each) {
-        entry[8] ^= 1;
+        entry[byte] ^= 1;
     }
     std::fs::write(index, bytes).unwrap();
 }
@@ -141,7 +141,7 @@ async fn a_flipped_key_in_the_index_of_a_segment_does_not_make_an_id_new() {
         let index = &files_ending(bench.path(), ".vi")[number];
         let (request, id) = &written[number];
         for (section, each) in [(5, 11), (6, 20), (7, 20)] {
-            corrupt_keys(index, section, each);
+            corrupt_entries(index, section, each, 8);
         }
 
         // The repair may be faster than these reads.
@@ -152,6 +152,39 @@ async fn a_flipped_key_in_the_index_of_a_segment_does_not_make_an_id_new() {
 
         journal.compact().unwrap();
         assert_found(&journal, &written);
+    }
+}
+
+#[tokio::test]
+async fn a_flipped_row_neither_frees_a_request_id_nor_gives_the_outcome_of_another_decision() {
+    let bench = Bench::with(|options| options.segment_bytes = 4_096);
+    let (journal, _) = bench.open();
+    let ids = ["first", "second"].map(|request| {
+        let Ok(Reservation::New(guard)) = journal.reserve(FLOW, request, &[1; 32]) else {
+            panic!("{request} is free");
+        };
+        bench.append(&journal, RecordValues { request: Some(guard), ..Default::default() }).0
+    });
+    journal.record_outcomes(ids.map(chargeback).into()).await.unwrap();
+    for _ in 0..100 {
+        bench.append(&journal, RecordValues::default());
+    }
+    drop(journal);
+
+    // The id, body and time of each record, and the row number of each target.
+    let index = &files_ending(bench.path(), ".vx")[0];
+    for (section, each, byte) in [(8, 72, 0), (8, 72, 32), (8, 72, 53), (7, 20, 16)] {
+        corrupt_entries(index, section, each, byte);
+    }
+
+    let (journal, _) = bench.open();
+    let known = journal.reserve(FLOW, "first", &[1; 32]).unwrap();
+    assert!(matches!(known, Reservation::Known { id, same_body: true } if id == ids[0]));
+    assert_eq!(journal.records_of_request(request_hash(FLOW, "first")).unwrap(), [ids[0]]);
+
+    // The repair may be faster than this read.
+    if let Ok(outcomes) = journal.outcomes_of(OutcomeTarget::Decision(ids[0])) {
+        assert_eq!(outcomes[0].id, chargeback(ids[0]).id);
     }
 }
 
