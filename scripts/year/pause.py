@@ -60,6 +60,10 @@ def restart(year: Year) -> None:
     # From here on, the nodes are ahead of the saved ledger.
     (year.cluster.folder / STATE_FILE).unlink()
 
+    # The node that stopped last cannot know that a copy of its folder is complete.
+    for note in year.cluster.folder.glob("node-*/data/journal/windows.original"):
+        note.unlink()
+
     for node in year.cluster.nodes:
         node.start()
     for node in year.cluster.nodes:
