@@ -381,29 +381,19 @@ impl Pack {
 
     /// Returns the offsets of the records with a term.
     pub fn offsets_of(&self, wanted: u64) -> Result<Vec<u32>, JournalError> {
-        const ENTRIES_PER_READ: usize = 64;
-        let _open = self.index.hold()?;
-        let read = |first: usize, count: usize| {
-            let bytes = self.index.entries(TERMS, TERM_BYTES, first..first + count)?;
-            Ok::<Vec<_>, JournalError>(bytes.as_chunks().0.iter().map(decode_term).collect())
-        };
-        let is_less = |(term, _): &(u64, u32)| *term < wanted && !is_same_term(*term, wanted);
-        let (mut low, mut high) = (0, self.index.count(TERMS, TERM_BYTES));
-        while high - low > ENTRIES_PER_READ {
-            let middle = low.midpoint(high);
-            if read(middle, 1)?.iter().any(is_less) { low = middle + 1 } else { high = middle }
+        let mut terms = self.index.entries(TERMS)?;
+        let first = terms.partition_point(|entry| {
+            let (term, _) = decode_term(entry);
+            term < wanted && !is_same_term(term, wanted)
+        })?;
+
+        let mut offsets = Vec::new();
+        while let Some((term, offset)) = terms.get(first + offsets.len())?.map(decode_term)
+            && is_same_term(term, wanted)
+        {
+            offsets.push(offset);
         }
-        let (mut offsets, mut count) = (Vec::new(), 2 * ENTRIES_PER_READ);
-        loop {
-            let entries = read(low, count)?;
-            let found = entries.iter().filter(|(term, _)| is_same_term(*term, wanted));
-            offsets.extend(found.map(|(_, offset)| *offset));
-            let goes_on = entries.last().is_some_and(|(term, _)| is_same_term(*term, wanted));
-            if entries.len() < count || !goes_on {
-                return Ok(offsets);
-            }
-            (low, count) = (low + count, 2 * count);
-        }
+        Ok(offsets)
     }
 
     /// Returns the offsets of a request's records, oldest first.
@@ -412,13 +402,8 @@ impl Pack {
         if self.may_have_request(request) { self.offsets_of(wanted) } else { Ok(Vec::new()) }
     }
 
-    pub fn may_have_request(&self, request: u128) -> bool {
+    fn may_have_request(&self, request: u128) -> bool {
         self.index.may_contain(REQUEST_FILTER, term(request, TermKind::Request).into())
-    }
-
-    /// Does [`Sidecar::confirm_miss`] for a request.
-    pub fn confirm_missing_request(&self) -> Result<(), JournalError> {
-        self.index.confirm_miss(REQUEST_FILTER, TERMS)
     }
 
     /// Reads the terms of all requests.

@@ -336,18 +336,10 @@ fn requests_in(
     request: u128,
     limit: usize,
 ) -> Result<Vec<KnownRequest>, JournalError> {
-    if limit == 0 || !pack.may_have_request(request) {
-        return Ok(Vec::new());
-    }
-
     let mut found = Vec::new();
     for offset in pack.offsets_of_request(request)?.into_iter().rev().take(limit) {
         let (kind, payload) = pack.frame(offset)?;
         found.extend(read_request(kind, &payload, request));
-    }
-
-    if found.is_empty() {
-        pack.confirm_missing_request()?;
     }
     Ok(found)
 }

@@ -5,6 +5,8 @@
 //! sorted, with row numbers; rows; names and the reasons' numbers; reported outcomes. A lookup asks
 //! the filter and then does a binary search in one section.
 
+mod pages;
+
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -29,8 +31,6 @@ const SEGMENT_BYTES_OFFSET: usize = 16;
 const ENTRY_BYTES: usize = 20;
 const ROW_BYTES: usize = 72;
 const OUTCOME_BYTES: usize = 52;
-/// A section up to this size is cheap enough to check after each false positive of its filter.
-const SMALL_SECTION_BYTES: u32 = 64 << 10;
 
 const ID_FILTER: usize = 0;
 const REQUEST_FILTER: usize = 1;
@@ -43,12 +43,20 @@ const TARGETS: usize = 7;
 const ROWS: usize = 8;
 const NAMES: usize = 9;
 const OUTCOMES: usize = 10;
+/// The sections with a checksum for each page.
+const PAGED: [usize; 5] = [IDS, REQUESTS, OUTCOME_IDS, TARGETS, OUTCOMES];
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Section {
     start: u64,
     length: u32,
     checksum: u32,
+}
+
+impl Section {
+    fn end(&self) -> u64 {
+        self.start + u64::from(self.length)
+    }
 }
 
 /// The ids that have an index across segments. Outcomes are far fewer, so they have their own.
@@ -100,6 +108,8 @@ pub struct Sidecar {
     path: PathBuf,
     sections: [Section; SECTIONS],
     filters: [RwLock<Filter>; 4],
+    /// The checksums of pages that the file lacks, by section.
+    computed_checksums: Mutex<Vec<(usize, Vec<u8>)>>,
     pub span: Span,
     /// End of the last frame with events; 0 without one.
     pub events_end: u32,
@@ -167,15 +177,21 @@ pub fn encode(
     for time in [index.span.at_min, index.span.at_max, index.span.id_min, index.span.id_max] {
         head.extend_from_slice(&time.to_le_bytes());
     }
-    let mut start = HEAD_BYTES as u64;
-    for part in &parts {
+
+    let mut body = Vec::new();
+    for (section, part) in parts.iter().enumerate() {
+        if PAGED.contains(&section) {
+            body.extend(pages::stored_checksums(part));
+        }
+
+        let start = (HEAD_BYTES + body.len()) as u64;
         head.extend_from_slice(&start.to_le_bytes());
         head.extend_from_slice(&u32::try_from(part.len()).unwrap_or(u32::MAX).to_le_bytes());
         head.extend_from_slice(&crc32fast::hash(part).to_le_bytes());
-        start += part.len() as u64;
+        body.extend_from_slice(part);
     }
     head.extend_from_slice(&crc32fast::hash(&head).to_le_bytes());
-    [head, parts.concat()].concat()
+    [head, body].concat()
 }
 
 fn sort_keys(keys: impl Iterator<Item = u128>) -> Vec<(u128, u32)> {
@@ -192,6 +208,12 @@ fn entries(entries: &[(u128, u32)]) -> Vec<u8> {
         bytes
     };
     entries.iter().flat_map(bytes).collect()
+}
+
+/// Returns a key and the number of its row.
+fn decode_entry(bytes: &[u8; ENTRY_BYTES]) -> (u128, usize) {
+    let mut fields = Fields(bytes);
+    (u128::from_le_bytes(fields.take()), u32::from_le_bytes(fields.take()) as usize)
 }
 
 fn encode_row(row: &Row) -> [u8; ROW_BYTES] {
@@ -357,6 +379,7 @@ impl Sidecar {
             path,
             sections,
             filters,
+            computed_checksums: Mutex::default(),
             span,
             events_end,
         };
@@ -364,7 +387,7 @@ impl Sidecar {
     }
 
     pub fn file_bytes(&self) -> u64 {
-        self.sections[SECTIONS - 1].start + u64::from(self.sections[SECTIONS - 1].length)
+        self.sections[SECTIONS - 1].end()
     }
 
     /// Returns whether a read has found a wrong checksum.
@@ -423,20 +446,6 @@ impl Sidecar {
         may_contain
     }
 
-    /// Checks a section that lacks a key which its filter has accepted. A binary search reads no
-    /// checksum, so a flipped bit would make a known id look new.
-    pub fn confirm_miss(&self, filter: usize, section: usize) -> Result<(), JournalError> {
-        let is_small = self.sections[section].length <= SMALL_SECTION_BYTES;
-        let must_check = match &*self.filters[filter].read() {
-            Filter::Unneeded => true,
-            Filter::Loaded(_) => is_small || self.is_damaged(),
-            // A damaged filter accepts every key.
-            Filter::Unread => false,
-        };
-
-        if must_check { self.section(section).map(drop) } else { Ok(()) }
-    }
-
     /// Reads the terms of all requests of a segment that is not compacted.
     pub fn request_terms(&self) -> Result<Vec<u128>, JournalError> {
         let term_of = |entry: &[u8; ENTRY_BYTES]| {
@@ -464,24 +473,23 @@ impl Sidecar {
         Ok(open)
     }
 
-    /// Reads the entries of a range that a section has.
-    pub fn entries(
+    /// Reads the bytes of a range that a section has. The caller verifies them.
+    pub fn read_unverified(
         &self,
         section: usize,
-        each: usize,
         range: std::ops::Range<usize>,
     ) -> Result<Vec<u8>, JournalError> {
-        let count = range.end.min(self.count(section, each)).saturating_sub(range.start);
-        let mut bytes = vec![0; count * each];
-        self.read_at(&mut bytes, self.sections[section].start + (range.start * each) as u64)?;
+        let Section { start, length, .. } = self.sections[section];
+        let mut bytes = vec![0; range.end.min(length as usize).saturating_sub(range.start)];
+        self.read_at(&mut bytes, start + range.start as u64)?;
         Ok(bytes)
     }
 
     /// Returns whether the index of requests has the segment's imported events. That of release
     /// 39e9d03b lacks them, so the start builds it again.
     fn indexes_imports(&self) -> Option<bool> {
-        if self.count(REQUESTS, ENTRY_BYTES) > 0 {
-            let (least, _) = self.entry(REQUESTS, 0).ok()?;
+        if let Some(first) = self.entries(REQUESTS).ok()?.get(0).ok()? {
+            let (least, _) = decode_entry(first);
             if least == import_key(least) {
                 return Some(true);
             }
@@ -512,15 +520,8 @@ impl Sidecar {
         self.hold()?.read_exact_at(bytes, at).map_err(|error| JournalError::io(&self.path, &error))
     }
 
-    pub fn count(&self, section: usize, each: usize) -> usize {
+    fn count(&self, section: usize, each: usize) -> usize {
         self.sections[section].length as usize / each
-    }
-
-    fn entry(&self, section: usize, at: usize) -> Result<(u128, u32), JournalError> {
-        let mut bytes = [0; ENTRY_BYTES];
-        self.read_at(&mut bytes, self.sections[section].start + (at * ENTRY_BYTES) as u64)?;
-        let mut fields = Fields(&bytes);
-        Ok((u128::from_le_bytes(fields.take()), u32::from_le_bytes(fields.take())))
     }
 
     /// Returns at most `limit` rows of a key in a sorted section.
@@ -534,40 +535,18 @@ impl Sidecar {
         if !self.may_contain(filter, key) {
             return Ok(Vec::new());
         }
-        let (_open, count) = (self.hold()?, self.count(section, ENTRY_BYTES));
-        let (mut low, mut high) = (0, count);
-        while low < high {
-            let middle = low.midpoint(high);
-            if self.entry(section, middle)?.0 < key { low = middle + 1 } else { high = middle }
-        }
-        let mut rows = Vec::new();
-        while low < count && rows.len() < limit {
-            let (found, row) = self.entry(section, low)?;
-            if found != key {
-                break;
-            }
-            if self.key_of_row(section, row as usize).ok() != Some(key) {
-                // A flipped row number would give the row of another key.
-                self.section(section)?;
-            }
-            rows.push(row as usize);
-            low += 1;
-        }
 
-        if rows.is_empty() && limit > 0 {
-            self.confirm_miss(filter, section)?;
+        let mut entries = self.entries(section)?;
+        let first = entries.partition_point(|entry| decode_entry(entry).0 < key)?;
+
+        let mut rows = Vec::new();
+        while rows.len() < limit
+            && let Some((found, row)) = entries.get(first + rows.len())?.map(decode_entry)
+            && found == key
+        {
+            rows.push(row);
         }
         Ok(rows)
-    }
-
-    /// Returns the key by which a sorted section finds a row.
-    fn key_of_row(&self, section: usize, row: usize) -> Result<u128, JournalError> {
-        Ok(match section {
-            IDS => self.row(row)?.id,
-            REQUESTS => self.row(row)?.request,
-            OUTCOME_IDS => self.outcome(row)?.id,
-            _ => self.outcome(row)?.target,
-        })
     }
 
     fn row(&self, row: usize) -> Result<Row, JournalError> {
@@ -577,9 +556,8 @@ impl Sidecar {
     }
 
     fn outcome(&self, row: usize) -> Result<OutcomeRow, JournalError> {
-        let mut bytes = [0; OUTCOME_BYTES];
-        self.read_at(&mut bytes, self.sections[OUTCOMES].start + (row * OUTCOME_BYTES) as u64)?;
-        Ok(decode_outcome(&bytes))
+        let outcome = self.entries(OUTCOMES)?.get(row)?.map(decode_outcome);
+        outcome.ok_or_else(|| JournalError::corrupted(&self.path, 0, "an outcome has no row"))
     }
 
     pub fn find_id(&self, id: u128) -> Result<Option<Row>, JournalError> {
@@ -613,20 +591,13 @@ impl Sidecar {
         limit: usize,
     ) -> Result<Vec<OutcomeRow>, JournalError> {
         // A reader may pass many segments without outcomes. That must open no file.
-        let count = self.count(OUTCOMES, OUTCOME_BYTES);
-        if count == 0 {
+        if self.count(OUTCOMES, OUTCOME_BYTES) == 0 {
             return Ok(Vec::new());
         }
 
-        let _open = self.hold()?;
-        let (mut low, mut high) = (0, count);
-        while low < high {
-            let middle = low.midpoint(high);
-            if self.outcome(middle)?.offset < offset { low = middle + 1 } else { high = middle }
-        }
-        let mut bytes = vec![0; limit.min(count - low) * OUTCOME_BYTES];
-        self.read_at(&mut bytes, self.sections[OUTCOMES].start + (low * OUTCOME_BYTES) as u64)?;
-        Ok(bytes.as_chunks().0.iter().map(decode_outcome).collect())
+        let mut rows = self.entries(OUTCOMES)?;
+        let first = rows.partition_point(|row| decode_outcome(row).offset < offset)?;
+        Ok(rows.read(first..first + limit)?.iter().map(decode_outcome).collect())
     }
 
     /// Reads the columns for a search.

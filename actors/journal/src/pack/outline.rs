@@ -89,7 +89,7 @@ impl Pack {
         for part in repeated_parts(&table) {
             if (part.start as u64..part.end as u64) == *wanted {
                 return blocks::decode(
-                    &self.index.entries(ROWS, 1, start..start + part.len()).ok()?,
+                    &self.index.read_unverified(ROWS, start..start + part.len()).ok()?,
                 );
             }
             start += part.len();
@@ -119,7 +119,7 @@ impl Pack {
 
     /// Reads a piece of the section of rows. Its compression has a checksum.
     fn read_piece<T: DeserializeOwned>(&self, bytes: Range<usize>) -> Result<T, JournalError> {
-        let packed = self.index.entries(ROWS, 1, bytes).inspect_err(|_| self.suspect())?;
+        let packed = self.index.read_unverified(ROWS, bytes).inspect_err(|_| self.suspect())?;
         self.decode(&packed).inspect_err(|_| {
             self.index.note_damaged();
             self.suspect();

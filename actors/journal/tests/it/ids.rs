@@ -188,6 +188,65 @@ async fn a_flipped_row_neither_frees_a_request_id_nor_gives_the_outcome_of_anoth
     }
 }
 
+/// Returns an index as earlier releases wrote it, with nothing between its sections.
+fn without_page_checksums(index: &[u8]) -> Vec<u8> {
+    let mut older = index[..236].to_vec();
+    for in_head in (56..232).step_by(16) {
+        let start = u64::from_le_bytes(*index[in_head..].first_chunk().unwrap()) as usize;
+        let length = u32::from_le_bytes(*index[in_head + 8..].first_chunk().unwrap()) as usize;
+
+        let new_start = older.len() as u64;
+        older[in_head..in_head + 8].copy_from_slice(&new_start.to_le_bytes());
+        older.extend(&index[start..start + length]);
+    }
+
+    let checksum = crc32fast::hash(&older[..232]);
+    older[232..236].copy_from_slice(&checksum.to_le_bytes());
+    older
+}
+
+#[tokio::test]
+async fn a_bit_that_flips_in_a_large_index_after_its_first_read_changes_no_answer() {
+    let bench = Bench::with(|options| options.segment_bytes = 8 << 20);
+    let journal = open(&bench);
+    let mut written = Vec::new();
+    for number in 0..7_000 {
+        let request = format!("request-{number}");
+        let Ok(Reservation::New(guard)) = journal.reserve(FLOW, &request, &[1; 32]) else {
+            panic!("{request} is free");
+        };
+        let values = RecordValues { request: Some(guard), ..Default::default() };
+        written.push((request, bench.append(&journal, values).0));
+    }
+    written.truncate(500);
+    journal.record_outcomes(written.iter().map(|(_, id)| chargeback(*id)).collect()).await.unwrap();
+    journal.compact().unwrap();
+    drop(journal);
+
+    let sample = &written[300..303];
+    let (request, id) = &sample[0];
+    for is_older in [false, true] {
+        let index = &files_ending(bench.path(), ".vi")[0];
+        let bytes = std::fs::read(index).unwrap();
+        let older = without_page_checksums(&bytes);
+        assert!(older.len() < bytes.len());
+        std::fs::write(index, if is_older { older } else { bytes }).unwrap();
+
+        let journal = open(&bench);
+        assert_found(&journal, sample);
+
+        // The terms, and the hash of each outcome's body. The repair may be faster than the reads.
+        corrupt_entries(index, 5, 11, 8);
+        corrupt_entries(index, 10, 52, 16);
+        assert!(!matches!(journal.reserve(FLOW, request, &[1; 32]), Ok(Reservation::New(_))));
+        let outcome = journal.known_outcome(&chargeback(*id));
+        assert!(matches!(outcome, Err(_) | Ok(KnownOutcome::WithoutEvents(_))));
+
+        journal.compact().unwrap();
+        assert_found(&journal, sample);
+    }
+}
+
 #[tokio::test]
 async fn the_index_leaves_the_last_space_to_records_and_still_deletes_outdated_files() {
     let mut bench = Bench::new();
