@@ -17,6 +17,7 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "hung-primary": primaries.check_hung_primary,
     "refill": losses.check_refill,
     "pending-label": labels.check_pending_label,
+    "erased-label": labels.check_erased_label,
     "zone-with-replica": losses.check_zone_with_replica,
     "zone-without-replica": losses.check_zone_without_replica,
 }

@@ -14,6 +14,7 @@ def put_label_flow(node: Node) -> None:
     flow = {
         "flow": "pay",
         "label": "fraud",
+        "unit": "card",
         "fields": {"card": {"type": "string"}},
         "windows": {"frauds": {"of": "count", "over": "30d", "key": "card", "where": 'label == "positive"'}},
         "window_store": "valkey",
@@ -55,3 +56,33 @@ def check_pending_label(stack: ExitStack, program: Path) -> None:
 
     check_absence("stopped", signal.SIGTERM)
     check_absence("killed", signal.SIGKILL)
+
+
+def check_erased_label(stack: ExitStack, program: Path) -> None:
+    """A member that an erasure never reaches adds no chargeback of an erased payment."""
+    server = Server(stack)
+    first = Node(stack, program, [server.url])
+    second = Node(stack, program, [server.url], {"cluster.join": first.call("/v1/admin/tokens", {})["token"]})
+    away = Node(stack, program, [server.url], {"cluster.join": first.call("/v1/admin/tokens", {})["token"]})
+    put_label_flow(first)
+    away.expect("pay", "erased", 0)
+    payments = away.pay("pay", ["erased", "kept"])
+    wait("the records are stored", lambda: away.call(f"/v1/decisions/{payments[-1]['decision_id']}"))
+
+    away.kill()
+    wait("the erasure is accepted", lambda: first.fetch("/v1/units/erased", method="DELETE"))
+    wait("Valkey has the erasure", lambda: server.ask("keys *}e").strip())
+    first.kill()
+    second.kill()
+
+    away.start()
+    payments += away.pay("pay", ["erased"])
+    for payment in payments:
+        decision = payment["decision_id"]
+        outcome = {"id": decision, "decision_id": decision, "metric": "chargeback", "value": True}
+        away.call("/v1/outcomes", {"outcomes": [outcome]})
+
+    # Only the chargeback of the card's new payment counts.
+    for card in ("kept", "erased"):
+        count, _ = away.peek("pay", card)
+        require(count == 1, f"the card '{card}' has {count} chargebacks, not 1")

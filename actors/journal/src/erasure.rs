@@ -1,6 +1,5 @@
 //! Erasure of a unit: its key, and its events.
 
-mod late_events;
 mod open_unit;
 
 use std::collections::BTreeMap;
@@ -185,9 +184,8 @@ impl Journal {
         let ordered_ms = ordered.unwrap_or(now).0;
         // This node's clock may be ahead of the one that dated the order, as for keys.
         let until_ms = now.0.min(ordered_ms.saturating_add(CLOCK_DIFFERENCE_MAX_MS));
-        if !core.tombstones.has_order(id, ordered_ms) {
+        if !core.tombstones.has_performed(id, ordered_ms) {
             let tag = unit_tag(unit, |domain, parts| core.keys.window_hash(domain, parts));
-            self.take_out_late_events(tag, ordered_ms, until_ms)?;
             if core.tombstones.covers(id, ordered_ms) {
                 core.erase_series(tag, TimestampMs(ordered_ms))?;
             } else {

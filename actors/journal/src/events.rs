@@ -11,6 +11,7 @@
 //!
 //! An event of a record may begin with `[0; 8][window u64]`. Compaction keeps only these windows, after
 //! `[255; 16]`: the checkpoint has the counts, and filling needs to know which windows have them.
+//! An event of a label or a backfill for Valkey has the time of its record in place of the window.
 
 use std::hash::Hasher;
 use std::sync::Arc;
@@ -150,14 +151,40 @@ const fn measure_number(measure: WindowMeasure) -> u8 {
 pub fn strip(mut bytes: &[u8]) -> Option<Vec<u8>> {
     let mut windows = Some(ONLY_WINDOWS.to_vec()).filter(|_| !bytes.is_empty())?;
     while !bytes.is_empty() {
-        let (window, event) = bytes.strip_prefix(&WINDOW_FOLLOWS)?.split_first_chunk::<8>()?;
-        let (event, rest) = event.split_first_chunk::<EVENT_BYTES>()?;
-        let last =
-            if event[33] == LAST_TAG { u128::from_le_bytes(*event.last_chunk()?) } else { 0 };
-        bytes = rest.get(usize::try_from(last).ok()?..)?;
-        windows.extend(window);
+        windows.extend(take_prefix(&mut bytes)?);
     }
     Some(windows)
+}
+
+/// Passes one event, and returns the number before it; `None` if it has none.
+fn take_prefix(bytes: &mut &[u8]) -> Option<[u8; 8]> {
+    let (prefix, event) = bytes.strip_prefix(&WINDOW_FOLLOWS)?.split_first_chunk::<8>()?;
+    let (event, rest) = event.split_first_chunk::<EVENT_BYTES>()?;
+    let last = if event[33] == LAST_TAG { u128::from_le_bytes(*event.last_chunk()?) } else { 0 };
+    *bytes = rest.get(usize::try_from(last).ok()?..)?;
+    Some(*prefix)
+}
+
+/// Encodes the events of a label or a backfill, with the time of each one's record or of none.
+pub fn encode_later(
+    keys: &Keys,
+    frame: u128,
+    events: &[SeriesEvent],
+    recorded: impl Iterator<Item = TimestampMs>,
+) -> Vec<u8> {
+    // Releases without Valkey need no times, and the oldest cannot skip them.
+    if !events.iter().any(|event| event.in_valkey) {
+        return encode(keys, frame, events, &[]);
+    }
+
+    let times: Vec<u64> = recorded.map(|at| at.0.cast_unsigned()).collect();
+    encode(keys, frame, events, &times)
+}
+
+/// Returns the times that [`encode_later`] has stored.
+pub fn record_times(mut bytes: &[u8]) -> Vec<TimestampMs> {
+    let prefixes = std::iter::from_fn(|| take_prefix(&mut bytes));
+    prefixes.map(|time| TimestampMs(i64::from_le_bytes(time))).collect()
 }
 
 /// Returns the windows that [`strip`] has left; `None` for events.

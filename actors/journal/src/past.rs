@@ -49,6 +49,8 @@ impl Counted {
 #[derive(Debug, Default)]
 pub struct PastEvents {
     pub(super) events: Vec<SeriesEvent>,
+    /// The time of each event's record; empty unless an erasure in Valkey can need it.
+    pub(super) recorded: Vec<TimestampMs>,
     /// Series under the node's own name, each with its new name unless it is dropped.
     old_series: Vec<(SeriesId, Option<SeriesId>)>,
 }
@@ -57,6 +59,20 @@ impl PastEvents {
     /// Adds an event to a series.
     pub fn add(&mut self, journal: &Journal, series: SeriesId, event: &WindowEvent) {
         self.events.extend(journal.core().window_events_of(&[NewWindowEvent::of(series, event)]));
+    }
+
+    /// Adds an event for Valkey, with the time at which its record was written. All must be of one window.
+    pub fn add_for_valkey(
+        &mut self,
+        journal: &Journal,
+        series: SeriesId,
+        event: &WindowEvent,
+        recorded: TimestampMs,
+    ) {
+        self.add(journal, series, event);
+        if event.read.storage.unit_position.is_some() {
+            self.recorded.resize(self.events.len(), recorded);
+        }
     }
 
     /// Moves what is left under an old name to a new one. A repetition changes nothing.
@@ -166,7 +182,6 @@ impl Journal {
     pub fn records_of_request(&self, request: u128) -> Result<Vec<DecisionId>, JournalError> {
         let keys = [request, import_key(self.import_id(request, TimestampMs(0)).0)];
 
-        // Each key asks only its own candidates, because a miss in an indexed segment is costly.
         let mut candidates = Vec::new();
         for key in keys {
             let segments = self.core().segments_with_request(key, i64::MIN);

@@ -119,6 +119,12 @@ pub struct StoredRecord {
 }
 
 impl StoredRecord {
+    /// Returns the time of the decision, or of its import. An erasure goes by this time.
+    #[must_use]
+    pub fn written_at(&self) -> TimestampMs {
+        self.imported_at.unwrap_or(self.at)
+    }
+
     /// Returns whether it is neither a test nor imported. Cases, webhooks and experiments need that.
     #[must_use]
     pub fn is_live(&self) -> bool {

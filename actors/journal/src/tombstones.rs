@@ -31,6 +31,12 @@ pub struct Tombstone {
 }
 
 impl Tombstone {
+    /// Returns whether it has erased all that an order asks for. One with a date in the future has not.
+    const fn performs(&self, ordered_ms: i64) -> bool {
+        ordered_ms == self.ordered_ms
+            || (ordered_ms < self.ordered_ms && ordered_ms < self.until_ms)
+    }
+
     /// Returns the later one of the order's time and the time at which this node performed it.
     fn latest_ms(&self) -> i64 {
         self.ordered_ms.max(self.until_ms)
@@ -109,16 +115,21 @@ impl Tombstones {
         self.units.read().get(&unit).is_some_and(|known| known.ordered_ms >= ordered_ms)
     }
 
+    /// Returns whether an order has nothing left to erase.
+    pub fn has_performed(&self, unit: UnitId, ordered_ms: i64) -> bool {
+        self.units.read().get(&unit).is_some_and(|known| known.performs(ordered_ms))
+    }
+
     pub fn count(&self) -> usize {
         self.units.read().len()
     }
 
-    /// Stores a tombstone durably, unless the unit has one of this order. Blocking.
+    /// Stores a tombstone durably, unless its order is performed. Blocking.
     pub fn add(&self, unit: UnitId, mut tombstone: Tombstone) -> Result<(), JournalError> {
         let _writing = self.writing.lock();
         let known = self.units.read().get(&unit).copied();
         match known {
-            Some(known) if known.ordered_ms == tombstone.ordered_ms => return Ok(()),
+            Some(known) if known.performs(tombstone.ordered_ms) => return Ok(()),
             Some(known) => tombstone.until_ms = tombstone.until_ms.max(known.until_ms),
             None if self.units.read().len() >= TOMBSTONES_MAX => {
                 let detail = format!(

@@ -149,15 +149,17 @@ impl Journal {
     ) -> Result<(), JournalError> {
         let core = self.core();
         let id = self.fill_id(window, from);
-
-        // An erasure expects the frames of events in the order of their times.
-        let _turn = core.windows.frame_turn.lock();
         let head = WindowEventsHead {
             id,
             takes_out: false,
             received_ms: core.now().0,
             flow: flow.to_owned(),
-            windows: events::encode(&core.keys, id, &past.events, &[]),
+            windows: events::encode_later(
+                &core.keys,
+                id,
+                &past.events,
+                past.recorded.iter().copied(),
+            ),
         };
         core.write_window_events(&head, cursor, || {}).map(drop)
     }

@@ -25,7 +25,7 @@ impl ValkeyErasures {
     #[must_use]
     pub fn covers(&self, placed: &Placed) -> bool {
         let ordered_ms = self.ordered_ms.get(&placed.key.unit()).copied();
-        !placed.entry.is_erasure() && Some(placed.entry.source.received_ms) <= ordered_ms
+        !placed.entry.is_erasure() && Some(placed.entry.source.recorded_ms()) <= ordered_ms
     }
 
     /// Reads the new frames of a journal, and one older segment. Returns whether it then has all

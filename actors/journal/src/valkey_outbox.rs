@@ -136,5 +136,17 @@ pub fn entries_of_events(
         return Some(vec![(Key::of_unit(UnitTag::of(head.id)), erasure)]);
     }
     let source = Source { takes_out: head.takes_out, ..Source::new(head.id, None, received_ms) };
-    Some(Entry::of_frame(source, &events::decode(keys, head.id, &head.windows)?))
+    let events = events::decode(keys, head.id, &head.windows)?;
+    let recorded = events::record_times(&head.windows);
+    if recorded.is_empty() {
+        return Some(Entry::of_frame(source, &events));
+    }
+
+    let mut entries = Vec::new();
+    let mut rest = events.as_slice();
+    for of_record in recorded.chunk_by(PartialEq::eq) {
+        let events = rest.split_off(..of_record.len())?;
+        entries.extend(Entry::of_frame(source.of_record(of_record[0]), events));
+    }
+    Some(entries)
 }

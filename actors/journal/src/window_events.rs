@@ -3,6 +3,8 @@
 //! Each frame has an id and counts once. It uses the index of reported outcomes, under a key that no
 //! client can send, so the id is known for as long as the frame is retained.
 
+use std::iter::repeat_n;
+
 use verdict_config::TimestampMs;
 use verdict_decisions::WindowEvent;
 use verdict_windows::valkey::{Entry, Key};
@@ -33,13 +35,6 @@ fn removal_note(instead: Option<DecisionId>, received_ms: i64) -> Vec<u8> {
     id.chain(received_ms.to_le_bytes()).collect()
 }
 
-/// Returns the id of the removal of one unit's events from a frame. Both halves change alike, so Valkey
-/// sees the id of that frame, and cancels the two entries against each other.
-const fn unit_removal_id(frame: u128, unit: UnitTag) -> u128 {
-    let tag = unit.put_on(0);
-    frame ^ tag ^ (tag >> 64)
-}
-
 fn erasure_id(unit: UnitTag, ordered_ms: i64) -> u128 {
     unit.put_on(ordered_ms.cast_unsigned().into())
 }
@@ -47,7 +42,7 @@ fn erasure_id(unit: UnitTag, ordered_ms: i64) -> u128 {
 impl Journal {
     /// Writes and counts events of windows that count `flow`, one for each series. Returns `None` and
     /// adds nothing if a frame with the id `once` exists. When this returns, the events survive a
-    /// process crash. Blocking.
+    /// process crash. `recorded` is the time at which their record was written. Blocking.
     ///
     /// # Errors
     /// The errors of [`Self::append`], more than 16,384 events, or an unreadable index.
@@ -55,6 +50,7 @@ impl Journal {
         &self,
         once: u128,
         flow: &str,
+        recorded: TimestampMs,
         events: &[NewWindowEvent<'_>],
     ) -> Result<Option<Appended>, JournalError> {
         if events.len() > EVENTS_MAX {
@@ -72,7 +68,12 @@ impl Journal {
             takes_out: false,
             received_ms: core.now().0,
             flow: flow.to_owned(),
-            windows: events::encode(&core.keys, once, &events, &[]),
+            windows: events::encode_later(
+                &core.keys,
+                once,
+                &events,
+                repeat_n(recorded, events.len()),
+            ),
         };
         core.write_window_events(&head, &[], || core.count_events_of(flow, &events)).map(Some)
     }
@@ -107,15 +108,14 @@ impl Journal {
             return Ok(());
         }
 
-        // An erasure may have taken out its unit's events already.
-        let mut events = Vec::new();
-        for event in core.without_erased(counted, place, head.received_ms)? {
-            let removal = unit_removal_id(once, UnitTag::of(event.series));
-            if !event.in_valkey || !core.has_window_events(removal, true)? {
-                events.push(event);
-            }
-        }
-        head.windows = events::encode(&core.keys, once, &events, &[]);
+        let recorded = events::record_times(&head.windows).first().copied();
+        let events = core.without_erased(counted, place, head.received_ms)?;
+        head.windows = events::encode_later(
+            &core.keys,
+            once,
+            &events,
+            repeat_n(recorded, events.len()).flatten(),
+        );
 
         let note = removal_note(None, head.received_ms);
         let head = WindowEventsHead { takes_out: true, received_ms: core.now().0, ..head };
@@ -163,7 +163,7 @@ impl Journal {
             windows: events::encode(&core.keys, stored.id.0, &events, &[]),
         };
         let take_out = || core.windows.store.take_out(head.id, &events);
-        let note = removal_note(Some(correction), stored.imported_at.unwrap_or(stored.at).0);
+        let note = removal_note(Some(correction), stored.written_at().0);
         core.write_window_events(&head, &note, take_out).map(drop)
     }
 
@@ -230,39 +230,6 @@ impl JournalCore {
             }
         }
         Ok(events)
-    }
-
-    /// Takes out of Valkey, once, what a frame has added from a unit's records until a time.
-    pub(super) fn take_out_unit(
-        &self,
-        added: WindowEventsHead,
-        unit: UnitTag,
-        until_ms: i64,
-    ) -> Result<(), JournalError> {
-        let mut erased = events::decode(&self.keys, added.id, &added.windows).unwrap_or_default();
-        erased.retain(|event| event.in_valkey && UnitTag::of(event.series) == unit);
-        // The frame does not name its records. A later event may be of one that stays.
-        erased.retain(|event| event.at.0.min(added.received_ms) <= until_ms);
-        if added.takes_out || erased.is_empty() {
-            return Ok(());
-        }
-
-        let id = unit_removal_id(added.id, unit);
-        let _turn = self.windows.frame_turn.lock();
-        if self.has_window_events(added.id, true)? || self.has_window_events(id, true)? {
-            return Ok(());
-        }
-
-        let note = removal_note(None, added.received_ms);
-        let head = WindowEventsHead {
-            id,
-            takes_out: true,
-            received_ms: self.now().0,
-            flow: added.flow,
-            windows: events::encode(&self.keys, id, &erased, &[]),
-        };
-        self.write_window_events(&head, &note, || self.windows.store.take_out(id, &erased))
-            .map(drop)
     }
 
     /// Returns the frame with the id `once`, and those of its events that the windows have counted.
@@ -371,9 +338,7 @@ impl JournalCore {
         let added = events::decode(&self.keys, id.0, &windows).unwrap_or_default();
         let added_count = added.len();
         let events = self.without_erased(added, place, written_ms)?;
-        if events.len() < added_count {
-            windows = events::encode(&self.keys, id.0, &events, &[]);
-        }
+        let windows = events::encode(&self.keys, id.0, &events, &[]);
 
         let (received_ms, flow) = (self.now().0, flow.into_owned());
         let head = WindowEventsHead { id: id.0, takes_out: true, received_ms, flow, windows };

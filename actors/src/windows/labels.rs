@@ -28,11 +28,16 @@ pub struct LabelEvents {
 
 impl LabelEvents {
     /// Writes and counts the events, unless the journal has a frame with their id. Blocking.
-    pub(crate) fn append(&self, journal: &Journal, flow: &str) -> Result<(), JournalError> {
+    pub(crate) fn append(
+        &self,
+        journal: &Journal,
+        flow: &str,
+        recorded: TimestampMs,
+    ) -> Result<(), JournalError> {
         let events: Vec<NewWindowEvent<'_>> = (self.events.iter())
             .map(|event| NewWindowEvent::of(journal.series(flow, &event.read, &event.key), event))
             .collect();
-        journal.append_window_events(self.once, flow, &events).map(drop)
+        journal.append_window_events(self.once, flow, recorded, &events).map(drop)
     }
 }
 

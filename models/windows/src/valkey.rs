@@ -100,6 +100,9 @@ pub struct Source {
     pub received_ms: i64,
     /// Whether its events leave their buckets.
     pub takes_out: bool,
+    /// The time from its record to its receipt, for a label or a backfill. The first layout lacks it.
+    #[serde(skip)]
+    pub delay_ms: i64,
 }
 
 impl Source {
@@ -107,7 +110,25 @@ impl Source {
     #[must_use]
     pub fn new(id: u128, request: Option<u128>, received_ms: i64) -> Self {
         let request = request.map(|hash| hash as u64);
-        Self { id: (id >> 64) as u64 ^ id as u64, request, received_ms, takes_out: false }
+        Self {
+            id: (id >> 64) as u64 ^ id as u64,
+            request,
+            received_ms,
+            takes_out: false,
+            delay_ms: 0,
+        }
+    }
+
+    /// Describes the events that the frame adds for a record of an earlier time.
+    #[must_use]
+    pub const fn of_record(self, recorded: TimestampMs) -> Self {
+        Self { delay_ms: self.received_ms.saturating_sub(recorded.0), ..self }
+    }
+
+    /// Returns the time of its record. An erasure goes by that, whenever a label or a backfill arrives.
+    #[must_use]
+    pub const fn recorded_ms(&self) -> i64 {
+        self.received_ms.saturating_sub(self.delay_ms)
     }
 }
 

@@ -256,7 +256,7 @@ fn mark_double(bench: &Bench, journal: &Journal, id: u128) {
     let series = journal.series(FLOW, &read, &Value::Text("card".into()));
     let event = NewWindowEvent { read: &read, series, value: None, at: bench.at(), settled: None };
 
-    journal.append_window_events(id, FLOW, &[event]).unwrap();
+    journal.append_window_events(id, FLOW, event.at, &[event]).unwrap();
     journal.take_out_window_events(id).unwrap();
 }
 

@@ -13,7 +13,7 @@ use verdict_journal::{
     Reservation, SearchQuery, ValkeyErasures,
 };
 use verdict_rules::{WindowFunction, WindowRead};
-use verdict_windows::valkey::{Content, Source};
+use verdict_windows::valkey::{Content, Entry, Layout, Source};
 use verdict_windows::{Query, UnitTag};
 
 use super::support::{Bench, FLOW, RecordValues, count, counted, read, read_window};
@@ -201,7 +201,7 @@ fn events_without_a_decision_count_once_and_keep_their_last_value() {
             at: bench.at(),
             settled: None,
         });
-        journal.append_window_events(once, FLOW, &events).unwrap().is_some()
+        journal.append_window_events(once, FLOW, bench.at(), &events).unwrap().is_some()
     };
     assert!((0..60).all(|once| append(&journal, once)) && !append(&journal, 3));
     assert!(journal.status().segments > 2);
@@ -246,7 +246,7 @@ fn a_removal_has_the_receipt_time_of_its_events_for_valkey() {
     let at = bench.at();
 
     let event = NewWindowEvent { read: &read, series, value: None, at, settled: None };
-    journal.append_window_events(1, FLOW, &[event]).unwrap();
+    journal.append_window_events(1, FLOW, bench.at(), &[event]).unwrap();
     bench.pass(1_000);
     journal.take_out_window_events(1).unwrap();
 
@@ -269,7 +269,7 @@ fn a_refill_finds_the_erasure_in_a_later_segment_and_keeps_newer_events() {
         let at = bench.at();
         let event =
             NewWindowEvent { read: &read, series: series(), value: None, at, settled: None };
-        journal.append_window_events(id, FLOW, &[event]).unwrap();
+        journal.append_window_events(id, FLOW, bench.at(), &[event]).unwrap();
         if id == 120 {
             journal.erase_in_valkey(UnitTag::of(series().name()), at).unwrap();
         }
@@ -314,7 +314,7 @@ fn an_erasure_waits_for_a_label_that_has_read_its_record() {
         for id in 1..=500 {
             let series = journal.series(FLOW, &read, &card);
             let event = NewWindowEvent { read: &read, series, value: None, at, settled: None };
-            journal.append_window_events(id, FLOW, &[event]).unwrap();
+            journal.append_window_events(id, FLOW, bench.at(), &[event]).unwrap();
         }
         assert_eq!(value(), Ok(Value::Int(500)));
     });
@@ -323,7 +323,7 @@ fn an_erasure_waits_for_a_label_that_has_read_its_record() {
 }
 
 #[test]
-fn a_late_erasure_takes_the_labels_and_backfills_since_its_order_out_of_valkey() {
+fn an_erasure_in_valkey_covers_later_labels_and_backfills_of_its_records() {
     let bench = Bench::new();
     let journal = open_shared(&bench);
     journal.start_valkey(Place::default());
@@ -335,39 +335,52 @@ fn a_late_erasure_takes_the_labels_and_backfills_since_its_order_out_of_valkey()
         value: Some(Value::Int(amount)),
         at: bench.at(),
     };
-    let label = |id: u128, amount: i64| {
+    let label = |id: u128, amount: i64, recorded| {
         let event = event(amount);
         let events = ["erased", "other"].map(|card| NewWindowEvent::of(series(card), &event));
-        journal.append_window_events(id, FLOW, &events).unwrap();
+        journal.append_window_events(id, FLOW, recorded, &events).unwrap();
     };
 
     let ordered = bench.at();
-    bench.pass(10);
-    label(1, 1);
+    bench.pass(3 * 3_600_000);
+    label(1, 1, ordered);
     let mut past = PastEvents::default();
-    past.add(&journal, series("erased"), &event(10));
-    past.add(&journal, series("other"), &event(10));
+    past.add_for_valkey(&journal, series("erased"), &event(10), ordered);
+    past.add_for_valkey(&journal, series("other"), &event(10), ordered);
+    past.add_for_valkey(&journal, series("erased"), &event(1_000), bench.at());
     journal.append_fill(FLOW, 7, Place::default(), &past, &[]).unwrap();
     journal.erase_events("erased", UnitId([1; 16]), Some(ordered)).unwrap();
 
     // The card returns, and the order arrives again.
     bench.pass(10);
-    label(2, 100);
+    label(2, 100, bench.at());
     journal.erase_events("erased", UnitId([1; 16]), Some(ordered)).unwrap();
 
     let sum = |card: &str| {
         let page = journal.valkey_page(&journal.places()).unwrap();
-        let entries = page.entries.into_iter().map(|placed| Arc::unwrap_or_clone(placed.entry));
-        let kept = entries.filter(|entry| entry.source.received_ms > ordered.0).collect();
+        let mut erasures = ValkeyErasures::default();
+        while !erasures.read_back(&journal, ordered.0).unwrap() {}
+
+        let mut tail = Vec::new();
+        for placed in
+            page.entries.iter().filter(|it| !it.entry.is_erasure() && !erasures.covers(it))
+        {
+            let encoded = placed.entry.encode(Layout::Compact);
+            let bytes = [encoded.table, encoded.entry].concat();
+            assert_eq!(Entry::decode_all(&bytes).unwrap()[0], *placed.entry);
+            tail.extend(bytes);
+        }
+
+        let kept = Entry::decode_all(&tail).unwrap();
         let query = Query::of(series(card).name(), &read, bench.at()).unwrap();
         let content = Content::new(Arc::default(), kept, &Source::default());
         content.read(query, None, false).value.unwrap()
     };
-    assert_eq!([sum("erased"), sum("other")], [Value::Int(100), Value::Int(111)]);
+    assert_eq!([sum("erased"), sum("other")], [Value::Int(1_100), Value::Int(111)]);
 
     // The first label belonged to a duplicate.
     journal.take_out_window_events(1).unwrap();
-    assert_eq!([sum("erased"), sum("other")], [Value::Int(100), Value::Int(110)]);
+    assert_eq!([sum("erased"), sum("other")], [Value::Int(1_100), Value::Int(110)]);
 }
 
 /// Returns an event of each card.
@@ -416,12 +429,12 @@ fn an_erased_double_and_its_label_subtract_nothing_from_new_events() {
         window_events: &events,
     };
     journal.append(double).unwrap();
-    journal.append_window_events(1, FLOW, &events).unwrap();
+    journal.append_window_events(1, FLOW, bench.at(), &events).unwrap();
 
     // The clock stands still, so only the order of the frames shows what is erased.
     journal.erase_events("erased", UnitId([1; 16]), None).unwrap();
-    journal.append_window_events(2, FLOW, &events).unwrap();
-    journal.append_window_events(3, FLOW, &events).unwrap();
+    journal.append_window_events(2, FLOW, bench.at(), &events).unwrap();
+    journal.append_window_events(3, FLOW, bench.at(), &events).unwrap();
     assert_counts(&bench, &journal, &read, [2, 4]);
 
     pull(&journal, 1, &peer);
@@ -442,7 +455,9 @@ fn an_order_without_its_tombstone_erases_again() {
     let bench = Bench::new();
     let read = year_of_unit(WindowFunction::Count, false);
     let add_and_erase = |journal: &Journal, id: u128| {
-        journal.append_window_events(id, FLOW, &events_of(&bench, journal, &read)).unwrap();
+        journal
+            .append_window_events(id, FLOW, bench.at(), &events_of(&bench, journal, &read))
+            .unwrap();
         journal.erase_events("erased", UnitId([1; 16]), Some(bench.at())).unwrap();
     };
 
@@ -458,4 +473,30 @@ fn an_order_without_its_tombstone_erases_again() {
     add_and_erase(&journal, 3);
     let (copy, journal) = crash(&bench);
     assert_counts(&copy, &journal, &read, [1, 3]);
+}
+
+#[test]
+fn an_earlier_order_that_arrives_last_erases_nothing_more() {
+    let bench = Bench::new();
+    let journal = open_shared(&bench);
+    let read = year_of_unit(WindowFunction::Count, false);
+    let unit = UnitId([1; 16]);
+    let label = |id: u128| {
+        let events = events_of(&bench, &journal, &read);
+        journal.append_window_events(id, FLOW, bench.at(), &events).unwrap();
+    };
+
+    let earlier = bench.at();
+    bench.pass(10);
+    label(1);
+    journal.erase_events("erased", unit, Some(bench.at())).unwrap();
+
+    bench.pass(10);
+    label(2);
+    journal.erase_events("erased", unit, Some(earlier)).unwrap();
+    assert!(!journal.is_erased(unit, bench.at()));
+
+    // The first label belonged to a duplicate.
+    journal.take_out_window_events(1).unwrap();
+    assert_counts(&bench, &journal, &read, [1, 1]);
 }

@@ -93,7 +93,7 @@ fn count_label(
         }
         // The window key must not change between the naming of the series and their frame.
         let _plan = core.filling.plan();
-        label.append(&core.journals.own, flow)?;
+        label.append(&core.journals.own, flow, stored.written_at())?;
     }
     Ok(())
 }

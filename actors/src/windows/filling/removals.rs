@@ -100,7 +100,7 @@ mod tests {
             NewWindowEvent { read: &read, series, value: None, at: clock::now(), settled: None };
 
         let before_event = journal.places().end;
-        journal.append_window_events(7, "pay", &[event]).unwrap();
+        journal.append_window_events(7, "pay", event.at, &[event]).unwrap();
         let before_removal = journal.places().end;
         journal.take_out_window_events(7).unwrap();
 

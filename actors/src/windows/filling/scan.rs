@@ -301,7 +301,9 @@ impl<'a> Scan<'a> {
         let Some(record) = self.counted_record(&stored)? else { return Ok(()) };
         if self.journal.counts_event(record.open.as_of, stored.at) {
             self.check_fields(&stored, &record, record.open.as_of)?;
-            self.add_events(place, &counted, |reader| reader.window_events(&record));
+            self.add_events(place, stored.written_at(), &counted, |reader| {
+                reader.window_events(&record)
+            });
         }
         Ok(())
     }
@@ -330,7 +332,9 @@ impl<'a> Scan<'a> {
             return Ok(());
         };
         let job = self.job;
-        self.add_events(place, counted, |reader| row.events(reader, &job.flow));
+        self.add_events(place, stored.written_at(), counted, |reader| {
+            row.events(reader, &job.flow)
+        });
         Ok(())
     }
 
@@ -378,7 +382,7 @@ impl<'a> Scan<'a> {
                 label_events(&self.job.readers, id, &record, &timed)
             };
             let mut of_outcome = labels.iter().filter(|label| label.outcome == position);
-            of_outcome.try_for_each(|label| self.add_label(label))
+            of_outcome.try_for_each(|label| self.add_label(label, stored.written_at()))
         };
         let read = add();
         self.accept(read, received_ms)
@@ -386,10 +390,14 @@ impl<'a> Scan<'a> {
 
     /// Writes the frame of a label if it has none, as the arrival of an outcome does. Otherwise a
     /// later outcome of the decision would count the label again.
-    fn add_label(&mut self, label: &LabelEvents) -> Result<(), RuntimeError> {
+    fn add_label(
+        &mut self,
+        label: &LabelEvents,
+        recorded: TimestampMs,
+    ) -> Result<(), RuntimeError> {
         let mut events = label.events.clone();
         if self.job.pass.is_none() {
-            label.append(self.own, &self.job.flow)?;
+            label.append(self.own, &self.job.flow, recorded)?;
         } else {
             // The frames of labels that arrived after the inheritance are in this node's journal.
             let counted_here = self.own.window_events_once(label.once)?.unwrap_or_default();
@@ -401,7 +409,7 @@ impl<'a> Scan<'a> {
         let counted = self.journal.window_events_once(label.once)?.unwrap_or_default();
         let frame = self.sent.map(|_| self.journal.place_of_window_events(label.once));
         let place = frame.transpose()?.flatten().unwrap_or_default();
-        self.add_events(place, &counted.into(), |_| events.clone());
+        self.add_events(place, recorded, &counted.into(), |_| events.clone());
         Ok(())
     }
 
@@ -410,6 +418,7 @@ impl<'a> Scan<'a> {
     fn add_events(
         &mut self,
         place: Place,
+        recorded: TimestampMs,
         counted: &Counted,
         events_of: impl Fn(&CompiledFlow) -> Vec<WindowEvent>,
     ) {
@@ -444,7 +453,8 @@ impl<'a> Scan<'a> {
             match old.filter(|old| counted.series.contains(old)) {
                 old if read.storage.in_valkey => {
                     self.found.past.drop_series(old);
-                    self.found.for_valkey.entry(*id).or_default().add(journal, series, event);
+                    let past = self.found.for_valkey.entry(*id).or_default();
+                    past.add_for_valkey(journal, series, event, recorded);
                 }
                 Some(old) if WindowMeasure::of(read.function) != WindowMeasure::Values => {
                     self.found.past.rename(old, series);

@@ -92,7 +92,10 @@ impl Storage {
 
         let names = client.lane_keys(key.lane());
         let mut keys = Vec::from(names.content_and_reservations(key));
-        if waiting.iter().any(|placed| placed.entry.source.takes_out || placed.entry.is_erasure()) {
+        let needs_erasure = |Placed { entry, .. }: &Placed| {
+            entry.source.takes_out || entry.source.delay_ms != 0 || entry.is_erasure()
+        };
+        if waiting.iter().any(needs_erasure) {
             keys.push(names.erasures());
         }
 
@@ -152,17 +155,17 @@ impl StoredKey {
         }
 
         for Placed { entry, .. } in waiting {
-            let received_ms = entry.source.received_ms;
-            if Some(received_ms) <= erased_ms {
+            let recorded_ms = entry.source.recorded_ms();
+            if Some(recorded_ms) <= erased_ms {
                 continue;
             }
 
             if entry.is_erasure() {
-                erased_ms = Some(received_ms);
-                if !folded.begins_after(received_ms) {
+                erased_ms = Some(recorded_ms);
+                if !folded.begins_after(recorded_ms) {
                     folded = Arc::default();
                 }
-                entries.retain(|kept| kept.source.received_ms > received_ms);
+                entries.retain(|kept| kept.source.recorded_ms() > recorded_ms);
             } else {
                 entries.push(Arc::unwrap_or_clone(entry));
             }

@@ -8,7 +8,7 @@
 -- for a pair or an erasure, the unit's index of pairs. Last come the keys that an earlier call has asked for.
 -- ARGV: journal, expected cursor or '', next cursor, age of the batch if it is the last one. Each entry adds six:
 -- position in KEYS, id, time of receipt, lifetime, table, bytes. The lifetime 0 only ends the reservation, and
--- -1 erases a unit.
+-- -1 erases a unit. A label or a backfill has the time of receipt of its record.
 -- Returns the time, the lane's age, all cursors, the keys whose tail is long, and the keys that it asks for.
 local prefix, cursors, erasures, created = unpack(KEYS, 1, 4)
 

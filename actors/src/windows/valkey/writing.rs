@@ -164,7 +164,7 @@ impl Storage {
 struct EntryArguments {
     position: usize,
     id: u64,
-    received_ms: i64,
+    recorded_ms: i64,
     lifetime_ms: i64,
     encoded: Encoded,
 }
@@ -183,7 +183,7 @@ fn describe_entries(names: LaneKeys<'_>, write: &Write<'_>) -> (Vec<String>, Vec
         entries.push(EntryArguments {
             position: FIRST_KEY + keys.len(),
             id: entry.source.id,
-            received_ms: entry.source.received_ms.max(0),
+            recorded_ms: entry.source.recorded_ms().max(0),
             lifetime_ms,
             encoded,
         });
@@ -213,7 +213,7 @@ fn add_arguments(command: &mut Cmd, write: &Write<'_>, entries: &[EntryArguments
 
     for entry in entries {
         command.arg(entry.position).arg(&entry.id.to_le_bytes()[..]);
-        command.arg(entry.received_ms).arg(entry.lifetime_ms);
+        command.arg(entry.recorded_ms).arg(entry.lifetime_ms);
         command.arg(&entry.encoded.table).arg(&entry.encoded.entry);
     }
 }

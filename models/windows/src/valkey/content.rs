@@ -135,7 +135,7 @@ impl Folded {
     }
 
     fn add(&mut self, Entry { source, events }: &Entry, now: TimestampMs) {
-        self.receipts.add(source.received_ms);
+        self.receipts.add(source.recorded_ms());
         if events.is_empty() {
             self.missing_until_ms = self.missing_until_ms.max(Some(source.received_ms));
         }

@@ -16,6 +16,7 @@ const ENTRY: u8 = 255;
 
 const TAKES_OUT: u8 = 1;
 const HAS_REQUEST: u8 = 2;
+const HAS_DELAY: u8 = 4;
 
 // An event begins with one number: its row in the table, whether a time follows, and the form of its value.
 const ROW_SHIFT: u32 = 4;
@@ -141,10 +142,14 @@ fn record(kind: u8, content: &[u8]) -> Option<Vec<u8>> {
 fn encode_compact(Entry { source, events }: &Entry) -> Option<Encoded> {
     let mut bytes = Vec::with_capacity(64);
     let takes_out = if source.takes_out { TAKES_OUT } else { 0 };
-    bytes.push(takes_out | source.request.map_or(0, |_| HAS_REQUEST));
+    let has_delay = if source.delay_ms == 0 { 0 } else { HAS_DELAY };
+    bytes.push(takes_out | has_delay | source.request.map_or(0, |_| HAS_REQUEST));
     bytes.extend(source.id.to_le_bytes());
     bytes.extend(source.request.into_iter().flat_map(u64::to_le_bytes));
-    put_signed(&mut bytes, source.received_ms.into());
+    put_signed(&mut bytes, source.recorded_ms().into());
+    if source.delay_ms != 0 {
+        put_signed(&mut bytes, source.delay_ms.into());
+    }
 
     let mut rows = Vec::with_capacity(8);
     let mut table = Vec::with_capacity(128);
@@ -201,8 +206,10 @@ fn decode_compact(mut content: &[u8], rows: &[Row]) -> Option<Entry> {
     let flags = *bytes.split_off_first()?;
     let id = take_word(bytes)?;
     let request = if flags & HAS_REQUEST == 0 { None } else { Some(take_word(bytes)?) };
-    let received_ms = take_signed(bytes)?;
-    let source = Source { id, request, received_ms, takes_out: flags & TAKES_OUT != 0 };
+    let recorded_ms: i64 = take_signed(bytes)?;
+    let delay_ms = if flags & HAS_DELAY == 0 { 0 } else { take_signed(bytes)? };
+    let received_ms = recorded_ms.checked_add(delay_ms)?;
+    let source = Source { id, request, received_ms, takes_out: flags & TAKES_OUT != 0, delay_ms };
 
     let mut events = Vec::with_capacity(rows.len().min(bytes.len()));
     let mut ahead_ms = 0;
