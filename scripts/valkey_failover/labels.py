@@ -71,7 +71,7 @@ def check_erased_label(stack: ExitStack, program: Path) -> None:
 
     away.kill()
     wait("the erasure is accepted", lambda: first.fetch("/v1/units/erased", method="DELETE"))
-    wait("Valkey has the erasure", lambda: server.ask("keys *}e").strip())
+    wait("Valkey has the erasure", lambda: "vd{" in server.ask("scan 0 count 9999 type zset"))
     first.kill()
     second.kill()
 
