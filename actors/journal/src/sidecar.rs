@@ -504,16 +504,24 @@ impl Sidecar {
         let mut bytes = vec![0; length as usize];
         self.read_at(&mut bytes, start)?;
         if crc32fast::hash(&bytes) != checksum {
-            let detail =
-                format!("section {section} of the index; it is built again at the next start");
-            self.note_damaged();
-            if self.kept.is_some() {
-                // Move the file away, so that the next start rebuilds it.
-                let _ = std::fs::rename(&self.path, self.path.with_extension("vx.damaged"));
-            }
-            return Err(JournalError::corrupted(&self.path, start, detail));
+            return Err(self.report_corrupted(section));
         }
         Ok(bytes)
+    }
+
+    /// Notes that a section is corrupted, so that the index is built again. Returns the reader's error.
+    pub fn report_corrupted(&self, section: usize) -> JournalError {
+        self.note_damaged();
+        let remedy = if self.kept.is_some() {
+            // Move the file away, so that the next start rebuilds it.
+            let _ = std::fs::rename(&self.path, self.path.with_extension("vx.damaged"));
+            "it is built again at the next start"
+        } else {
+            "the node builds it again, so repeat the request in a minute"
+        };
+
+        let detail = format!("section {section} of the index; {remedy}. No restore is needed");
+        JournalError::corrupted(&self.path, self.sections[section].start, detail)
     }
 
     fn read_at(&self, bytes: &mut [u8], at: u64) -> Result<(), JournalError> {

@@ -120,9 +120,9 @@ impl Pack {
     /// Reads a piece of the section of rows. Its compression has a checksum.
     fn read_piece<T: DeserializeOwned>(&self, bytes: Range<usize>) -> Result<T, JournalError> {
         let packed = self.index.read_unverified(ROWS, bytes).inspect_err(|_| self.suspect())?;
-        self.decode(&packed).inspect_err(|_| {
-            self.index.note_damaged();
+        self.decode(&packed).map_err(|_| {
             self.suspect();
+            self.index.report_corrupted(ROWS)
         })
     }
 }

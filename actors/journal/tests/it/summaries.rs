@@ -116,7 +116,8 @@ fn a_corrupted_chunk_fails_its_read_and_is_built_again() {
     let in_last_chunks = index.len() - 1_000;
     index[in_last_chunks] ^= 0xff;
     std::fs::write(&path, index).unwrap();
-    assert!(journal.search(&any()).is_err());
+    let error = journal.search(&any()).unwrap_err().to_string();
+    assert!(error.contains(".vi is damaged") && error.contains("repeat the request"), "{error}");
     journal.compact().unwrap();
     assert_eq!(all(&journal, &any()), before);
 }
