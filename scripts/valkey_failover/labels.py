@@ -1,4 +1,4 @@
-"""A window over labels in Valkey, while the node of a decision is away."""
+"""Labels and erasures in Valkey, while the node of a decision is away."""
 
 import signal
 from contextlib import ExitStack
@@ -27,12 +27,17 @@ def put_label_flow(node: Node) -> None:
     wait("the flow is applied", lambda: node.call("/v1/changes", change))
 
 
+def start_members(stack: ExitStack, program: Path, server: Server) -> list[Node]:
+    nodes = [Node(stack, program, [server.url])]
+    for _ in range(2):
+        token = nodes[0].call("/v1/admin/tokens", {})["token"]
+        nodes.append(Node(stack, program, [server.url], {"cluster.join": token}))
+    return nodes
+
+
 def check_pending_label(stack: ExitStack, program: Path) -> None:
     """A chargeback that waits for a stopped or killed node marks its window on every node until it counts."""
-    urls = [Server(stack).url]
-    first = Node(stack, program, urls)
-    second = Node(stack, program, urls, {"cluster.join": first.call("/v1/admin/tokens", {})["token"]})
-    away = Node(stack, program, urls, {"cluster.join": first.call("/v1/admin/tokens", {})["token"]})
+    first, second, away = start_members(stack, program, Server(stack))
     put_label_flow(first)
 
     def check_absence(card: str, ending: signal.Signals) -> None:
@@ -59,11 +64,9 @@ def check_pending_label(stack: ExitStack, program: Path) -> None:
 
 
 def check_erased_label(stack: ExitStack, program: Path) -> None:
-    """A member that an erasure never reaches adds no chargeback of an erased payment."""
+    """A member that an erasure has not reached adds no erased chargeback, and marks a card that has paid since."""
     server = Server(stack)
-    first = Node(stack, program, [server.url])
-    second = Node(stack, program, [server.url], {"cluster.join": first.call("/v1/admin/tokens", {})["token"]})
-    away = Node(stack, program, [server.url], {"cluster.join": first.call("/v1/admin/tokens", {})["token"]})
+    first, second, away = start_members(stack, program, server)
     put_label_flow(first)
     away.expect("pay", "erased", 0)
     payments = away.pay("pay", ["erased", "kept"])
@@ -86,3 +89,29 @@ def check_erased_label(stack: ExitStack, program: Path) -> None:
     for card in ("kept", "erased"):
         count, _ = away.peek("pay", card)
         require(count == 1, f"the card '{card}' has {count} chargebacks, not 1")
+
+    # The erasure arrives, and also takes the record of the new payment.
+    first.start()
+    second.start()
+    new_payment = f"/v1/decisions/{payments[-1]['decision_id']}"
+    wait("the erasure arrives", lambda: "card" not in away.call(new_payment)["input"])
+    for _ in ("before a refill", "after it"):
+        first.expect("pay", "kept", 1)
+        wait("the card has its count and a mark", lambda: first.peek("pay", "erased") == (1, ["windows_partial"]))
+        server.ask("flushall")
+
+
+def check_erased_replica(stack: ExitStack, program: Path) -> None:
+    """An erasure takes the counts that a new window has from the replica of an absent member."""
+    first, _, away = start_members(stack, program, Server(stack))
+    first.put_flow("pay", "1d")
+    away.expect("pay", "erased", 0)
+    away.pay("pay", ["erased", "kept"])
+    away.signal(signal.SIGTERM)
+    wait("the node has ended", lambda: away.child and away.child.poll() is not None)
+
+    first.change_flow("pay", "30d")
+    wait("the replica is counted", lambda: first.peek("pay", "erased") == (1, ["windows_partial"]))
+
+    wait("the erasure is accepted", lambda: first.fetch("/v1/units/erased", method="DELETE"))
+    wait("only that card is gone", lambda: [first.peek("pay", card)[0] for card in ("erased", "kept")] == [0, 1])

@@ -108,6 +108,10 @@ class Node(Process):
         return str(self.call("/v1/status")["runtime"]["warnings"])
 
     def put_flow(self, name: str, over: str) -> None:
+        self.change_flow(name, over)
+        self.expect(name, "new", 0)
+
+    def change_flow(self, name: str, over: str) -> None:
         count = {"of": "count", "over": over, "key": "card"}
         flow = {
             "flow": name,
@@ -124,7 +128,6 @@ class Node(Process):
         change = {"request_id": str(uuid.uuid4()), "why": "a check", "changes": changes}
 
         wait("the flow is applied", lambda: self.call("/v1/changes", change))
-        self.expect(name, "new", 0)
 
     def pay(self, flow: str, cards: list[str], test: bool = False) -> list[Json]:
         items = [{"input": {"card": card}, "test": test} for card in cards]

@@ -1,5 +1,6 @@
 //! Erasure of a unit: its key, and its events.
 
+mod late_records;
 mod open_unit;
 
 use std::collections::BTreeMap;
@@ -189,8 +190,12 @@ impl Journal {
             if core.tombstones.covers(id, ordered_ms) {
                 core.erase_series(tag, TimestampMs(ordered_ms))?;
             } else {
+                // A read that fails must not stop an erasure.
+                let marks = self.valkey().start().is_some()
+                    && core.erases_later_record(unit, id, ordered_ms, until_ms).unwrap_or(true);
+
                 // A crash may have left only the frame, and a backfill may have read the records since.
-                core.force_erase_series(tag, TimestampMs(ordered_ms))?;
+                core.force_erase_series(tag, TimestampMs(ordered_ms), marks)?;
             }
         }
         // A request in progress may write to the next segment.

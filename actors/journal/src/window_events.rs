@@ -24,6 +24,8 @@ use super::{
 const DOUBLES_MAX: usize = 4_096;
 /// Maximum events of one frame.
 const EVENTS_MAX: usize = 16_384;
+/// The bytes after the head of an erasure that has also taken a record from after its order.
+const MARK_NOTE: &[u8] = &[1];
 
 /// A source of the events that a record adds to windows.
 type EventsOf<'a> = &'a dyn Fn(&StoredRecord) -> Vec<WindowEvent>;
@@ -182,14 +184,15 @@ impl JournalCore {
         if self.has_window_events(erasure_id(unit, ordered.0), false)? {
             return Ok(());
         }
-        self.force_erase_series(unit, ordered)
+        self.force_erase_series(unit, ordered, false)
     }
 
-    /// Does the same, even if the order has a frame already.
+    /// Does the same, even if the order has a frame already. With `marks`, the unit is incomplete in Valkey.
     pub fn force_erase_series(
         &self,
         unit: UnitTag,
         ordered: TimestampMs,
+        marks: bool,
     ) -> Result<(), JournalError> {
         let names = self.windows.store.series_of_unit(unit);
         if names.is_empty() && self.valkey.start().is_none() {
@@ -204,7 +207,9 @@ impl JournalCore {
             flow: ERASURE_FLOW.to_owned(),
             windows: Vec::new(),
         };
-        self.write_window_events(&head, &[], || self.windows.store.erase(&names, ordered)).map(drop)
+        let note = if marks { MARK_NOTE } else { &[] };
+        self.write_window_events(&head, note, || self.windows.store.erase(&names, ordered))
+            .map(drop)
     }
 
     /// Drops the events of the frame at `place` that a later erasure has removed from the embedded store.
@@ -268,11 +273,14 @@ impl JournalCore {
     ) -> Option<Vec<(Key, Entry)>> {
         let removed_ms =
             if head.takes_out { self.removed_receipt(head.id, rest).ok()? } else { None };
-        super::valkey_outbox::entries_of_events(
-            &self.keys,
-            head,
-            removed_ms.unwrap_or(head.received_ms),
-        )
+        let received_ms = removed_ms.unwrap_or(head.received_ms);
+        let mut entries = super::valkey_outbox::entries_of_events(&self.keys, head, received_ms)?;
+
+        if head.flow == ERASURE_FLOW && rest == MARK_NOTE {
+            let unit = Key::of_unit(UnitTag::of(head.id));
+            entries.push((unit, Entry::mark(TimestampMs(received_ms))));
+        }
+        Some(entries)
     }
 
     /// Returns the time in a [`removal_note`]. Earlier releases wrote none, so the removed frame gives it.
@@ -289,7 +297,7 @@ impl JournalCore {
     }
 
     /// Writes a frame, and runs `count` before another frame is written. `rest` follows the head,
-    /// where older programs ignore it: a [`removal_note`], or the cursor of a fill.
+    /// where older programs ignore it: a [`removal_note`], [`MARK_NOTE`], or the cursor of a fill.
     pub(super) fn write_window_events(
         &self,
         head: &WindowEventsHead,
@@ -348,7 +356,7 @@ impl JournalCore {
 
     /// Returns the head of a record; `None` if it is gone. A corrupted record is reported and counts
     /// as gone, because it would otherwise block all later doubles.
-    fn record_head(
+    pub(super) fn record_head(
         &self,
         id: DecisionId,
     ) -> Result<Option<(Place, RecordHead<'static>)>, JournalError> {

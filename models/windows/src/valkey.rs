@@ -27,6 +27,10 @@ pub use tail::Encoded;
 pub const LANES: usize = 64;
 /// The bit of a series whose key has a unit and another field.
 const PAIR: u128 = 1 << 64;
+/// The id that tells a mark from an erasure.
+const MARK_ID: u64 = 1;
+/// The time for which a mark keeps a key that has nothing else.
+const MARK_LIFETIME_MS: i64 = 90 * DAY_MS;
 
 /// The form in which a node writes. It reads both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -161,7 +165,7 @@ impl StoredEvent {
     }
 }
 
-/// The events of one frame for one key. An entry without events is an erasure.
+/// The events of one frame for one key. An entry without events is an erasure or a mark.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     /// The frame.
@@ -197,10 +201,16 @@ impl Entry {
         Self { source: Source::new(0, None, until.0), events: Vec::new() }
     }
 
+    /// Creates an entry that says that events until a time may be missing, and erases none.
+    #[must_use]
+    pub fn mark(until: TimestampMs) -> Self {
+        Self { source: Source::new(MARK_ID.into(), None, until.0), events: Vec::new() }
+    }
+
     /// Returns whether it is an erasure.
     #[must_use]
     pub const fn is_erasure(&self) -> bool {
-        self.events.is_empty()
+        self.events.is_empty() && self.source.id != MARK_ID
     }
 
     /// Returns the time of its newest event minus that of its receipt; 0 for an erasure.
@@ -212,6 +222,10 @@ impl Entry {
     /// Returns how long its key must stay: 0 if no window needs it, and `None` for an erasure.
     #[must_use]
     pub fn lifetime_ms(&self, now: TimestampMs) -> Option<i64> {
+        if self.events.is_empty() && !self.is_erasure() {
+            return Some(MARK_LIFETIME_MS);
+        }
+
         let expiry_ms = self.events.iter().map(|event| event.expiry_ms(&self.source, now)).max()?;
         Some(expiry_ms.saturating_sub(now.0).max(0))
     }

@@ -30,15 +30,14 @@ impl UnitTag {
 }
 
 impl WindowStore {
-    /// Returns the long series of a unit. It reads all names, one shard at a time.
+    /// Returns the long series of a unit, and those from a replica that Valkey lacks.
+    /// It reads all names, one shard at a time.
     #[must_use]
     pub fn series_of_unit(&self, unit: UnitTag) -> Vec<u128> {
         let mut names = Vec::new();
         for shard in &self.shards {
             let shard = shard.lock();
-            let tagged = shard.names().filter(|name| UnitTag::of(*name) == unit);
-            names
-                .extend(tagged.filter(|name| shard.get(*name).is_some_and(|it| it.span.is_long())));
+            names.extend(shard.names().filter(|name| UnitTag::of(*name) == unit));
         }
         names
     }
