@@ -114,4 +114,5 @@ def check_erased_replica(stack: ExitStack, program: Path) -> None:
     wait("the replica is counted", lambda: first.peek("pay", "erased") == (1, ["windows_partial"]))
 
     wait("the erasure is accepted", lambda: first.fetch("/v1/units/erased", method="DELETE"))
-    wait("only that card is gone", lambda: [first.peek("pay", card)[0] for card in ("erased", "kept")] == [0, 1])
+    require(first.peek("pay", "erased")[0] == 0, "the erased card keeps its count")
+    wait("the other card keeps its count", lambda: first.peek("pay", "kept")[0] == 1)
