@@ -93,8 +93,7 @@ def check_erased_label(stack: ExitStack, program: Path) -> None:
     # The erasure arrives, and also takes the record of the new payment.
     first.start()
     second.start()
-    new_payment = f"/v1/decisions/{payments[-1]['decision_id']}"
-    wait("the erasure arrives", lambda: "card" not in away.call(new_payment)["input"])
+    wait("the erasure arrives", lambda: not away.call("/v1/units/erased")["decisions"])
     for _ in ("before a refill", "after it"):
         first.expect("pay", "kept", 1)
         wait("the card has its count and a mark", lambda: first.peek("pay", "erased") == (1, ["windows_partial"]))
