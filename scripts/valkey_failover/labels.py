@@ -4,9 +4,11 @@ import signal
 from contextlib import ExitStack
 from pathlib import Path
 
-from deploy_checks.common import require, wait
+from deploy_checks.common import Json, require, wait
 
 from .processes import Node, Server
+
+MISSED_WAITS = "verdict_journal_copy_waits_missed_total"
 
 
 def put_label_flow(node: Node) -> None:
@@ -15,6 +17,7 @@ def put_label_flow(node: Node) -> None:
         "flow": "pay",
         "label": "fraud",
         "unit": "card",
+        "record": "durable",
         "fields": {"card": {"type": "string"}},
         "windows": {"frauds": {"of": "count", "over": "30d", "key": "card", "where": 'label == "positive"'}},
         "window_store": "valkey",
@@ -31,8 +34,15 @@ def start_members(stack: ExitStack, program: Path, server: Server) -> list[Node]
     nodes = [Node(stack, program, [server.url])]
     for _ in range(2):
         token = nodes[0].call("/v1/admin/tokens", {})["token"]
-        nodes.append(Node(stack, program, [server.url], {"cluster.join": token}))
+        nodes.append(Node(stack, program, [server.url], {"cluster.join": token, "journal.wait_for_copy": True}))
     return nodes
+
+
+def pay_with_replica(node: Node, card: str) -> Json:
+    """Returns the decision, or None if the node has responded without its replica."""
+    missed = node.metric(MISSED_WAITS)
+    [payment] = node.pay("pay", [card])
+    return payment if node.metric(MISSED_WAITS) == missed else None
 
 
 def check_pending_label(stack: ExitStack, program: Path) -> None:
@@ -43,8 +53,8 @@ def check_pending_label(stack: ExitStack, program: Path) -> None:
     def check_absence(card: str, ending: signal.Signals) -> None:
         for node in (away, second, first):
             node.expect("pay", card, 0)
-        [payment] = away.pay("pay", [card])
-        wait("the record is stored", lambda: away.call(f"/v1/decisions/{payment['decision_id']}"))
+        # Without a replica of its decision, a chargeback gets 503.
+        payment = wait("a replica has the payment", lambda: pay_with_replica(away, card))
 
         away.signal(ending)
         wait("the node has ended", lambda: away.child and away.child.poll() is not None)
