@@ -18,6 +18,7 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "refill": losses.check_refill,
     "pending-label": labels.check_pending_label,
     "erased-label": labels.check_erased_label,
+    "erased-pair": labels.check_erased_pair,
     "erased-replica": labels.check_erased_replica,
     "zone-with-replica": losses.check_zone_with_replica,
     "zone-without-replica": losses.check_zone_without_replica,

@@ -11,15 +11,15 @@ from .processes import Node, Server
 MISSED_WAITS = "verdict_journal_copy_waits_missed_total"
 
 
-def put_label_flow(node: Node) -> None:
+def put_label_flow(node: Node, over: str = "30d", key: Json = "card") -> None:
     label = {"label": "fraud", "outcomes": [{"outcome": "chargeback", "means": "positive"}], "mature_after": "9d"}
     flow = {
         "flow": "pay",
         "label": "fraud",
         "unit": "card",
         "record": "durable",
-        "fields": {"card": {"type": "string"}},
-        "windows": {"frauds": {"of": "count", "over": "30d", "key": "card", "where": 'label == "positive"'}},
+        "fields": {"card": {"type": "string"}, "shop": {"type": "string"}},
+        "windows": {"frauds": {"of": "count", "over": over, "key": key, "where": 'label == "positive"'}},
         "window_store": "valkey",
     }
     changes = [
@@ -43,6 +43,23 @@ def pay_with_replica(node: Node, card: str) -> Json:
     missed = node.metric(MISSED_WAITS)
     [payment] = node.pay("pay", [card])
     return payment if node.metric(MISSED_WAITS) == missed else None
+
+
+def charge_back(node: Node, payment: Json) -> None:
+    decision = payment["decision_id"]
+    outcome = {"id": decision, "decision_id": decision, "metric": "chargeback", "value": True}
+    node.call("/v1/outcomes", {"outcomes": [outcome]})
+
+
+def miss_erasure(server: Server, away: Node, others: list[Node]) -> None:
+    """Erases the card 'erased' without one node. Afterwards only that node runs."""
+    away.kill()
+    wait("the erasure is accepted", lambda: others[0].fetch("/v1/units/erased", method="DELETE"))
+    wait("Valkey has the erasure", lambda: "vd{" in server.ask("scan 0 count 9999 type zset"))
+
+    for node in others:
+        node.kill()
+    away.start()
 
 
 def check_pending_label(stack: ExitStack, program: Path) -> None:
@@ -82,18 +99,10 @@ def check_erased_label(stack: ExitStack, program: Path) -> None:
     payments = away.pay("pay", ["erased", "kept"])
     wait("the records are stored", lambda: away.call(f"/v1/decisions/{payments[-1]['decision_id']}"))
 
-    away.kill()
-    wait("the erasure is accepted", lambda: first.fetch("/v1/units/erased", method="DELETE"))
-    wait("Valkey has the erasure", lambda: "vd{" in server.ask("scan 0 count 9999 type zset"))
-    first.kill()
-    second.kill()
-
-    away.start()
+    miss_erasure(server, away, [first, second])
     payments += away.pay("pay", ["erased"])
     for payment in payments:
-        decision = payment["decision_id"]
-        outcome = {"id": decision, "decision_id": decision, "metric": "chargeback", "value": True}
-        away.call("/v1/outcomes", {"outcomes": [outcome]})
+        charge_back(away, payment)
 
     # Only the chargeback of the card's new payment counts.
     for card in ("kept", "erased"):
@@ -108,6 +117,28 @@ def check_erased_label(stack: ExitStack, program: Path) -> None:
         first.expect("pay", "kept", 1)
         wait("the card has its count and a mark", lambda: first.peek("pay", "erased") == (1, ["windows_partial"]))
         server.ask("flushall")
+
+
+def check_erased_pair(stack: ExitStack, program: Path) -> None:
+    """A chargeback whose payment a late erasure has taken marks the card's pairs, also after the first mark's end."""
+    server = Server(stack)
+    first, second, away = start_members(stack, program, server)
+    put_label_flow(first, "20s", ["card", "shop"])
+    for node in (first, away):
+        node.fields["shop"] = "kiosk"
+    away.expect("pay", "erased", 0)
+
+    miss_erasure(server, away, [first, second])
+    [payment] = away.pay("pay", ["erased"])
+    first.start()
+    second.start()
+    wait("the erasure arrives", lambda: not away.call("/v1/units/erased")["decisions"])
+    away.expect("pay", "erased", 0)
+    first.expect("pay", "erased", 0)
+
+    charge_back(away, payment)
+    expected = [(0, ["windows_partial"]), (0, [])]
+    wait("only that card has a mark", lambda: [first.peek("pay", card) for card in ("erased", "kept")] == expected)
 
 
 def check_erased_replica(stack: ExitStack, program: Path) -> None:

@@ -71,6 +71,8 @@ class Node(Process):
     def __init__(self, stack: ExitStack, program: Path, urls: list[str], more: dict[str, Json] | None = None) -> None:
         super().__init__(stack)
         self.program = program
+        # The fields that each payment has beside its card.
+        self.fields: dict[str, str] = {}
         self.settings: dict[str, Json] = {
             "node.data_dir": "data",
             "http.address": f"127.0.0.1:{self.port}",
@@ -130,7 +132,7 @@ class Node(Process):
         wait("the flow is applied", lambda: self.call("/v1/changes", change))
 
     def pay(self, flow: str, cards: list[str], test: bool = False) -> list[Json]:
-        items = [{"input": {"card": card}, "test": test} for card in cards]
+        items = [{"input": {"card": card} | self.fields, "test": test} for card in cards]
         response = self.call(f"/v1/decisions/{flow}:batch", {"items": items})
         return list(response["items"])
 

@@ -173,6 +173,9 @@ pub struct ErasedUnit {
     pub found: bool,
     /// Nodes that are away. Each erases the unit before it serves requests again.
     pub pending: Vec<u64>,
+    /// A message for each flow whose long windows, or windows in Valkey, no erasure can reach.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The unit of [`ERASE_UNIT`].

@@ -1,6 +1,6 @@
 //! Erasure of a unit: its key, and its events.
 
-mod late_records;
+pub(crate) mod late_records;
 mod open_unit;
 
 use std::collections::BTreeMap;
@@ -25,6 +25,10 @@ impl JournalCore {
         let events = NewEvents { received_ms: head.at_ms, events };
         let position = self.write(KIND_ERASURE, events, &head, |_| {}, |_, _| {})?;
         Ok(Appended { position })
+    }
+
+    fn tombstone_of(&self, unit: &str) -> Option<Tombstone> {
+        self.tombstones.get(UnitId::new(&self.retention().policy.unit_key?, unit))
     }
 
     fn erased_until_ms(&self, id: UnitId, note: &ErasureNote) -> i64 {
@@ -159,7 +163,16 @@ impl Journal {
     /// order.
     #[must_use]
     pub fn next_erasure_time(&self, unit: &str) -> TimestampMs {
-        self.core().keys.next_erasure_time(unit)
+        let core = self.core();
+        let by_key = core.keys.next_erasure_time(unit);
+        let Some(last) = core.tombstone_of(unit) else { return by_key };
+        by_key.max(TimestampMs(last.next_order_ms(core.now().0)))
+    }
+
+    /// Returns whether a unit's last erasure has a later date than an order.
+    #[must_use]
+    pub fn has_later_erasure(&self, unit: &str, ordered: TimestampMs) -> bool {
+        self.core().tombstone_of(unit).is_some_and(|last| last.ordered_ms > ordered.0)
     }
 
     /// Makes erasures wait. Hold the guard from the read of an old record until windows have its events,
@@ -182,24 +195,25 @@ impl Journal {
         let core = self.core();
         let turn = core.windows.erasure_turn.write();
         let now = core.now();
-        let ordered_ms = ordered.unwrap_or(now).0;
+        let next_ms = core.tombstones.get(id).map_or(now.0, |last| last.next_order_ms(now.0));
+        let ordered_ms = ordered.map_or(next_ms, |ordered| ordered.0);
         // This node's clock may be ahead of the one that dated the order, as for keys.
         let until_ms = now.0.min(ordered_ms.saturating_add(CLOCK_DIFFERENCE_MAX_MS));
+        let order = Tombstone { ordered_ms, until_ms, segment: core.newest() };
+
         if !core.tombstones.has_performed(id, ordered_ms) {
             let tag = unit_tag(unit, |domain, parts| core.keys.window_hash(domain, parts));
             if core.tombstones.covers(id, ordered_ms) {
                 core.erase_series(tag, TimestampMs(ordered_ms))?;
             } else {
-                // A read that fails must not stop an erasure.
-                let marks = self.valkey().start().is_some()
-                    && core.erases_later_record(unit, id, ordered_ms, until_ms).unwrap_or(true);
-
                 // A crash may have left only the frame, and a backfill may have read the records since.
-                core.force_erase_series(tag, TimestampMs(ordered_ms), marks)?;
+                core.force_erase_series(tag, TimestampMs(ordered_ms))?;
             }
+            core.mark_late_erasure(unit, id, tag, order)?;
         }
+
         // A request in progress may write to the next segment.
-        core.tombstones.add(id, Tombstone { ordered_ms, until_ms, segment: core.newest() + 1 })?;
+        core.tombstones.add(id, Tombstone { segment: core.newest() + 1, ..order })?;
         drop(turn);
 
         core.note_change();

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::{Mutex, RwLock};
 use verdict_experiments::event::{Event, EventKind, UnitId};
 
+use super::keys::CLOCK_DIFFERENCE_MAX_MS;
 use super::{CorruptedRange, JournalError, files};
 
 pub const FILE_NAME: &str = "tombstones";
@@ -18,6 +19,8 @@ const MARKER_NAME: &str = "tombstones-kept";
 const ENTRY_BYTES: usize = 44;
 /// Maximum tombstones of a node.
 pub const TOMBSTONES_MAX: usize = 16_000_000;
+/// The longest that the issuer of an order takes for its own erasure, which it dates by its clock.
+const ISSUER_DELAY_MS: i64 = 60_000;
 
 /// The last erasure of a unit. Times are milliseconds since the epoch.
 #[derive(Debug, Clone, Copy)]
@@ -35,6 +38,26 @@ impl Tombstone {
     const fn performs(&self, ordered_ms: i64) -> bool {
         ordered_ms == self.ordered_ms
             || (ordered_ms < self.ordered_ms && ordered_ms < self.until_ms)
+    }
+
+    /// Returns the time for the unit's next order. If this node's clock is slow, the time that has passed
+    /// here counts from the last order: other nodes ignore an order that seems older than that one.
+    pub fn next_order_ms(&self, now_ms: i64) -> i64 {
+        let is_slow = self.ordered_ms > self.until_ms.min(now_ms);
+        // An order further ahead was issued while a clock was wrong.
+        if !is_slow || self.ordered_ms.saturating_sub(now_ms) >= CLOCK_DIFFERENCE_MAX_MS {
+            return now_ms;
+        }
+
+        let passed_ms = now_ms.saturating_sub(self.until_ms).clamp(1, ISSUER_DELAY_MS);
+        now_ms.max(self.ordered_ms.saturating_add(passed_ms))
+    }
+
+    /// Returns whether its order may have been on its way to this node at a time.
+    const fn was_in_transit(&self, at_ms: i64) -> bool {
+        // Beyond that difference, `until_ms` is not the time of arrival.
+        let is_capped = self.until_ms.saturating_sub(self.ordered_ms) >= CLOCK_DIFFERENCE_MAX_MS;
+        self.ordered_ms < at_ms && (at_ms <= self.until_ms || is_capped)
     }
 
     /// Returns the later one of the order's time and the time at which this node performed it.
@@ -85,6 +108,17 @@ impl Tombstones {
         found.into_iter().filter_map(with_time).collect()
     }
 
+    pub fn get(&self, unit: UnitId) -> Option<Tombstone> {
+        self.units.read().get(&unit).copied()
+    }
+
+    /// Returns the units whose order may have been on its way at a time, each with the time of its order.
+    pub fn in_transit_at(&self, at_ms: i64) -> Vec<(UnitId, i64)> {
+        let units = self.units.read();
+        let in_transit = units.iter().filter(|(_, tombstone)| tombstone.was_in_transit(at_ms));
+        in_transit.map(|(unit, tombstone)| (*unit, tombstone.ordered_ms)).collect()
+    }
+
     /// Returns whether an erasure covers what this node received of a unit at a time.
     pub fn covers(&self, unit: UnitId, received_ms: i64) -> bool {
         self.units.read().get(&unit).is_some_and(|tombstone| received_ms <= tombstone.until_ms)
@@ -127,7 +161,7 @@ impl Tombstones {
     /// Stores a tombstone durably, unless its order is performed. Blocking.
     pub fn add(&self, unit: UnitId, mut tombstone: Tombstone) -> Result<(), JournalError> {
         let _writing = self.writing.lock();
-        let known = self.units.read().get(&unit).copied();
+        let known = self.get(unit);
         match known {
             Some(known) if known.performs(tombstone.ordered_ms) => return Ok(()),
             Some(known) => tombstone.until_ms = tombstone.until_ms.max(known.until_ms),

@@ -11,11 +11,12 @@ use verdict_windows::valkey::{Entry, Key};
 use verdict_windows::{Event, UnitTag};
 
 use super::core::JournalCore;
+use super::erasure::late_records::entry_of_mark;
 use super::event_part::{NewEvents, Parts};
 use super::events;
 use super::frame::KIND_WINDOW_EVENTS;
 use super::head::{RecordHead, WindowEventsHead, read_head, window_events_key};
-use super::windows::ERASURE_FLOW;
+use super::windows::{ERASURE_FLOW, MARK_FLOW};
 use super::{
     Appended, DecisionId, Journal, JournalError, NewWindowEvent, Place, SeriesId, StoredRecord,
 };
@@ -24,8 +25,6 @@ use super::{
 const DOUBLES_MAX: usize = 4_096;
 /// Maximum events of one frame.
 const EVENTS_MAX: usize = 16_384;
-/// The bytes after the head of an erasure that has also taken a record from after its order.
-const MARK_NOTE: &[u8] = &[1];
 
 /// A source of the events that a record adds to windows.
 type EventsOf<'a> = &'a dyn Fn(&StoredRecord) -> Vec<WindowEvent>;
@@ -184,15 +183,14 @@ impl JournalCore {
         if self.has_window_events(erasure_id(unit, ordered.0), false)? {
             return Ok(());
         }
-        self.force_erase_series(unit, ordered, false)
+        self.force_erase_series(unit, ordered)
     }
 
-    /// Does the same, even if the order has a frame already. With `marks`, the unit is incomplete in Valkey.
+    /// Does the same, even if the order has a frame already.
     pub fn force_erase_series(
         &self,
         unit: UnitTag,
         ordered: TimestampMs,
-        marks: bool,
     ) -> Result<(), JournalError> {
         let names = self.windows.store.series_of_unit(unit);
         if names.is_empty() && self.valkey.start().is_none() {
@@ -207,9 +205,7 @@ impl JournalCore {
             flow: ERASURE_FLOW.to_owned(),
             windows: Vec::new(),
         };
-        let note = if marks { MARK_NOTE } else { &[] };
-        self.write_window_events(&head, note, || self.windows.store.erase(&names, ordered))
-            .map(drop)
+        self.write_window_events(&head, &[], || self.windows.store.erase(&names, ordered)).map(drop)
     }
 
     /// Drops the events of the frame at `place` that a later erasure has removed from the embedded store.
@@ -271,16 +267,14 @@ impl JournalCore {
         head: &WindowEventsHead,
         rest: &[u8],
     ) -> Option<Vec<(Key, Entry)>> {
+        if head.flow == MARK_FLOW {
+            return Some(vec![entry_of_mark(head, rest)?]);
+        }
+
         let removed_ms =
             if head.takes_out { self.removed_receipt(head.id, rest).ok()? } else { None };
         let received_ms = removed_ms.unwrap_or(head.received_ms);
-        let mut entries = super::valkey_outbox::entries_of_events(&self.keys, head, received_ms)?;
-
-        if head.flow == ERASURE_FLOW && rest == MARK_NOTE {
-            let unit = Key::of_unit(UnitTag::of(head.id));
-            entries.push((unit, Entry::mark(TimestampMs(received_ms))));
-        }
-        Some(entries)
+        super::valkey_outbox::entries_of_events(&self.keys, head, received_ms)
     }
 
     /// Returns the time in a [`removal_note`]. Earlier releases wrote none, so the removed frame gives it.
@@ -297,7 +291,7 @@ impl JournalCore {
     }
 
     /// Writes a frame, and runs `count` before another frame is written. `rest` follows the head,
-    /// where older programs ignore it: a [`removal_note`], [`MARK_NOTE`], or the cursor of a fill.
+    /// where older programs ignore it: a [`removal_note`], the unit of a mark, or the cursor of a fill.
     pub(super) fn write_window_events(
         &self,
         head: &WindowEventsHead,

@@ -40,6 +40,8 @@ const LIVE: Position = (u64::MAX, 0);
 
 /// The flow of a frame that erases long series. Its id has the unit's tag and the time of the order.
 pub const ERASURE_FLOW: &str = "erasure:";
+/// The flow of a frame that marks a unit's windows in Valkey as incomplete.
+pub const MARK_FLOW: &str = "mark:";
 
 /// The window events of one frame.
 #[derive(Debug, Clone, Copy)]
@@ -136,7 +138,7 @@ impl Windows {
             self.store.erase(&names, TimestampMs(head.id as i64));
         } else if head.takes_out {
             self.store.take_out(head.id, events);
-        } else {
+        } else if head.flow != MARK_FLOW {
             let recorded = Recorded { flow: &head.flow, events, request: None, shared: None };
             self.record_at(keys, recorded, at, now);
         }

@@ -21,6 +21,8 @@ mod ids;
 mod imported;
 #[path = "it/kill.rs"]
 mod kill;
+#[path = "it/shared_windows.rs"]
+mod late_erasures;
 #[path = "it/outcomes.rs"]
 mod outcomes;
 #[path = "it/records.rs"]
@@ -31,7 +33,6 @@ mod repair;
 mod retention;
 #[path = "it/search.rs"]
 mod search;
-#[path = "it/shared_windows.rs"]
 mod shared_windows;
 #[path = "it/summaries.rs"]
 mod summaries;

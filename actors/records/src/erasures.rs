@@ -14,7 +14,7 @@ use verdict_cluster::order_format::Order;
 use verdict_cluster::orders::{invalid_proof, with_local_times};
 use verdict_cluster::topic::{Senders, TOPICS_VERSION, Topic};
 use verdict_cluster::{ClusterError, holds};
-use verdict_config::Code;
+use verdict_config::{Code, TimestampMs};
 use verdict_consensus::Log;
 
 use crate::Records;
@@ -37,6 +37,8 @@ struct ErasureTally {
     reached: Vec<u64>,
     pending: Vec<u64>,
     failure: Option<String>,
+    /// A member that keeps data of the unit, because its last erasure has a later date.
+    ahead: Option<u64>,
 }
 
 impl Records {
@@ -74,7 +76,15 @@ impl Records {
         };
         let others = owners.iter().copied().filter(|node_id| *node_id != self.node_id()).collect();
         let responses = self.erase_on_nodes(others, &request).await;
-        let ErasureTally { found, reached, pending, failure } = responses;
+        let ErasureTally { found, reached, pending, failure, ahead } = responses;
+        if let Some(node_id) = ahead {
+            let detail = format!(
+                "Node {node_id} still has data of the unit, because its last erasure there has a later date. \
+                 Send the erasure to that node, and check the nodes' clocks."
+            );
+            return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
+        }
+
         let result = ErasureResult { found: found_here | found, pending };
         if result.pending.is_empty() {
             return Ok(result);
@@ -84,8 +94,11 @@ impl Records {
         let Some((region, count, members)) = short.first() else { return Ok(result) };
         let place =
             if placement.regions().len() > 1 { format!(" in {region}") } else { String::new() };
+        let unconfirmed: Vec<_> =
+            owners.iter().filter(|node_id| !keepers.contains(node_id)).collect();
         let detail = format!(
-            "{} Only {count} of {members} members{place} know of the erasure. Send it again.",
+            "{} Only {count} of {members} members{place} know of the erasure. \
+             The nodes {unconfirmed:?} have not confirmed it. Send it again.",
             failure.unwrap_or_default()
         );
         Err(ClusterError::new(Code::PeerUnreachable, detail, true))
@@ -102,6 +115,9 @@ impl Records {
                     responses.reached.push(node_id);
                 }
                 Ok(_) => responses.pending.push(node_id),
+                Err(error) if error.code == Code::ClockDoubtful && !error.retryable => {
+                    responses.ahead = Some(node_id);
+                }
                 Err(error) => {
                     responses.failure = Some(format!("Node {node_id} is away: {error}."));
                     responses.pending.push(node_id);
@@ -257,6 +273,16 @@ async fn erase_for_peer(
     if is_doubtful && (!found || incoming.runtime.outcomes().has_unit(&erasure.unit).await?) {
         let detail = "the clock of this node is in doubt: it erases the unit once it is not";
         return Err(ClusterError::new(Code::ClockDoubtful, detail, true));
+    }
+
+    // This node cannot tell an order from a slow clock from a replayed one, so only a new order helps.
+    let outcomes = incoming.runtime.outcomes();
+    if let Some(issued_ms) = erasure.issued_ms
+        && outcomes.has_later_erasure(&erasure.unit, TimestampMs(issued_ms))
+        && outcomes.has_unit(&erasure.unit).await?
+    {
+        let detail = "the order is older than the last erasure of its unit";
+        return Err(ClusterError::new(Code::ClockDoubtful, detail, false));
     }
     Ok(ErasureResponse::Erased { found })
 }

@@ -133,6 +133,12 @@ impl Outcomes<'_> {
         self.core.recording.journal.next_erasure_time(unit)
     }
 
+    /// Returns whether a unit's last erasure has a later date than an order.
+    #[must_use]
+    pub fn has_later_erasure(self, unit: &str, ordered: TimestampMs) -> bool {
+        self.core.recording.journal.has_later_erasure(unit, ordered)
+    }
+
     /// Destroys the key of a unit as [`Self::erase_unit`] does, but keeps a key made after
     /// `ordered`.
     ///

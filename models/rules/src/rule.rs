@@ -285,8 +285,14 @@ impl WindowRead {
     /// Returns whether a series goes with the erasure of the unit in its key.
     #[must_use]
     pub fn is_erasable(&self) -> bool {
+        self.storage.unit_position.is_some() && self.needs_erasure()
+    }
+
+    /// Returns whether its series last too long to wait for their end, or lie outside the node.
+    #[must_use]
+    pub fn needs_erasure(&self) -> bool {
         let is_long = self.window_ms - self.delay_ms() > crate::window::SHORT_MS_MAX;
-        self.storage.unit_position.is_some() && (is_long || self.storage.in_valkey)
+        is_long || self.storage.in_valkey
     }
 
     /// Returns what the ids of the window have beside [`Self::series_text`]; nothing if it is embedded.

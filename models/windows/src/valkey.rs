@@ -29,8 +29,8 @@ pub const LANES: usize = 64;
 const PAIR: u128 = 1 << 64;
 /// The id that tells a mark from an erasure.
 const MARK_ID: u64 = 1;
-/// The time for which a mark keeps a key that has nothing else.
-const MARK_LIFETIME_MS: i64 = 90 * DAY_MS;
+/// The time for which a mark keeps its key: that of the longest window.
+const MARK_LIFETIME_MS: i64 = 501 * DAY_MS;
 
 /// The form in which a node writes. It reads both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -202,9 +202,11 @@ impl Entry {
     }
 
     /// Creates an entry that says that events until a time may be missing, and erases none.
+    /// They belong to a record from `recorded`, whose erasure ends the mark.
     #[must_use]
-    pub fn mark(until: TimestampMs) -> Self {
-        Self { source: Source::new(MARK_ID.into(), None, until.0), events: Vec::new() }
+    pub fn mark(until: TimestampMs, recorded: TimestampMs) -> Self {
+        let source = Source::new(MARK_ID.into(), None, until.0).of_record(recorded);
+        Self { source, events: Vec::new() }
     }
 
     /// Returns whether it is an erasure.
@@ -223,7 +225,8 @@ impl Entry {
     #[must_use]
     pub fn lifetime_ms(&self, now: TimestampMs) -> Option<i64> {
         if self.events.is_empty() && !self.is_erasure() {
-            return Some(MARK_LIFETIME_MS);
+            let expiry_ms = self.source.received_ms.saturating_add(MARK_LIFETIME_MS);
+            return Some(expiry_ms.saturating_sub(now.0).max(0));
         }
 
         let expiry_ms = self.events.iter().map(|event| event.expiry_ms(&self.source, now)).max()?;

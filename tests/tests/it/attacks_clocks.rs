@@ -78,6 +78,22 @@ fn an_erasure_reaches_every_node_whatever_its_clock_shows() {
 }
 
 #[test]
+fn a_second_erasure_at_a_slow_clock_succeeds_only_once_the_unit_is_gone() {
+    let mut cluster = Cluster::up(3, &[]);
+    with_clock(&mut cluster, 2, -HOUR_MS / 2);
+    let erase_at = |node| {
+        let result = eventually(|| erase(&cluster, node, "acc-1"), |result| result.status == 200);
+        assert_eq!(result.status, 200, "{}", result.body);
+    };
+
+    for node in [0, 2, 2, 0] {
+        let id = decide(&cluster, 0, "acc-1");
+        erase_at(node);
+        assert_eq!(replay(&cluster, 0, &id), Some(410), "at node {node}");
+    }
+}
+
+#[test]
 fn an_operator_is_answered_by_a_node_whose_clock_was_corrected() {
     let mut operator = Operator::new(1);
     let clock = with_clock(&mut operator.cluster, 0, 30 * DAY_MS);

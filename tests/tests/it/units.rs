@@ -98,6 +98,25 @@ fn a_unit_is_shown_held_released_and_erased() {
 }
 
 #[test]
+fn an_erasure_names_each_flow_whose_long_windows_it_cannot_reach() {
+    let flow = |name: &str, unit: Option<&str>, over: &str| {
+        let windows = json!({"payments": {"of": "count", "over": over, "key": "card"}});
+        let fields = json!({"card": {"type": "string"}});
+        json!({"flow": name, "unit": unit, "fields": fields, "windows": windows}).to_string()
+    };
+    let node = Node::start(&[
+        ("flows/kept.yaml", &flow("kept", None, "365d")),
+        ("flows/named.yaml", &flow("named", Some("card"), "365d")),
+        ("flows/short.yaml", &flow("short", None, "1h")),
+    ]);
+    eventually(|| node.get("/v1/status").json(), |status| status["flows"][2] == "short");
+
+    let erased = node.delete(PATH).json();
+    assert_eq!(erased["warnings"].as_array().map(Vec::len), Some(1), "{erased}");
+    assert!(erased["warnings"][0].as_str().unwrap().contains("flow kept has no `unit`"));
+}
+
+#[test]
 fn any_node_shows_a_unit_and_respects_its_hold() {
     let cluster = Cluster::up(2, &[]);
     let payment = json!({"input":

@@ -72,7 +72,7 @@ fn count_label(
     }
     if stored.sensitive == Sensitive::Erased {
         count_uncounted("erased");
-        return Ok(());
+        return Ok(core.journals.own.renew_erasure_marks(journal, stored.written_at())?);
     }
     let mut outcomes = stored_outcomes(journal, id)?;
     let first_new = outcomes.len();

@@ -93,7 +93,7 @@ impl Valkey {
         let mut keys: Vec<Key> = Vec::new();
         for key in names
             .iter()
-            .map(|name| Key::of(*name))
+            .flat_map(|name| [Key::of(*name), Key::of(*name).unit()])
             .chain(lookup.reserved.iter().map(|(key, _)| *key))
         {
             if !keys.contains(&key) {
@@ -110,6 +110,7 @@ impl Valkey {
             tokio::time::timeout_at(deadline.into(), try_join_all(reads)).await.ok()?.ok()?;
         let lag_ms = lookup.horizon.map(|it| self.filling.peers.judge(it).0);
         let known_ms = lag_ms.map(|it| clock::now().0.saturating_sub_unsigned(it));
+        let read_of = |key: Key| reads.get(keys.iter().position(|known| *known == key)?);
         let mut found = Found::default();
         for ((read, key, series), name) in lookup.windows.iter().zip(names) {
             let replicas = if in_valkey && lookup.lacks_past {
@@ -118,7 +119,7 @@ impl Valkey {
                 Vec::new()
             };
 
-            let of_key = &reads[keys.iter().position(|key| *key == Key::of(name))?];
+            let of_key = read_of(Key::of(name))?;
             let query = Query::of(name, read, as_of)?;
             let embedded = lookup
                 .lacks_past
@@ -132,6 +133,7 @@ impl Valkey {
                 of_key.content.read_with(query, &replicas, embedded.as_ref(), lookup.is_present)
             });
             found.is_partial |= reading.as_ref().is_some_and(|it| !it.complete);
+            found.is_partial |= counts && read_of(Key::of(name).unit())?.content.marks(query);
             found.is_partial |= known_ms.is_some_and(|it| of_key.content.may_count_twice(it));
             found.readings.push(reading);
             found.has_lost |= of_key.has_lost;

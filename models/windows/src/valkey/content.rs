@@ -228,16 +228,26 @@ impl Content {
         self.has_reader || self.folded.attempts.forgotten_ms > Some(known_ms)
     }
 
+    fn missing_until_ms(&self) -> i64 {
+        let marks = self.entries.iter().filter(|entry| entry.events.is_empty());
+        let newest_ms = marks.map(|mark| mark.source.received_ms).max();
+        newest_ms.max(self.folded.missing_until_ms).unwrap_or(NEVER)
+    }
+
+    /// Returns whether the key has a mark within a window. That of a unit also applies to its pairs.
+    #[must_use]
+    pub fn marks(&self, query: Query) -> bool {
+        let missing_until_ms = self.missing_until_ms();
+        missing_until_ms != NEVER
+            && query.as_of < query.span.leaves_at(TimestampMs(missing_until_ms))
+    }
+
     fn series(&self, query: Query) -> Series {
         let name = query.series as u64;
         let folded = self.folded.series.iter().find(|it| it.name == name);
         let empty = || FoldedSeries::empty(name, query.span, WindowMeasure::of(query.function));
         let mut folded = folded.map_or_else(empty, FoldedSeries::clone);
-        let mut missing_until_ms = self.folded.missing_until_ms.unwrap_or(NEVER);
         for Entry { source, events } in &self.entries {
-            if events.is_empty() {
-                missing_until_ms = missing_until_ms.max(source.received_ms);
-            }
             events
                 .iter()
                 .filter(|event| event.series == name)
@@ -245,7 +255,7 @@ impl Content {
         }
 
         let mut series = folded.series;
-        series.missing_until_ms = series.missing_until_ms.max(missing_until_ms);
+        series.missing_until_ms = series.missing_until_ms.max(self.missing_until_ms());
         series
     }
 
