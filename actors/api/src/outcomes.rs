@@ -169,11 +169,11 @@ pub struct ErasedUnit {
     pub unit: String,
     /// Whether the unit's data is unreadable on every node.
     pub erased: bool,
-    /// Whether any data of the unit existed.
+    /// Whether any data of the unit existed on the nodes that responded.
     pub found: bool,
-    /// Nodes that are away. Each erases the unit before it serves requests again.
+    /// Nodes that are away. Each erases the unit as soon as it reaches the others again.
     pub pending: Vec<u64>,
-    /// A message for each flow whose long windows, or windows in Valkey, no erasure can reach.
+    /// A message for each flow whose long windows, or windows in Valkey, an erasure may not reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

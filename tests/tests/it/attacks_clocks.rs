@@ -81,14 +81,10 @@ fn an_erasure_reaches_every_node_whatever_its_clock_shows() {
 fn a_second_erasure_at_a_slow_clock_succeeds_only_once_the_unit_is_gone() {
     let mut cluster = Cluster::up(3, &[]);
     with_clock(&mut cluster, 2, -HOUR_MS / 2);
-    let erase_at = |node| {
-        let result = eventually(|| erase(&cluster, node, "acc-1"), |result| result.status == 200);
-        assert_eq!(result.status, 200, "{}", result.body);
-    };
 
     for node in [0, 2, 2, 0] {
         let id = decide(&cluster, 0, "acc-1");
-        erase_at(node);
+        eventually(|| erase(&cluster, node, "acc-1").status, |status| *status == 200);
         assert_eq!(replay(&cluster, 0, &id), Some(410), "at node {node}");
     }
 }

@@ -114,6 +114,15 @@ fn an_erasure_names_each_flow_whose_long_windows_it_cannot_reach() {
     let erased = node.delete(PATH).json();
     assert_eq!(erased["warnings"].as_array().map(Vec::len), Some(1), "{erased}");
     assert!(erased["warnings"][0].as_str().unwrap().contains("flow kept has no `unit`"));
+
+    let body: Json = serde_json::from_str(&flow("kept", Some("card"), "365d")).unwrap();
+    let change = json!({"kind": "flow", "name": "kept", "op": "put", "body": body});
+    let changes = json!({"request_id": "unit", "why": "erasures", "changes": [change]});
+    assert_eq!(node.post("/v1/changes", &changes).status, 200);
+
+    let warnings = || node.delete(PATH).json()["warnings"].to_string();
+    let warned = eventually(warnings, |text| !text.contains("has no"));
+    assert!(warned.contains("flow kept changed") && !warned.contains("named"), "{warned}");
 }
 
 #[test]

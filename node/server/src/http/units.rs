@@ -1,6 +1,6 @@
 //! The view and the erasure of a unit, and the routes `/v1/holds`.
 
-use std::collections::BTreeSet;
+mod kept_windows;
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -140,31 +140,8 @@ pub(super) async fn delete_unit(
         erased: everywhere,
         found: erased.found,
         pending: erased.pending,
-        warnings: warn_of_kept_windows(&services),
+        warnings: kept_windows::warnings(&services.runtime),
     };
 
     json_with_status(status, &body)
-}
-
-/// An erasure finds windows by the flow's `unit` field. A request's own `unit` names no field.
-fn warn_of_kept_windows(services: &Services) -> Vec<String> {
-    let serving = services.runtime.serving();
-
-    let mut flows = BTreeSet::new();
-    for (name, served) in serving.flows.iter() {
-        let windows = served.flow.windows().iter();
-        let kept = windows.filter(|window| window.needs_erasure() && !window.is_erasable());
-        flows.extend(kept.map(|window| window.counted_flow(name)));
-    }
-    flows.retain(|name| {
-        serving.flows.get(*name).is_some_and(|served| served.flow.definition().unit.is_none())
-    });
-
-    let warn = |name: &str| {
-        format!(
-            "The flow {name} has no `unit` field, so its windows keep their counts until they expire. \
-             Set `unit` in the flow if they count customers."
-        )
-    };
-    flows.into_iter().map(warn).collect()
 }
