@@ -21,7 +21,7 @@ mod ids;
 mod imported;
 #[path = "it/kill.rs"]
 mod kill;
-#[path = "it/shared_windows.rs"]
+#[path = "it/late_erasures.rs"]
 mod late_erasures;
 #[path = "it/outcomes.rs"]
 mod outcomes;
@@ -33,6 +33,7 @@ mod repair;
 mod retention;
 #[path = "it/search.rs"]
 mod search;
+#[path = "it/shared_windows.rs"]
 mod shared_windows;
 #[path = "it/summaries.rs"]
 mod summaries;
