@@ -80,7 +80,8 @@ fn an_erasure_reaches_every_node_whatever_its_clock_shows() {
 #[test]
 fn a_second_erasure_at_a_slow_clock_succeeds_only_once_the_unit_is_gone() {
     let mut cluster = Cluster::up(3, &[]);
-    with_clock(&mut cluster, 2, -HOUR_MS / 2);
+    // A node that is much further behind would not serve.
+    with_clock(&mut cluster, 2, -2_000);
 
     for node in [0, 2, 2, 0] {
         let id = decide(&cluster, 0, "acc-1");
