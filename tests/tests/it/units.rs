@@ -115,14 +115,17 @@ fn an_erasure_names_each_flow_whose_long_windows_it_cannot_reach() {
     assert_eq!(erased["warnings"].as_array().map(Vec::len), Some(1), "{erased}");
     assert!(erased["warnings"][0].as_str().unwrap().contains("flow kept has no `unit`"));
 
-    let body: Json = serde_json::from_str(&flow("kept", Some("card"), "365d")).unwrap();
-    let change = json!({"kind": "flow", "name": "kept", "op": "put", "body": body});
-    let changes = json!({"request_id": "unit", "why": "erasures", "changes": [change]});
+    let changes = [("kept", "365d"), ("short", "1h")].map(|(name, over)| {
+        let body: Json = serde_json::from_str(&flow(name, Some("card"), over)).unwrap();
+        json!({"kind": "flow", "name": name, "op": "put", "body": body})
+    });
+    let changes = json!({"request_id": "unit", "why": "erasures", "changes": changes});
     assert_eq!(node.post("/v1/changes", &changes).status, 200);
 
     let warnings = || node.delete(PATH).json()["warnings"].to_string();
     let warned = eventually(warnings, |text| !text.contains("has no"));
     assert!(warned.contains("flow kept changed") && !warned.contains("named"), "{warned}");
+    assert!(warned.contains("flow short changed"), "{warned}");
 }
 
 #[test]

@@ -22,9 +22,9 @@ pub(super) fn warnings(runtime: &Handle) -> Vec<String> {
 
     let mut warnings = BTreeSet::new();
     for (name, served) in serving.flows.iter() {
-        let lasting = || served.flow.windows().iter().filter(|window| window.needs_erasure());
+        let windows = served.flow.windows();
 
-        let kept = lasting().filter(|window| !window.is_erasable());
+        let kept = windows.iter().filter(|window| window.needs_erasure() && !window.is_erasable());
         for flow in kept.map(|window| window.counted_flow(name)).filter(lacks_unit) {
             warnings.insert(format!(
                 "The flow {flow} has no `unit` field, so its windows keep their counts until they expire, \
@@ -32,9 +32,11 @@ pub(super) fn warnings(runtime: &Handle) -> Vec<String> {
             ));
         }
 
-        let longest_ms = lasting().map(|window| window.past_needed_ms()).max().unwrap_or(0);
+        // A short embedded window may have been in Valkey before the change.
+        let longest_ms = windows.iter().map(|window| window.past_needed_ms()).max().unwrap_or(0);
         let since = TimestampMs(clock::now().0.saturating_sub_unsigned(longest_ms));
-        let counted: BTreeSet<&str> = lasting().map(|window| window.counted_flow(name)).collect();
+        let counted: BTreeSet<&str> =
+            windows.iter().map(|window| window.counted_flow(name)).collect();
         for flow in counted {
             if let Some(at) = unit_changed_at(&catalogue, flow, since) {
                 warnings.insert(format!(
