@@ -126,6 +126,15 @@ fn an_erasure_names_each_flow_whose_long_windows_it_cannot_reach() {
     let warned = eventually(warnings, |text| !text.contains("has no"));
     assert!(warned.contains("flow kept changed") && !warned.contains("named"), "{warned}");
     assert!(warned.contains("flow short changed"), "{warned}");
+
+    let changes =
+        ["kept", "named"].map(|name| json!({"kind": "flow", "name": name, "op": "delete"}));
+    let changes = json!({"request_id": "delete", "why": "erasures", "changes": changes});
+    assert_eq!(node.post("/v1/changes", &changes).status, 200);
+
+    let warned = eventually(warnings, |text| !text.contains("flow kept changed"));
+    assert!(warned.contains("earlier version of the flow kept"), "{warned}");
+    assert!(!warned.contains("named"), "{warned}");
 }
 
 #[test]
