@@ -18,6 +18,7 @@ use super::episode::{Episode, EpisodeResult, FaultRow};
 use super::history::{Kind, Record, Recorder};
 use super::http::ApiRequest;
 use super::load::{ClientContext, Load};
+use super::oracle::windows::Kill;
 use super::oracle::{self, CheckResult};
 use super::records::{self, Kept};
 use super::schedule::episode_seed;
@@ -69,11 +70,18 @@ async fn wait_for_clean_payments(shared: &ClientContext) -> Result<()> {
     wait("payments have no mark", are_clean).await
 }
 
+fn kill_node(shared: &ClientContext, node: u64) -> Kill {
+    let begin_us = shared.recorder.now_us();
+    shared.cluster.kill(node);
+    Kill { node, time: begin_us..shared.recorder.now_us() }
+}
+
 async fn perform(
     fault: &str,
     choice: u64,
     shared: &ClientContext,
     servers: &mut Servers,
+    kills: &mut Vec<Kill>,
 ) -> Result<()> {
     let mut primaries = servers.primaries();
     ensure!(primaries.len() == 3, "the primaries are {primaries:?}");
@@ -109,11 +117,11 @@ async fn perform(
             tokio::time::sleep(HOLD).await;
             servers.kill(primary);
             if fault == "kill-primary-and-node" {
-                shared.cluster.kill(node);
+                kills.push(kill_node(shared, node));
                 shared.cluster.restart(node).await?;
             }
             if fault == "lose-zone" {
-                shared.cluster.kill(node);
+                kills.push(kill_node(shared, node));
             }
             wait("a replica takes over", async || servers.primaries().len() == 3).await?;
             if fault == "lose-zone" {
@@ -184,12 +192,13 @@ pub async fn run(episode: &Episode, report: impl Fn(String)) -> Result<EpisodeRe
     wait_for_clean_payments(&shared).await?;
     let mut checks = CheckResult::default();
     let mut faults: BTreeMap<String, FaultRow> = BTreeMap::new();
+    let mut kills = Vec::new();
     let until = Instant::now() + episode.length;
     let has_turn = |(turn, _): &(usize, _)| *turn < FAULTS.len() || Instant::now() < until;
     for (turn, fault) in FAULTS.into_iter().cycle().enumerate().take_while(has_turn) {
         report(fault.to_owned());
         let choice = episode_seed(episode.seed, turn as u64 + 1);
-        perform(fault, choice, &shared, &mut servers).await?;
+        perform(fault, choice, &shared, &mut servers, &mut kills).await?;
         let repaired = Instant::now();
         wait_for_clean_payments(&shared).await?;
         let row = faults.entry(fault.to_owned()).or_default();
@@ -208,7 +217,7 @@ pub async fn run(episode: &Episode, report: impl Fn(String)) -> Result<EpisodeRe
 
     let records = shared.recorder.records();
     oracle::alarms::check(&records, &mut checks);
-    oracle::windows::check(&records, &kept, &mut checks);
+    oracle::windows::check(&records, &kept, &kills, &mut checks);
     ensure!(checks.checked.contains_key("exact limits"), "every parallel try had a mark");
     let history = episode.folder.join("history.ndjson");
     super::history::write(&records, &history)?;

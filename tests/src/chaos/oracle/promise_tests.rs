@@ -2,7 +2,8 @@
 
 use serde_json::{Value as Json, json};
 
-use super::check;
+use super::windows::Kill;
+use super::{CheckResult, check};
 use crate::chaos::backups::{Backup, Verified};
 use crate::chaos::cases::{Followed, RESOLUTION, Stream};
 use crate::chaos::history::{Naming, Record};
@@ -231,4 +232,24 @@ fn whatever_outlasts_the_last_fault_is_a_violation() {
 
     assert_eq!(quiet(Ok(30)).violations, []);
     assert_eq!(quiet(Err("alerts still fire".to_owned())).counts, [(36, 1)].into());
+}
+
+#[test]
+fn only_a_payment_that_a_kill_cut_off_counts_without_a_record_and_only_for_ten_seconds() {
+    let passes = |node: u64, killed_us: u64, read: Charge| {
+        let unanswered = Charge { sum: None, ..charge(0, 0) };
+        let records = [unanswered, read].map(Record::Charge);
+        let kill = Kill { node, time: killed_us..killed_us + 1 };
+
+        let mut checks = CheckResult::default();
+        super::windows::check(&records, &Kept::default(), &[kill], &mut checks);
+        checks.counts.is_empty()
+    };
+
+    assert!(passes(1, SECOND, charge(9, 1)));
+    assert!(passes(1, SECOND, charge(9, 0)));
+    assert!(!passes(1, SECOND, charge(9, 2)));
+    assert!(!passes(1, SECOND, charge(11, 1)));
+    assert!(!passes(2, SECOND, charge(9, 1)));
+    assert!(!passes(1, 2 * SECOND, charge(9, 1)));
 }

@@ -12,6 +12,25 @@ use crate::chaos::schedule::Fault;
 use crate::chaos::windows::{COUNTED_US, Charge, LONG_FLOW, flow_of, input};
 
 const WINDOWS: u8 = 22;
+/// The time for which Valkey counts a request whose node has died. Readers cannot tell it from a parallel one.
+const RESERVATION_US: u64 = 10_000_000;
+
+/// The death of a node whose windows are in Valkey.
+pub struct Kill {
+    pub node: u64,
+    /// From before the signal until the process is gone, in microseconds.
+    pub time: Range<u64>,
+}
+
+impl Kill {
+    fn leaves_reservation(&self, charge: &Charge, read: &Charge) -> bool {
+        let is_cut_off = charge.node == self.node
+            && charge.sum.is_none()
+            && charge.begin_us <= self.time.end
+            && self.time.start <= charge.end_us;
+        is_cut_off && read.begin_us <= charge.end_us + RESERVATION_US
+    }
+}
 
 /// Returns the periods in which a clock was wrong. A node needs a moment to detect that.
 fn wrong_times(records: &[Record]) -> Vec<Range<u64>> {
@@ -27,7 +46,7 @@ fn wrong_times(records: &[Record]) -> Vec<Range<u64>> {
     periods
 }
 
-pub fn check(records: &[Record], kept: &Kept, checks: &mut CheckResult) {
+pub fn check(records: &[Record], kept: &Kept, kills: &[Kill], checks: &mut CheckResult) {
     let mut cards: BTreeMap<u64, Vec<&Charge>> = BTreeMap::new();
     for record in records {
         if let Record::Charge(charge) = record {
@@ -55,7 +74,9 @@ pub fn check(records: &[Record], kept: &Kept, checks: &mut CheckResult) {
                     && charge.end_us < complete_us
                     && (is_long || read.end_us < charge.begin_us + COUNTED_US)
                     && has_right_time(charge);
-                let most = u64::from(*may_count && charge.position != read.position);
+                let is_reserved = kills.iter().any(|kill| kill.leaves_reservation(charge, read));
+                let most =
+                    u64::from((*may_count || is_reserved) && charge.position != read.position);
                 let least = u64::from(is_due).min(most);
                 let times = (sum.value >> (2 * charge.position)) & 3;
                 if !(least..=most).contains(&times) {
