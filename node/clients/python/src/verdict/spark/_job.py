@@ -107,14 +107,23 @@ class Job:
         return plan
 
     def _follow_session_zone(self, data: DataFrame, plan: Any) -> None:
-        """Reads times without a zone as Spark does, unless an option or history.yaml names a zone."""
+        """Reads texts without a zone as Spark does, unless an option or history.yaml names a zone."""
         if not plan["needs_zone"]:
             return
 
-        self.worker.options["time_zone"] = find_session_zone(data.sparkSession)
+        zone = find_session_zone(data.sparkSession)
+        time_type = data.schema[plan["time"]].dataType
+        # These types do not depend on the session, so the result is that of one run on the same file.
+        if isinstance(time_type, types.TimestampNTZType | types.DateType):
+            if zone != "UTC":
+                cause = f"the column {plan['time']} is a {time_type.simpleString()}"
+                warnings.warn(f"{cause}, so times without a zone are in UTC, not {zone}: give time_zone", stacklevel=2)
+            return
+
+        self.worker.options["time_zone"] = zone
         self.worker.has_session_zone = True
         # Beside instants, the period is that of one run on the same file.
-        if isinstance(data.schema[plan["time"]].dataType, types.TimestampType | types.NumericType):
+        if isinstance(time_type, types.TimestampType | types.NumericType):
             self.worker.options |= plan["period"]
 
     def _assign_parts(self, frame: DataFrame) -> DataFrame:
