@@ -126,6 +126,7 @@ fn an_erasure_names_each_flow_whose_long_windows_it_cannot_reach() {
     let warned = eventually(warnings, |text| !text.contains("has no"));
     assert!(warned.contains("flow kept changed") && !warned.contains("named"), "{warned}");
     assert!(warned.contains("flow short changed"), "{warned}");
+    assert!(warned.contains("are not erased") && warned.contains("backfill"), "{warned}");
 
     let changes =
         ["kept", "named"].map(|name| json!({"kind": "flow", "name": name, "op": "delete"}));

@@ -18,6 +18,8 @@ const CHANGES_MAX: usize = 1_000;
 const SHORT_MS: i64 = 90 * DAY_MS;
 /// The time after which no window has a count left.
 const LONG_MS: i64 = 501 * DAY_MS;
+const LEFT_BEHIND: &str = "Earlier decisions that had another unit, or none, are not erased. \
+    Their counts may stay until they expire, and return with a rollback or a backfill.";
 
 pub(super) fn warnings(runtime: &Handle) -> Vec<String> {
     let serving = runtime.serving();
@@ -26,14 +28,14 @@ pub(super) fn warnings(runtime: &Handle) -> Vec<String> {
         serving.flows.get(*name).is_some_and(|served| served.flow.definition().unit.is_none())
     };
 
+    // A flow gets one warning: a later, more specific one replaces an earlier one.
     let mut warnings = BTreeMap::new();
     for (flow, earlier_unit) in earlier_units(&catalogue) {
         let served = serving.flows.get(flow);
         let has_changed = served.is_some_and(|it| it.flow.definition().unit != earlier_unit);
         if earlier_unit.is_none() || has_changed {
             warnings.insert(flow, format!(
-                "An earlier version of the flow {flow} had another `unit`, or none. Its windows may stay \
-                 stored until they expire, and would count again after a rollback."
+                "An earlier version of the flow {flow} had another `unit`, or none. {LEFT_BEHIND}"
             ));
         }
     }
@@ -48,10 +50,10 @@ pub(super) fn warnings(runtime: &Handle) -> Vec<String> {
             windows.iter().map(|window| window.counted_flow(name)).collect();
         for flow in counted {
             if let Some(at) = unit_changed_at(&catalogue, flow, since) {
-                warnings.insert(flow, format!(
-                    "The `unit` of the flow {flow} changed at {at}. Its windows from before then may stay \
-                     stored until they expire, and would count again if that change were undone."
-                ));
+                warnings.insert(
+                    flow,
+                    format!("The `unit` of the flow {flow} changed at {at}. {LEFT_BEHIND}"),
+                );
             }
         }
 
@@ -87,6 +89,7 @@ fn stored_ms(flow: &FlowDefinition) -> Option<i64> {
         return Some(LONG_MS);
     }
 
+    // A window, its delay, and the day that its key outlives them.
     flow.uses_valkey().then_some(2 * SHORT_MS + DAY_MS)
 }
 
