@@ -22,6 +22,7 @@ use super::frame::{
 };
 use super::head::{RecordHead, push_head, push_part, read_head, split_part};
 use super::index::{COPY_BODY, Index};
+use super::keys::NODE_SLOT;
 use super::pack::blocks::{self, Effort, Frame, Pause, Writer, Written};
 use super::pack::{FlowSummary, Pack, PackName, Shelf, Summary};
 use super::policy::{Marks, Policy};
@@ -339,9 +340,13 @@ impl JournalCore {
         head.request = head.request.map(|(request, body)| (low(request), low(body)));
         head.key.iter_mut().for_each(|key| key.unit = 0);
         head.windows = events::strip(&head.windows).unwrap_or(head.windows);
-        let erased =
-            self.tombstones.may_cover(head.at_ms).then(|| self.erased_open_part(frame, open));
+        let erased = self.tombstones.may_cover(head.at_ms).then(|| self.erased_open_part(frame));
         let erased = erased.flatten();
+
+        // No erasure destroys the node's key, so the sealed part itself must go.
+        let dropped_key = head.key.take_if(|key| erased.is_some() && key.slot == NODE_SLOT);
+        let sealed = if dropped_key.is_some() { &[] } else { sealed };
+
         let open = erased.as_deref().unwrap_or(open);
         let template = OpenRecord::stored_flow(open).map(|it| self.flows.template(ContentHash(it)));
         let full = template.and_then(|template| OpenRecord::expand(open, &template.ok()?).ok());

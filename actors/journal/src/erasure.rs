@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLockReadGuard;
 use verdict_config::TimestampMs;
+use verdict_decisions::WindowEvent;
 use verdict_experiments::event::{Event, EventKind, UnitId};
 use verdict_supervision::spawn;
 
@@ -234,6 +235,16 @@ impl Journal {
     /// Does what [`Self::is_erased`] does, for the name of a unit.
     pub fn is_name_erased(&self, unit: &str, received: TimestampMs) -> bool {
         self.core().is_name_erased(unit, received)
+    }
+
+    /// Returns whether the unit in an event's key was erased after its record was written. The record
+    /// itself may belong to another unit, and still have the key.
+    pub fn is_event_erased(&self, event: &WindowEvent, recorded: TimestampMs) -> bool {
+        self.core().tombstones.may_cover(recorded.0)
+            && event
+                .read
+                .unit_in(&event.key)
+                .is_some_and(|unit| self.is_name_erased(&unit, recorded))
     }
 
     /// Returns whether an erasure covers what this node received of a unit at a time.

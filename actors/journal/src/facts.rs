@@ -96,6 +96,11 @@ impl JournalCore {
             Sensitive::Plain(unit) if stored.is_exposure() => str::from_utf8(unit).ok(),
             _ => open.as_ref().and_then(|open| open.unit.or(hidden_unit)),
         };
+        let later_unit = open
+            .as_ref()
+            .filter(|_| unit.is_none())
+            .and_then(|open| policy.later_unit(&stored.flow, open.input, sensitive.as_ref()));
+        let unit = unit.or(later_unit.as_deref());
         let unit = policy.unit_key.zip(unit).map(|(key, unit)| UnitId::new(&key, unit));
         let is_erased = unit.is_some_and(|unit| self.tombstones.covers(unit, stored.at.0));
         let mut facts = Facts { unit: unit.filter(|_| !is_erased), ..Facts::default() };

@@ -41,7 +41,7 @@ pub use window_key::{WindowKey, unit_tag};
 
 const NONCE_BYTES: usize = 24;
 /// Slot number for the node's own key.
-const NODE_SLOT: u32 = u32::MAX;
+pub const NODE_SLOT: u32 = u32::MAX;
 /// Maximum decrypted keys in memory.
 const CACHED_MAX: usize = 4_096;
 /// Allowed difference between the clocks of two nodes in milliseconds, since each is within an hour

@@ -8,7 +8,7 @@ use super::core::JournalCore;
 use super::event_part::Parts;
 use super::frame::KIND_RECORD;
 use super::head::{RecordHead, read_head, split_part};
-use super::keys::KeyLookup;
+use super::keys::{KeyLookup, NODE_SLOT};
 
 use super::requests::RequestGuard;
 use super::segment::{Segment, SegmentIndex};
@@ -72,7 +72,7 @@ impl JournalCore {
                     .ok_or_else(|| damaged("the sensitive part does not open with its key"))?,
             },
         };
-        Ok(self.without_erased_unit(StoredRecord {
+        let stored = StoredRecord {
             id,
             at: TimestampMs(head.at_ms),
             imported_at: head.imported_ms().map(TimestampMs),
@@ -82,7 +82,10 @@ impl JournalCore {
             open,
             sensitive,
             events: Vec::new(),
-        }))
+        };
+
+        let has_unit_key = head.key.as_ref().is_some_and(|key| key.slot != NODE_SLOT);
+        Ok(self.without_erased_unit(stored, has_unit_key))
     }
 
     pub fn contains(&self, id: DecisionId) -> Result<bool, JournalError> {

@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
 use verdict_config::definition::allows_region;
+use verdict_decisions::SensitiveRecord;
 use verdict_disk::state_files::RETENTION;
 use verdict_experiments::event::UnitId;
 
@@ -37,6 +39,9 @@ pub struct Policy {
     /// The field with the currency, for each served flow that has one. The released file lacks it.
     #[serde(skip)]
     pub currency_fields: BTreeMap<String, String>,
+    /// The `unit` of each served flow that has one. It also applies to older records without a unit.
+    #[serde(skip)]
+    pub unit_fields: BTreeMap<String, String>,
     /// The cluster's key of units.
     #[serde(skip)]
     pub unit_key: Option<[u8; 16]>,
@@ -75,12 +80,32 @@ impl Policy {
         flow.and_then(|flow| flow.keep_days).unwrap_or(default)
     }
 
+    /// Returns the unit of a record from before its flow had a `unit`, from the parts of its input.
+    pub(super) fn later_unit(
+        &self,
+        flow: &str,
+        open_input: &[u8],
+        sensitive: Option<&SensitiveRecord>,
+    ) -> Option<String> {
+        let field = self.unit_fields.get(flow)?;
+        let read_field =
+            |input: &[u8]| match serde_json::from_slice::<Json>(input).ok()?.get(field)? {
+                Json::String(text) => Some(text.clone()),
+                Json::Number(number) => Some(number.to_string()),
+                _ => None,
+            };
+        read_field(open_input).or_else(|| read_field(&sensitive?.input))
+    }
+
     /// Returns a number that changes with what the index must have of a flow's records. It is never 0.
     pub(super) fn mark(&self, flow: &str) -> u32 {
         let wanted = self.flows.get(flow).map(|flow| (&flow.indexed, &flow.amount));
-        // A flow without a currency field keeps the mark that earlier releases gave it.
+
+        // A flow without these two fields keeps the mark that earlier releases gave it.
         let currency = self.currency_fields.get(flow).map_or("", String::as_str);
-        let text = format!("{wanted:?} {}{currency}", self.unit_key.is_some());
+        let unit = self.unit_fields.get(flow).map(|field| format!(" {field}")).unwrap_or_default();
+
+        let text = format!("{wanted:?} {}{currency}{unit}", self.unit_key.is_some());
         content_hash(text.as_bytes()) as u32 | 1
     }
 

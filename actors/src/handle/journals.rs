@@ -44,7 +44,13 @@ pub(crate) fn policy_of(core: &RuntimeCore) -> Policy {
         let field = flow.amount_field().and(flow.currency_field())?;
         Some((name.clone(), field.to_owned()))
     });
+    let unit_fields = state
+        .flows
+        .iter()
+        .filter_map(|(name, served)| Some((name.clone(), served.flow.definition().unit.clone()?)));
+
     Policy {
+        unit_fields: unit_fields.collect(),
         flows: flows.collect(),
         currency_fields: currency_fields.collect(),
         unit_key: core.log.unit_key(),

@@ -35,6 +35,7 @@ impl LabelEvents {
         recorded: TimestampMs,
     ) -> Result<(), JournalError> {
         let events: Vec<NewWindowEvent<'_>> = (self.events.iter())
+            .filter(|event| !journal.is_event_erased(event, recorded))
             .map(|event| NewWindowEvent::of(journal.series(flow, &event.read, &event.key), event))
             .collect();
         journal.append_window_events(self.once, flow, recorded, &events).map(drop)

@@ -126,6 +126,36 @@ async fn filters_find_records_before_and_after_compaction_and_not_after_an_erasu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_decision_from_before_its_flow_had_a_unit_stays_erased_after_compaction() {
+    let node = shop(1).await;
+    let handle = &node.handle;
+    publish(handle, [flow(json!({"unit": null}))]).await;
+    let erased = pay(handle, json!({"card": "a", "amount": 5, "holder": "Ada"})).await;
+    let kept = pay(handle, json!({"card": "b", "amount": 5, "holder": "Bob"})).await;
+
+    index(handle, &["card", "holder"]).await;
+    until("the journal has the unit", || {
+        !handle.journals().current().policy().unit_fields.is_empty()
+    })
+    .await;
+    handle.outcomes().erase_unit("a").await.unwrap();
+
+    for is_compacted in [false, true] {
+        let refused = handle.records().replay(&erased, false).await.unwrap_err();
+        assert_eq!(refused.code(), Code::UnitErased, "compacted: {is_compacted}");
+        assert!(handle.records().replay(&kept, false).await.is_ok());
+
+        for (field, value, expected) in
+            [("card", "a", json!([])), ("holder", "Ada", json!([])), ("card", "b", json!([kept]))]
+        {
+            let found = ids(handle, with(json!({"values": [[field, value]]}))).await;
+            assert_eq!(found, expected, "{field} {value}, compacted: {is_compacted}");
+        }
+        compact(handle).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn counts_and_the_filter_of_labels_equal_a_recount() {
     // Only the long interval can use the summaries of segments.
     compare_with_recount(3).await;

@@ -309,7 +309,13 @@ impl WindowRead {
     /// Returns the unit with whose erasure the series of a key goes.
     #[must_use]
     pub fn unit_of(&self, key: &Value) -> Option<Box<str>> {
-        let position = self.storage.unit_position.filter(|_| self.is_erasable())?;
+        self.is_erasable().then(|| self.unit_in(key))?
+    }
+
+    /// Returns the part of a key that is the counted flow's unit.
+    #[must_use]
+    pub fn unit_in(&self, key: &Value) -> Option<Box<str>> {
+        let position = self.storage.unit_position?;
         match key {
             Value::Set(parts) => parts.get(position).cloned(),
             single => crate::window::key_part(single.clone()),

@@ -126,7 +126,7 @@ fn an_erasure_names_each_flow_whose_long_windows_it_cannot_reach() {
     let warned = eventually(warnings, |text| !text.contains("has no"));
     assert!(warned.contains("flow kept changed") && !warned.contains("named"), "{warned}");
     assert!(warned.contains("flow short changed"), "{warned}");
-    assert!(warned.contains("are not erased") && warned.contains("backfill"), "{warned}");
+    assert!(warned.contains("are not erased") && warned.contains("rollback"), "{warned}");
 
     let changes =
         ["kept", "named"].map(|name| json!({"kind": "flow", "name": name, "op": "delete"}));
@@ -136,6 +136,42 @@ fn an_erasure_names_each_flow_whose_long_windows_it_cannot_reach() {
     let warned = eventually(warnings, |text| !text.contains("flow kept changed"));
     assert!(warned.contains("earlier version of the flow kept"), "{warned}");
     assert!(!warned.contains("named"), "{warned}");
+}
+
+#[test]
+fn an_erased_card_stays_out_of_a_backfill_whatever_unit_its_decisions_had() {
+    let node = Node::start(&[]);
+    let put_flow = |unit: Option<&str>, over: &str| {
+        let windows = json!({"payments": {"of": "count", "over": over, "key": "card"}});
+        let fields = json!({"card": {"type": "string", "sensitive": true}});
+        let body = json!({"flow": "pay", "unit": unit, "fields": fields, "windows": windows});
+        let change = json!({"kind": "flow", "name": "pay", "op": "put", "body": body});
+        let changes = json!({"request_id": over, "why": "erasures", "changes": [change]});
+        eventually(|| node.post("/v1/changes", &changes).status, |status| *status == 200);
+    };
+    let decide = |request: Json| {
+        let decision = node.post("/v1/decisions/pay", &request).json();
+        format!("/v1/decisions/{}", decision["decision_id"].as_str().unwrap())
+    };
+    let count = |card: &str| {
+        let path = decide(json!({"input": {"card": card}, "test": true}));
+        node.get(&path).json()["windows"][0]["value"].clone()
+    };
+
+    put_flow(None, "200d");
+    let without_unit = decide(json!({"input": {"card": "card-gone"}}));
+    decide(json!({"input": {"card": "card-gone"}, "unit": "customer-7"}));
+    let kept = decide(json!({"input": {"card": "card-kept"}}));
+
+    put_flow(Some("card"), "300d");
+    eventually(|| count("card-gone"), |count| *count == 2);
+    assert_eq!(node.delete("/v1/units/card-gone").status, 200);
+    eventually(|| node.get(&without_unit).json().to_string(), |text| !text.contains("card-gone"));
+    assert!(node.get(&kept).json().to_string().contains("card-kept"));
+
+    put_flow(Some("card"), "365d");
+    eventually(|| count("card-kept"), |count| *count == 1);
+    assert_eq!(count("card-gone"), 0);
 }
 
 #[test]

@@ -34,36 +34,46 @@ impl JournalCore {
     }
 
     /// Returns a record as readers may see it.
-    pub fn without_erased_unit(&self, stored: StoredRecord) -> StoredRecord {
+    pub fn without_erased_unit(&self, stored: StoredRecord, has_unit_key: bool) -> StoredRecord {
         if stored.is_exposure() || !self.tombstones.may_cover(stored.at.0) {
             return stored;
         }
         // An erasure would have destroyed the key.
-        if matches!(stored.sensitive, Sensitive::Plain(_)) {
+        let is_readable = matches!(stored.sensitive, Sensitive::Plain(_));
+        if is_readable && (has_unit_key || stored.is_import()) {
             return stored;
         }
         if stored.is_import() {
             let Some(open) = self.import_without_unit(&stored) else { return stored };
             return StoredRecord { open, sensitive: Sensitive::Erased, ..stored };
         }
-        let Some(DecisionRecord { mut open, .. }) = self.decode(&stored) else { return stored };
+        let Some(DecisionRecord { mut open, sensitive }) = self.decode(&stored) else {
+            return stored;
+        };
         let retention = self.retention();
-        let Some(unit) = open.unit.take_if(|unit| self.is_name_erased(unit, stored.at)) else {
+        let unit = open.unit.as_deref().map(str::to_owned);
+        let unit = unit
+            .or_else(|| retention.policy.later_unit(&stored.flow, &open.input, sensitive.as_ref()));
+
+        let Some(unit) = unit.filter(|unit| self.is_name_erased(unit, stored.at)) else {
             // A compaction has taken the unit out of a record that had no key.
-            let sensitive = if open.has_sensitive { Sensitive::Erased } else { stored.sensitive };
+            let is_erased = open.has_sensitive && !is_readable;
+            let sensitive = if is_erased { Sensitive::Erased } else { stored.sensitive };
             return StoredRecord { sensitive, ..stored };
         };
+
+        open.unit = None;
         let flow = retention.policy.flows.get(&stored.flow);
         remove_unit(&mut open, &unit, flow.and_then(|flow| flow.amount.as_deref()));
         let open = DecisionRecord { open, sensitive: None }.encode_open().unwrap_or_default();
         StoredRecord { open, sensitive: Sensitive::Erased, ..stored }
     }
 
-    /// Returns the open part that a compaction stores for a record, if an erasure has changed it.
-    pub fn erased_open_part(&self, frame: &Frame, open: &[u8]) -> Option<Vec<u8>> {
+    /// Returns the open part that a compaction stores for a record, if an erasure covers it.
+    pub fn erased_open_part(&self, frame: &Frame) -> Option<Vec<u8>> {
         let damaged = |detail: &str| crate::JournalError::corrupted(&self.folder, 0, detail);
         let read = self.read_record(frame.kind, &frame.payload, &damaged).ok()?;
-        Some(read.open).filter(|read| read != open && !read.is_empty())
+        (read.sensitive == Sensitive::Erased && !read.open.is_empty()).then_some(read.open)
     }
 }
 

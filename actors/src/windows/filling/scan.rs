@@ -427,6 +427,10 @@ impl<'a> Scan<'a> {
             last.take_if(|(known, _)| !Arc::ptr_eq(known, reader));
             let (_, events) = last.get_or_insert_with(|| (reader, events_of(reader)));
             let Some(event) = events.iter().find(|event| event.read == *read) else { continue };
+            if self.journal.is_event_erased(event, recorded) {
+                continue;
+            }
+
             let series = journal.series(reader.name(), read, &event.key);
             let is_counted = counted.contains(reader.name(), read, series);
 
