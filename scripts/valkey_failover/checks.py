@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-from . import labels, losses, primaries
+from . import labels, losses, primaries, restores
 
 CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "sentinel": primaries.check_sentinel,
@@ -20,6 +20,10 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "erased-label": labels.check_erased_label,
     "erased-pair": labels.check_erased_pair,
     "erased-replica": labels.check_erased_replica,
+    "erased-before-unit": labels.check_erased_before_unit,
+    "resent-busy-label": restores.check_resent_busy_label,
+    "resent-label": restores.check_resent_label,
+    "resent-payment": restores.check_resent_payment,
     "zone-with-replica": losses.check_zone_with_replica,
     "zone-without-replica": losses.check_zone_without_replica,
 }

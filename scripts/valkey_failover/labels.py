@@ -156,3 +156,31 @@ def check_erased_replica(stack: ExitStack, program: Path) -> None:
     wait("the erasure is accepted", lambda: first.fetch("/v1/units/erased", method="DELETE"))
     require(first.peek("pay", "erased")[0] == 0, "the erased card keeps its count")
     wait("the other card keeps its count", lambda: first.peek("pay", "kept")[0] == 1)
+
+
+def check_erased_before_unit(stack: ExitStack, program: Path) -> None:
+    """Payments from before the flow had a unit stay erased when the flow leaves Valkey."""
+    node = Node(stack, program, [Server(stack).url])
+
+    def put_flow(**settings: str) -> None:
+        windows = {"payments": {"of": "count", "over": "30d", "key": "card"}}
+        flow = {"flow": "pay", "fields": {"card": {"type": "string"}}, "windows": windows} | settings
+        changes = [{"kind": "flow", "name": "pay", "op": "put", "body": flow}]
+        change = {"request_id": "-".join(settings), "why": "a check", "changes": changes}
+        wait("the flow is applied", lambda: node.call("/v1/changes", change))
+
+    put_flow(window_store="valkey")
+    node.expect("pay", "erased", 0)
+    payment, _ = node.pay("pay", ["erased", "kept"])
+
+    put_flow(window_store="valkey", unit="card")
+    node.expect("pay", "erased", 1)
+    node.fetch("/v1/units/erased", method="DELETE")
+    wait("the count is erased", lambda: node.peek("pay", "erased")[0] == 0)
+
+    put_flow(unit="card")
+    node.expect("pay", "kept", 1)
+    node.expect("pay", "erased", 0)
+    decisions = node.call("/v1/decisions?flow=pay&input=true")["decisions"]
+    erased = [decision["decision_id"] for decision in decisions if decision.get("erased")]
+    require(erased == [payment["decision_id"]], f"these decisions are erased: {erased}")

@@ -38,6 +38,11 @@ class Process:
         if self.child:
             self.child.send_signal(number)
 
+    def stop(self) -> None:
+        if self.child:
+            self.child.terminate()
+            self.child.wait(timeout=120)
+
     def kill(self) -> None:
         if self.child:
             self.child.kill()

@@ -274,7 +274,15 @@ impl JournalCore {
         let removed_ms =
             if head.takes_out { self.removed_receipt(head.id, rest).ok()? } else { None };
         let received_ms = removed_ms.unwrap_or(head.received_ms);
-        super::valkey_outbox::entries_of_events(&self.keys, head, received_ms)
+        let mut entries = super::valkey_outbox::entries_of_events(&self.keys, head, received_ms)?;
+
+        let has_cursor = !head.takes_out && !rest.is_empty();
+        if has_cursor {
+            for (_, entry) in &mut entries {
+                entry.source = entry.source.of_backfill();
+            }
+        }
+        Some(entries)
     }
 
     /// Returns the time in a [`removal_note`]. Earlier releases wrote none, so the removed frame gives it.

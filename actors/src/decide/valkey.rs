@@ -15,6 +15,7 @@ use super::retry::FirstAttempt;
 use super::windows::Read;
 use crate::recording::{ReadSeries, RecordOrigin};
 use crate::windows::causes::Cause;
+use crate::windows::filling::UncheckedEvent;
 use crate::windows::readings::Reading;
 use crate::windows::reserved::Reserved;
 use crate::windows::valkey::Lookup;
@@ -43,6 +44,11 @@ impl Decision<'_> {
     ) {
         let (core, flow, as_of) = (self.core, &self.served.flow, session.as_of());
         let in_valkey = flow.definition().uses_valkey();
+        let is_present = as_of == self.timing.received_at;
+        let is_replay = origin.is_some()
+            && !is_present
+            && core.filling.mark_replay(flow.name(), UncheckedEvent::Request { as_of }).await;
+
         let series = core.recording.series_of_session(session);
         let reader = Source::new(id.0, self.shared_request, clock::now().0);
         let reserved = origin.map(|origin| self.reserve_events(session, &series, reader, origin));
@@ -57,7 +63,7 @@ impl Decision<'_> {
             reader,
             horizon: read.horizon.filter(|_| !is_retry),
             windows: queries.map(|(it, (_, series))| (&*it.read, &it.key, series.name())).collect(),
-            is_present: as_of == self.timing.received_at,
+            is_present,
             reserved: reserved.unwrap_or_default(),
             // Rules and journal keep half of the time that is left.
             deadline: Some(now + self.timing.deadline.saturating_duration_since(now) / 2),
@@ -87,7 +93,7 @@ impl Decision<'_> {
         let may_count_itself = self.use_first_readings(&series, &mut read.values, is_retry);
         read.causes.add_if(Cause::Retry, may_count_itself);
         read.causes.add_if(Cause::Evicted, found.has_lost || (found.was_evicted && is_unfilled));
-        self.add_report(session, read, found.lag_ms, found.is_partial);
+        self.add_report(session, read, found.lag_ms, found.is_partial || is_replay);
     }
 
     /// Returns the entries of the events that do not depend on the outcome, and notes them in `origin`.

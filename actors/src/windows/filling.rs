@@ -25,6 +25,7 @@ mod published;
 mod recount;
 mod recovered;
 mod removals;
+mod replays;
 pub(crate) mod replicas;
 mod report;
 mod restored;
@@ -61,6 +62,7 @@ use ledger::Statement;
 pub(crate) use plan::{Plan, window_id};
 pub(crate) use published::{BackfillClaim, BackfillClaims};
 pub use recovered::{has_counts_of, note_recovered};
+pub(crate) use replays::UncheckedEvent;
 pub(crate) use scan::Sources;
 pub use scan::is_decided_again;
 pub(crate) use valkey::ValkeyWindows;
@@ -87,6 +89,8 @@ pub(crate) struct Filling {
     corrupted: Vec<Range<Place>>,
     /// The time until which the journal lacks events, or [`COMPLETE`].
     lost_ms: AtomicI64,
+    /// A copy from the ledger, which decisions read without waiting for the disk.
+    replays: RwLock<replays::Replays>,
     /// Number of window keys that this process has used.
     keys: AtomicU64,
     /// Number of plans that brought a window.
@@ -148,6 +152,7 @@ impl Filling {
             ages: WindowAges::open(journal.folder(), journal.clone()),
             keys: AtomicU64::new(journal.window_key().is_some().into()),
             lost_ms: AtomicI64::new(journal.lost_until().map_or(COMPLETE, |until| until.0)),
+            replays: RwLock::default(),
             corrupted: journal.corrupted_segments(&recovery.damage),
             may_follow_records: AtomicBool::new(false),
             needs_checkpoint: AtomicBool::new(false),
@@ -229,6 +234,9 @@ impl Filling {
         }
 
         book.add_lost(self.lost_until_ms());
+        let only_in_valkey_ms = self.lost_until_ms().filter(|_| book.ledger.valkey_knows_more);
+        book.ledger.replays.set_lost_ms(self.journal.id().node().into(), only_in_valkey_ms);
+
         self.first_events.merge(&mut book.ledger.first_events_ms);
         book.store(&self.journal);
         if book.has_gap() {
@@ -239,6 +247,7 @@ impl Filling {
             self.journal.windows().set_coverage(Vec::new());
             tracing::error!("the flows have too many windows, so all are partial: remove some");
         }
+        self.replays.write().clone_from(&book.ledger.replays);
         self.peers.notify_record();
     }
 

@@ -7,6 +7,7 @@
 mod attempts;
 mod buckets;
 mod content;
+mod labels;
 mod outbox;
 mod receipts;
 mod tail;
@@ -29,6 +30,8 @@ pub const LANES: usize = 64;
 const PAIR: u128 = 1 << 64;
 /// The id that tells a mark from an erasure.
 const MARK_ID: u64 = 1;
+/// The id that tells the events of a backfill from those of a label.
+const BACKFILL_ID: u64 = 2;
 /// The time for which a mark keeps its key: that of the longest window.
 const MARK_LIFETIME_MS: i64 = 501 * DAY_MS;
 
@@ -127,6 +130,16 @@ impl Source {
     #[must_use]
     pub const fn of_record(self, recorded: TimestampMs) -> Self {
         Self { delay_ms: self.received_ms.saturating_sub(recorded.0), ..self }
+    }
+
+    /// Describes the same events as those of a backfill, which no removal names by their frame.
+    #[must_use]
+    pub const fn of_backfill(self) -> Self {
+        Self { id: BACKFILL_ID, ..self }
+    }
+
+    const fn is_label(&self) -> bool {
+        self.delay_ms != 0 && !self.takes_out && self.request.is_none() && self.id != BACKFILL_ID
     }
 
     /// Returns the time of its record. An erasure goes by that, whenever a label or a backfill arrives.

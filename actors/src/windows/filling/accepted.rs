@@ -73,12 +73,17 @@ impl Filling {
         let windows = self.marked_windows(book, &Cause::Inherited).into_iter();
         let cursors = windows.flat_map(|window| book.inherited_cursors(window));
         let times = cursors.filter_map(|(_, cursor)| Some(cursor.loss.as_ref()?.until_ms));
-        times.max().filter(|_| !book.has_gap())
+
+        let replayed = self.marked_windows(book, &Cause::Replayed).into_iter();
+        let replayed = replayed.filter_map(|window| Some(book.loss(window)?.until_ms));
+        times.chain(replayed).max().filter(|_| !book.has_gap())
     }
 
     /// Ends the doubt about the counts of inherited journals until a time. Blocking.
     pub(crate) fn accept_doubt(&self, accepted_ms: i64) {
         let Some(book) = &mut self.known.lock().book else { return };
+        book.ledger.replays.accept(accepted_ms);
+
         for pass in &book.passes {
             for (&window, entry) in &book.ledger.windows {
                 if let Some(cursor) = book.progress.get_mut(&pass.cursor_id(window))

@@ -287,7 +287,11 @@ impl Book {
             .lost_ms
             .filter(|_| entry.in_valkey && is_refilled && self.ledger.valkey_knows_more);
         let doubt = doubled_ms.map(|until_ms| Loss { until_ms, cause: Cause::Doubled });
-        loss.into_iter().chain(doubt).max_by_key(|it| it.until_ms)
+
+        let flow = entry.flow.as_deref().filter(|_| entry.in_valkey);
+        let replayed_ms = flow.and_then(|flow| self.ledger.replays.doubted_ms(flow));
+        let replayed = replayed_ms.map(|until_ms| Loss { until_ms, cause: Cause::Replayed });
+        loss.into_iter().chain(replayed).chain(doubt).max_by_key(|it| it.until_ms)
     }
 
     /// Returns the coverage with its notes, as batches carry it.
@@ -303,6 +307,9 @@ impl Book {
         // Members rely on these ranges, so they must outlast a crash.
         parts.extend(self.stored.iter().flat_map(list_ranges));
         parts.extend(self.list_backlogs(own));
+        if let Some(until_ms) = self.ledger.replays.lost_ms(own.id().node().into()) {
+            parts.insert(Note::OnlyInValkey.id(0, 0), Part::note(until_ms));
+        }
 
         let mut all = self.offsets(own);
         all.insert(Note::Writes.id(0, 0), Part::note(own.id().0.cast_signed()));

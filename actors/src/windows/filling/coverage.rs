@@ -86,6 +86,8 @@ pub(super) enum Note {
     Backfills = 16,
     /// For a removed member: its sequence number in a relay that has added counts, and has not ended.
     Relay = 17,
+    /// The time until which Valkey has counts of records that the node has lost.
+    OnlyInValkey = 18,
 }
 
 impl Note {

@@ -12,6 +12,8 @@ use verdict_config::time::DAY_MS;
 use verdict_journal::Place;
 use verdict_rules::window::EVER_MS;
 
+use super::replays::Replays;
+
 /// Hash of a window's definition. It is equal on all nodes.
 pub(super) type WindowId = u64;
 
@@ -57,12 +59,14 @@ pub(super) enum Cause {
     Inherited,
     /// Valkey has the counts of lost records, and the same events may have been added again.
     Doubled,
+    /// The same for requests and labels. They may as well be new, so an operator can accept this doubt.
+    Replayed,
 }
 
 impl Cause {
     /// Returns whether an import can complete the window.
     pub const fn ends_by_import(&self) -> bool {
-        !matches!(self, Self::Corrected | Self::Doubled)
+        !matches!(self, Self::Corrected | Self::Doubled | Self::Replayed)
     }
 }
 
@@ -229,6 +233,8 @@ pub(super) struct Ledger {
     /// Whether Valkey is older than that loss, and so has counts that no journal has.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub valkey_knows_more: bool,
+    #[serde(default, skip_serializing_if = "Replays::is_empty")]
+    pub replays: Replays,
     /// The time from which the windows have the events of each flow.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub first_events_ms: BTreeMap<String, i64>,

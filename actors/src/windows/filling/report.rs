@@ -22,6 +22,7 @@ fn describe_cause(cause: &Cause) -> String {
         Cause::Valkey => "Valkey has lost them, and the journal cannot send them again".to_owned(),
         Cause::Inherited => "it has only a part of the records from before a restore or a removal, or has some twice".into(),
         Cause::Doubled => "Valkey has the counts of lost records, and may have got the same events again".into(),
+        Cause::Replayed => "Valkey has the counts of lost records, and requests or labels that may repeat them have arrived since. If these were new, run `verdict admin losses accept`".into(),
         Cause::Unreadable => "records cannot be read".to_owned(),
         Cause::Erased => "it needs sensitive fields of erased units".to_owned(),
         Cause::Field(name) => format!("the field {name} did not exist, or had another type"),

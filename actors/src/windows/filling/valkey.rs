@@ -177,8 +177,8 @@ impl Filling {
         }
     }
 
-    /// Records whether Valkey has counts of lost records. A statement that rests on those ends if a lane
-    /// `is_set_back` to a time before the loss. Blocking.
+    /// Records whether Valkey has counts of lost records. A statement or an acceptance that rests on those
+    /// ends if a lane `is_set_back` to a time before the loss. Blocking.
     pub(crate) fn observe_valkey(&self, knows_more: bool, is_set_back: bool) {
         let Some(book) = &mut self.known.lock().book else { return };
         let knew_more = std::mem::replace(&mut book.ledger.valkey_knows_more, knows_more);
@@ -186,6 +186,9 @@ impl Filling {
         for entry in
             book.ledger.windows.values_mut().filter(|it| it.in_valkey && knew_more && is_set_back)
         {
+            if entry.lost_ms <= book.ledger.accepted_ms {
+                entry.valkey_lost_ms = entry.valkey_lost_ms.max(entry.lost_ms);
+            }
             if entry
                 .statement
                 .is_some_and(|it| (Some(it.from_ms)..=Some(it.at_ms)).contains(&entry.lost_ms))

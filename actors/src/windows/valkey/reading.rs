@@ -21,7 +21,7 @@ use super::cursor::Cursor;
 use super::feed::next_place;
 use super::key_read::KeyRequest;
 use super::view::View;
-use crate::windows::filling::window_id;
+use crate::windows::filling::{UncheckedEvent, window_id};
 use crate::windows::peers::{Horizon, WindowPeer};
 use crate::windows::reserved::Reservations;
 
@@ -137,7 +137,16 @@ impl Valkey {
             found.is_partial |= known_ms.is_some_and(|it| of_key.content.may_count_twice(it));
             found.readings.push(reading);
             found.has_lost |= of_key.has_lost;
-            let regions = lookup.state.regions_of_flow(read.counted_flow(flow.name()));
+
+            let counted_flow = read.counted_flow(flow.name());
+            if let Some(received_ms) = of_key.content.unchecked_label_ms()
+                && read.counts_labels()
+            {
+                let label = UncheckedEvent::Label { received_ms, span: query.span };
+                found.is_partial |= self.filling.mark_replay(counted_flow, label).await;
+            }
+
+            let regions = lookup.state.regions_of_flow(counted_flow);
             self.judge(
                 &of_key.view,
                 query,

@@ -8,6 +8,7 @@ use verdict_rules::window::{Bucket, WindowMeasure, WindowReading, WindowSeries};
 
 use super::attempts::{ATTEMPTS_MS, Attempts};
 use super::buckets::FoldedSeries;
+use super::labels::Labels;
 use super::receipts::Receipts;
 use super::tail::Tail;
 use super::{Entry, Layout, Source, StoredEvent, decode};
@@ -50,7 +51,10 @@ impl<'a> Parts<'a> {
     #[must_use]
     pub fn fold(&self, version: [u8; 6], now: TimestampMs, layout: Layout) -> Option<Vec<u8>> {
         let mut folded = Folded::decode(self.folded)?;
-        let Tail { entries, last_table } = Tail::decode(self.tail)?;
+        let Tail { mut entries, last_table } = Tail::decode(self.tail)?;
+        let labels = folded.labels.drop_repeats(&mut entries);
+        folded.labels.append(labels);
+
         let mut entries = without_taken_out(entries);
         let is_young =
             |it: &&Entry| it.source.request.is_some() && it.source.received_ms > now.0 - YOUNG_MS;
@@ -86,6 +90,8 @@ pub struct Folded {
     attempts: Attempts,
     #[serde(skip, default = "Receipts::unknown")]
     receipts: Receipts,
+    #[serde(skip)]
+    labels: Labels,
 }
 
 impl Folded {
@@ -99,11 +105,12 @@ impl Folded {
         let receipts = Receipts::take(&mut bytes)?;
         let missing_until_ms = decode(&mut bytes)?;
         let attempts = decode(&mut bytes)?;
+        let labels = decode(&mut bytes)?;
         let mut series = Vec::new();
         while !bytes.is_empty() {
             series.push(FoldedSeries::take(&mut bytes)?);
         }
-        Some(Self { missing_until_ms, series, attempts, receipts })
+        Some(Self { missing_until_ms, series, attempts, receipts, labels })
     }
 
     /// Returns whether all its events were received after a time.
@@ -123,6 +130,7 @@ impl Folded {
         self.receipts.put(&mut bytes);
         encode_into(&mut bytes, &self.missing_until_ms);
         encode_into(&mut bytes, &self.attempts);
+        encode_into(&mut bytes, &self.labels);
         self.series.iter().for_each(|series| series.put(&mut bytes));
         bytes
     }
@@ -197,12 +205,15 @@ pub struct Content {
     folded: Arc<Folded>,
     entries: Vec<Entry>,
     has_reader: bool,
+    unchecked_label_ms: Option<i64>,
 }
 
 impl Content {
-    /// Keeps one attempt of each request, and none of the reader's own.
+    /// Keeps one attempt of each request and label, and none of the reader's own.
     #[must_use]
-    pub fn new(folded: Arc<Folded>, entries: Vec<Entry>, reader: &Source) -> Self {
+    pub fn new(folded: Arc<Folded>, mut entries: Vec<Entry>, reader: &Source) -> Self {
+        let unchecked_label_ms = folded.labels.drop_repeats(&mut entries).unchecked_ms;
+
         let mut entries = without_taken_out(entries);
         let mut seen: HashedMap<u64, i64> = HashedMap::default();
         seen.extend(reader.request.map(|request| (request, reader.received_ms)));
@@ -218,7 +229,13 @@ impl Content {
         let has_reader = reader.request.is_some_and(|own| {
             folded.attempts.has(own) || entries.iter().any(|it| it.source.request == Some(own))
         });
-        Self { folded, entries, has_reader }
+        Self { folded, entries, has_reader, unchecked_label_ms }
+    }
+
+    /// Returns the receipt of the newest label that arrived after the key had begun to forget labels.
+    #[must_use]
+    pub const fn unchecked_label_ms(&self) -> Option<i64> {
+        self.unchecked_label_ms
     }
 
     /// Returns whether the values may have the reader's first attempt, or another request twice. The node

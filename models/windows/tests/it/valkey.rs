@@ -287,3 +287,39 @@ fn buckets_have_their_times_of_receipt_where_an_erasure_reads_them() {
     }
     assert_eq!(bytes[11..23], [[0_u8; 6], [u8::MAX; 6]].concat());
 }
+
+#[test]
+fn a_repeated_label_counts_once_and_a_backfill_counts_each_record() {
+    let mut bytes = vec![0; 10];
+    for round in 1..=4 {
+        let label = Source::new(77, None, after(round).0).of_record(after(-500));
+        append(&mut bytes, label, events(1, NOW, 5));
+        append(&mut bytes, label.of_backfill(), events(1, NOW, 5));
+        if round % 2 == 0 {
+            bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+        }
+
+        let read = content(&bytes, None).unwrap().read(query(1, Count, NOW), None, false);
+        assert_eq!(read.value, Ok(Value::Int(1 + round)));
+    }
+}
+
+#[test]
+fn a_key_that_has_forgotten_labels_reports_each_later_one() {
+    let mut bytes = vec![0; 10];
+    let add_labels = |bytes: &mut Vec<u8>, ids: std::ops::Range<u128>, at: i64| {
+        for id in ids {
+            let label = Source::new(id << 32, None, after(at).0).of_record(after(-500));
+            append_as(Layout::Compact, bytes, label, &events(1, NOW, 5)[..1]);
+        }
+        let in_tail = content(bytes, None).unwrap().unchecked_label_ms();
+
+        *bytes = Parts::split(bytes).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+        assert_eq!(content(bytes, None).unwrap().unchecked_label_ms(), in_tail);
+        in_tail
+    };
+
+    assert_eq!(add_labels(&mut bytes, 1..2_100, 1), None);
+    assert_eq!(add_labels(&mut bytes, 2_000..2_100, 2), None);
+    assert_eq!(add_labels(&mut bytes, 1..2, 3), Some(after(3).0));
+}

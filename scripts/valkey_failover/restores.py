@@ -1,0 +1,106 @@
+"""A restore of Verdict, beside a Valkey that still has the counts of the lost records."""
+
+import os
+import shutil
+import subprocess
+from contextlib import ExitStack
+from datetime import UTC, datetime
+from pathlib import Path
+
+from deploy_checks.common import Json, require, wait
+
+from .labels import charge_back, put_label_flow
+from .processes import KEY, Node, Server
+
+
+def command(node: Node, *words: str) -> None:
+    variables = {"VERDICT_API_KEY": KEY, "VERDICT_URL": f"http://127.0.0.1:{node.port}"}
+    done = subprocess.run(
+        [node.program, *words], cwd=node.folder, env=os.environ | variables, capture_output=True, check=False
+    )
+    require(done.returncode == 0, f"{words} failed: {done.stderr!r}")
+
+
+def start_with_store(stack: ExitStack, program: Path, server: Server) -> Node:
+    store = Path("store").resolve()
+    store.mkdir()
+    return Node(stack, program, [server.url], {"archive.url": str(store)})
+
+
+def accept_losses(node: Node) -> None:
+    def list_open() -> list[Json]:
+        return [loss for loss in node.call("/v1/admin/losses")["losses"] if not loss.get("accepted_by")]
+
+    wait("a loss is open", list_open)
+    command(node, "admin", "losses", "accept", "--why", "a check")
+
+
+def restore(node: Node) -> None:
+    node.stop()
+    shutil.rmtree(node.folder / "data")
+    command(node, "restore", "--config", "node.toml")
+
+    node.start()
+    accept_losses(node)
+
+
+def check_resent_label(stack: ExitStack, program: Path) -> None:
+    """Chargebacks that are sent again after a restore count once, and a new one counts too."""
+    node = start_with_store(stack, program, Server(stack))
+    put_label_flow(node)
+    node.expect("pay", "card", 0)
+
+    # So many that the key folds some of them into its buckets.
+    payments = node.pay("pay", ["card"] * 60)
+    command(node, "backup")
+    for payment in payments[1:]:
+        charge_back(node, payment)
+
+    restore(node)
+    node.expect("pay", "card", 59)
+    for payment in payments:
+        charge_back(node, payment)
+    node.expect("pay", "card", 60)
+
+
+def check_resent_busy_label(stack: ExitStack, program: Path) -> None:
+    """A key with more chargebacks than it remembers has a mark when one is sent again after a restore."""
+    node = start_with_store(stack, program, Server(stack))
+    put_label_flow(node)
+    node.expect("pay", "card", 0)
+
+    payments = [payment for _ in range(22) for payment in node.pay("pay", ["card"] * 100)]
+    command(node, "backup")
+    for payment in payments:
+        charge_back(node, payment)
+    node.expect("pay", "card", len(payments))
+
+    restore(node)
+    node.expect("pay", "card", len(payments))
+    charge_back(node, payments[0])
+    wait("the count has a mark", lambda: node.peek("pay", "card") == (len(payments) + 1, ["windows_partial"]))
+    wait("the status names the doubt", lambda: "may repeat them" in node.warnings())
+
+
+def check_resent_payment(stack: ExitStack, program: Path) -> None:
+    """After a restore, a resent payment marks its windows at any member, and so does the loss of the kept counts."""
+    server = Server(stack)
+    node = start_with_store(stack, program, server)
+    node.put_flow("pay", "30d")
+    command(node, "backup")
+
+    payment = {"as_of": datetime.now(UTC).isoformat(), "input": {"card": "card"}}
+    node.call("/v1/decisions/pay", payment)
+    restore(node)
+    member = Node(stack, program, [server.url], {"cluster.join": node.call("/v1/admin/tokens", {})["token"]})
+    member.expect("pay", "card", 1)
+
+    require("windows_partial" in member.call("/v1/decisions/pay", payment)["degraded"], "the resent one has no mark")
+    wait("the status names the doubt", lambda: "may repeat them" in member.warnings())
+    wait("the other node has the mark", lambda: node.peek("pay", "card") == (2, ["windows_partial"]))
+    accept_losses(node)
+    node.expect("pay", "card", 2)
+
+    server.ask("flushall")
+    wait("the status names the loss", lambda: "Valkey has lost them" in node.warnings())
+    wait("the lower count has a mark", lambda: node.peek("pay", "card") == (1, ["windows_partial"]))
