@@ -21,6 +21,7 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "erased-pair": labels.check_erased_pair,
     "erased-replica": labels.check_erased_replica,
     "erased-before-unit": labels.check_erased_before_unit,
+    "erased-before-restore": restores.check_erased_before_restore,
     "resent-busy-label": restores.check_resent_busy_label,
     "resent-label": restores.check_resent_label,
     "resent-payment": restores.check_resent_payment,

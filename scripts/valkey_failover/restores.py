@@ -104,3 +104,34 @@ def check_resent_payment(stack: ExitStack, program: Path) -> None:
     server.ask("flushall")
     wait("the status names the loss", lambda: "Valkey has lost them" in node.warnings())
     wait("the lower count has a mark", lambda: node.peek("pay", "card") == (1, ["windows_partial"]))
+
+
+def check_erased_before_restore(stack: ExitStack, program: Path) -> None:
+    """An erased card stays erased after a rollback of its flow's unit, and in a backup from before that unit."""
+    node = start_with_store(stack, program, Server(stack))
+
+    def put_flow(step: str, unit: str | None) -> None:
+        flow = {"flow": "pay", "unit": unit, "fields": {"card": {"type": "string", "sensitive": True}}}
+        changes = [{"kind": "flow", "name": "pay", "op": "put", "body": flow}]
+        change = {"request_id": step, "why": "a check", "changes": changes}
+        wait("the flow is applied", lambda: node.call("/v1/changes", change))
+
+    def require_erased(moment: str) -> None:
+        records = node.fetch("/v1/records")
+        require("card-kept" in records and "card-gone" not in records, f"the records {moment}: {records}")
+
+    put_flow("first", None)
+    node.pay("pay", ["card-gone", "card-kept"])
+    command(node, "backup")
+
+    put_flow("with a unit", "card")
+    wait("the unit has its decision", lambda: node.call("/v1/units/card-gone")["decisions"])
+    node.fetch("/v1/units/card-gone", method="DELETE")
+
+    put_flow("back", None)
+    node.stop()
+    node.start()
+    require_erased("after a rollback and a restart")
+
+    restore(node)
+    require_erased("after a restore")

@@ -51,6 +51,7 @@ impl JournalCore {
             for (id, note) in notes.iter().filter_map(|note| Some((note.id?, note))) {
                 let known = retention.unscrubbed.entry(id).or_insert(i64::MIN);
                 *known = self.erased_until_ms(id, note).max(*known);
+                retention.policy.keep_unit_fields(&note.unit_fields);
             }
         })?;
         for note in &notes {

@@ -39,7 +39,8 @@ pub struct Policy {
     /// The field with the currency, for each served flow that has one. The released file lacks it.
     #[serde(skip)]
     pub currency_fields: BTreeMap<String, String>,
-    /// The `unit` of each served flow that has one. It also applies to older records without a unit.
+    /// The last `unit` of each flow that has had one. It also applies to records without a unit.
+    /// The file has it after the released part.
     #[serde(skip)]
     pub unit_fields: BTreeMap<String, String>,
     /// The cluster's key of units.
@@ -78,6 +79,13 @@ impl Policy {
         }
         let flow = self.flows.get(flow.strip_prefix(IMPORT_PREFIX).unwrap_or(flow));
         flow.and_then(|flow| flow.keep_days).unwrap_or(default)
+    }
+
+    /// Adds earlier unit fields for the flows that have none now.
+    pub(super) fn keep_unit_fields(&mut self, earlier: &BTreeMap<String, String>) {
+        for (flow, field) in earlier.iter().filter(|(flow, _)| self.flows.contains_key(*flow)) {
+            self.unit_fields.entry(flow.clone()).or_insert_with(|| field.clone());
+        }
     }
 
     /// Returns the unit of a record from before its flow had a `unit`, from the parts of its input.
@@ -159,7 +167,11 @@ impl RetentionFile {
         damage: &mut Vec<CorruptedRange>,
     ) -> Result<Self, JournalError> {
         let parse = |body: &[u8]| {
-            read_head::<Retention>(body).map(|(retention, _)| (retention, body.to_vec()))
+            let (mut retention, rest) = read_head::<Retention>(body)?;
+            if !rest.is_empty() {
+                (retention.policy.unit_fields, _) = read_head(rest)?;
+            }
+            Ok::<_, String>((retention, body.to_vec()))
         };
         let stored = RETENTION.try_read(folder, parse)?;
         if stored.is_corrupted() {

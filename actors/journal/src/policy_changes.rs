@@ -25,6 +25,7 @@ impl JournalCore {
         change(&mut next);
         let mut bytes = Vec::new();
         push_head(&mut bytes, &next).map_err(JournalError::Failed)?;
+        push_head(&mut bytes, &next.policy.unit_fields).map_err(JournalError::Failed)?;
         self.retention.current.store(Arc::new(next));
         if *stored != bytes && self.role != JournalRole::Copy {
             RETENTION.write(&self.folder, &bytes)?;
@@ -75,10 +76,19 @@ impl Journal {
         for (name, flow) in &known.policy.flows {
             policy.flows.entry(name.clone()).or_insert_with(|| flow.clone());
         }
+
+        // A rollback of `unit` must not bring erased records back.
+        policy.keep_unit_fields(&known.policy.unit_fields);
         if known.policy == policy && known.served == served {
             return Ok(());
         }
-        let stored = core.update_retention(|it| (it.policy, it.served) = (policy, served));
+
+        let stored = core.update_retention(|retention| {
+            // The note of an erasure may have added one meanwhile.
+            policy.keep_unit_fields(&retention.policy.unit_fields);
+            retention.policy = policy;
+            retention.served = served;
+        });
         core.maintenance.wake();
         stored
     }

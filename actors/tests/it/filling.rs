@@ -457,14 +457,19 @@ async fn the_outcome_of_an_imported_event_counts_once_in_present_and_later_windo
         node.wait_until_filled().await;
         assert_eq!(windows.map(|window| node.value(window, "a")), [3.0, 6.0]);
     }
-    the_label_of_an_erased_unit_adds_nothing(&node).await;
+
+    flow["windows"]["of_shop"] =
+        json!({"of": "count", "over": "1d", "key": "shop", "where": positive});
+    flow["fields"]["shop"] = json!({"type": "symbol"});
+    node.change(&flow, &["windows.frauds", "windows.of_shop"]).await;
+    the_label_of_an_erased_unit_counts_only_for_its_shop(&node).await;
 }
 
-async fn the_label_of_an_erased_unit_adds_nothing(node: &Node) {
+async fn the_label_of_an_erased_unit_counts_only_for_its_shop(node: &Node) {
     let mut chargebacks: Vec<verdict_actors::NewOutcomeInput> = Vec::new();
     for card in ["erased", "kept"] {
         // Only a record with a sensitive field has a key to erase.
-        let input = json!({"card": card, "amount": 1, "holder": "h"});
+        let input = json!({"card": card, "amount": 1, "holder": "h", "shop": "kiosk"});
         let paid = json_of(&decide(&node.handle, "payment", request(input)).await.unwrap());
         let id = &paid["decision_id"];
         let outcome = json!({"id": card, "decision_id": id, "metric": "chargeback", "value": true});
@@ -474,6 +479,7 @@ async fn the_label_of_an_erased_unit_adds_nothing(node: &Node) {
     node.handle.outcomes().record_outcomes(chargebacks).await.unwrap();
     until("the other label counts", || node.value("windows.frauds", "kept") == 1.0).await;
     assert_eq!(node.value("windows.frauds", "erased"), 0.0);
+    until("both labels count for the shop", || node.value("windows.of_shop", "kiosk") == 2.0).await;
 }
 
 fn history(at: TimestampMs) -> HistoryImport {

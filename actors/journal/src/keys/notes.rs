@@ -3,7 +3,7 @@
 //! A note names its unit by hashes under the journal's master key, so it may be stored anywhere. The
 //! file `erasures` has one note of JSON on each line, and the next opening makes tombstones of them.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -14,7 +14,7 @@ use verdict_experiments::event::UnitId;
 
 use super::slots::{self, SLOT_BYTES};
 use super::{CLOCK_DIFFERENCE_MAX_MS, Keys, derive, key_name, keyed_hash, read_master};
-use crate::{JournalError, files};
+use crate::{JournalError, Policy, files};
 
 pub const FILE_NAME: &str = "erasures";
 /// The file of slots, within a journal's folder.
@@ -33,6 +33,9 @@ pub struct ErasureNote {
     /// The tag of its long series.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub series: Option<verdict_windows::UnitTag>,
+    /// The `unit` of each flow, for a backup from before the flow had one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) unit_fields: BTreeMap<String, String>,
     pub(crate) ordered_ms: i64,
     /// The last time of receipt that is erased.
     pub(crate) until_ms: i64,
@@ -72,7 +75,14 @@ impl ErasureNote {
             false
         })?;
         let units = std::iter::once(first).chain(second).collect();
-        Ok(Self { units, keys, id, series, ordered_ms, until_ms: now.min(tolerated(ordered_ms)) })
+        let until_ms = now.min(tolerated(ordered_ms));
+        Ok(Self { units, keys, id, series, unit_fields: BTreeMap::new(), ordered_ms, until_ms })
+    }
+
+    /// Adds the fields by which the flows name their units at the time of the erasure.
+    #[must_use]
+    pub fn with_unit_fields(self, policy: &Policy) -> Self {
+        Self { unit_fields: policy.unit_fields.clone(), ..self }
     }
 }
 

@@ -143,7 +143,9 @@ fn upload(cluster: &Records, runtime: &Handle, path: PathBuf) -> Step<()> {
         places.publish(&own)?;
     }
 
+    let policy = runtime.journals().current().policy();
     let put = |journal: JournalId, note: ErasureNote| -> Step<()> {
+        let note = note.with_unit_fields(&policy);
         let cluster_id = Some(own.cluster_id.clone());
         let note = serde_json::to_vec(&StoredNote { unit, ordered, note, cluster_id })?;
         Ok(places.data.put(&note_object(&own, journal, id), &note)?)

@@ -70,10 +70,13 @@ fn count_label(
     if super::doubles::first_decision(core, id)?.is_some() {
         return Ok(());
     }
-    if stored.sensitive == Sensitive::Erased {
-        count_uncounted("erased");
-        return Ok(core.journals.own.renew_erasure_marks(journal, stored.written_at())?);
+
+    // The label still counts for the fields that the erasure has left, as in a backfill.
+    let is_erased = stored.sensitive == Sensitive::Erased;
+    if is_erased {
+        core.journals.own.renew_erasure_marks(journal, stored.written_at())?;
     }
+
     let mut outcomes = stored_outcomes(journal, id)?;
     let first_new = outcomes.len();
     outcomes.extend(new);
@@ -86,6 +89,10 @@ fn count_label(
     } else {
         label_events(&readers, id, &core.recording.decode(&stored)?, &outcomes)
     };
+    if is_erased && labels.is_empty() {
+        count_uncounted("erased");
+    }
+
     for label in labels.iter().filter(|label| label.outcome >= first_new) {
         // The node that is gone may have counted the label, and lost only the outcome.
         if journal.role() != JournalRole::Own && journal.window_events_once(label.once)?.is_some() {

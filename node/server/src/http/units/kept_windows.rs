@@ -18,7 +18,7 @@ const SHORT_MS: i64 = 90 * DAY_MS;
 /// The time after which no window has a count left.
 const LONG_MS: i64 = 501 * DAY_MS;
 const LEFT_BEHIND: &str = "Earlier decisions with another unit are not erased. \
-    The earlier counts stay until they expire, and a rollback of `unit` brings them back.";
+    The earlier counts stay until they expire, and a rollback or a restore of the earlier flow brings them back.";
 
 /// A version of a flow that a change has replaced or deleted.
 struct EarlierFlow<'a> {
