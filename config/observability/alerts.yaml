@@ -1,4 +1,4 @@
-# Alert rules for Prometheus (docs/monitoring/telemetry.md). They expect the job `verdict` for one cluster.
+# Alert rules for Prometheus (docs/internals/monitoring/telemetry.md). They expect the job `verdict` for one cluster.
 # The gauges of models are NaN without data. `>= 0` keeps such a node out of an average.
 # Only rules with the label `page` should wake a person. Each fires once for a cause, not for each node.
 groups:

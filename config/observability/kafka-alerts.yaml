@@ -1,4 +1,4 @@
-# Alert rules for the bridge to Kafka (docs/clients/kafka.md). They expect the job `verdict-kafka`.
+# Alert rules for the bridge to Kafka (docs/internals/clients/kafka.md). They expect the job `verdict-kafka`.
 groups:
   - name: verdict-kafka
     rules:

@@ -60,7 +60,7 @@ class Client:
         return node.request("/v1/decisions/order", {"input": {"card": "first"}})[0] == 200
 
     def post(self, path: str, body: Json) -> Json:
-        """Retries as docs/applications.md says: with the same id, after no response, 429 or 503."""
+        """Retries as docs/internals/applications.md says: with the same id, after no response, 429 or 503."""
         body = {"request_id": str(uuid.uuid4()), **body}
         start = time.monotonic()
         while True:

@@ -27,7 +27,7 @@ def check_unit() -> str:
     require(done.returncode == 0 and "verdict.service" not in done.stderr, f"the unit is valid: {done.stderr}")
     run("systemd-analyze", "security", "--offline=true", "--threshold=20", "./verdict.service")
 
-    # The edits of docs/deploy/debian.md. All machines get the same files.
+    # The edits of docs/internals/deploy/debian.md. All machines get the same files.
     names = ["a.example", "b.example", "c.example"]
     settings = read_file("usr/share/verdict-node/node.toml").replace('address = "127.0.0.1:7700"\n', "")
     settings = settings.replace("peers = []", f"peers = {json.dumps([f'{name}:7701' for name in names])}")

@@ -16,7 +16,7 @@ NODES = "app.kubernetes.io/name=verdict"
 
 def read_block(page: str, heading: str, language: str) -> str:
     """Returns the first block of code below a heading."""
-    text = (ROOT / "docs/deploy" / page).read_text().partition(f"# {heading}\n")[2]
+    text = (ROOT / "docs/internals/deploy" / page).read_text().partition(f"# {heading}\n")[2]
     return str(re.findall(f"```{language}\n(.*?)```", text, re.DOTALL)[0])
 
 

@@ -65,6 +65,6 @@ def read_script(name: str) -> str:
 
 def documented_user(password: str) -> list[str]:
     """Returns the name and the rules in the manual's ACL line."""
-    page = (ROOT / "docs/regions/valkey-storage.md").read_text()
+    page = (ROOT / "docs/internals/regions/valkey-storage.md").read_text()
     line = page.partition("\nACL SETUSER ")[2].splitlines()[0]
     return [word.replace("PASSWORD", password) for word in line.split()]

@@ -113,7 +113,7 @@ class Window:
         if key is None:
             return None
 
-        # docs/rules.md: a window is 60 whole buckets, and ends with the bucket of the request.
+        # docs/reference/rules.md: a window is 60 whole buckets, and ends with the bucket of the request.
         end = (now // self.bucket + 1) * self.bucket
         start = end - WINDOW_BUCKETS * self.bucket
         return Decimal(sum(value for at, value in self.events[key] if start <= at < end))

@@ -1,4 +1,4 @@
-"""The programs of docs/clients/go-java.md, built on what openapi-generator makes, against a node and broken proxies.
+"""The programs of docs/internals/clients/go-java.md, built on what openapi-generator makes, against a node and broken proxies.
 
 Usage: generated.py PATH-OF-VERDICT BASE_PORT FOLDER JAVA_CLASS_PATH (it starts and stops a node of its own)
 """
@@ -21,7 +21,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs/clients/go-java.md").read_text()
+PAGE = (Path(__file__).resolve().parents[2] / "docs/internals/clients/go-java.md").read_text()
 # These short runs are over before the second compiler of the JVM pays off.
 QUICK_JVM = "-XX:TieredStopAtLevel=1"
 # The deadline of runs that must get a decision, in seconds.

@@ -1,6 +1,6 @@
 //! Prequential comparison of the retraining with baselines and with river.
 //!
-//! `scripts/verify-learning` writes the streams and runs this program. `docs/figures.md` explains
+//! `scripts/verify-learning` writes the streams and runs this program. `docs/internals/figures.md` explains
 //! the figures. Usage: `streams FOLDER [--strict] [NAME=NETWORK=KEYS-AS-JSON ...]`. The first
 //! contestant is the judged one.
 

@@ -1,4 +1,4 @@
-//! Simulations of the controller. It prints the tables of `docs/figures.md`, and fails if a target is missed.
+//! Simulations of the controller. It prints the tables of `docs/internals/figures.md`, and fails if a target is missed.
 //!
 //! `scripts/simulate-rollouts [errors] [year] [auc] [quiet]`; the default is all of them.
 

@@ -1,4 +1,4 @@
-//! False positives and power under 100 looks. It prints the tables of `docs/figures.md`.
+//! False positives and power under 100 looks. It prints the tables of `docs/internals/figures.md`.
 //!
 //! `cargo bench -p verdict-stats --bench peeking -- RUNS`; the default is 1,000 runs. It fails if the
 //! false positives of a valid test exceed alpha by more than three standard errors.

@@ -14,7 +14,7 @@ from conftest import ROOT
     [("python", "python", "approve"), ("typescript", "js", "approve"), ("protocols", "python", "fraud")],
 )
 def test_the_examples_of_a_page_run(cluster, encoder, page, language, printed):
-    text = (ROOT / f"docs/clients/{page}.md").read_text()
+    text = (ROOT / f"docs/internals/clients/{page}.md").read_text()
     code = "\n".join(re.findall(rf"^```{language}\n(.*?)^```", text, re.M | re.S))
     command = [sys.executable, "-"] if language == "python" else ["node", "--input-type=module"]
     variables = {**os.environ, "VERDICT_URL": cluster.urls[0], "VERDICT_API_KEY": cluster.key}

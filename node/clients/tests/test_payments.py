@@ -1,4 +1,4 @@
-"""The handlers of docs/payments.md, with the providers' own libraries. The test makes and signs the events."""
+"""The handlers of docs/guide/chargebacks.md, with the providers' own libraries. The test makes and signs the events."""
 
 import base64
 import datetime
@@ -16,7 +16,7 @@ import verdict
 
 STRIPE_SECRET = "whsec_of_a_test"
 ADYEN_KEY = "0123456789ABCDEF" * 4
-PAGE = (ROOT / "docs/payments.md").read_text()
+PAGE = (ROOT / "docs/guide/chargebacks.md").read_text()
 
 
 def read_block(language: str) -> str:

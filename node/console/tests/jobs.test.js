@@ -1,4 +1,4 @@
-// The twelve jobs of docs/console.md on the demo, each signed on in its role, and within the clicks that the page states.
+// The twelve jobs of docs/guide/console.md on the demo, each signed on in its role, and within the clicks that the page states.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -10,7 +10,7 @@ import { audit, eventually, openTab, settle } from "./support.js";
 
 const ROLES = { analyst: "viewer", reviewer: "reviewer", editor: "editor", lead: "releaser", operator: "operator" };
 const CARD = "tok_of_this_test";
-const manual = readFileSync(new URL("../../../docs/console.md", import.meta.url), "utf8");
+const manual = readFileSync(new URL("../../../docs/guide/console.md", import.meta.url), "utf8");
 const stated = [...manual.matchAll(/^\| ([^|]+) \| ([a-z, ]+) \| (\d+) \|/gm)];
 const host = `127.0.0.1:${9_950 + (process.pid % 4) * 10}`;
 const tabs = new Map();

@@ -29,7 +29,7 @@ fn run_page(folder: &Path, page: &str) -> Json {
 #[test]
 fn trees_learn_the_loans_and_options_that_cannot_apply_are_refused() {
     let folder = tempfile::tempdir().unwrap();
-    let report = run_page(folder.path(), include_str!("../../../docs/models/trees.md"));
+    let report = run_page(folder.path(), include_str!("../../../docs/internals/models/trees.md"));
     assert!(report["auc"].as_f64().unwrap() > 0.8, "{report}");
     for (options, fault) in [
         ("--derive", "does not use --derive"),
@@ -51,7 +51,8 @@ fn trees_learn_the_loans_and_options_that_cannot_apply_are_refused() {
 #[test]
 fn an_edit_of_the_scorecard_changes_its_scores() {
     let folder = tempfile::tempdir().unwrap();
-    let report = run_page(folder.path(), include_str!("../../../docs/models/scorecards.md"));
+    let report =
+        run_page(folder.path(), include_str!("../../../docs/internals/models/scorecards.md"));
     assert!(report["auc"].as_f64().unwrap() > 0.8, "{report}");
     fs::write(folder.path().join("card/scorecard.csv"), "column,bin,points\n,base,600\n").unwrap();
     let line = "verdict eval --model card --data docs/examples/loans-new.csv --label result";

@@ -1,4 +1,4 @@
-# The values of the chart, with their defaults. docs/deploy/kubernetes.md explains them.
+# The values of the chart, with their defaults. docs/internals/deploy/kubernetes.md explains them.
 
 image:
   # Build the image with scripts/deploy/Containerfile, and push it to a registry of yours.
@@ -38,7 +38,7 @@ tls:
 settings: {}
 
 storage:
-  # To change it later, follow "Growing the volumes" in docs/deploy/kubernetes.md.
+  # To change it later, follow "Growing the volumes" in docs/internals/deploy/kubernetes.md.
   size: 20Gi
   # If empty, the default class.
   className: ""
@@ -48,7 +48,7 @@ resources:
   requests: { cpu: 500m, memory: 1Gi }
   limits: { memory: 1Gi }
 
-# The store of backups and of the archive (docs/records/backups.md). Give `url` or `existingClaim`, or there is no backup.
+# The store of backups and of the archive (docs/internals/records/backups.md). Give `url` or `existingClaim`, or there is no backup.
 backup:
   # s3://BUCKET/PREFIX
   url: ""
@@ -67,7 +67,7 @@ backup:
     # A Secret with access-key and secret-key.
     existingSecret: ""
 
-# Valkey or Redis, for flows with `window_store: valkey` (docs/regions/valkey.md).
+# Valkey or Redis, for flows with `window_store: valkey` (docs/internals/regions/valkey.md).
 valkey:
   # redis://HOST:PORT, or rediss://HOST:PORT for TLS
   addresses: []
@@ -78,7 +78,7 @@ valkey:
   # A Secret with the `tls.crt` and `tls.key` of a client certificate.
   certSecret: ""
 
-# A Job that begins a new cluster on one pod's volume, while no node runs (docs/deploy/disaster.md).
+# A Job that begins a new cluster on one pod's volume, while no node runs (docs/internals/deploy/disaster.md).
 # Give these values to `helm template` only: a release that has them runs no node, also after a rollback to it.
 recovery:
   # "restore" reads a backup. "recover" continues from the volume's own state.

@@ -1,4 +1,4 @@
-# Three nodes, Prometheus and Grafana on one machine (docs/deploy/compose.md). All ports are on loopback.
+# Three nodes, Prometheus and Grafana on one machine (docs/internals/deploy/compose.md). All ports are on loopback.
 name: verdict
 
 x-confined: &confined

@@ -1,4 +1,4 @@
-//! Check of `docs/codes.md`, the table of messages: each code once, with its title, an example of a
+//! Check of `docs/reference/codes.md`, the table of messages: each code once, with its title, an example of a
 //! message and the advice.
 //!
 //! The test causes each message by a node or a command. Where that needs a broken disk or other
@@ -409,8 +409,8 @@ fn cell(text: &str) -> String {
 #[test]
 fn the_table_of_messages_has_each_code_once_and_says_what_people_read() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
-    let file = file.join("docs/codes.md");
-    let text = std::fs::read_to_string(&file).expect("docs/codes.md");
+    let file = file.join("docs/reference/codes.md");
+    let text = std::fs::read_to_string(&file).expect("docs/reference/codes.md");
     let written = rows(&text);
     let mut messages = Messages::new();
     by_commands(&mut messages);
@@ -455,10 +455,18 @@ fn the_table_of_messages_has_each_code_once_and_says_what_people_read() {
     }
     if std::env::var_os("WRITE_CODES").is_some() {
         let head = text.split("| VD").next().expect("a head");
-        std::fs::write(&file, format!("{head}{table}")).expect("docs/codes.md");
+        std::fs::write(&file, format!("{head}{table}")).expect("docs/reference/codes.md");
     }
-    assert_eq!(written.len(), Code::ALL.len(), "docs/codes.md has other codes, or lacks some");
-    assert!(wrong.is_empty(), "rows of docs/codes.md differ or are absent: {}", wrong.join(", "));
+    assert_eq!(
+        written.len(),
+        Code::ALL.len(),
+        "docs/reference/codes.md has other codes, or lacks some"
+    );
+    assert!(
+        wrong.is_empty(),
+        "rows of docs/reference/codes.md differ or are absent: {}",
+        wrong.join(", ")
+    );
     let excused: Vec<&str> = ELSEWHERE.iter().map(|(code, _)| code.as_str()).collect();
     let silent: Vec<&str> = Code::ALL.iter().map(|code| code.as_str()).collect();
     let silent = silent.into_iter().filter(|code| !messages.contains_key(*code));

@@ -1,4 +1,4 @@
-//! Tests that run the printed commands of `README.md`, `docs/tutorials`, `docs/git.md` and `docs/models.md`.
+//! Tests that run the printed commands of `README.md`, `docs/tutorials`, `docs/guide/git.md` and `docs/internals/models.md`.
 //!
 //! The commands come from the files, so the text cannot differ from what works. Only the node's
 //! ports differ, set by the environment, because tests run in parallel.
@@ -14,11 +14,11 @@ use verdict_tests::ports::PortBlock;
 
 use crate::process::{KEY, Node, VERDICT};
 
-const HISTORY_TUTORIAL: &str = "docs/tutorials/history.md";
-const FIRST_TUTORIAL: &str = "docs/tutorials/first-decision.md";
-const OWN_FLOW_TUTORIAL: &str = "docs/tutorials/own-flow.md";
-const CSV_TUTORIAL: &str = "docs/tutorials/csv-to-flow.md";
-const ENCODER_TUTORIAL: &str = "docs/tutorials/encoder.md";
+const HISTORY_TUTORIAL: &str = "docs/guide/own-data.md";
+const FIRST_TUTORIAL: &str = "docs/guide/quickstart.md";
+const OWN_FLOW_TUTORIAL: &str = "docs/guide/write-a-rule.md";
+const CSV_TUTORIAL: &str = "docs/guide/train.md";
+const ENCODER_TUTORIAL: &str = "docs/internals/tutorials/encoder.md";
 const HEADING: &str = "## Train and serve";
 const MODELS_HEADING: &str = "## An example that runs";
 
@@ -146,10 +146,11 @@ fn assert_all_decided(found: &Json, rows: u64) {
     assert!(found["accuracy"].as_f64().is_some_and(|share| share > 0.8), "{found}");
 }
 
-/// Writes the rule from `docs/models.md`, and runs the page's commands except the last one. Returns
+/// Writes the rule from `docs/internals/models.md`, and runs the page's commands except the last one. Returns
 /// the last command, which starts a node.
 fn add_class_rule(readme_run: &ReadmeRun, root: &Path, readme: &[String]) -> String {
-    let page = std::fs::read_to_string(root.join("docs/models.md")).expect("docs/models.md");
+    let page = std::fs::read_to_string(root.join("docs/internals/models.md"))
+        .expect("docs/internals/models.md");
     let printed = commands(&page, MODELS_HEADING);
     assert_eq!(printed[..4], readme[..4], "the two pages begin with the same commands");
     let rules = readme_run.path("loan-catalogue/rules");
@@ -384,7 +385,7 @@ fn the_printed_commands_lead_from_a_csv_to_a_served_flow() {
 
 #[test]
 fn the_tutorial_of_onboarding_leads_to_a_new_hit() {
-    let text = include_str!("../../../docs/tutorials/onboarding.md");
+    let text = include_str!("../../../docs/guide/merchants.md");
     let readme_run = ReadmeRun::without_checkout();
     let run = |heading| {
         String::from_utf8(readme_run.run_block(shell_block(text, heading)).stdout).unwrap()
@@ -443,7 +444,7 @@ fn the_printed_pipeline_keeps_edits_reports_drift_and_refuses_a_conflict() {
         run(&format!("cd repo; sed -i '{edit}' catalogue/rules/pay.yaml; git commit -am edit"), 0)
     };
 
-    let guide = include_str!("../../../docs/git.md");
+    let guide = include_str!("../../../docs/guide/git.md");
     std::fs::write(readme_run.path("pipeline.sh"), shell_block(guide, "## The pipeline")).unwrap();
     run("git init repo; cd repo; git config user.name Bo; git config user.email bo@example.com", 0);
     run(&format!("cd repo\n{}", shell_block(guide, "## Put the catalogue into git")), 0);

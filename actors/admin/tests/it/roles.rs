@@ -32,7 +32,7 @@ fn table() -> String {
 /// With `WRITE_ROLES=1`, the test rewrites the docs.
 #[test]
 fn the_roles_of_commands_stand_in_the_docs() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/admin.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/internals/admin.md");
     let docs = std::fs::read_to_string(path).unwrap();
     let (head, rest) = docs.split_once("_stand_in_the_docs` -->\n").unwrap();
     let (found, tail) = rest.split_once("<!-- end of roles -->").unwrap();

@@ -60,7 +60,7 @@ fn an_unreadable_file_never_counts_as_absent() {
 
 #[test]
 fn the_manual_has_every_row() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/formats.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals/formats.md");
     let page = fs::read_to_string(page).unwrap();
 
     for file in ALL {
@@ -75,6 +75,6 @@ fn the_manual_has_every_row() {
         let end = format!("| {} | {check} | {} |", file.version, file.effect());
 
         let is_listed = page.lines().any(|line| line.starts_with(&start) && line.ends_with(&end));
-        assert!(is_listed, "docs/formats.md lacks: {start} ... {end}");
+        assert!(is_listed, "docs/internals/formats.md lacks: {start} ... {end}");
     }
 }

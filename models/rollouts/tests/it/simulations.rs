@@ -1,4 +1,4 @@
-//! Small versions of the simulations in `docs/figures.md`.
+//! Small versions of the simulations in `docs/internals/figures.md`.
 
 use serde_json::json;
 use verdict_config::definition::RolloutPhase;

@@ -217,7 +217,7 @@ fn windows_and_derived_facts_are_read_like_fields() {
     assert_eq!(truth(&set, &facts, &given), "not_a_number");
 }
 
-/// Tests the section "Differences from CEL" of `docs/rules.md`.
+/// Tests the section "Differences from CEL" of `docs/reference/rules.md`.
 #[test]
 fn only_documented_differences_from_cel_exist() {
     let world = World::new();

@@ -175,7 +175,7 @@ fn has_right_model(call: &Call, served: &Served<'_>) -> bool {
         }
 }
 
-/// Returns the arm by `docs/rollouts/traffic.md`.
+/// Returns the arm by `docs/internals/rollouts/traffic.md`.
 fn arm_of(state: &Json, payment: &Payment) -> &'static str {
     let traffic = &state["traffic"];
     let share = (traffic["share"].as_f64().unwrap_or(0.0) * 1_000.0).round() as u64;

@@ -1,4 +1,4 @@
-//! The figures of `docs/figures.md`: nodes and the bare server, measured by turns.
+//! The figures of `docs/internals/figures.md`: nodes and the bare server, measured by turns.
 //!
 //! The speed of a shared machine changes within minutes. So each round measures every program, and
 //! a rate is divided by that of the bare server from the next seconds.

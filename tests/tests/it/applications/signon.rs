@@ -13,7 +13,7 @@ use crate::experiments::support::{change, put};
 use crate::process::eventually;
 use crate::rollouts::controller::shop::Shop;
 
-const PAGE: &str = include_str!("../../../../docs/people/sign-on.md");
+const PAGE: &str = include_str!("../../../../docs/internals/people/sign-on.md");
 const DESK: &str = "groups = [{ group = 'desk', role = 'reviewer' }]";
 const BACK: &str = "http://127.0.0.1:7707/callback";
 

@@ -44,7 +44,7 @@ fn check(value: &Json, expected: f64) {
 
 #[test]
 fn the_example_of_the_page_runs() {
-    let page = include_str!("../../../../docs/experiments/statistics.md");
+    let page = include_str!("../../../../docs/internals/experiments/statistics.md");
     let example = page.split("```").nth(1).unwrap().trim_start_matches("sh");
     let script = format!("verdict() {{ \"$0\" \"$@\"; }}{example}");
     let folder = tempfile::tempdir().unwrap();

@@ -112,7 +112,7 @@ fn a_flow_and_its_data_stay_in_their_regions_while_regions_come_and_go() {
     assert_eq!(cluster.metric(3, "verdict_rows_events_total"), 0.0);
     erase_while_a_region_is_away(&cluster);
 
-    // The steps of docs/regions/placement.md: the region ap comes, and takes the flow over.
+    // The steps of docs/internals/regions/placement.md: the region ap comes, and takes the flow over.
     let new = cluster.add(Place::learner("ap", "a"));
     applied(&cluster, limit(&cluster, "pay", &["eu", "ap"]));
     let late = expose(&cluster, new, 40..50);

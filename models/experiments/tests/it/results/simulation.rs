@@ -1,6 +1,6 @@
 //! Experiments without an effect, through checkpoints and results.
 //!
-//! `SIMULATED_EXPERIMENTS=1000` with `--nocapture` prints the figures of `docs/figures.md`.
+//! `SIMULATED_EXPERIMENTS=1000` with `--nocapture` prints the figures of `docs/internals/figures.md`.
 #![expect(clippy::print_stdout, reason = "the figures go into the documentation")]
 
 use verdict_stats::random::SeededRandom;
