@@ -1,0 +1,1 @@
+"""The parts of the scripts that write and check the manual."""
