@@ -42,7 +42,7 @@ const VERSION: &str = concat!(
 const HELP_WIDTH_MAX: usize = 100;
 
 const EXIT_CODES: &str =
-    "Exit codes: 0 done; 1 failed; 2 wrong usage; 3 done, and faults were found.";
+    "Exit codes: 0 done; 1 failed; 2 wrong usage; 3 done, and problems were found.";
 
 /// Decides merchants, payments and messages with rules, models and flags, and explains the result.
 #[derive(Debug, Parser)]
@@ -72,10 +72,10 @@ enum Command {
     /// Check a settings file and print the effective settings.
     #[command(after_help = "Example: verdict check-config --config node.toml")]
     CheckConfig(node::NodeArgs),
-    /// Check a node, or its settings and its machine, and name the remedy for each finding.
+    /// Check a node, or its settings and its machine, and suggest a fix for each problem.
     #[command(after_help = doctor::HELP)]
     Doctor(doctor::DoctorArgs),
-    /// Check a catalogue folder: every fault with file, line and column.
+    /// Check a catalogue folder, and report every error with file, line and column.
     #[command(after_help = "Example: verdict check ./catalogue")]
     Check(check::CheckArgs),
     /// Run the tests in the rule files, and show the rules that no test matches.
@@ -97,10 +97,10 @@ enum Command {
     /// Write a first catalogue for a file of past decisions: fields, label, windows, features, a rule.
     #[command(after_help = verdict_cli::init::INIT_HELP)]
     Init(verdict_cli::init::InitArgs),
-    /// Write the windows, features and label that each row of a history had at its time.
+    /// Compute point-in-time training data: the windows, features and label of each past row.
     #[command(after_help = verdict_cli::features::FEATURES_HELP)]
     Features(verdict_cli::features::FeaturesArgs),
-    /// Decide a history under a candidate catalogue, and compare it with a base.
+    /// Replay past requests with a changed catalogue, and compare the results with a baseline.
     #[command(after_help = verdict_cli::backtest::BACKTEST_HELP)]
     Backtest(Box<verdict_cli::backtest::BacktestArgs>),
     /// Decide a file of records, offline with a catalogue or on a node.
@@ -121,21 +121,21 @@ enum Command {
     /// Write a node's catalogue to a folder.
     #[command(after_help = "Example: verdict export ./catalogue")]
     Export(objects::ExportArgs),
-    /// Find and count the decisions of the cluster, show a unit, and place holds.
+    /// Find and count decisions, show the data of a customer or card (unit), and place holds.
     #[command(after_help = verdict_cli::decisions::HELP, mut_args = share_target)]
     Decisions(Box<OverHttp<verdict_cli::decisions::DecisionsArgs>>),
-    /// Say whether a flow in shadow mode can go live, and what is missing.
+    /// Report whether a flow in shadow mode can go live, and what is missing.
     #[command(after_help = verdict_cli::readiness::HELP)]
     Readiness(Box<OverHttp<verdict_cli::readiness::ReadinessArgs>>),
     /// Review cases: take the next one, resolve it, and see how a queue does.
     #[command(after_help = "Example: verdict cases next payments", mut_args = share_target)]
     Cases(Box<OverHttp<cases::CasesArgs>>),
-    /// List the entries of a list that resemble a name.
+    /// Screen a name: show the similar entries of a sanctions list.
     #[command(
         after_help = "Example: verdict screen \"Viktor Morozenko\" --list sanctioned_names --born 1971"
     )]
     Screen(Box<OverHttp<screening::ScreenArgs>>),
-    /// Read the reports of monitoring, take dismissals back, and end the monitoring of units.
+    /// Manage ongoing sanctions screening: read reports, undo dismissals, and stop monitoring.
     #[command(after_help = "Example: verdict screening report onboarding", mut_args = share_target)]
     Screening(Box<OverHttp<screening::ScreeningArgs>>),
     /// Read resolutions, decisions or outcomes from a cursor, one line of JSON each.
@@ -144,7 +144,7 @@ enum Command {
     /// Read, backtest, approve and publish drafts.
     #[command(after_help = "Example: verdict drafts show stricter", mut_args = share_target)]
     Drafts(Box<OverHttp<drafts::DraftsArgs>>),
-    /// Sign on with your identity provider. Later commands for that node use the session.
+    /// Log in with single sign-on (SSO). Later commands for that node use the session.
     #[command(after_help = "Example: verdict login --url https://verdict.example.com")]
     Login(OverHttp<login::LoginArgs>),
     /// End the session of `verdict login`.

@@ -67,7 +67,7 @@ enum AdminCommand {
     /// Show the history of one object or of a kind.
     #[command(after_help = "Example: verdict admin history flag industry-model")]
     History(history::HistoryArgs),
-    /// Show the differences between two revisions.
+    /// Show the diff between two revisions.
     #[command(after_help = "Example: verdict admin diff 12 15")]
     Diff(history::DiffArgs),
     /// List who answers for the objects of the catalogue, and which reviews are overdue.
@@ -85,7 +85,7 @@ enum AdminCommand {
     /// Manage experiments.
     #[command(subcommand)]
     Experiment(experiments::ExperimentCommand),
-    /// Manage rollouts, which bring a change to all units step by step.
+    /// Manage rollouts, which release a change to all customers or cards (units) step by step.
     #[command(subcommand)]
     Rollout(rollouts::RolloutCommand),
     /// Manage learning jobs, which retrain models.
@@ -109,7 +109,7 @@ enum AdminCommand {
     /// Show traffic, performance and drift of models, flows, rules and flags.
     #[command(after_help = monitor::HELP)]
     Monitor(monitor::MonitorArgs),
-    /// Manage snoozes, which make a rule ignored for one key until a given time.
+    /// Manage snoozes, which turn a rule off for one value, such as a card, until a given time.
     #[command(subcommand)]
     Snooze(snooze::SnoozeCommand),
     /// List, silence and test alerts.
@@ -128,7 +128,7 @@ enum AdminCommand {
     /// the last change.
     #[command(after_help = history::ROLLBACK_HELP)]
     Rollback(history::RollbackArgs),
-    /// Manage keys of operators and HTTP clients.
+    /// Manage API keys and operators' keys.
     #[command(subcommand)]
     Keys(keys::KeysCommand),
     /// Manage the certificate authority that signs the certificates of nodes and operators.
@@ -140,7 +140,7 @@ enum AdminCommand {
         #[command(subcommand)]
         command: Option<members::MembersCommand>,
     },
-    /// Show the windows of a key: the value by node with its lag, and the total.
+    /// Show the windows of a grouping key, such as a card: value and lag by node, and the total.
     #[command(after_help = "Example: verdict admin windows card-1 --flow payment")]
     Windows(windows::WindowsArgs),
     /// Show the cluster's version, which rises after an upgrade of all members, or hold it.

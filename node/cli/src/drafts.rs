@@ -67,7 +67,7 @@ pub enum DraftCommand {
     /// List the drafts. `--as-draft NAME` of `apply` and `admin` saves one.
     #[command(after_help = "Example: verdict drafts list")]
     List,
-    /// Show a draft: its difference, tests, backtest, comments and approvals.
+    /// Show a draft: its diff, tests, backtest, comments and approvals.
     #[command(after_help = "Example: verdict drafts show stricter")]
     Show(DraftName),
     /// Add a comment.

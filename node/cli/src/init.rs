@@ -44,7 +44,7 @@ pub struct InitArgs {
     /// Write the catalogue again from its history.yaml. Files that you have edited stay.
     #[arg(long)]
     pub update: bool,
-    /// Column of whom a decision is about; default: the first key, such as the card.
+    /// Column of the customer or card (unit) that is decided on; default: the first grouping key.
     #[arg(long, value_name = "COLUMN")]
     unit: Option<String>,
     /// Column with the money; default: as names and values show.

@@ -5,6 +5,7 @@
 
 pub mod admin;
 pub mod admin_target;
+mod advice;
 pub mod backtest;
 pub mod cases;
 pub mod catalogue_dir;

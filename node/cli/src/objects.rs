@@ -73,7 +73,7 @@ pub struct ApplyArgs {
     /// Serve the folder's models and thresholds, also where learning has promoted newer ones.
     #[arg(long)]
     force_models: bool,
-    /// Only show the differences.
+    /// Only show the diff.
     #[arg(long)]
     dry_run: bool,
     /// Exit with 3 if the folder and the cluster differ.

@@ -195,10 +195,12 @@ impl Output {
         let code = paint(self.colour_err, BAD, fault.code.as_str());
         let path = if fault.path.is_empty() { String::new() } else { format!("{}: ", fault.path) };
         let message = sentence(&fault.message);
-        let advice = fault.code.advice();
-        if message.contains(advice.trim_end_matches('.')) || has_own_advice(&message) {
+        let advice = crate::advice::useful_advice(fault.code).filter(|advice| {
+            !message.contains(advice.trim_end_matches('.')) && !has_own_advice(&message)
+        });
+        let Some(advice) = advice else {
             return format!("{place}{code} {path}{message}");
-        }
+        };
         format!("{place}{code} {path}{message} {}", paint(self.colour_err, FAINT, advice))
     }
 
@@ -317,10 +319,11 @@ mod tests {
     #[test]
     fn faults_are_printed_as_sentences_with_one_advice() {
         let fault = Fault::new(Code::SettingsInvalid, "http.adress", "there is no such setting\n");
-        check(
-            &fault,
-            "VD0812 http.adress: there is no such setting. Correct every fault that is named.",
-        );
+        check(&fault, "VD0812 http.adress: there is no such setting.");
+
+        let fault = Fault::new(Code::DuplicateName, "", "two rules are named a");
+        check(&fault, "VD0106 two rules are named a. Rename or remove one of the two.");
+
         let advice = Code::InvalidName.advice();
         let fault = Fault::new(Code::InvalidName, "", format!("\"A\" is no name. {advice}"));
         check(

@@ -22,7 +22,7 @@ pub struct ReadinessArgs {
     /// The flow.
     #[arg(value_name = "FLOW")]
     flow: String,
-    /// Judge only this last span of time, such as 6h after a fix. Default: 30 days of outcomes, and
+    /// Check only this recent period, such as 6h after a fix. Default: 30 days of outcomes, and
     /// the inputs that monitoring keeps.
     #[arg(long, value_name = "DURATION", value_parser = |text: &str| DurationMs::try_from(text.to_owned()))]
     last: Option<DurationMs>,

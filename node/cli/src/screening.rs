@@ -53,7 +53,7 @@ pub struct ScreeningArgs {
 struct UnitArgs {
     /// The flow.
     flow: String,
-    /// The unit, as requests have it.
+    /// The merchant or customer (unit), as requests send it.
     unit: String,
 }
 
@@ -71,7 +71,7 @@ enum ScreeningCommand {
     /// Show the file of a merchant: its status, last known parties and links, and each hit.
     #[command(after_help = "Example: verdict screening file onboarding m-17")]
     File(UnitArgs),
-    /// Show the dismissals and the new hits of a unit.
+    /// Show the dismissals and the new hits of a merchant or customer (unit).
     #[command(after_help = "Example: verdict screening unit onboarding m-17")]
     Unit(UnitArgs),
     /// Take a dismissal back.

@@ -30,12 +30,12 @@ const P_VALUES_MAX: usize = 20_000;
 /// The commands below `verdict stats`.
 #[derive(Debug, Subcommand)]
 pub enum StatsCommand {
-    /// Compare each arm with the control, from a table with one row for each unit.
+    /// Compare each arm with the control, from a table with one row for each customer (unit).
     #[command(
         after_help = "Example: verdict stats compare --data units.csv --arm arm --metric paid --kind binary"
     )]
     Compare(Box<options::CompareArgs>),
-    /// Compute the units that a test needs, its power, or the effect that it can detect.
+    /// Compute the sample size that a test needs, its power, or the effect that it can detect.
     #[command(
         after_help = "Example: verdict stats power --kind binary --baseline 0.1 --effect 0.01"
     )]

@@ -21,10 +21,10 @@ use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
 /// Commands for units.
 #[derive(Debug, Subcommand)]
 pub enum UnitCommand {
-    /// Show all that is kept of a unit: decisions, outcomes, exposures, windows and linked units.
+    /// Show the data of a customer or card (unit): decisions, outcomes, exposures, windows, links.
     #[command(after_help = "Example: verdict decisions unit acc-17")]
     Unit {
-        /// The unit; `-` reads it from standard input.
+        /// The customer or card (unit); `-` reads it from standard input.
         #[arg(allow_negative_numbers = true)]
         unit: String,
         /// The most decisions and exposure records of the page; default: 100.
@@ -34,7 +34,7 @@ pub enum UnitCommand {
         #[arg(long, value_name = "CURSOR")]
         cursor: Option<String>,
     },
-    /// Stop the erasure and the expiry of a unit. Repeating the command sets a new reason and end.
+    /// Place a hold: keep a unit's data from erasure and expiry. Repeat to change reason and end.
     #[command(
         after_help = "Example: verdict decisions hold acc-17 --for 180d --reason 'case 4711'"
     )]
@@ -58,7 +58,7 @@ pub enum UnitCommand {
 #[derive(Debug, Args)]
 #[group(id = "end", required = true, multiple = false, args = ["until", "duration"])]
 pub struct HoldArgs {
-    /// The unit; `-` reads it from standard input.
+    /// The customer or card (unit); `-` reads it from standard input.
     #[arg(allow_negative_numbers = true)]
     unit: String,
     /// The reason. Viewers read it and the audit keeps it, so it must not name a person.

@@ -58,7 +58,7 @@ pub fn doctor(arguments: &DoctorArgs, output: &Output) -> CommandResult {
     };
     let mut report = Report::default();
     for fault in &faults {
-        report.add("settings", Level::Failure, &fault.to_string(), fault.code.advice());
+        report.add("settings", Level::Failure, &fault.to_string(), "Correct the setting.");
     }
     if faults.is_empty() {
         report.pass("settings", &format!("{} is valid", config.display()));

@@ -19,19 +19,19 @@ pub enum AuthorityCommand {
     /// Show the trusted authorities, each node's progress, and the next step.
     #[command(after_help = "Example: verdict admin authority show")]
     Show,
-    /// Create a new authority, which every node trusts in addition to the signing one.
+    /// Create a new certificate authority (CA). Every node trusts it in addition to the current CA.
     #[command(after_help = "Example: verdict admin authority install --why \"yearly\"")]
     Install(WriteArgs),
-    /// Let the new authority sign. Every node gets a new certificate without a restart. Fails until
-    /// all nodes trust the new authority.
+    /// Let the new CA sign. Every node gets a new certificate without a restart. Fails until
+    /// all nodes trust the new CA.
     #[command(after_help = "Example: verdict admin authority use")]
     Use(WriteArgs),
-    /// End the trust in the old authority, and erase its private key. Fails until all nodes have a
+    /// Stop trusting the old CA, and erase its private key. Fails until all nodes have a
     /// certificate of the new one. Key files not used since `install` must be renewed with `verdict
     /// admin keys renew`.
     #[command(after_help = "Example: verdict admin authority remove")]
     Remove(WriteArgs),
-    /// Abandon a new authority that does not sign yet.
+    /// Abandon a new CA that does not sign yet.
     #[command(after_help = "Example: verdict admin authority abandon --why \"by mistake\"")]
     Abandon(WriteArgs),
 }

@@ -26,7 +26,7 @@ pub struct WriteArgs {
     /// Reason for the history.
     #[arg(long, value_name = "TEXT")]
     pub why: Option<String>,
-    /// Only show the difference.
+    /// Only show the diff.
     #[arg(long)]
     pub dry_run: bool,
 }

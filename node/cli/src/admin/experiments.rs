@@ -51,7 +51,7 @@ pub enum ExperimentCommand {
     /// Start an experiment after a check of its metrics, collisions and power, or resume after a pause.
     #[command(after_help = "Example: verdict admin experiment start stricter --dry-run")]
     Start(VerbArgs),
-    /// Assign no unit until the next start.
+    /// Stop assigning customers or cards (units) until the next start.
     #[command(after_help = "Example: verdict admin experiment pause stricter --why \"incident 7\"")]
     Pause(VerbArgs),
     /// End the assignment for good. Outcomes still count.
@@ -74,7 +74,7 @@ pub enum ExperimentCommand {
     /// Write the exposures and outcomes of all nodes as lines of JSON or as Parquet.
     #[command(after_help = export::HELP)]
     Export(export::ExportArgs),
-    /// Delete the rows of units for good. The last result stays.
+    /// Permanently delete the experiment's data about each unit. The last result stays.
     #[command(after_help = "Example: verdict admin experiment archive stricter")]
     Archive(VerbArgs),
     /// Set the share of units that take part. No unit moves to another arm.

@@ -57,7 +57,7 @@ pub struct LogArgs {
     /// newest first.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["follow", "limit"])]
     export: Option<PathBuf>,
-    /// Check the chain of hashes on every member, or without a node in an exported file. A fault gives
+    /// Verify the hash chain on every member, or offline in an exported file. An error gives
     /// the exit status 3.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["follow", "limit", "export"])]
     verify: Option<Option<PathBuf>>,

@@ -39,10 +39,10 @@ pub enum KeysCommand {
     /// authority.
     #[command(after_help = "Example: verdict admin keys renew alice --out alice.enrolment")]
     Renew(RenewArgs),
-    /// Create a key for HTTP clients. It is shown only once.
+    /// Create an API key for HTTP clients. It is shown only once.
     #[command(after_help = "Example: verdict admin keys api shop --role decider --flow payment")]
     Api(ApiArgs),
-    /// State whether a key for HTTP may report outcomes that models learn from.
+    /// Set whether an API key may report outcomes that models learn from.
     #[command(after_help = "Example: verdict admin keys labels shop deny")]
     Labels(LabelsArgs),
     /// List the keys without secrets.
@@ -162,7 +162,7 @@ pub struct ApiArgs {
     /// Give the key the scope `labels`: it may report outcomes that models learn from.
     #[arg(long)]
     labels: bool,
-    /// Requests a second that each node accepts with the key; 0 for no limit.
+    /// Rate limit of the API key, in requests a second on each node; 0 for no limit.
     #[arg(long, value_name = "COUNT")]
     requests_per_s: Option<u32>,
     /// The person under whose name the key acts. All keys of a person count as one for approvals.

@@ -45,7 +45,7 @@ pub struct MonitorArgs {
     /// Reason for the history.
     #[arg(long, value_name = "TEXT", requires = "freeze_reference")]
     why: Option<String>,
-    /// Only show the difference.
+    /// Only show the diff.
     #[arg(long, requires = "freeze_reference")]
     dry_run: bool,
 }

@@ -68,7 +68,7 @@ pub enum RulesCommand {
         #[arg(long)]
         draft: bool,
     },
-    /// Show whether a rule set file could be published, and the differences.
+    /// Show whether a rule set file could be published, and its diff.
     #[command(after_help = "Example: verdict admin rules check rules/merchant_risk.yaml")]
     Check {
         /// YAML file of the rule set.

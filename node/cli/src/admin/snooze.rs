@@ -28,14 +28,14 @@ const ADD_HELP: &str = "Examples:\n  \
 /// Commands for snoozes.
 #[derive(Debug, Subcommand)]
 pub enum SnoozeCommand {
-    /// Ignore a rule for one key until a given time. Repeating it for the same rule and key sets a
+    /// Ignore a rule for one grouping key, such as a card, until a given time. Repeating it sets a
     /// new time.
     #[command(after_help = ADD_HELP)]
     Add(AddArgs),
     /// List the snoozes, including expired ones.
     #[command(after_help = "Example: verdict admin snooze list --unit card-77")]
     List {
-        /// Only snoozes for this key; `-` reads it from the standard input.
+        /// Only snoozes for this grouping key; `-` reads it from the standard input.
         #[arg(long, value_name = "KEY")]
         unit: Option<String>,
     },

@@ -22,7 +22,7 @@ pub struct LiveArgs {
     /// alone does the same, but the check then passes without the node.
     #[arg(long)]
     live: bool,
-    /// The time without use that makes a finding, such as 30d; default: the node's setting.
+    /// Warn about what is unused for this long, such as 30d; default: the node's setting.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     unused_after: Option<DurationMs>,
     #[command(flatten)]

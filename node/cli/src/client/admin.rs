@@ -8,6 +8,7 @@ use verdict_admin::{CallError, ClientOptions, DecryptedKey, KeyFile, Request};
 use verdict_api::{AuthorityStatus, RotationStep};
 
 use super::{Client, Response, WrittenFile, faults_of, pieces};
+use crate::advice::without_empty_advice;
 use crate::output::Output;
 use crate::{Failure, data};
 
@@ -151,7 +152,10 @@ fn to_failure(error: CallError) -> Failure {
     }
     let code = error.code();
     Failure::new(match &error {
-        CallError::Refused(_) => with_advice(&error.to_string(), code.advice()),
+        CallError::Refused(_) => {
+            let message = with_advice(&error.to_string(), code.advice());
+            without_empty_advice(&message, code).to_owned()
+        }
         CallError::Unreachable(detail) if detail.contains("authority is not trusted here") => {
             format!(
                 "{code} {error}. The cluster's authority was changed since this key was used last. \

@@ -362,6 +362,10 @@ pub fn require_success(response: ApiResponse) -> Result<Json, Failure> {
              for this URL"
         )
     } else {
+        let detail = match Code::from_text(&code) {
+            Some(known) => crate::advice::without_empty_advice(&detail, known),
+            None => detail.as_str(),
+        };
         format!("{code} {title}: {detail}")
     }))
 }

@@ -45,7 +45,7 @@ pub struct ReportArgs {
     /// Columns to leave out. Ids and times are left out unless --category names them.
     #[arg(long, value_name = "A,B", value_delimiter = ',', conflicts_with = "model")]
     ignore: Vec<String>,
-    /// End with exit status 3 if inputs have drifted or a quality finding is serious.
+    /// End with exit status 3 if inputs have drifted or a data quality problem is serious.
     #[arg(long)]
     fail_on_drift: bool,
     #[command(flatten)]

@@ -25,7 +25,7 @@ pub struct LineageArgs {
     /// A model or an alias, optionally with a version.
     #[arg(value_name = "NAME[@VERSION]")]
     model: Option<String>,
-    /// List the versions that have learnt from this unit.
+    /// List the versions that were trained on data of this customer or card (unit).
     #[arg(long, value_name = "KEY")]
     unit: Option<String>,
     /// Also show the checks and gates of the first version.

@@ -13,7 +13,7 @@ use crate::output::Output;
 pub(super) struct StatusChangeArgs {
     /// The flow.
     flow: String,
-    /// The unit, as requests have it.
+    /// The merchant or customer (unit), as requests send it.
     unit: String,
     /// The reason. It outlives an erasure, so name nobody in it.
     #[arg(long, alias = "why", value_name = "TEXT")]

@@ -13,7 +13,7 @@ use crate::output::as_text;
 /// The arguments of `verdict stats compare`.
 #[derive(Debug, Args)]
 pub struct CompareArgs {
-    /// Table with a row for each unit.
+    /// Table with a row for each customer or card (unit).
     #[arg(long, value_name = "FILE")]
     pub data: PathBuf,
     #[command(flatten)]

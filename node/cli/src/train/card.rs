@@ -27,7 +27,7 @@ pub struct CardArgs {
     /// File for the page.
     #[arg(long, value_name = "FILE.html")]
     out: PathBuf,
-    /// Rows to measure the model on; default: the figures of its training. The page then shows the
+    /// Rows to measure the model on; default: the metrics of its training. The page then shows the
     /// cells of the worst errors.
     #[arg(long, value_name = "FILE")]
     data: Option<PathBuf>,

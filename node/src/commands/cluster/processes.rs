@@ -18,12 +18,34 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for the stop of a node.
 const STOP_TIMEOUT: Duration = Duration::from_secs(45);
 
+/// Variables for settings that differ between the nodes. A variable overrides a settings file, so
+/// nodes that inherit one would all use the same port, id or folder.
+const PER_NODE_VARIABLES: [&str; 8] = [
+    "VERDICT_HTTP_ADDRESS",
+    "VERDICT_CLUSTER_PEER_ADDRESS",
+    "VERDICT_ADMIN_ADDRESS",
+    "VERDICT_CLUSTER_HTTP_ADVERTISE",
+    "VERDICT_CLUSTER_PEER_ADVERTISE",
+    "VERDICT_ADMIN_ADVERTISE",
+    "VERDICT_NODE_ID",
+    "VERDICT_NODE_DATA_DIR",
+];
+
+/// Returns a command that runs this program without the [`PER_NODE_VARIABLES`].
+fn own_program() -> std::io::Result<Command> {
+    let mut command = Command::new(std::env::current_exe()?);
+    for name in PER_NODE_VARIABLES {
+        command.env_remove(name);
+    }
+    Ok(command)
+}
+
 /// Starts this program with some words and a path as its arguments.
 pub fn spawn(dir: &Path, words: &[&str], path: &Path, log: &Path) -> Result<Child, Failure> {
     let append = |file: &Path| OpenOptions::new().create(true).append(true).open(file);
     let start = || -> std::io::Result<Child> {
         let (log, mut started) = (append(log)?, append(&dir.join(STARTED))?);
-        let mut child = Command::new(std::env::current_exe()?)
+        let mut child = own_program()?
             .args(words)
             .arg(path)
             .stdin(Stdio::null())
@@ -129,5 +151,22 @@ fn signal(pid: u32, name: &str) -> Result<(), Failure> {
                 "process {pid} cannot be sent a signal with `kill`: {reason}"
             )))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_inherit_tuning_but_no_addresses() {
+        let command = own_program().unwrap();
+        let is_removed =
+            |name: &str| command.get_envs().any(|(key, value)| key == name && value.is_none());
+
+        assert!(is_removed("VERDICT_HTTP_ADDRESS"));
+        assert!(is_removed("VERDICT_CLUSTER_PEER_ADDRESS"));
+        assert!(is_removed("VERDICT_ADMIN_ADDRESS"));
+        assert!(!is_removed("VERDICT_HTTP_REQUEST_TIMEOUT_MS"));
     }
 }

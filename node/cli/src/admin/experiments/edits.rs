@@ -21,7 +21,7 @@ pub struct AllocateArgs {
     /// Key of the experiment.
     #[arg(id = "experiment", value_name = "KEY")]
     key: String,
-    /// Share of eligible units, 0 to 100 in steps of 0.001.
+    /// Share of eligible customers or cards (units), 0 to 100 in steps of 0.001.
     #[arg(value_parser = parse_percent)]
     percent: Percent,
     /// Weights of the arms in the part of the allocation that is not open yet.
@@ -37,7 +37,7 @@ pub struct ForceArgs {
     /// Key of the experiment.
     #[arg(id = "experiment", value_name = "KEY")]
     key: String,
-    /// The tester's unit, as requests send it.
+    /// The tester's customer or card id (unit), as requests send it.
     #[arg(long)]
     unit: String,
     /// The arm.
