@@ -1,4 +1,4 @@
-//! Tests that run the printed commands of `README.md`, `docs/tutorials`, `docs/guide/git.md` and `docs/internals/models.md`.
+//! Tests that run the printed commands of `README.md`, the guide and `docs/internals/models.md`.
 //!
 //! The commands come from the files, so the text cannot differ from what works. Only the node's
 //! ports differ, set by the environment, because tests run in parallel.
