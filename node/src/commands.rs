@@ -267,8 +267,8 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
         }
         Err(Failure::Faults(faults)) => {
             let text = match faults.len() {
-                1 => "one fault".to_owned(),
-                count => format!("{count} faults"),
+                1 => "one problem".to_owned(),
+                count => format!("{count} problems"),
             };
             report(&output, &text, &faults);
             ExitCode::from(EXIT_FAULTS)

@@ -58,10 +58,10 @@ enum AdminCommand {
     /// Check the responding node: limits, disk, clock, certificates, peers and backups.
     #[command(after_help = "Example: verdict admin --node 127.0.0.1:7722 doctor")]
     Doctor,
-    /// Write a bundle for a report of a problem, without secrets or inputs.
+    /// Write a support bundle for a bug report, without secrets or inputs.
     #[command(after_help = debug::HELP)]
     Debug(debug::DebugArgs),
-    /// Show the audit, newest first: who changed what, when, why and from which address.
+    /// Show the audit log, newest first: who changed what, when, why and from which address.
     #[command(after_help = history::LOG_HELP)]
     Log(history::LogArgs),
     /// Show the history of one object or of a kind.
@@ -70,7 +70,7 @@ enum AdminCommand {
     /// Show the diff between two revisions.
     #[command(after_help = "Example: verdict admin diff 12 15")]
     Diff(history::DiffArgs),
-    /// List who answers for the objects of the catalogue, and which reviews are overdue.
+    /// List the owners of the objects in the catalogue, and which reviews are overdue.
     #[command(after_help = inventory::HELP)]
     Inventory(inventory::InventoryArgs),
     /// Read, approve and publish drafts.

@@ -101,7 +101,7 @@ pub enum DraftCommand {
         #[arg(long, value_name = "REASON", conflicts_with = "at")]
         emergency: Option<String>,
     },
-    /// Cancel the publication at a set time.
+    /// Cancel a scheduled publication.
     #[command(after_help = "Example: verdict drafts unschedule stricter")]
     Unschedule(DraftName),
     /// Delete a draft that is not published.

@@ -26,7 +26,7 @@ pub enum DriftCommand {
         after_help = "Example: verdict drift report --reference may.csv --current june.csv --out drift.html"
     )]
     Report(report::ReportArgs),
-    /// Make a file the reference of a model version in the catalogue.
+    /// Set a file as the reference data for a model version's drift checks.
     #[command(
         after_help = "Example: verdict drift profile risk --reference june.csv --model ./risk --label fraud"
     )]

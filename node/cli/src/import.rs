@@ -35,16 +35,16 @@ pub enum ImportCommand {
     /// Import a flagd file into a catalogue folder or a node.
     #[command(after_help = FLAGD_HELP)]
     Flagd(FlagdArgs),
-    /// Load past decisions and their outcomes into a node, as dated records.
+    /// Backfill a node with past decisions and their outcomes, at their original times.
     #[command(after_help = history::HELP)]
     History(Box<history::ImportHistoryArgs>),
-    /// Add past events from a table to the velocity windows of a flow.
+    /// Backfill the velocity windows of a flow with past events from a table.
     #[command(after_help = events::HELP)]
     Events(events::EventsArgs),
     /// Report outcomes from a table, such as chargebacks, by your own ids.
     #[command(after_help = outcomes::HELP)]
     Outcomes(outcomes::OutcomesArgs),
-    /// Make a list of names from the files of OFAC, the UN, the EU, the UK, trade.gov or OpenSanctions.
+    /// Make a sanctions list from the files of OFAC, the UN, the EU, the UK, trade.gov or OpenSanctions.
     #[command(after_help = sanctions::HELP)]
     Sanctions(sanctions::SanctionsArgs),
 }

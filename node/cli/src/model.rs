@@ -23,7 +23,7 @@ pub use source::import_graph;
 /// Commands for model folders.
 #[derive(Debug, Subcommand)]
 pub enum ModelCommand {
-    /// Convert a model of Hugging Face, XGBoost, LightGBM, CatBoost, MLflow or ONNX.
+    /// Convert a model from Hugging Face, XGBoost, LightGBM, CatBoost, MLflow or ONNX.
     #[command(after_help = import::HELP)]
     Import(import::ImportArgs),
     /// Upload a model to a node. A model of another program is imported first.
@@ -40,7 +40,7 @@ pub enum ModelCommand {
     /// Manage the test suites that a cluster runs before each promotion.
     #[command(subcommand)]
     Suite(suite::SuiteCommand),
-    /// Draw where a version comes from: its rows, its method, its approver and its ancestors.
+    /// Show a model version's lineage: training data, method, approver and earlier versions.
     #[command(after_help = lineage::HELP)]
     Lineage(OverHttp<lineage::LineageArgs>),
     /// Record that you have reviewed a version.

@@ -11,7 +11,7 @@ use crate::output::{BAD, GOOD, HEAD, Output, WARN, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK};
 
 /// The end of `--help`.
-pub const HELP: &str = "The exit status is 0 if nothing speaks against going live, and 3 otherwise.
+pub const HELP: &str = "The exit status is 0 if the flow can go live, and 3 otherwise.
 
 Example: verdict readiness payment
 Example: verdict readiness payment --last 6h --json";

@@ -74,7 +74,7 @@ enum ScreeningCommand {
     /// Show the dismissals and the new hits of a merchant or customer (unit).
     #[command(after_help = "Example: verdict screening unit onboarding m-17")]
     Unit(UnitArgs),
-    /// Take a dismissal back.
+    /// Undo the dismissal of a hit.
     #[command(after_help = "Example: verdict screening take-back onboarding m-17 ID")]
     TakeBack {
         #[command(flatten)]

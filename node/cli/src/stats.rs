@@ -46,7 +46,7 @@ pub enum StatsCommand {
     /// Adjust p-values for multiple comparisons.
     #[command(after_help = "Example: verdict stats adjust --method holm --p 0.01,0.02,0.04")]
     Adjust(AdjustArgs),
-    /// Compute the bounds of z for a test with planned looks.
+    /// Compute the z boundaries of a group sequential test with planned interim analyses.
     #[command(
         after_help = "Example: verdict stats sequential --looks 5 --alpha 0.05 --spending obf"
     )]

@@ -33,7 +33,7 @@ pub enum AlertsCommand {
         #[command(flatten)]
         write: WriteArgs,
     },
-    /// Send a test alert and its end from the responding node to each of its targets.
+    /// Send a test alert and its resolution from the responding node to each of its targets.
     #[command(after_help = "Example: verdict admin --node 127.0.0.1:7722 alerts test")]
     Test,
 }

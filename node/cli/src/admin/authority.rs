@@ -16,7 +16,7 @@ const DIGITS_SHOWN: usize = 12;
 /// Commands for the cluster's certificate authority.
 #[derive(Debug, Subcommand)]
 pub enum AuthorityCommand {
-    /// Show the trusted authorities, each node's progress, and the next step.
+    /// Show the trusted CAs, each node's progress, and the next step.
     #[command(after_help = "Example: verdict admin authority show")]
     Show,
     /// Create a new certificate authority (CA). Every node trusts it in addition to the current CA.
@@ -27,7 +27,7 @@ pub enum AuthorityCommand {
     #[command(after_help = "Example: verdict admin authority use")]
     Use(WriteArgs),
     /// Stop trusting the old CA, and erase its private key. Fails until all nodes have a
-    /// certificate of the new one. Key files not used since `install` must be renewed with `verdict
+    /// certificate of the new CA. Key files not used since `install` must be renewed with `verdict
     /// admin keys renew`.
     #[command(after_help = "Example: verdict admin authority remove")]
     Remove(WriteArgs),

@@ -54,7 +54,7 @@ pub enum ExperimentCommand {
     /// Stop assigning customers or cards (units) until the next start.
     #[command(after_help = "Example: verdict admin experiment pause stricter --why \"incident 7\"")]
     Pause(VerbArgs),
-    /// End the assignment for good. Outcomes still count.
+    /// Stop assigning units permanently. Outcomes still count.
     #[command(after_help = "Example: verdict admin experiment stop stricter")]
     Stop(VerbArgs),
     /// Give one arm to all units: change the flags, the alias or the flow in one revision.

@@ -58,7 +58,7 @@ pub enum LearningCommand {
     /// Start a job now, without a trigger.
     #[command(after_help = "Example: verdict admin learning start risk --wait")]
     Start(StartArgs),
-    /// Train a version again from its manifest, and compare the bits.
+    /// Retrain a version from its manifest, and check that the result is identical.
     #[command(after_help = "Example: verdict admin learning rebuild risk@2 --wait")]
     Rebuild(StartArgs),
     /// End a job before its rollout.
@@ -71,7 +71,7 @@ pub enum LearningCommand {
     /// the job checks its labels again.
     #[command(after_help = "Example: verdict admin learning release risk-v2 --why \"a backfill\"")]
     Release(VerbArgs),
-    /// Take labels out of all sets. The same arguments with --lift end the quarantine.
+    /// Exclude labels from training. The same arguments with --lift end the quarantine.
     #[command(
         after_help = "Example: verdict admin learning quarantine --key shop --since 2026-12-01T00:00:00Z"
     )]

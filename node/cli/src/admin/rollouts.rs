@@ -22,7 +22,7 @@ use crate::{CommandResult, EXIT_OK, completion};
 pub enum RolloutCommand {
     #[command(flatten)]
     Report(crate::admin::rollouts::reports::ReportCommand),
-    /// Put a rollout from a file or from options. It starts at once, unless --draft is given.
+    /// Create a rollout from a file or from options. It starts at once, unless --draft is given.
     #[command(after_help = create::HELP)]
     Create(create::CreateArgs),
     /// Start a rollout that waits, or run a withdrawn or failed rollout again.

@@ -40,7 +40,7 @@ use crate::output::Output;
 use crate::{CommandResult, EXIT_OK, Failure, data};
 
 pub(super) const HELP: &str = "\
-The files replace the whole list. Each is known by its content.
+The files replace the whole list. The format of each file is detected.
 
 Example: verdict import sanctions sdn.csv alt.csv add.csv sdn_comments.csv --out catalogue/lists/ofac.csv
          verdict import sanctions consolidated.xml --list un --max-age 7d";
