@@ -44,14 +44,31 @@ export interface RuleSet {
   description?: string;
   rules: Rule[];
 }
+export interface Prerequisite {
+  flag: string;
+  variant?: string;
+  value?: unknown;
+}
+export interface ScheduleWindow {
+  from?: string;
+  until?: string;
+  variant?: string;
+  targeting?: unknown;
+}
+export type SegmentRule = Partial<Record<"any" | "all" | "none", string[]>>;
 export interface Flag {
   state: string;
   variants: Fields;
   defaultVariant?: string | null;
   off?: string;
   killVariant?: string;
+  regions?: string[];
+  prerequisites?: Prerequisite[];
+  segments?: string[] | SegmentRule;
+  schedule?: ScheduleWindow[];
   targeting?: unknown;
-  rollout?: { variant: string; percent: number };
+  experiment?: string | { key: string };
+  rollout?: { variant: string; percent: number; by?: string; regions?: string[] };
   metadata?: { description?: string };
 }
 export interface Table {

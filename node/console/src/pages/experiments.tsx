@@ -28,7 +28,10 @@ export function ExperimentsPage(): VNode {
   const all = useLoad(() => objects<Experiment>("experiment"), []);
   return (
     <>
-      <Heading title="Experiments" about="An experiment gives its arms to random units, and measures the difference.">
+      <Heading
+        title="Experiments"
+        about="An A/B test gives its arms to random users, and measures the difference. To test a flag, start on its page."
+      >
         {may("editor") && <NewExperiment />}
       </Heading>
       <Card>
@@ -61,6 +64,24 @@ export function ExperimentsPage(): VNode {
   );
 }
 
+/** The units of a metric's values and differences, as in the node's recommendation. */
+interface Scale {
+  factor: number;
+  value: string;
+  difference: string;
+}
+
+function scaleOf(type?: Api["MetricType"]): Scale {
+  if (type === "binary") return { factor: 100, value: "%", difference: " pp" };
+  const unit = type === "duration" ? " s" : "";
+  return { factor: 1, value: unit, difference: unit };
+}
+
+const showValue = (value: number | null | undefined, scale: Scale): string =>
+  value == null ? NONE : precise(value * scale.factor) + scale.value;
+const showDifference = (value: number | null | undefined, scale: Scale): string =>
+  value == null ? NONE : signed(value * scale.factor) + scale.difference;
+
 function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
   const rows = result.metrics.flatMap((metric) =>
     metric.comparisons.map((compared) => {
@@ -69,7 +90,8 @@ function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
       // The interval of the planned test is the one on which the advice rests.
       const interval = compared.test?.ci ?? compared.anytime?.ci;
       const [low, high] = control && interval ? interval.map((end) => Number(end) / Math.abs(control)) : [];
-      return { metric, compared, control, value: valueOf(compared.arm), interval, low, high };
+      const scale = scaleOf(metric.type);
+      return { metric, compared, scale, control, value: valueOf(compared.arm), interval, low, high };
     }),
   );
   const reach = Math.min(
@@ -94,8 +116,8 @@ function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
             </>
           ),
         ],
-        ["Control", (row) => precise(row.control), "number"],
-        ["Arm", (row) => precise(row.value), "number"],
+        ["Control", (row) => showValue(row.control, row.scale), "number"],
+        ["Arm", (row) => showValue(row.value, row.scale), "number"],
         [
           "Lower or higher than the control",
           ({ low, high, compared }) =>
@@ -112,8 +134,14 @@ function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
             ),
         ],
         [
-          "Likely difference",
-          ({ interval }) => (interval ? interval.map((end) => signed(Number(end))).join(" to ") : NONE),
+          "Effect, and its interval",
+          ({ compared, interval, scale }) => (
+            <>
+              {showDifference(compared.estimate, scale)}
+              <br />
+              <small>{interval?.map((end) => showDifference(end, scale)).join(" to ")}</small>
+            </>
+          ),
           "number",
         ],
         ["Finding", ({ compared }) => <Badge word={compared.test?.finding ?? "pending"} />],
@@ -141,11 +169,12 @@ function Result({ name }: { name: string }): VNode {
     <Data of={loaded}>
       {(result) => {
         const arms = result.arms.filter(({ arm }) => arm !== result.control);
+        const scale = scaleOf(result.metrics[0]?.type);
         const series = arms.flatMap(({ arm }, at) =>
           ["lower", "upper"].map((name, end) => ({
             name: `${arm}, ${name} end`,
             colour: ["first", "second", "edge"][at % 3] ?? "",
-            values: result.timeline.map((point) => point.intervals[at]?.[end]),
+            values: result.timeline.map((point) => point.intervals[at]?.map((bound) => bound * scale.factor)[end]),
           })),
         );
         return (
@@ -169,7 +198,7 @@ function Result({ name }: { name: string }): VNode {
               <Metrics result={result} />
             </Card>
             <div class="columns">
-              <Card title="Interval of the primary metric over time">
+              <Card title={`Interval of the primary metric over time${scale.difference && `, in${scale.difference}`}`}>
                 <Lines
                   name="Interval over time"
                   labels={result.timeline.map((point) => moment(point.at, "minute"))}

@@ -1,21 +1,110 @@
-// Feature flags: their shares and targeting, the kill switch, and a trial with any context.
+// Feature flags and segments: their lists, the page of a flag, and the kill switch.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, type Fields, may, mayDraft, objects, parse, post } from "../api";
-import { findEdit, type Original, readOriginal, setEdit, useCheck } from "../draft";
-import { NONE, pretty, show } from "../format";
+import { type Api, type Fields, may, mayDraft, objects } from "../api";
+import { draft, findEdit, type Original, readOriginal, setEdit, useCheck } from "../draft";
+import { NONE, plural } from "../format";
 import { useLoad } from "../load";
 import type { Flag } from "../objects";
 import { link } from "../router";
-import { Action } from "../ui/action";
-import { Area, Badge, Card, Data, Facts, Fold, Heading, Input, Note, Rows, Select } from "../ui/basics";
+import { NAME_PATTERN } from "../saved-drafts";
+import { fieldsOf, readConditions, readTargeting, writeConditions } from "../targeting";
+import { Action, Form, Opens } from "../ui/action";
+import { Badge, Card, Data, Empty, Heading, Input, Rows, Select } from "../ui/basics";
 import { describeTargeting } from "../wording";
+import { StartFlagTest } from "./flag-experiment";
+import { Conditions, Group, NEW_CONDITION } from "./flag-rules";
+import { FlagSteps } from "./flag-steps";
+import { FlagTrial } from "./flag-trial";
+import "./flags.css";
 import { Remarks } from "./object";
 import { NewObject } from "./rules";
 
 const NEW_FLAG: Flag = { state: "ENABLED", variants: { on: true, off: false }, defaultVariant: "off" };
 const State = ({ flag }: { flag: Flag }): VNode =>
   flag.off ? <Badge word="killed" text={`killed: ${flag.off}`} /> : <Badge word={flag.state} />;
+
+const ReviewLink = (): VNode => (
+  <a class="button primary" href="#/change">
+    Review the change
+  </a>
+);
+
+/** Returns the steps that come before a flag's default, in their order. */
+function summarise(flag: Flag): string {
+  const { rules, otherwise } = readTargeting(flag.targeting);
+  const steps = [
+    flag.regions?.length && `only in ${flag.regions.join(", ")}`,
+    flag.prerequisites?.length && `needs ${flag.prerequisites.map((needed) => needed.flag).join(", ")}`,
+    Object.values(flag.segments ?? {}).flat().length && "limited by segments",
+    flag.schedule?.length && "on a schedule",
+    rules.length && plural(rules.length, "rule"),
+    otherwise !== null && `everybody else: ${describeTargeting(otherwise)}`,
+    flag.experiment && "A/B test",
+    flag.rollout && `${flag.rollout.variant} for ${flag.rollout.percent}%`,
+  ];
+  return steps.filter(Boolean).join("; ") || NONE;
+}
+
+/** Loads the segments, with those that exist only in the person's edits. */
+function useSegments(): Original[] {
+  const stored = useLoad(() => objects<Fields>("segment"), []).value ?? [];
+  const originals = stored.map(({ name, revision, body }): Original => ({
+    kind: "segment",
+    name,
+    revision,
+    before: body,
+  }));
+  const isNew = (edit: Original): boolean => edit.kind === "segment" && !stored.some(({ name }) => name === edit.name);
+  return [...originals, ...draft.value.filter(isNew)];
+}
+
+function NewSegment({ taken }: { taken: string[] }): VNode {
+  const [name, setName] = useState("");
+  const add = (): void => {
+    if (taken.includes(name)) throw new Error(`The segment ${name} exists. Choose another name.`);
+    setEdit({ kind: "segment", name, revision: 0, before: {} }, NEW_CONDITION as Fields);
+  };
+  return (
+    <Opens title="New segment">
+      {(close) => (
+        <Form verb="Add to my edits" close={close} onSubmit={add}>
+          <Input label="Name" value={name} onChange={setName} required autofocus pattern={NAME_PATTERN} />
+        </Form>
+      )}
+    </Opens>
+  );
+}
+
+function Segments(): VNode {
+  const segments = useSegments();
+  const names = segments.map((segment) => segment.name);
+  const isEdited = draft.value.some((edit) => edit.kind === "segment");
+  return (
+    <Card
+      title="Segments"
+      side={
+        <>
+          {mayDraft() && <NewSegment taken={names} />}
+          {isEdited && <ReviewLink />}
+        </>
+      }
+    >
+      {!segments.length && <Empty>A segment is a group of users, such as your staff, that any flag can name.</Empty>}
+      {segments.map((original) => {
+        const edit = findEdit("segment", original.name);
+        return (
+          <Group key={original.name} title={original.name}>
+            <Conditions
+              value={readConditions(edit?.after ?? original.before)}
+              onChange={(conditions) => setEdit(edit ?? original, writeConditions(conditions) as Fields)}
+            />
+          </Group>
+        );
+      })}
+    </Card>
+  );
+}
 
 export function FlagsPage(): VNode {
   const all = useLoad(() => objects<Flag>("flag"), []);
@@ -43,150 +132,15 @@ export function FlagsPage(): VNode {
                   ),
                 ],
                 ["State", ({ body }) => <State flag={body} />],
+                ["Steps", ({ body }) => summarise(body)],
                 ["Default", ({ body }) => body.defaultVariant ?? NONE],
-                [
-                  "Others get",
-                  ({ body }) =>
-                    [
-                      body.targeting && "by targeting",
-                      body.rollout && `${body.rollout.variant} for ${body.rollout.percent}%`,
-                    ]
-                      .filter(Boolean)
-                      .join(", ") || NONE,
-                ],
               ]}
             />
           )}
         </Data>
       </Card>
+      <Segments />
     </>
-  );
-}
-
-/** An editor of JSON that passes on only what parses. */
-function JsonArea({
-  label,
-  value,
-  onChange,
-  readOnly,
-}: {
-  label: string;
-  value: unknown;
-  onChange: (value: unknown) => void;
-  readOnly?: boolean;
-}): VNode {
-  const [broken, setBroken] = useState<{ text: string; message?: string; value: string }>();
-  const current = value === undefined ? "" : pretty(value);
-  const own = broken?.value === current ? broken : undefined;
-  const type = (text: string): void => {
-    try {
-      const parsed = text.trim() ? parse(text) : undefined;
-      setBroken({ text, value: parsed === undefined ? "" : pretty(parsed) });
-      onChange(parsed);
-    } catch (error) {
-      setBroken({ text, value: current, message: String(error) });
-    }
-  };
-  const text = own?.text ?? current;
-  return (
-    <>
-      <Area
-        label={label}
-        value={text}
-        onChange={type}
-        readOnly={readOnly}
-        rows={Math.min(16, text.split("\n").length + 1)}
-      />
-      {own?.message && <Note tone="bad">This text is not in use. {own.message}</Note>}
-    </>
-  );
-}
-
-type Split = [variant: string, weight: number];
-
-/** Returns a targeting rule in which each share of a `fractional` has passed a function. */
-function mapShares(rule: unknown, change: (split: Split) => Split): unknown {
-  if (Array.isArray(rule)) return rule.map((part) => mapShares(part, change));
-  if (!rule || typeof rule !== "object") return rule;
-  const isSplit = (part: unknown): part is Split =>
-    Array.isArray(part) && typeof part[0] === "string" && typeof part[1] === "number";
-  const mapped = ([key, part]: [string, unknown]): [string, unknown] => [
-    key,
-    key === "fractional" && Array.isArray(part)
-      ? part.map((it: unknown) => (isSplit(it) ? change(it) : it))
-      : mapShares(part, change),
-  ];
-  return Object.fromEntries(Object.entries(rule).map(mapped));
-}
-
-function Settings({ flag, onEdit }: { flag: Flag; onEdit?: (flag: Flag) => void }): VNode {
-  const set = (part: Partial<Flag>): void => onEdit?.({ ...flag, ...part });
-  const variants = Object.keys(flag.variants ?? {});
-  const splits: Split[] = [];
-  mapShares(flag.targeting, (split) => (splits.push(split), split));
-  const weigh = (edited: Split, weight: string): void =>
-    set({ targeting: mapShares(flag.targeting, (split) => (split === edited ? [split[0], Number(weight)] : split)) });
-  return (
-    <Card title="Who gets what">
-      <div class="row fields">
-        <Select
-          label="State"
-          disabled={!onEdit}
-          value={flag.state}
-          options={["ENABLED", "DISABLED"]}
-          onChange={(state) => set({ state })}
-        />
-        <Select
-          label="Default"
-          disabled={!onEdit}
-          value={flag.defaultVariant ?? ""}
-          options={variants}
-          onChange={(defaultVariant) => set({ defaultVariant })}
-        />
-        <Select
-          label="A share gets"
-          disabled={!onEdit}
-          value={flag.rollout?.variant ?? ""}
-          options={[["", "nothing else"], ...variants]}
-          onChange={(variant) => set({ rollout: variant ? { percent: 1, ...flag.rollout, variant } : undefined })}
-        />
-        {flag.rollout && onEdit && (
-          <Input
-            label="Percent"
-            type="number"
-            value={String(flag.rollout.percent)}
-            onChange={(text) => text && flag.rollout && set({ rollout: { ...flag.rollout, percent: Number(text) } })}
-          />
-        )}
-        {flag.rollout && !onEdit && `${flag.rollout.percent}%`}
-        {onEdit &&
-          splits.map((split, at) => (
-            <Input
-              key={at}
-              label={`Weight of ${split[0]}`}
-              type="number"
-              value={String(split[1])}
-              onChange={(weight) => weigh(split, weight)}
-            />
-          ))}
-      </div>
-      {flag.targeting != null && <p>Targeting: {describeTargeting(flag.targeting)}.</p>}
-      <Fold title="Targeting and variants as JSON">
-        {" "}
-        <JsonArea
-          label="Targeting, in JsonLogic"
-          readOnly={!onEdit}
-          value={flag.targeting}
-          onChange={(targeting) => set({ targeting })}
-        />
-        <JsonArea
-          label="Variants"
-          readOnly={!onEdit}
-          value={flag.variants}
-          onChange={(variants) => set({ variants: variants as Fields })}
-        />
-      </Fold>
-    </Card>
   );
 }
 
@@ -194,38 +148,36 @@ function Editing({ original }: { original: Original }): VNode {
   const { kind, name } = original;
   const edit = findEdit(kind, name);
   const flag = (edit?.after ?? (original.revision ? original.before : NEW_FLAG)) as Flag;
+  const others = useLoad(() => objects<Flag>("flag"), []).value?.filter((other) => other.name !== name);
+  const segments = useSegments().map((segment) => segment.name);
+
   const checked = useCheck(original);
-  const [context, setContext] = useState<unknown>({ targetingKey: "user-1" });
-  const changes: Api["ObjectChange"][] =
-    edit || !original.revision ? [{ kind, name, op: "put", body: { ...flag } }] : [];
-  type Evaluated = Partial<Api["FlagEvaluation"] & Api["EvaluationFailure"]>;
-  const trial = useLoad<Evaluated>(
-    () => post("/v1/trials/flag", { flag: name, context: context as Fields, changes }),
-    [context, edit],
-    {
-      delayMs: 200,
-      keeps: true,
-    },
+  const isShareHidden = checked.value?.findings.some(
+    ({ code, object }) => code === "share_unreachable" && object?.name === name,
   );
+
+  // Edits of segments and of prerequisites change the result too.
+  const changes = draft.value
+    .filter((other) => other.kind === "flag" || other.kind === "segment")
+    .map((other): Api["ObjectChange"] => ({
+      kind: other.kind,
+      name: other.name,
+      op: "put",
+      body: other.after as Fields,
+    }));
+  if (!edit && !original.revision) changes.push({ kind, name, op: "put", body: { ...flag } });
+
   return (
     <div class="aside">
-      <Settings flag={flag} onEdit={mayDraft() ? (after) => setEdit(edit ?? original, { ...after }) : undefined} />
-      <div class="stack">
-        <Card title={edit ? "Try your edit" : "Try a context"}>
-          <JsonArea label="Context" value={context} onChange={setContext} />
-          <Data of={trial}>
-            {(found) => (
-              <Facts
-                items={[
-                  ["variant", found.variant],
-                  ["value", found.value === undefined ? null : show(found.value)],
-                  ["reason", found.reason],
-                  ["error", found.errorDetails],
-                ]}
-              />
-            )}
-          </Data>
-        </Card>
+      <FlagSteps
+        value={flag}
+        onChange={(after) => setEdit(edit ?? original, { ...after })}
+        others={others ?? []}
+        segments={segments}
+        isShareHidden={!!isShareHidden}
+      />
+      <div class="stack flag-results">
+        <FlagTrial flag={name} changes={changes} fields={[...new Set(fieldsOf([flag.targeting, flag.schedule]))]} />
         <Remarks checked={checked} of={[original]} />
       </div>
     </div>
@@ -267,6 +219,8 @@ function Kill({ original: { kind, name, revision, before } }: { original: Origin
 export function FlagPage({ name }: { name: string }): VNode {
   const loaded = useLoad(() => readOriginal("flag", name), [name]);
   const served = loaded.value?.revision ? (loaded.value.before as unknown as Flag) : undefined;
+  const isEdited = !!findEdit("flag", name);
+  const isTestable = served && !isEdited && !served.experiment && Object.keys(served.variants).length > 1;
   return (
     <>
       <Heading
@@ -282,11 +236,8 @@ export function FlagPage({ name }: { name: string }): VNode {
         }
       >
         {served && loaded.value && may("editor") && <Kill original={loaded.value} />}
-        {findEdit("flag", name) && (
-          <a class="button primary" href="#/change">
-            Review the change
-          </a>
-        )}
+        {isTestable && loaded.value && may("editor") && <StartFlagTest original={loaded.value} />}
+        {isEdited && <ReviewLink />}
       </Heading>
       <Data of={loaded}>{(original) => <Editing original={original} />}</Data>
     </>

@@ -1,7 +1,7 @@
 // Rollouts: their steps, their evidence, and the verbs that steer them.
 import type { VNode } from "preact";
 import { type Api, get, may } from "../api";
-import { count, NONE, precise, show, words } from "../format";
+import { count, duration, NONE, precise, show, words } from "../format";
 import { useLoad } from "../load";
 import { link, objectLink } from "../router";
 import { Action } from "../ui/action";
@@ -85,6 +85,20 @@ function subjectOf({ subject }: Api["GuardrailFinding"]): string {
     : `share slower than the limit for p${subject.latency.percentile}`;
 }
 
+/** Returns how a step ended. The plan says only what the step would have needed. */
+function describeEnd({ timeline }: Api["RolloutReport"], step: number): string {
+  const isInStep = (event: Api["RolloutEvent"]): boolean =>
+    event.step === step && (event.phase === "shadow" || event.phase === "canary");
+  const last = timeline.findLastIndex(isInStep);
+  const end = timeline[last + 1];
+  if (last < 0 || !end) return timeline[0]?.action === "start" ? "Skipped" : "Done";
+
+  // A step can be entered again after a step down, so only its last visit counts.
+  const before = timeline.findLastIndex((event, at) => at < last && !isInStep(event));
+  const spent = duration(end.elapsed_ms - (timeline[before + 1]?.elapsed_ms ?? 0));
+  return end.action === "force" ? `Forced by ${authorOf(end.author)} after ${spent}` : `Done after ${spent}`;
+}
+
 function Report({ report }: { report: Api["RolloutReport"] }): VNode {
   const isPromoted = report.phase === "champion" || report.phase === "completed";
   const toneAt = (at: number): Tone | undefined => {
@@ -93,7 +107,9 @@ function Report({ report }: { report: Api["RolloutReport"] }): VNode {
   };
   const steps = report.steps.map((step, at): [string, string, Tone?] => [
     `${step.shadow ? "Shadow" : "Canary"} ${step.share}%`,
-    `${toneAt(at) === "good" ? "Done" : toneAt(at) === "info" ? "Now" : "Planned"}: ${count(step.samples_min)} decisions, ${step.duration_min}`,
+    toneAt(at) === "good"
+      ? describeEnd(report, at)
+      : `${toneAt(at) === "info" ? "Now, needs" : "Planned:"} ${count(step.samples_min)} decisions, ${step.duration_min}`,
     toneAt(at),
   ]);
   const objects = report.challenger.map((id) => (
