@@ -2,6 +2,7 @@
 import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
+import { readCookbook } from "./cookbook.js";
 
 const FIRST_PAGE_BYTES_MAX = 150_000;
 const ALL_BYTES_MAX = 1_000_000;
@@ -15,6 +16,7 @@ const { metafile } = await build({
   target: "es2022",
   legalComments: "none",
   metafile: true,
+  define: { COOKBOOK: JSON.stringify(readCookbook()) },
 });
 for (const name of ["index.html", "icon.svg"]) copyFileSync(`src/${name}`, `dist/${name}`);
 

@@ -16,7 +16,8 @@ import { EditorView, keymap, lineNumbers } from "@codemirror/view";
 import { tags } from "@lezer/highlight";
 import { locator, type Place } from "./yaml";
 
-export { append, readYaml, setInMap, setScalar } from "./yaml";
+export { recipes } from "./cookbook";
+export { append, readYaml, removeFrom, setInMap, setScalar } from "./yaml";
 
 export interface Word {
   label: string;

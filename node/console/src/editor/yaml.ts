@@ -1,5 +1,5 @@
 // Places in YAML, and edits that leave every other character as it is.
-import { Document, isMap, isNode, isScalar, isSeq, type Node, parseDocument, visit } from "yaml";
+import { Document, isMap, isNode, isPair, isScalar, isSeq, type Node, parseDocument, visit } from "yaml";
 
 /** Returns the deepest node on a path such as `rules[0].when`. Keys may hold dots. */
 function find(node: unknown, path: string): Node | undefined {
@@ -63,7 +63,12 @@ export function writeYaml(value: unknown): string {
   const exact = (_: unknown, part: unknown): unknown =>
     part && typeof part === "object" && "rawJSON" in part ? String(part.rawJSON) : part;
   const document = new Document(value, exact);
-  visit(document, { Collection: (_, node, above) => void (node.flow = above.length > 1) });
+  visit(document, {
+    Collection(_, node, above) {
+      const isListOfTests = isSeq(node) && above.length === 3 && node.items.some(isMap);
+      node.flow = above.length > 1 && !isListOfTests;
+    },
+  });
   return document.toString({ lineWidth: 0 });
 }
 
@@ -101,7 +106,9 @@ export function setScalar(text: string, path: string, value: number): string {
 export function setInMap(text: string, path: string, key: string, value: unknown): string {
   const map = find(root(text), path);
   if (!isMap(map) || !map.range) throw new Error(`The file does not state ${path}: change it in the editor.`);
-  const style = { lineWidth: 0, collectionStyle: "flow", blockQuote: false, doubleQuotedAsJSON: true } as const;
+  // The flow style would put quotes around each text with a comma.
+  const collectionStyle = typeof value === "string" ? "any" : "flow";
+  const style = { lineWidth: 0, collectionStyle, blockQuote: false, doubleQuotedAsJSON: true } as const;
   const needsQuotes = typeof value === "string" && ((map.flow && /\W/.test(value)) || value.includes("\n"));
   const written = needsQuotes ? JSON.stringify(value) : new Document(value).toString(style).trim();
   const old = map.get(key, true) as Node | undefined;
@@ -109,7 +116,44 @@ export function setInMap(text: string, path: string, key: string, value: unknown
     const [from, to] = old.range;
     return text.slice(0, from) + written + text.slice(from + text.slice(from, to).trimEnd().length);
   }
+  if (!map.items.length) return `${text.slice(0, map.range[0])}{ ${key}: ${written} }${text.slice(map.range[1])}`;
   const at = (map.items.at(-1)?.key as Node).range?.[0] ?? 0;
   const indent = " ".repeat(at - text.lastIndexOf("\n", at) - 1);
   return `${text.slice(0, at)}${key}: ${written}${map.flow ? ", " : (text.includes("\r\n") ? "\r\n" : "\n") + indent}${text.slice(at)}`;
+}
+
+/** Returns where the last value of an item ends. The range of a block may also cover the comments after it. */
+function endOf(text: string, item: unknown): number {
+  if (isPair(item)) return endOf(text, item.value ?? item.key);
+  if ((isMap(item) || isSeq(item)) && !item.flow) return endOf(text, item.items.at(-1));
+  return text.slice(0, (item as Node).range?.[1]).trimEnd().length;
+}
+
+/** Removes a key from the map at a path, or a position from the list there. Comments on other lines stay. */
+export function removeFrom(text: string, path: string, key: string | number): string {
+  const parent = find(root(text), path);
+  if (!isMap(parent) && !isSeq(parent)) throw new Error(`The file does not state ${path}: change it in the editor.`);
+  const items: unknown[] = parent.items;
+  const item = isSeq(parent) ? items[Number(key)] : parent.items.find((pair) => String(pair.key) === key);
+  if (!item) return text;
+
+  const start = ((isPair(item) ? item.key : item) as Node).range?.[0] ?? 0;
+  const end = endOf(text, item);
+  if (parent.flow) {
+    const comma = /^\s*,[ \t]*/.exec(text.slice(end));
+    if (comma) return text.slice(0, start) + text.slice(end + comma[0].length);
+    return text.slice(0, start).replace(/,[ \t]*$/, "") + text.slice(end);
+  }
+
+  const first = isSeq(parent) ? text.lastIndexOf("-", start - 1) : start;
+  const lineStart = text.lastIndexOf("\n", first) + 1;
+  const lineEnd = end + (/^[^\r\n]*/.exec(text.slice(end))?.[0].length ?? 0);
+  // An empty block would be read as a missing value.
+  if (items.length === 1) return `${text.slice(0, first)}  ${isSeq(parent) ? "[]" : "{}"}${text.slice(lineEnd)}`;
+  // The first key of a list's item shares its line with the dash.
+  if (text.slice(lineStart, first).trim()) return text.slice(0, first) + text.slice(lineEnd).trimStart();
+
+  const above = text.slice(0, lineStart);
+  const lineBreaks = /\n\r?\n$/.test(above) ? /^(\r?\n){1,2}/ : /^\r?\n/;
+  return above + text.slice(lineEnd).replace(lineBreaks, "");
 }

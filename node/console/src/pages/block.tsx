@@ -1,4 +1,4 @@
-// "Block": a value goes into a list that a rule of its flow declines.
+// "Block" and "Allow": a value goes into a list that a rule of its flow declines, or allows.
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { type Api, may, objects, post } from "../api";
@@ -14,6 +14,8 @@ import { noun } from "../wording";
 
 interface Props {
   flow: string;
+  /** Whether the list is one of an allow rule. */
+  isAllow?: boolean;
   /** Returns the value that a field has here. */
   valueIn: (field: string) => Named | undefined;
 }
@@ -33,11 +35,12 @@ export const ENDS: [days: string, title: string][] = [
 const OUTCOMES = ["block", "decline"];
 
 /** Finds the rules whose whole condition, or one of whose alternatives, is that a value is listed. */
-async function findTargets({ flow, valueIn }: Props): Promise<Target[]> {
+async function findTargets({ flow, valueIn, isAllow }: Props): Promise<Target[]> {
   const sets = (await objects<RuleSet>("rule_set")).filter((set) => flowOf(flow)?.rules?.includes(set.name));
-  const rules = OUTCOMES.flatMap((outcome) =>
-    sets.flatMap((set) => set.body.rules).filter((rule) => rule.then?.outcome === outcome),
-  );
+  const all = sets.flatMap((set) => set.body.rules);
+  const rules = isAllow
+    ? all.filter((rule) => rule.then?.allow)
+    : OUTCOMES.flatMap((outcome) => all.filter((rule) => rule.then?.outcome === outcome));
   return rules.flatMap((rule) => {
     const parts = /&&|!\s*\(|\?/.test(rule.when ?? "") ? [] : (rule.when?.split("||") ?? []);
     return parts.flatMap((part) => {
@@ -78,6 +81,7 @@ function BlockForm({
   flow,
   targets,
   valueIn,
+  isAllow,
   close,
 }: Props & {
   targets: Target[];
@@ -107,7 +111,7 @@ function BlockForm({
         return (
           <ChangeForm
             key={!valid}
-            verb={valid ? "Unblock" : "Block"}
+            verb={isAllow ? (valid ? "Stop allowing" : "Allow") : valid ? "Unblock" : "Block"}
             route="/v1/changes"
             body={{ changes: [{ kind: "list", name: list, op: "patch", expected_revision, body }] }}
             words={[
@@ -127,7 +131,8 @@ function BlockForm({
             <Select label="What, and in which list" value={chosen} onChange={choose} options={options} />
             {valid ? (
               <Note tone="warn">
-                It is blocked already, {valid.expires ? `until ${moment(valid.expires, "minute")}` : "without an end"}.{" "}
+                It is {isAllow ? "allowed" : "blocked"} already,{" "}
+                {valid.expires ? `until ${moment(valid.expires, "minute")}` : "without an end"}.{" "}
                 {valid.comment && `The reason was “${valid.comment}”.`}
               </Note>
             ) : (
@@ -135,8 +140,11 @@ function BlockForm({
             )}
             <Reach flow={flow} value={value} />
             <p>
-              While it is listed, the rule “{words(rule.id)}” asks to {show(rule.then?.outcome)} each request with this{" "}
-              {noun(value.field)}.
+              While it is listed, the rule “{words(rule.id)}”{" "}
+              {isAllow
+                ? "overrides the declines and blocks of other rules, except sanctions, for"
+                : `asks to ${show(rule.then?.outcome)}`}{" "}
+              each request with this {noun(value.field)}.
             </p>
             <small>Every viewer reads the reason, and no erasure reaches it. So name no card or person in it.</small>
           </ChangeForm>
@@ -158,6 +166,17 @@ function WithTargets(props: Props & { close: () => void }): VNode {
   return <Data of={loaded}>{(targets) => (targets.length ? <BlockForm {...props} targets={targets} /> : none)}</Data>;
 }
 
+/** Appears only if the flow has an allow rule for one of the values. */
+function Allow(props: Props): VNode | null {
+  const targets = useLoad(() => findListed(props), []).value ?? [];
+  if (!targets.length) return null;
+  return (
+    <Opens title={targets.every((target) => target.isListed) ? "Stop allowing" : "Allow"}>
+      {(close) => <BlockForm {...props} targets={targets} close={close} />}
+    </Opens>
+  );
+}
+
 export function Block(props: Props): VNode | null {
   const targets = useLoad(() => findListed(props), []).value ?? [];
   const listed = targets.filter((it) => it.isListed);
@@ -167,6 +186,7 @@ export function Block(props: Props): VNode | null {
       <span role="status" class="notice">
         {listed.map((it) => `${it.value.title} is in the list ${words(it.list)}. `)}
       </span>
+      <Allow {...props} isAllow />
       <Opens
         title={listed.length ? (listed.length < targets.length ? "Block or unblock" : "Unblock") : "Block"}
         look="danger"

@@ -1,17 +1,19 @@
 // A list that a publisher or reviewers maintain. Its entries are facts, so no draft replaces them whole.
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { type Api, type Fields, may } from "../api";
+import { type Api, type Fields, may, objects, post } from "../api";
 import { count, moment, NONE } from "../format";
-import type { List } from "../objects";
+import { useLoad } from "../load";
+import type { List, RuleSet } from "../objects";
 import { Action } from "../ui/action";
-import { Area, Card, Input, Rows, Select } from "../ui/basics";
+import { Area, Card, Failed, Input, Rows, Select } from "../ui/basics";
 import { ENDS } from "./block";
 
 type Entry = Api["FoundEntry"]["present"][number];
 
 const SHOWN_MAX = 200;
 const DAY_MS = 86_400_000;
+const LISTED_CALL = /listed\(\s*["']([\w.-]+)["']\s*,\s*(\w+)\s*\)/g;
 
 export const hasOutsideMaintainer = ({ managed_by }: List): boolean =>
   managed_by === "publisher" || managed_by === "reviewers";
@@ -44,13 +46,37 @@ function AddEntries({ name }: { name: string }): VNode {
   );
 }
 
+/** Returns the entries that are hashes of a value or of its alias. Only the node can compute them. */
+async function findHashes(list: string, value: string): Promise<string[]> {
+  const readers = new Map<string, { flow: string; field: string }>();
+  for (const { body } of await objects<RuleSet>("rule_set")) {
+    const calls = body.rules.flatMap((rule) => [...(rule.when ?? "").matchAll(LISTED_CALL)]);
+    for (const [, name, field = ""] of calls)
+      if (name === list) readers.set(`${body.flow}/${field}`, { flow: body.flow, field });
+  }
+
+  // An alias belongs to one field, so the look-ups for the other fields fail.
+  const lookUps = [...readers.values()].map((reader) => post("/v1/trials/entry", { ...reader, list, value }));
+  const results = await Promise.allSettled(lookUps);
+  const found = results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : []));
+  if (!found.length && results[0]?.status === "rejected") throw results[0].reason;
+  return found.flatMap(({ present }) => present.map((entry) => entry.value));
+}
+
 export function ManagedList({ name, list }: { name: string; list: List }): VNode {
   const [filter, setFilter] = useState("");
+  const sought = filter.trim();
+  const needsHashes = !!sought && may("editor") && list.entries.some((entry) => entry.value?.startsWith("hash:"));
+  const hashes = useLoad<string[]>(async () => (needsHashes ? findHashes(name, sought) : []), [name, sought], {
+    delayMs: 250,
+  });
   const found = useMemo(() => {
     const textOf = ({ value, comment, qualifiers }: Entry): string =>
       [value, comment, ...Object.values(qualifiers ?? {})].join(" ").toLowerCase();
-    return (list.entries as unknown as Entry[]).filter((entry) => textOf(entry).includes(filter.toLowerCase()));
-  }, [list, filter]);
+    return (list.entries as unknown as Entry[]).filter(
+      (entry) => textOf(entry).includes(sought.toLowerCase()) || hashes.value?.includes(entry.value),
+    );
+  }, [list, sought, hashes.value]);
 
   const isReviewed = list.managed_by === "reviewers";
   const column = (title: string, qualifier: string): [string, (entry: Entry) => string] => [
@@ -78,6 +104,10 @@ export function ManagedList({ name, list }: { name: string; list: List }): VNode
           Rollbacks and deployments leave its entries alone.
         </p>
         <Input label="Filter" type="search" value={filter} onChange={setFilter} />
+        {isReviewed && (
+          <small>A sensitive value is stored as a hash. An editor finds it by the whole value, or by its alias.</small>
+        )}
+        <Failed failure={hashes.failure} />
         <Rows
           name="Entries"
           rows={isReviewed ? found.slice(-SHOWN_MAX).reverse() : found.slice(0, SHOWN_MAX)}

@@ -4,13 +4,25 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type Api, type Failure, failureOf, get, mayDraft, object, objects, type Stored } from "../api";
 import { useBacktest } from "../backtests";
 import { useCounts } from "../counts";
-import { asText, check, type Edit, findEdit, readOriginal, setEdit } from "../draft";
+import { draft, setDraft } from "../draft";
 import type { Editor } from "../editor/editor";
 import { loadEditor, vocabulary } from "../editor/load";
 import { count, periodOf, plural, since, words } from "../format";
 import { useLoad } from "../load";
-import { type Flow, moneyField, type Rule, ruleId, type RuleSet } from "../objects";
+import { type Flow, moneyField, ruleId, type RuleSet } from "../objects";
 import { go, here, link, objectLink, route, ruleLink } from "../router";
+import {
+  ALLOW,
+  type FullRule,
+  type Parts,
+  type RecipeUse,
+  renameFields,
+  review,
+  type RuleChange,
+  type TestFix,
+  toEdits,
+  toParts,
+} from "../rule-edit";
 import { NAME_PATTERN, newName, storeDraft } from "../saved-drafts";
 import { setTyped, typed } from "../typed";
 import { Form } from "../ui/action";
@@ -20,12 +32,16 @@ import { Caveats } from "../ui/fates";
 import { capital, phrase } from "../wording";
 import { Result } from "./backtest";
 import { DraftPage, Path } from "./draft";
+import { RecipeChoice } from "./rule-recipe";
+import { BrokenTests } from "./rule-tests";
+import { Thresholds } from "./rule-thresholds";
 
-type Parts = Record<"id" | "set" | "description" | "when" | "points" | "outcome", string>;
 /** What a person has typed, and the rule as it was when they began. */
 interface Typed {
   parts: Partial<Parts>;
   base: Parts;
+  use?: RecipeUse;
+  fixes?: TestFix[];
 }
 const NAME = new RegExp(`^${NAME_PATTERN}$`);
 
@@ -35,32 +51,6 @@ export const NewRule = ({ flow }: { flow: string }): VNode | null =>
       Write a rule
     </a>
   ) : null;
-
-/** Applies the typed parts to the newest text of the rule set, so that others' changes stay. */
-async function toEdit(parts: Parts, old: Parts, isNew: boolean, original?: Edit): Promise<Edit> {
-  const editor = await loadEditor();
-  const from = original ?? (await readOriginal("rule_set", parts.set));
-  let text = asText("rule_set", original?.after ?? from.before);
-  const { rules } = editor.readYaml(text) as RuleSet;
-  const effect = { points: Number(parts.points) || undefined, outcome: parts.outcome || undefined };
-  const when = parts.when.trim();
-  if (isNew) {
-    const rule = { id: parts.id || "unnamed_rule", description: parts.description || undefined, when, then: effect };
-    return { ...from, after: editor.append(text, "rules", rule) };
-  }
-  const position = rules.findIndex((it) => it.id === parts.id);
-  if (position < 0) throw new Error("Somebody has removed this rule.");
-  const set = (key: string, value: unknown): string => (text = editor.setInMap(text, `rules[${position}]`, key, value));
-  if (parts.when !== old.when) set("when", when);
-  if (parts.description !== old.description) set("description", parts.description);
-  const altered = (["points", "outcome"] as const).filter((key) => parts[key] !== old[key]);
-  const then = rules[position]?.then ?? {};
-  // Single values keep the comments beside them.
-  if (altered.every((key) => key in then && effect[key] !== undefined))
-    for (const key of altered) text = editor.setInMap(text, `rules[${position}].then`, key, effect[key]);
-  else set("then", { ...then, ...effect });
-  return { ...from, after: text };
-}
 
 function Condition({
   flow,
@@ -109,13 +99,22 @@ function Condition({
   );
 }
 
-function Preview({ flow, id, changes }: { flow: Stored<Flow>; id: string; changes: Api["ObjectChange"][] }): VNode {
+function Preview({
+  flow,
+  parts,
+  changes,
+}: {
+  flow: Stored<Flow>;
+  parts: Parts;
+  changes: Api["ObjectChange"][];
+}): VNode {
   const period = periodOf(route.value.query.period ?? "7d");
   const { job, failure, start } = useBacktest(undefined, undefined, true);
   const values = changes.filter((it) => it.kind !== "source");
   useEffect(() => start({ flow: flow.name, since: since(period), changes: values }), [JSON.stringify(values), period]);
   const report = job?.report;
-  const hits = report?.draft.rules.find((it) => it.rule === id || it.rule === `${values[0]?.name}/${id}`);
+  const id = parts.id || "unnamed_rule";
+  const hits = report?.draft.rules.find((it) => it.rule === id || it.rule === `${parts.set}/${id}`);
   return (
     <Card title="Backtest" side={<PeriodSelect period={period} />}>
       <Failed failure={failure} />
@@ -128,13 +127,15 @@ function Preview({ flow, id, changes }: { flow: Stored<Flow>; id: string; change
       )}
       {report && (
         <>
-          <p role="status">
-            <strong>
-              It hits {count(hits?.count ?? 0)} of {plural(report.decisions, "decision")}:
-            </strong>{" "}
-            {plural(hits?.positives ?? 0, "fraud")}, and {count(hits?.negatives ?? 0)} known to be good. Undisputed so
-            far: {count(hits?.undisputed ?? 0)}.
-          </p>
+          {parts.state === "enabled" && (
+            <p role="status">
+              <strong>
+                It hits {count(hits?.count ?? 0)} of {plural(report.decisions, "decision")}:
+              </strong>{" "}
+              {plural(hits?.positives ?? 0, "fraud")}, and {count(hits?.negatives ?? 0)} known to be good. Undisputed so
+              far: {count(hits?.undisputed ?? 0)}.
+            </p>
+          )}
           <Result report={report} flow={flow} mayEdit={false} />
         </>
       )}
@@ -166,39 +167,65 @@ function Hits({ flow, id }: { flow: string; id: string }): VNode {
   );
 }
 
-function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: Rule }): VNode {
+/** Says what an allow rule overrides, and names the rules that it does not. */
+function AllowNote({ flow, sets }: { flow: Flow; sets: Stored<RuleSet>[] }): VNode {
+  const remaining = sets
+    .filter((set) => flow.rules?.includes(set.name))
+    .flatMap((set) => set.body.rules)
+    .filter((rule) => rule.then?.outcome === "review" || rule.then?.outcome === "challenge")
+    .map((rule) => words(rule.id));
+  return (
+    <Note>
+      An allow rule overrides the declines and blocks of other rules, except sanctions.
+      {remaining.length > 0 &&
+        ` These rules can still ask for a review or a challenge: ${remaining.slice(0, 10).join(", ")}${remaining.length > 10 ? " and others" : ""}.`}
+    </Note>
+  );
+}
+
+function verbOf({ parts, served }: RuleChange): string {
+  if (!served) return "Add";
+  if (parts.state === served.state) return "Change";
+  return parts.state === "deleted" ? "Delete" : parts.state === "disabled" ? "Disable" : "Enable";
+}
+
+function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: FullRule }): VNode {
   const subject = route.value.parts.join("/");
   const sets = useLoad(() => objects<RuleSet>("rule_set"), []);
-  const served: Parts = {
-    set,
-    id: rule?.id ?? "",
-    description: rule?.description ?? "",
-    when: rule?.when?.trim() ?? "",
-    points: String(rule?.then?.points ?? ""),
-    outcome: rule ? String(rule.then?.outcome ?? "") : "review",
-  };
+  const served = toParts(set, rule);
   const own = JSON.parse(typed(subject) || "null") as Typed | null;
   const parts = { ...served, ...own?.parts };
-  const keep = (next: Typed): void => setTyped(subject, JSON.stringify(next));
+  const keep = (next: Partial<Typed>): void =>
+    setTyped(subject, JSON.stringify({ parts: {}, base: served, ...own, ...next }));
   const bind = (key: keyof Parts): { value: string; onChange: (value: string) => void } => ({
     value: parts[key],
-    onChange: (value) => keep({ parts: { ...own?.parts, [key]: value }, base: own?.base ?? served }),
+    // An update of a test holds only for the behaviour that it was made for.
+    onChange: (value) =>
+      value !== parts[key] &&
+      keep({ parts: { ...own?.parts, [key]: value }, fixes: key === "description" ? own?.fixes : [] }),
   });
+  const applyRecipe = (use?: RecipeUse): void => {
+    if (!use) return keep({ use, fixes: [] });
+
+    const fresh = toParts(parts.set, use.recipe.rule);
+    const when = renameFields(fresh.when, use.names);
+    const isSameRecipe = own?.use?.recipe.rule.id === fresh.id;
+    keep({ use, fixes: [], parts: { ...(isSameRecipe ? own.parts : fresh), when } });
+  };
+  const change: RuleChange = { flow: flow.name, parts, served: rule && served, use: own?.use, fixes: own?.fixes ?? [] };
   const conflict =
-    rule && (Object.keys(own?.parts ?? {}) as (keyof Parts)[]).find((key) => own?.base[key] !== served[key]);
+    rule &&
+    (Object.keys(own?.parts ?? {}) as (keyof Parts)[]).find((key) => (own?.base[key] ?? served[key]) !== served[key]);
   const isChanged = JSON.stringify(parts) !== JSON.stringify(served) && !!(parts.when.trim() || rule?.table);
-  const checked = useLoad(
-    async () => (isChanged ? check([await toEdit(parts, served, !rule)]) : null),
-    [JSON.stringify([parts, served])],
-    { delayMs: 500 },
-  );
+  const checked = useLoad(async () => (isChanged ? review(change) : null), [JSON.stringify(change)], { delayMs: 500 });
+  const preview = checked.value?.preview ?? [];
   const changes = checked.value?.changes ?? [];
   const isReady = changes.length > 0 && NAME.test(parts.id) && !conflict;
   const ask = async (): Promise<void> => {
     const name = newName([{ name: parts.id }]);
     await storeDraft(
       name,
-      `${rule ? "Change" : "Add"} the rule ${words(parts.id)}. ${parts.description}`.trim().slice(0, 500),
+      `${verbOf(change)} the rule ${words(parts.id)}. ${parts.description}`.trim().slice(0, 500),
       changes,
       "",
     );
@@ -207,15 +234,23 @@ function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: 
   };
   const [failure, setFailure] = useState<Failure>();
   const addToEdits = async (): Promise<void> => {
-    const edit = await toEdit(parts, served, !rule, findEdit("rule_set", parts.set));
-    setEdit(edit, edit.after);
+    setDraft(await toEdits(change, draft.value));
     setTyped(subject, "");
     go(link(["change"]));
   };
   const remarks = (all?: Api["DraftRemark"][]): string[] | undefined =>
     all?.slice(0, 5).map((it) => capital(it.message.replace(/^column \d+: /, "")));
+  const setState = bind("state").onChange;
   const fields = (
     <fieldset class="stack" disabled={!mayDraft()}>
+      {!rule && <RecipeChoice flow={flow.body} use={own?.use} onChange={applyRecipe} />}
+      {parts.state === "deleted" && <Note tone="warn">This change deletes the rule and its tests.</Note>}
+      {parts.state === "disabled" && (
+        <Note tone="warn">
+          {served.state === "disabled" ? "This rule is disabled." : "This change disables the rule."} It keeps its
+          condition, and never hits.
+        </Note>
+      )}
       <div class="columns narrow">
         {!rule && (
           <Input
@@ -236,11 +271,21 @@ function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: 
           {moneyField(flow.body)} &gt; 500 &amp;&amp; window_count("1h", {flow.body.unit ?? "FIELD"}) &gt;= 3
         </code>
       </small>
+      <Thresholds {...bind("when")} />
       <div class="row fields">
-        <Select label="Outcome, at least" {...bind("outcome")} options={[["", "by the score"], ...OUTCOMES]} />
+        <Select
+          label="Outcome, at least"
+          {...bind("outcome")}
+          options={[
+            ["", "by the score"],
+            ...OUTCOMES.filter((outcome) => outcome !== "approve" || served.outcome === outcome),
+            [ALLOW, "allow: override declines and the score"],
+          ]}
+        />
         <Input label="Points" type="number" {...bind("points")} />
         {!rule && <Select label="Rule set" {...bind("set")} options={flow.body.rules ?? []} />}
       </div>
+      {parts.outcome === ALLOW && <AllowNote flow={flow.body} sets={sets.value ?? []} />}
       <Failed failure={checked.failure ?? failure} />
       <Notes tone="bad" notes={remarks(checked.value?.faults)} />
       <Notes tone="warn" notes={remarks(checked.value?.findings.filter((it) => it.code === "windows_partial"))} />
@@ -267,6 +312,16 @@ function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: 
             Tests and YAML
           </a>
         )}
+        {rule && mayDraft() && parts.state !== "deleted" && (
+          <>
+            <button onClick={() => setState(parts.state === "disabled" ? "enabled" : "disabled")}>
+              {parts.state === "disabled" ? "Enable" : "Disable"}
+            </button>
+            <button class="danger" onClick={() => setState("deleted")}>
+              Delete
+            </button>
+          </>
+        )}
         {own && <button onClick={() => setTyped(subject, "")}>Discard</button>}
         {own && (
           <button
@@ -278,7 +333,7 @@ function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: 
         )}
       </Heading>
       {rule && <Drafts id={rule.id} />}
-      {(isChanged || !rule) && <Path at={changes.length ? 1 : 0} />}
+      {(isChanged || !rule) && <Path at={preview.length ? 1 : 0} />}
       <Card>
         {mayDraft() ? (
           <Form verb="Ask for approval" disabled={!isReady} onSubmit={ask}>
@@ -288,7 +343,8 @@ function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: 
           fields
         )}
       </Card>
-      {changes.length > 0 && <Preview flow={flow} id={parts.id || "unnamed_rule"} changes={changes} />}
+      <BrokenTests broken={checked.value?.broken ?? []} fixes={change.fixes} onChange={(fixes) => keep({ fixes })} />
+      {preview.length > 0 && <Preview flow={flow} parts={parts} changes={preview} />}
       {rule && !isChanged && (
         <Data of={sets}>{(all) => <Hits flow={flow.name} id={ruleId(flow.body, all, set, rule.id)} />}</Data>
       )}

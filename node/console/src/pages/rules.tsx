@@ -9,6 +9,7 @@ import { kindsWithTab } from "../kinds";
 import { useLoad } from "../load";
 import { blindSpots, type Flow, flows, ruleId, type RuleSet } from "../objects";
 import { go, here, link, objectLink, route, ruleLink } from "../router";
+import { isDisabled } from "../rule-edit";
 import { Form, Opens } from "../ui/action";
 import {
   Badge,
@@ -79,6 +80,8 @@ function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
                     "Effect",
                     (rule) => (
                       <>
+                        {isDisabled(rule) && <Badge word="disabled" />}{" "}
+                        {rule.then?.allow === true && <Badge word="approve" text="allow" />}{" "}
                         {typeof rule.then?.outcome === "string" && <Badge word={rule.then.outcome} />}{" "}
                         {rule.table ? (
                           <a href={objectLink("table", rule.table.name)}>table</a>
