@@ -12,6 +12,7 @@ mod overdue_reviews;
 mod overlapping_experiments;
 mod rollout_findings;
 mod unfit_models;
+pub(super) mod unreachable_shares;
 mod unused_rule_sets;
 mod unverified_models;
 mod unwritable_cells;
@@ -83,6 +84,7 @@ pub fn compile(
     compiler.read_objects();
     compiler.find_refused_texts();
     compiler.compile_flags();
+    compiler.report_unreachable_shares();
     compiler.compile_flows();
     compiler.find_unfit_models();
     compiler.compile_experiments();

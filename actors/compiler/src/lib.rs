@@ -29,6 +29,7 @@ mod validator;
 mod way_back;
 mod window_readers;
 
+pub use compile::unreachable_shares::{UNREACHABLE_SHARE, may_hide_share};
 pub use compile::{Compilation, CompileOptions, check_catalogue, compile};
 pub use experiments::{MetricField, ServedExperiments};
 pub use flow_tests::run_flow_tests;

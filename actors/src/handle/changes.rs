@@ -5,6 +5,7 @@ mod managed_lists;
 mod outside;
 pub(crate) mod plan;
 mod plans;
+mod shares;
 mod trials;
 mod watches;
 
@@ -25,7 +26,7 @@ use verdict_consensus::{
 
 use verdict_compiler::{
     CatalogueObjects, CheckReport, CompileOptions, ObjectFault, ObjectFinding, check_rollouts,
-    check_ways_back, compile, run_flow_tests, starts_rollout,
+    check_ways_back, compile, may_hide_share, run_flow_tests, starts_rollout,
 };
 use verdict_decisions::{ModelCall, TestScorer};
 use verdict_inference::Inference;
@@ -178,6 +179,12 @@ impl Changes<'_> {
                 if !is_withdrawal(changes) && proposal.change_set.restores.is_none() {
                     // A flag can select a model.
                     check.findings = crate::suites::untested_models(&log.catalogue(), changes);
+                }
+                if changes.iter().any(may_hide_share) {
+                    let changes = changes.clone();
+                    let find =
+                        move |core: &RuntimeCore| Ok(shares::find_unreachable(core, &changes));
+                    check.findings.extend(self.handle.blocking("check", find).await?);
                 }
                 check
                     .findings

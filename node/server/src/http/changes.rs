@@ -275,8 +275,9 @@ const INDIRECT_FINDINGS: [&str; 6] = [
 ];
 
 /// Kinds of findings that also the response to an applied change has.
-const APPLIED_FINDINGS: [&str; 14] = [
+const APPLIED_FINDINGS: [&str; 15] = [
     "cannot_finish",
+    "share_unreachable",
     "short_retention",
     "shadow_mode",
     "undone_patches",
