@@ -38,7 +38,7 @@ import { beginSignOn, finishSignOn, isBackFromProvider, signIn, signOut } from "
 import { Form } from "./ui/action";
 import { Card, Data, Empty, Failed, Heading, Input, Note } from "./ui/basics";
 import { Palette } from "./ui/palette";
-import { ZONE } from "./wording";
+import { noteModels, ZONE } from "./wording";
 
 type Page = [address: string, title: string, list: () => VNode, one?: (props: { name: string }) => VNode];
 const PAGES: Page[] = [
@@ -70,6 +70,16 @@ const PAGES: Page[] = [
   ["api", "API", ApiPage],
 ];
 
+/** The groups of the menu, with the addresses of their pages. Only links lead to the other pages. */
+const MENU: Record<string, string[]> = {
+  Monitor: ["overview", "week", "readiness"],
+  Investigate: ["decisions", "cases", "merchants"],
+  Configure: ["rules", "lists", "models", "flags"],
+  Release: ["change", "drafts", "experiments", "rollouts", "history"],
+  Operate: ["people", "cluster", "api"],
+};
+const IN_MENU = new Set(Object.values(MENU).flat());
+
 function setTheme(theme: string): void {
   document.documentElement.dataset.theme = theme;
   localStorage.setItem("verdict.theme", theme);
@@ -79,6 +89,9 @@ function switchTheme(): void {
   const chosen = document.documentElement.dataset.theme;
   setTheme((chosen ? chosen === "dark" : matchMedia("(prefers-color-scheme: dark)").matches) ? "light" : "dark");
 }
+
+/** Whether this page load began with the provider's response. `finishSignOn` removes that from the address. */
+const CAME_FROM_PROVIDER = isBackFromProvider();
 
 function SignIn({ failure }: { failure?: Failure }): VNode {
   const [key, setKey] = useState("");
@@ -91,9 +104,16 @@ function SignIn({ failure }: { failure?: Failure }): VNode {
         <Note tone="warn">Your session has ended. What you have typed is here again when you are back.</Note>
       )}
       <Failed failure={failure} />
+      {isOffered && failure && CAME_FROM_PROVIDER && (
+        <Card>
+          <Form verb="Use another account" onSubmit={() => beginSignOn(true)}>
+            <p>Your identity provider remembers the last account. Choose this to be asked again.</p>
+          </Form>
+        </Card>
+      )}
       {isOffered && (
-        <Card title="With your account">
-          <Form verb="Sign on" autofocus onSubmit={beginSignOn}>
+        <Card title="With single sign-on (SSO)">
+          <Form verb="Sign on" autofocus onSubmit={() => beginSignOn()}>
             <p>Your organisation's identity provider asks who you are.</p>
           </Form>
         </Card>
@@ -178,7 +198,7 @@ function View({ page }: { page?: Page }): VNode {
 function Frame(): VNode {
   useEffect(watch, []);
   // During an upgrade, a load balancer may first choose a node that lacks the route.
-  const known = useLoad(() => Promise.all([loadKinds(), flows()]), [], {
+  const known = useLoad(() => Promise.all([loadKinds(), flows().then(noteModels)]), [], {
     everyMs: kinds.value.length ? undefined : 2_000,
   });
   const { parts } = route.value;
@@ -188,21 +208,25 @@ function Frame(): VNode {
   const [failure, setFailure] = useState<Failure>();
   const leave = (): void => void signOut().catch((error: unknown) => setFailure(failureOf(error)));
   const isListed: Record<string, boolean> = {
-    units: false,
-    values: false,
-    rule: false,
     readiness: shadowFlows().length > 0,
     merchants: flowsWithFiles().length > 0,
     change: mayDraft(),
     people: may("operator"),
   };
-  const pages = PAGES.filter(([address]) => isListed[address] ?? true);
+  const pages = PAGES.filter(([address]) => IN_MENU.has(address) && (isListed[address] ?? true));
   const counts: Record<string, number | undefined> = {
     change: draft.value.length,
     drafts: useLoad(awaitingMe, []).value?.length,
   };
   const [isOpen, setOpen] = useState(false);
   useEffect(() => setOpen(false), [view]);
+  const menuLink = ([address, title]: Page): VNode => (
+    <a key={address} href={link([address])} aria-current={address === page?.[0] ? "page" : undefined}>
+      {title}
+      {!!counts[address] && <span class="badge info">{counts[address]}</span>}
+    </a>
+  );
+
   return (
     <div class="frame">
       <header class={isOpen ? "side open" : "side"}>
@@ -218,11 +242,11 @@ function Frame(): VNode {
           Menu {!!counts.drafts && <span class="badge info">{counts.drafts}</span>}
         </button>
         <nav aria-label="Pages">
-          {pages.map(([address, title]) => (
-            <a key={address} href={link([address])} aria-current={address === page?.[0] ? "page" : undefined}>
-              {title}
-              {!!counts[address] && <span class="badge info">{counts[address]}</span>}
-            </a>
+          {Object.entries(MENU).map(([group, addresses]) => (
+            <div key={group} role="group" aria-label={group}>
+              <small aria-hidden="true">{group}</small>
+              {pages.filter(([address]) => addresses.includes(address)).map(menuLink)}
+            </div>
           ))}
         </nav>
         <small>

@@ -20,12 +20,16 @@ export async function signIn(proof: { key: string } | { token: string }): Promis
   session.value = await post("/sign-in", { ...proof, path: ROOT.pathname });
 }
 
-export async function beginSignOn(): Promise<void> {
+/** Sends the browser to the provider. With `asksAgain`, the provider does not take the account of its session. */
+export async function beginSignOn(asksAgain = false): Promise<void> {
   const { url, state, verifier } = await post("/sign-on", { redirect_uri: RETURN_ADDRESS });
   sessionStorage.setItem(PLACE, JSON.stringify({ state, verifier, fragment: location.hash } satisfies Begun));
-  // After a sign-out the provider's session may go on, and the next person must not enter with it. Google has no `login`.
+
+  // `login` is the value that providers share. Keycloak has no `select_account`, and Google has only that.
   const prompt = new URL(url).hostname === "accounts.google.com" ? "select_account" : "login";
-  location.assign(localStorage.getItem(SIGNED_OUT) ? `${url}&prompt=${prompt}` : url);
+  // After a sign-out the provider's session may go on, and the next person must not enter with it.
+  const hasSignedOut = !!localStorage.getItem(SIGNED_OUT);
+  location.assign(asksAgain || hasSignedOut ? `${url}&prompt=${prompt}` : url);
 }
 
 export const isBackFromProvider = (): boolean => new URLSearchParams(location.search).has("state");

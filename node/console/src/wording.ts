@@ -24,9 +24,22 @@ const MEASURES: Record<string, string> = {
 
 export const capital = (text: string): string =>
   text.replace(/^(ip|cvv|mcc|iban|url)\b|^./, (first) => first.toUpperCase());
+
+/** The flows' models by their default reason code. A rule's own reason may begin with `MODEL_` too. */
+const modelsByReason = new Map<string, string>();
+
+export function noteModels(flows: { body: Flow }[]): void {
+  for (const model of flows.flatMap(({ body }) => Object.keys(body.models ?? {}))) {
+    modelsByReason.set(`MODEL_${model.toUpperCase().replace(/[^A-Z0-9]/g, "_")}`, model);
+  }
+}
+
 /** Returns "Stolen card" for `STOLEN_CARD`. */
-export const phrase = (code: string): string =>
-  capital(words(code.replace(/^MODEL_([A-Z0-9]+)$/, "score of the $1 model")).toLowerCase());
+export function phrase(code: string): string {
+  const model = modelsByReason.get(code);
+  return model ? `Score of the ${words(model)} model` : capital(words(code).toLowerCase());
+}
+
 /** Returns "card" for the field `card_id`. */
 export const noun = (field = "unit"): string => words(field.replace(/_(id|token|hash)$/, ""));
 /** The cluster's own duties have names with a colon. */
@@ -73,6 +86,8 @@ export function describeFact({ name, value }: { name: string; value?: unknown },
       ? `${shown} ${value === 1 ? counted : nouns(counted)}${scope}`
       : `${capital(nouns(counted))}${scope}: ${shown}`;
   const measure = MEASURES[window.of];
+  // A field may have the name of its measure, as `total` has.
+  if (measure?.toLowerCase() === counted) return `${phrase(window.of)} of “${counted}”${scope}: ${shown}`;
   if (measure) return `${measure} ${counted}${scope}: ${shown}`;
   return `Seconds since the ${window.of === "first_seen" ? "first" : "last"} ${event}${scope}: ${shown}`;
 }

@@ -1,0 +1,21 @@
+<!-- The identity provider of keycloak.test.js. `scripts/install-tools keycloak` fetches and unpacks this archive. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>verdict.tests</groupId>
+  <artifactId>keycloak-server</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency>
+      <groupId>org.keycloak</groupId>
+      <artifactId>keycloak-quarkus-dist</artifactId>
+      <version>26.7.3</version>
+      <type>tar.gz</type>
+      <exclusions>
+        <exclusion>
+          <groupId>*</groupId>
+          <artifactId>*</artifactId>
+        </exclusion>
+      </exclusions>
+    </dependency>
+  </dependencies>
+</project>
