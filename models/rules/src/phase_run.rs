@@ -4,6 +4,7 @@
 mod evidence;
 mod missing_facts;
 
+use verdict_config::EvaluationVersion;
 use verdict_config::definition::UnknownPolicy;
 
 use crate::cost;
@@ -33,7 +34,7 @@ impl CompiledRuleSet {
             return Evaluation::default();
         }
         let Scratch { survivors, cache } = scratch;
-        self.phase_run(input, cache).run(index, survivors)
+        self.phase_run(input, cache).run(phase, survivors)
     }
 
     /// Evaluates the rules of one phase one by one from their text. This is slower than
@@ -79,12 +80,21 @@ struct PendingRule {
 
 impl<'a> PhaseRun<'a, '_> {
     /// Evaluates every rule of the phase with its index.
-    fn run(mut self, index: &'a PhaseIndex, found: &mut Survivors) -> Evaluation {
+    fn run(mut self, phase: Phase, found: &mut Survivors) -> Evaluation {
+        let set = self.set;
+        let index = set.index(phase);
         index.mark_all_alive(found);
-        for rule in self.input.disabled.iter() {
+
+        // Each phase numbers its own arms. Replays of earlier versions need their mix-up of the two.
+        let clears_arms = |rule: &u32| {
+            set.limits.evaluation < EvaluationVersion::V5
+                || set.rules.get(*rule as usize).is_some_and(|info| info.phase == phase)
+        };
+        for rule in self.input.disabled.iter().filter(clears_arms) {
             let arms = self.set.bodies.get(rule as usize).map_or(0..0, |body| body.arms.clone());
             arms.for_each(|arm| bits::clear(&mut found.alive, arm));
         }
+
         let limit = self.input.cost_units_limit;
         if !index.filter(&mut self.evaluator, found, limit) {
             self.evaluation.exceeded = true;

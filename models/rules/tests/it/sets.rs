@@ -264,3 +264,21 @@ fn the_content_hash_changes_with_the_content() {
     world.lists.insert("gambling".to_owned(), crate::harness::list(json!(["x"])));
     assert_ne!(first, hash(&world, &rules));
 }
+
+#[test]
+fn a_disabled_rule_leaves_the_other_phase_alone() {
+    let world = World::new();
+    let rules = json!([
+        { "id": "early", "when": "active", "flag": "rule-a" },
+        { "id": "late", "when": "scores.risk > 0.5", "flag": "rule-b" },
+    ]);
+    let set = world.compile(rules).unwrap();
+    let facts = world.facts(json!({ "active": true }));
+
+    let given = Given { disabled: RuleMask::from_iter([1]), ..Given::default() };
+    assert_eq!(evaluate(&set, &facts, &given).hits.len(), 1);
+
+    // Without a score the late rule is unknown, unless it is switched off.
+    let given = Given { disabled: RuleMask::from_iter([0]), ..Given::default() };
+    assert_eq!(evaluate(&set, &facts, &given).unknown.len(), 1);
+}
