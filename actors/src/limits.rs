@@ -11,7 +11,7 @@ const NEAR_PERCENT: u64 = 80;
 /// The time for which a measurement counts. A former leader no longer measures some limits.
 const FRESH: Duration = Duration::from_secs(120);
 
-/// A limit. `docs/sizing.md` says what happens at each.
+/// A limit. `docs/internals/sizing.md` says what happens at each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Limit {
     /// Its name in metrics and alerts.

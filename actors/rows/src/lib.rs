@@ -11,7 +11,7 @@
 //!
 //! A *flush* moves the records of the log to the shards' files, and deletes the log. It writes a new
 //! snapshot only for a shard whose file has doubled or has deleted data. So an erasure rewrites one
-//! shard, and no step locks more than one. `docs/decisions/048-rows-of-units.md` has the reasons.
+//! shard, and no step locks more than one. `docs/internals/decisions/048-rows-of-units.md` has the reasons.
 
 mod error;
 mod folder;

@@ -1,6 +1,6 @@
 //! The tables of decisions, outcomes and exposures: their schemas, and the rows of one segment.
 //!
-//! docs/records/archive.md describes the columns. Add a new one at the end.
+//! docs/internals/records/archive.md describes the columns. Add a new one at the end.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

@@ -15,7 +15,7 @@
 //! The queue is shared memory and not a mailbox, because an actor that fails loses its mailbox. A
 //! panic must cost one request and not those that wait behind it. Its job drops the scratch and
 //! passes the panic to a worker, whose actor fails with it, is counted, and restarts.
-//! `docs/figures.md` compares ractor's factory, one mailbox per worker, this queue, and
+//! `docs/internals/figures.md` compares ractor's factory, one mailbox per worker, this queue, and
 //! dedicated threads.
 //!
 //! The pool handles admission and panics. It does not know what a job computes.

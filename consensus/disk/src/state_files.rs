@@ -1,6 +1,6 @@
 //! The table of small state files: where each one is, how it is checked, and what its corruption causes.
 //!
-//! `docs/formats.md` shows the same table, and a test compares the two.
+//! `docs/internals/formats.md` shows the same table, and a test compares the two.
 
 use crate::state_file::{Check, OnDamage, Replication, StateFile};
 

@@ -1,4 +1,4 @@
-//! The value of a metric for one unit (`docs/experiments/metrics.md`).
+//! The value of a metric for one unit (`docs/internals/experiments/metrics.md`).
 //!
 //! Maturity depends on times of decisions only, never on a value. Otherwise units with an early
 //! outcome would count before those without one.

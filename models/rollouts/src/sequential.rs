@@ -11,7 +11,7 @@
 //! The e-value is the one-sided normal mixture (Robbins 1970; Howard et al. 2021):
 //! `E = 2 Φ(z √s) exp(z² s / 2) / √(1 + r)`, with `r = decisions / 50` and `s = r / (1 + r)`.
 //! The test rejects at `E ≥ 1 / alpha`. Its level under unlimited looks and with a tolerance is
-//! asymptotic; `docs/figures.md` has the measured rates.
+//! asymptotic; `docs/internals/figures.md` has the measured rates.
 
 use serde::{Deserialize, Serialize};
 use verdict_stats::testing::normal_tail;

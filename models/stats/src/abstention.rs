@@ -68,7 +68,7 @@ impl AbstentionCurve {
     /// Returns the lowest threshold for which a random sample proves an accuracy.
     ///
     /// The best-looking threshold owes much to luck, so each must pass a strict test. Neighbouring
-    /// thresholds share most rows, and their risks overlap: docs/figures/models.md has the total.
+    /// thresholds share most rows, and their risks overlap: docs/internals/figures/models.md has the total.
     #[must_use]
     pub fn threshold_for(&self, accuracy: f64) -> Option<AbstentionPoint> {
         self.search(accuracy, self.rows)

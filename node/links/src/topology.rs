@@ -1,4 +1,4 @@
-//! The topologies of `docs/regions.md`.
+//! The topologies of `docs/internals/regions.md`.
 //!
 //! Their settings files for separate machines are in `docs/examples/regions`. A test compares them
 //! with this table.

@@ -6,7 +6,7 @@
 //!                                 └─ otherwise: not ready, with the cause
 //! ```
 //!
-//! docs/decisions/079-a-cluster-forms-by-pledges.md says why this founds one cluster only.
+//! docs/internals/decisions/079-a-cluster-forms-by-pledges.md says why this founds one cluster only.
 
 mod admission;
 mod empty_node;

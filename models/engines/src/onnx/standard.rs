@@ -44,7 +44,7 @@ pub fn on_helper_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 pub fn compile(node: &Node<'_>, opset: Option<i64>) -> Result<Operator> {
     let bound = bounds::find(node).filter(|_| node.domain.is_empty());
     let bound =
-        bound.ok_or("this operator is not supported; docs/models/import.md lists the others")?;
+        bound.ok_or("this operator is not supported; docs/internals/models/import.md lists the others")?;
     ensure!(opset >= Some(7), "it needs an opset of 7 or later: export the model again");
     let ports = node.inputs.len().max(node.outputs.len());
     let is_small = ports <= ENTRIES_MAX && node.attributes.len() <= ATTRIBUTES_MAX;

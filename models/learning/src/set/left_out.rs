@@ -8,7 +8,7 @@ use super::SetRow;
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
 )]
-#[allow(missing_docs, reason = "docs/learning/data.md describes each reason")]
+#[allow(missing_docs, reason = "docs/internals/learning/data.md describes each reason")]
 pub enum LeftOut {
     Immature,
     BeforeWindow,

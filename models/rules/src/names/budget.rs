@@ -1,7 +1,7 @@
 //! The work of a name look-up: the cost of each step, its limits, and a quick comparison by letters
 //! that avoids most of it.
 //!
-//! A unit is about a nanosecond (`docs/figures.md`). A look-up counts the work that it does and
+//! A unit is about a nanosecond (`docs/internals/figures.md`). A look-up counts the work that it does and
 //! is charged for that amount. A look-up that reaches its limit reports it, so that no caller takes
 //! its score for exact.
 

@@ -2,7 +2,7 @@
 //! cross-validation over groups of pairs that share no spelling.
 //!
 //! `cargo test -p verdict-rules --lib names::quality -- --ignored --nocapture` prints the figures.
-//! `docs/figures.md` has the current ones.
+//! `docs/internals/figures.md` has the current ones.
 
 use std::collections::HashMap;
 

@@ -236,7 +236,7 @@ pub fn pooled_variance(arms: &[Estimate]) -> Result<f64, Undefined> {
 ///
 /// A small arm that has not met the rare or large values yet has both a low mean and a low variance.
 /// It then looks significantly different. So the variance is at least 0.9 of the one that the arms
-/// have with their [`pooled_variance`]. `docs/figures.md` shows the effect.
+/// have with their [`pooled_variance`]. `docs/internals/figures.md` shows the effect.
 ///
 /// # Errors
 /// An arm has fewer than [`GUARD_UNITS_MIN`] units.

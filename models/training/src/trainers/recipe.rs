@@ -6,7 +6,7 @@ use verdict_engines::network::NetworkShape;
 use crate::trainers::Network;
 
 /// Sizes and rates of one training run. [`Recipe::choose`] returns values that were measured on
-/// real data sets (see `docs/figures.md`). Callers may change any of them.
+/// real data sets (see `docs/internals/figures.md`). Callers may change any of them.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Recipe {
     /// Number of independent perceptrons.

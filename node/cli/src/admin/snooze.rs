@@ -1,6 +1,6 @@
 //! The command `verdict admin snooze`: a rule is ignored for one key until a given time.
 //!
-//! The key stays on this machine; only a salted hash of it is sent. `docs/admin.md` describes what
+//! The key stays on this machine; only a salted hash of it is sent. `docs/internals/admin.md` describes what
 //! that protects.
 
 use clap::{Args, Subcommand};

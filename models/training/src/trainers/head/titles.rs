@@ -2,7 +2,7 @@
 //!
 //! Titles are shorter and easier than the texts that the model will read. Weights and thresholds that
 //! are fitted to them fail on those texts. So the members only measure similarity, and the constants
-//! come from descriptions of real firms (see `docs/figures.md`).
+//! come from descriptions of real firms (see `docs/internals/figures.md`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

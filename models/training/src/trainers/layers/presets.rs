@@ -1,4 +1,4 @@
-//! Network files of the named networks. `docs/figures.md` has their measured accuracy.
+//! Network files of the named networks. `docs/internals/figures.md` has their measured accuracy.
 
 use crate::trainers::Network;
 
