@@ -65,6 +65,69 @@ pub struct MembersResponse {
     /// The machine of the responding node; absent if it was not requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<Machine>,
+    /// The state of each member, and the last backup; absent if it was not requested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<ClusterHealth>,
+}
+
+/// The state of each member, and the last backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ClusterHealth {
+    /// The members, which the responding node has asked just now.
+    pub members: Vec<MemberHealth>,
+    /// The backups; `null` if the responding node has no store for them.
+    pub backups: Option<BackupHealth>,
+}
+
+/// The state and the traffic of a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MemberHealth {
+    /// Id of the node.
+    pub node_id: u64,
+    /// Whether the member responds and is ready.
+    pub state: MemberState,
+    /// Its traffic; `null` if it did not respond, or until an upgrade of the cluster is complete.
+    pub traffic: Option<MemberTraffic>,
+}
+
+/// Whether a member responds and is ready.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum MemberState {
+    /// It responds and is ready for traffic.
+    Up,
+    /// It responds, but its `/readyz` fails.
+    NotReady,
+    /// It did not respond to this node within two seconds.
+    Down,
+    /// The cluster's version is too old for this request.
+    Unknown,
+}
+
+/// The decisions of all flows on one member, in the current minute and the four before it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MemberTraffic {
+    /// Decisions.
+    pub decisions: u64,
+    /// Decisions in which something deviated from the flow's definition.
+    pub degraded: u64,
+    /// Requests that got an error instead of a decision.
+    pub errors: u64,
+    /// Mean duration of a decision in microseconds.
+    pub took_us_mean: u64,
+    /// Longest duration of a decision in microseconds.
+    pub took_us_max: u64,
+}
+
+/// The schedule of backups and the newest one. A node looks at the store once a minute.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupHealth {
+    /// Time between two scheduled backups in seconds; 0 without a schedule.
+    pub interval_seconds: u64,
+    /// Start of the newest complete backup; `null` if there is none.
+    pub last_at: Option<TimestampMs>,
+    /// Whether the last verification of a backup failed.
+    pub verification_failed: bool,
 }
 
 /// Options of [`MEMBERS`].
@@ -72,6 +135,9 @@ pub struct MembersResponse {
 pub struct MembersParameters {
     /// Whether to return the clock, limits, disk and certificates of the responding node.
     pub machine: Option<bool>,
+    /// Whether to ask each member for its state and traffic, and to return the last backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub health: Option<bool>,
 }
 
 /// Place, lag and homes of a member.
@@ -119,7 +185,8 @@ pub struct MemberStatus {
     pub member: Member,
     /// Index of the last entry that the member has; only on the leader.
     pub matched_index: Option<u64>,
-    /// Time since the member's last response, in milliseconds; `null` if there was no response.
+    /// Time since the member's last response, in milliseconds; only on the leader, and `null` if
+    /// there was no response.
     pub heard_ms: Option<u64>,
 }
 

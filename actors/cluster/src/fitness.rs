@@ -11,6 +11,7 @@
 
 mod alerts;
 mod judgement;
+mod member_health;
 mod stopped_log;
 mod watch;
 
@@ -33,6 +34,7 @@ use crate::{Cluster, ClusterError};
 
 pub(crate) use alerts::RaiseAlerts;
 pub use alerts::alerts_of;
+pub(crate) use member_health::TrafficRequest;
 pub(crate) use stopped_log::ReportStoppedLog;
 pub(crate) use watch::WatchFitness;
 pub use watch::check_at_start;

@@ -3,7 +3,7 @@
 use crate::Cluster;
 use crate::audit::AuditRequest;
 use crate::blobs::BlobRequest;
-use crate::fitness::FitnessRequest;
+use crate::fitness::{FitnessRequest, TrafficRequest};
 use crate::journals::JournalRequest;
 use crate::membership::certificate_authority::CertificateRequest;
 use crate::membership::enrolment::OperatorRequest;
@@ -28,5 +28,6 @@ pub(crate) const TOPICS: &[TopicRow<Cluster>] = &[
     row::<MemberRequest>(),
     row::<OrderRequest>(),
     row::<RetryRequest>(),
+    row::<TrafficRequest>(),
     row::<WindowRequest>(),
 ];

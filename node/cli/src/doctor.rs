@@ -158,10 +158,11 @@ pub fn check_node(client: &mut dyn Client) -> Report {
     duties::check_duties(&status.runtime.tree, &mut report);
     let asked_at = now();
     // An older program rejects the parameter.
-    let members = call_route(client, MEMBERS.call(&MembersParameters { machine: Some(true) }))
-        .and_then(|reply| reply.read())
-        .or_else(|_| client.call(&Request::Members {})?.read())
-        .ok();
+    let members =
+        call_route(client, MEMBERS.call(&MembersParameters { machine: Some(true), health: None }))
+            .and_then(|reply| reply.read())
+            .or_else(|_| client.call(&Request::Members {})?.read())
+            .ok();
     if let Some(machine) = members.as_ref().and_then(|members| members.machine.as_ref()) {
         // The node has read its clock at some time during the request.
         let ahead_ms = machine.now.0.saturating_sub(machine.now.0.max(asked_at.0).min(now().0));

@@ -53,6 +53,28 @@ fn a_change_at_any_node_reaches_all_nodes_and_survives_the_leader() {
 }
 
 #[test]
+fn a_follower_shows_which_members_are_up() {
+    let cluster = Cluster::up(3, &["--empty"]);
+    let leader = cluster.leader(0);
+    let follower = (leader + 1) % 3;
+    let victim = (leader + 2) % 3;
+    let read = || cluster.get(follower, "/v1/admin/members?health=true", 0).unwrap().body;
+    let is_up = |view: &Json, node: usize| {
+        let member = &view["health"]["members"][node];
+        member["state"] == "up" && member["traffic"]["decisions"] == 0
+    };
+
+    let view = eventually(read, |view| (0..3).all(|node| is_up(view, node)));
+    assert_eq!(view["peers"][leader]["heard_ms"], Json::Null, "{view}");
+    assert_eq!(view["health"]["backups"], Json::Null, "{view}");
+
+    cluster.signal(victim, "-KILL");
+    let is_down = |view: &Json| view["health"]["members"][victim]["state"] == "down";
+    let view = eventually(read, |view| is_down(view) && is_up(view, leader));
+    assert_eq!(view["health"]["members"][victim]["traffic"], Json::Null, "{view}");
+}
+
+#[test]
 fn no_acknowledged_change_is_lost_when_all_nodes_end_at_once() {
     let cluster = Cluster::up(3, &["--empty"]);
     let mut revision = 0;

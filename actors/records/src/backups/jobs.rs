@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
 use verdict_actors::journals::JOURNALS_SINCE;
-use verdict_api::{BackupCheck, BackupJob, BackupList, BackupRequest, StoredBackup};
+use verdict_api::{BackupCheck, BackupHealth, BackupJob, BackupList, BackupRequest, StoredBackup};
 use verdict_cluster::ClusterError;
 use verdict_cluster::audit::{Access, record_own_access};
 use verdict_cluster::duty::{Duty, DutyResult, LeaderDuty, Next};
@@ -19,7 +19,7 @@ use verdict_time::CalendarInstant;
 use super::making::{look, make};
 use super::newest::{Found, age_at};
 use super::overdue::Overdue;
-use super::places::Step;
+use super::places::{Step, time_of};
 use super::shared::blocking;
 use super::succession::describe_late_adoption;
 use super::verified::Verification;
@@ -112,6 +112,19 @@ impl Records {
     pub async fn start_backup(&self, request: BackupRequest) -> Result<BackupJob, ClusterError> {
         let job = self.ask_about_backups(BackupJobRequest::Start(request)).await?;
         job.ok_or_else(ClusterError::unexpected_response)
+    }
+
+    /// Returns the newest backup as this node last saw it, or `None` without a store.
+    #[must_use]
+    pub fn backup_health(&self) -> Option<BackupHealth> {
+        self.backups.places.as_ref()?;
+        let found = self.backups.found.lock().clone();
+
+        Some(BackupHealth {
+            interval_seconds: self.backups.settings.backup.interval_seconds,
+            last_at: found.newest.and_then(|newest| time_of(&newest.id)),
+            verification_failed: found.verification.is_some_and(|last| last.fault.is_some()),
+        })
     }
 
     /// Returns the leader's last job and, unless that runs, the backups in the store.

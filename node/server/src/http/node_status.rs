@@ -94,6 +94,8 @@ pub(super) fn cluster_status(status: ClusterStatus) -> api::ClusterStatus {
         clock_doubt: doubt,
         peers,
     } = status;
+    let is_leader = leader == Some(node_id);
+
     api::ClusterStatus {
         cluster_id,
         node_id,
@@ -112,7 +114,7 @@ pub(super) fn cluster_status(status: ClusterStatus) -> api::ClusterStatus {
         syncs,
         sync_us_max,
         clock_doubt: doubt.map(clock_doubt),
-        peers: peers.into_iter().map(member_status).collect(),
+        peers: peers.into_iter().map(|peer| member_status(peer, is_leader)).collect(),
     }
 }
 
@@ -122,8 +124,11 @@ pub(super) const fn clock_doubt(doubt: ClockDoubt) -> api::ClockDoubt {
     api::ClockDoubt { shown, newest }
 }
 
-fn member_status(status: PeerStatus) -> api::MemberStatus {
+fn member_status(status: PeerStatus, is_leader: bool) -> api::MemberStatus {
     let PeerStatus { member, matched_index, heard_ms } = status;
+    // A follower sends almost no requests, so the age of its last response says nothing about a member.
+    let heard_ms = heard_ms.filter(|_| is_leader);
+
     let Member { node_id, voter, attributes } = member;
     let NodeAttributes { name, peer_address, http_address, admin_address, region, zone } =
         attributes;

@@ -42,14 +42,25 @@ pub(in crate::http) async fn members(
     State(services): SharedServices,
     request: Incoming<api::MembersParameters>,
 ) -> Handled<api::MembersResponse> {
-    let wants_machine = request.parameters()?.machine.unwrap_or(false);
+    let parameters = request.parameters()?;
+    let wants_machine = parameters.machine.unwrap_or(false);
+    let wants_health = parameters.health.unwrap_or(false);
+
     let cluster = cluster(&services)?;
     let machine = if wants_machine { Some(read_machine(&services, cluster).await?) } else { None };
+    let health = if wants_health { Some(read_health(&services, cluster).await?) } else { None };
+
     let status = cluster.log().cluster().ok_or_else(|| Problem::of(Code::NotReady))?;
     let members = cluster.member_summaries(&services.runtime, &status).await;
     let status = node_status::cluster_status(status);
     let rotation = cluster.current_rotation();
-    json(&api::MembersResponse { cluster: status, rotation, members, machine })
+    json(&api::MembersResponse { cluster: status, rotation, members, machine, health })
+}
+
+async fn read_health(services: &Services, cluster: &Cluster) -> HandlerResult<api::ClusterHealth> {
+    let backups = features(services)?.records.backup_health();
+    let members = cluster.member_health(&services.runtime).await;
+    Ok(api::ClusterHealth { members, backups })
 }
 
 async fn read_machine(services: &Arc<Services>, cluster: &Cluster) -> HandlerResult<api::Machine> {
