@@ -238,7 +238,7 @@ test("a table takes a paste, a list a file, a decision becomes a test, and a fla
   await button("Make it a test").click();
   await page.getByLabel("What the test shows").fill("A small payment passes.");
   await button("Add to my edits").click();
-  await page.getByText("no faults, 1 test passed").waitFor();
+  await page.getByText("no errors, 1 test passed").waitFor();
   await open("/flags/banner");
   await page.getByLabel("Default").selectOption("on");
   await page.getByRole("definition").getByText("true").waitFor();

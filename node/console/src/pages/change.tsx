@@ -1,4 +1,4 @@
-// A person's edits: their difference, check and backtest, and the ways to ship them.
+// A person's edits: their diff, check and backtest, and the ways to ship them.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type Api, type Failure, failureOf, get, may, mayDraft } from "../api";

@@ -1,9 +1,10 @@
 // The cluster: members, storage, actors and alerts.
 import type { VNode } from "preact";
 import { type Api, get } from "../api";
-import { bytes, count, NONE, precise, words } from "../format";
+import { bytes, count, plural, precise, words } from "../format";
 import { useLoad } from "../load";
-import { Badge, Card, Data, Facts, Heading, Notes, Rows, Stats, Time } from "../ui/basics";
+import { Badge, Card, Data, Facts, Fold, Heading, Notes, Rows, Time } from "../ui/basics";
+import { Members } from "./members";
 
 export function Alerts(): VNode {
   const loaded = useLoad(() => get("/v1/alerts"), [], { everyMs: 15_000, isFixed: true });
@@ -47,39 +48,43 @@ const flatten = (actor: Api["Actor"], above = ""): Api["Actor"][] =>
     ...flatten(child, `${above}${child.name} / `),
   ]);
 
-function Members(): VNode {
-  const loaded = useLoad(() => get("/v1/admin/members"), [], { everyMs: 5_000 });
+function ActorRows({ actors }: { actors: Api["Actor"][] }): VNode {
+  const name = (actor: Api["Actor"]): VNode => (
+    <>
+      {actor.name} <small>{actor.last_panic}</small>
+    </>
+  );
   return (
-    <Card title="Members">
-      <Data of={loaded}>
-        {({ peers, members, leader, node_id }) => (
-          <Rows
-            name="Members"
-            rows={peers.map((peer) => ({ ...peer, ...members.find((it) => it.node_id === peer.member.node_id) }))}
-            columns={[
-              ["Node", ({ member }) => `${member.node_id}${member.node_id === node_id ? " (this one)" : ""}`],
-              [
-                "Role",
-                ({ member }) => (
-                  <Badge word={member.node_id === leader ? "leader" : member.voter ? "voter" : "learner"} />
-                ),
-              ],
-              ["Region", ({ member }) => member.attributes.region || NONE],
-              ["Zone", ({ member }) => member.attributes.zone || NONE],
-              ["Address", ({ member }) => member.attributes.http_address],
-              ["Log behind", (it) => count(it.lag), "number"],
-              [
-                "Windows behind",
-                (it) => (it.windows_lag_ms == null ? NONE : `${count(it.windows_lag_ms)} ms`),
-                "number",
-              ],
-              ["Last heard", (it) => (it.heard_ms == null ? NONE : `${count(it.heard_ms)} ms`), "number"],
-            ]}
-          />
-        )}
-      </Data>
+    <Rows
+      name="Actors"
+      rows={actors}
+      columns={[
+        ["Actor", name],
+        ["State", (actor) => <Badge word={actor.state} />],
+        ["Restarts", (actor) => actor.restarts, "number"],
+        ["Queue", (actor) => count(actor.queue_depth), "number"],
+      ]}
+    />
+  );
+}
+
+/** The node's background tasks. Only those that have restarted or do not run are shown at once. */
+function Actors({ tree }: { tree: Api["Actor"] }): VNode {
+  const actors = flatten(tree);
+  const troubled = actors.filter(({ state, restarts }) => state !== "running" || restarts > 0);
+  return (
+    <Card title="Background tasks of this node">
+      {troubled.length ? <ActorRows actors={troubled} /> : <p>All are running, and none has restarted.</p>}
+      <Fold title={`All ${plural(actors.length, "actor")}`}>
+        <ActorRows actors={actors} />
+      </Fold>
     </Card>
   );
+}
+
+function describeRetention({ retention_days, days_held }: Api["JournalStatus"]): string {
+  const retention = `${count(retention_days)} days`;
+  return days_held == null ? retention : `${retention}; the disk has room for ${precise(days_held)}`;
 }
 
 export function ClusterPage(): VNode {
@@ -112,55 +117,30 @@ export function ClusterPage(): VNode {
                 ),
               )}
             />
-            <Stats
-              items={[
-                ["Leader", cluster?.leader == null ? "none" : `node ${cluster.leader}`, `term ${count(cluster?.term)}`],
-                ["Revision", count(revision), `cluster version ${count(cluster?.version)}`],
-                ["Records on this node", count(journal.records), bytes(journal.bytes)],
-                ["Readiness", readiness.ready ? "ready" : "not ready"],
-              ]}
-            />
             <Members />
             <div class="columns">
               <div class="stack">
                 <Alerts />
-                <Card title="Storage of this node">
-                  <Facts
-                    items={[
-                      ["journal", `${bytes(journal.bytes)} in ${count(journal.segments)} segments`],
-                      [
-                        "retention",
-                        `${count(journal.retention_days)} days, of which ${precise(journal.days_held)} fit on the disk`,
-                      ],
-                      [
-                        "second copy",
-                        journal.copy?.holder == null
-                          ? "none"
-                          : `on node ${journal.copy.holder}, ${count(journal.copy.lag_ms)} ms behind`,
-                      ],
-                      ["series of windows", count(journal.window_series)],
-                      ["log", bytes(log.log_bytes)],
-                      ["failure", journal.failed ?? log.failed],
-                    ]}
-                  />
-                </Card>
+                <Actors tree={tree} />
               </div>
-              <Card title="Actors of this node">
-                <Rows
-                  name="Actors"
-                  rows={tree ? flatten(tree).sort((left, right) => right.restarts - left.restarts) : []}
-                  columns={[
+              <Card title="This node">
+                <Facts
+                  items={[
+                    ["revision", count(revision)],
+                    ["cluster version", count(cluster?.version)],
+                    ["Raft term", count(cluster?.term)],
+                    ["records", count(journal.records)],
+                    ["journal", `${bytes(journal.bytes)} in ${plural(journal.segments, "segment")}`],
+                    ["retention", describeRetention(journal)],
                     [
-                      "Actor",
-                      (it) => (
-                        <>
-                          {it.name} <small>{it.last_panic}</small>
-                        </>
-                      ),
+                      "replica",
+                      journal.copy?.holder == null
+                        ? "none"
+                        : `on node ${journal.copy.holder}, ${count(journal.copy.lag_ms)} ms behind`,
                     ],
-                    ["State", (it) => <Badge word={it.state} />],
-                    ["Restarts", (it) => it.restarts, "number"],
-                    ["Queue", (it) => count(it.queue_depth), "number"],
+                    ["series of windows", count(journal.window_series)],
+                    ["log", bytes(log.log_bytes)],
+                    ["failure", journal.failed ?? log.failed],
                   ]}
                 />
               </Card>

@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type Api, file, get, type Kind, may, object } from "../api";
 import { asText } from "../draft";
-import { plural, words } from "../format";
+import { count, plural, precise, words } from "../format";
 import { findKind, isEditedAsText, kinds } from "../kinds";
 import { useLoad } from "../load";
 import { isSession } from "../objects";
@@ -27,9 +27,31 @@ export function byRevision(entries: Entry[]): { head: Entry; entries: Entry[] }[
   return heads.map((head) => ({ head, entries: entries.filter((entry) => entry.revision === head.revision) }));
 }
 
+/** Returns the lines in which people compare two versions. The hash stands for the weights and the histograms. */
+function describeModel({ manifest, content_hash, owner, purpose, review_by }: Api["ModelObject"]): string {
+  const metrics = Object.entries(manifest.metrics).map(([metric, value]) => [words(metric), roundMetric(value)]);
+  const facts = [
+    ["version", manifest.version],
+    ["content", content_hash.slice(0, 16)],
+    ["task", `${manifest.task} by ${words(manifest.network)}`],
+    ["owner", owner],
+    ["purpose", purpose],
+    ["review by", review_by],
+    ...metrics,
+    ...manifest.labels.map((label) => ["label", label]),
+    ...manifest.columns.map((column) => ["column", column.name]),
+  ];
+
+  const known = facts.filter(([, value]) => value != null);
+  return known.map(([name, value]) => `${name}: ${value}\n`).join("");
+}
+
+const roundMetric = (value?: number | null): string => (Number.isInteger(value) ? count(value) : precise(value));
+
 async function textsOf({ kind, name, revision, before, after }: Entry): Promise<[string, string]> {
   const read = async (exists: unknown, at: number): Promise<string> => {
     if (!exists) return "";
+    if (kind === "model") return describeModel((await object<Api["ModelObject"]>(kind, name, at)).body);
     if (isEditedAsText(kind)) return (await file(kind, name, at)).text;
     return asText(kind, (await object(kind, name, at)).body);
   };

@@ -182,12 +182,13 @@ export function ModelsPage(): VNode {
   );
 }
 
+const ALL_KEPT = "90d";
 const SPANS: [string, string][] = [
   ["1h", "Last hour"],
   ["6h", "Last 6 hours"],
   ["24h", "Last 24 hours"],
   ["48h", "Last 48 hours"],
-  ["90d", "All that nodes keep"],
+  [ALL_KEPT, "All that nodes keep"],
 ];
 
 function Shift({ feature: { name, bins } }: { feature: Api["FeatureDrift"] }): VNode {
@@ -219,7 +220,7 @@ function Shift({ feature: { name, bins } }: { feature: Api["FeatureDrift"] }): V
 }
 
 function Monitoring({ name }: { name: string }): VNode {
-  const { last = "48h" } = route.value.query;
+  const { last = ALL_KEPT } = route.value.query;
   const loaded = useLoad(() => get("/v1/models/{name}/monitoring", { name, last }), [name, last], {
     everyMs: 30_000,
     isFixed: true,
@@ -297,12 +298,12 @@ export function ModelPage({ name }: { name: string }): VNode {
       <Heading title={name} about="Model">
         <Select
           label="Period"
-          value={route.value.query.last ?? "48h"}
+          value={route.value.query.last ?? ALL_KEPT}
           options={SPANS}
           onChange={(last) => go(here({ last }))}
         />
         <a class="button" href={link(["history"], { kind: "model", name })}>
-          Versions in the history
+          Change history
         </a>
       </Heading>
       <Data of={model}>

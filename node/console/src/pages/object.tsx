@@ -73,11 +73,11 @@ export function Remarks({
   const status = (found?: Api["DraftCheck"] | null): VNode => {
     if (!checked.isCurrent || !found)
       return <Badge word="checking" text={checked.isCurrent ? "nothing to check" : "checking…"} />;
-    if (found.faults.length) return <Badge word="failed" text={plural(found.faults.length, "fault")} />;
+    if (found.faults.length) return <Badge word="failed" text={plural(found.faults.length, "error")} />;
     return found.conflicts.length ? (
       <Badge word="failed" text="conflict" />
     ) : (
-      <Badge word="passed" text={`no faults, ${plural(found.tests_run, "test")} passed`} />
+      <Badge word="passed" text={`no errors, ${plural(found.tests_run, "test")} passed`} />
     );
   };
   return (

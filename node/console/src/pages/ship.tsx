@@ -30,7 +30,7 @@ const PACES: Record<string, [title: string, settings: Fields]> = {
     },
   ],
   rehearsal: [
-    "Rehearsal: seconds for each step, and only errors stop it",
+    "Immediate: seconds for each step, and only errors stop it",
     {
       guardrails: [{ measure: "error_rate" }],
       steps: [
@@ -94,6 +94,11 @@ export function Pace({
         onChange={setPace}
         options={Object.entries(PACES).map(([key, [title]]) => [key, title])}
       />
+      {pace === "rehearsal" && (
+        <Note tone="warn">
+          This is no dry run. With steady traffic, the change decides all real requests within about a minute.
+        </Note>
+      )}
       {changes.some(({ kind }) => !["rule_set", "flow"].includes(kind)) && (
         <Input label="Other flows that the change may reach" value={others} onChange={setOthers} />
       )}

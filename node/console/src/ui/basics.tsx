@@ -12,9 +12,9 @@ export type Child = ComponentChildren;
 export type Tone = "good" | "warn" | "bad" | "info" | "plain";
 
 const TONES: Record<Tone, string> = {
-  good: "approve negative passed completed champion shipped ship promoted ENABLED leader ready better non_inferior none published resolved serving dismissed",
-  warn: "review paused frozen warning rolling_back held awaiting_approval high inconclusive waiting disputed in_review",
-  bad: "decline block positive failed rolled_back critical drift killed blocked worse rejected away outdated overdue terminated refused confirmed",
+  good: "approve negative passed completed champion shipped ship promoted ENABLED leader ready better non_inferior none published resolved serving dismissed up",
+  warn: "review paused frozen warning rolling_back held awaiting_approval high inconclusive waiting disputed in_review not_ready",
+  bad: "decline block positive failed rolled_back critical drift killed blocked worse rejected away outdated overdue terminated refused confirmed down",
   info: "challenge running canary shadow draft medium continue scheduled second_review challenger rolling_out",
   plain: "",
 };
@@ -179,7 +179,7 @@ export function Gaps({ of }: { of: Coverage }): VNode {
   const copied = (of.silent ?? []).filter((node) => !missing.includes(node));
   const notes = [
     ...missing.map((node) => `Partial: the data of node ${node} is missing.`),
-    ...copied.map((node) => `Node ${node} did not respond. Its copy was read, which may lack the last second.`),
+    ...copied.map((node) => `Node ${node} did not respond. Its replica was read, which may lack the last second.`),
     ...Object.entries(of.flows_left_out ?? {})
       .filter(([flow, why]) => !lacksField(flow, why))
       .map(([flow, why]) => `Partial: the flow ${flow} is left out, because ${why}.`),

@@ -17,12 +17,14 @@ function Plot({
   ticks,
   labels,
   series,
+  warning,
   children,
 }: {
   name: string;
   ticks: string[];
   labels: string[];
   series: Series[];
+  warning?: string;
   children: Child;
 }): VNode {
   const shown = [...new Set([0, labels.length >> 1, labels.length - 1])].map((at) => labels[at]);
@@ -52,6 +54,7 @@ function Plot({
             {name}
           </span>
         ))}
+        {warning && <span class="badge warn">{warning}</span>}
       </div>
     </figure>
   );
@@ -62,12 +65,33 @@ function roundUp(value: number): number {
   return ([1, 2, 3, 4, 6, 8, 10].find((step) => step * unit >= value) ?? 10) * unit;
 }
 
+/** A last bar that is this many times as high as every other one would flatten them. */
+const OUTLIER_FACTOR = 4;
+/** With fewer earlier bars, there is no usual height to keep readable. */
+const EARLIER_BARS_MIN = 7;
+
+/** Returns the top of the axis. It leaves out a last bar that dwarfs the others. */
+function axisTop(totals: number[]): number {
+  const earlier = totals.slice(0, -1).filter((total) => total > 0);
+  const usual = Math.max(2, ...earlier);
+  const last = totals.at(-1) ?? 0;
+  const isOutlier = earlier.length >= EARLIER_BARS_MIN && last > OUTLIER_FACTOR * usual;
+  return roundUp(isOutlier ? 1.5 * usual : Math.max(usual, last));
+}
+
 export function Bars({ name, labels, series }: { name: string; labels: string[]; series: Series[] }): VNode {
   const below = (at: number, end: number): number => sum(series.slice(0, end).map(({ values }) => values[at] ?? 0));
-  const top = roundUp(Math.max(2, ...labels.map((_, at) => below(at, series.length))));
+  const totals = labels.map((_, at) => below(at, series.length));
+  const top = axisTop(totals);
   const width = 100 / labels.length;
+
+  // A bar above the axis shrinks as a whole, so that its layers keep their shares.
+  const scale = (at: number): number => Math.max(top, totals[at] ?? 0);
+  const last = totals.at(-1) ?? 0;
+  const warning = last > top ? `The last bar is off the scale: ${count(last)}` : undefined;
+
   return (
-    <Plot name={name} labels={labels} series={series} ticks={[0, top / 2, top].map(short)}>
+    <Plot name={name} labels={labels} series={series} ticks={[0, top / 2, top].map(short)} warning={warning}>
       {labels.map((label, at) => (
         <g key={label}>
           <title>{[label, ...series.map(({ name, values }) => `${name}: ${count(values[at] ?? 0)}`)].join("\n")}</title>
@@ -76,8 +100,8 @@ export function Bars({ name, labels, series }: { name: string; labels: string[];
               key={colour}
               x={(at + 0.12) * width}
               width={width * 0.76}
-              y={100 - (below(at, layer + 1) / top) * 100}
-              height={((values[at] ?? 0) / top) * 100}
+              y={100 - (below(at, layer + 1) / scale(at)) * 100}
+              height={((values[at] ?? 0) / scale(at)) * 100}
               fill={paint(colour)}
             />
           ))}

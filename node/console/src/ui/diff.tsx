@@ -1,4 +1,4 @@
-// The difference between two texts.
+// The diff of two texts.
 import { structuredPatch } from "diff";
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";

@@ -35,13 +35,16 @@ export function named(field: string, value: unknown, alias?: string | null, isUn
 export const unitOf = (it: Decided): Named | undefined =>
   named(flowOf(it.flow)?.unit ?? "unit", it.unit, it.unit_alias, true);
 
+/** The fields in which flows usually have the name of a business. */
+const NAME_FIELDS = ["name", "legal_name", "business_name", "company_name", "trading_name"];
+const isReadableName = (value: unknown): value is string =>
+  typeof value === "string" && value.trim() !== "" && value !== REDACTED;
+
 /** Returns the unit under the input's `name`, by which people know a merchant. */
 export function whoOf(it: Decided): Named | undefined {
   const unit = unitOf(it);
-  const name = it.input?.name;
-  return unit && typeof name === "string" && name.trim() && name !== REDACTED
-    ? { ...unit, title: name.slice(0, 60) }
-    : unit;
+  const name = NAME_FIELDS.map((field) => it.input?.[field]).find(isReadableName);
+  return unit && name ? { ...unit, title: name.slice(0, 60) } : unit;
 }
 
 export function valueOf(it: Decided, field: string): Named | undefined {
