@@ -43,8 +43,9 @@ pub fn on_helper_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 /// Compiles a node with the meaning that it has in a version of the standard operators.
 pub fn compile(node: &Node<'_>, opset: Option<i64>) -> Result<Operator> {
     let bound = bounds::find(node).filter(|_| node.domain.is_empty());
-    let bound =
-        bound.ok_or("this operator is not supported; docs/internals/models/import.md lists the others")?;
+    let bound = bound.ok_or(
+        "this operator is not supported; docs/internals/models/import.md lists the others",
+    )?;
     ensure!(opset >= Some(7), "it needs an opset of 7 or later: export the model again");
     let ports = node.inputs.len().max(node.outputs.len());
     let is_small = ports <= ENTRIES_MAX && node.attributes.len() <= ATTRIBUTES_MAX;
