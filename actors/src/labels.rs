@@ -4,6 +4,7 @@
 //! place computes the label before and after, so it stores no label of a single decision.
 
 mod feed;
+mod reopenings;
 mod sampler;
 
 use std::collections::BTreeMap;
@@ -21,6 +22,8 @@ use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget, Place, Pla
 use verdict_labels::fate::{Facts, SilenceMeans, Waiver};
 
 pub use feed::{LabelBatch, LabelFeed, LabelledDecision, PositiveLabel};
+pub use reopenings::REOPENING_OUTCOME;
+pub(crate) use reopenings::{is_reopening, is_withdrawn};
 
 /// The most units whose outcomes a reader keeps.
 const UNITS_CACHED_MAX: usize = 32;
@@ -246,7 +249,7 @@ impl Outcomes {
         standing: Standing,
         counts: &dyn Fn(&PlacedOutcome) -> bool,
     ) -> Reading<'_> {
-        let own = || distinct(&self.own, counts);
+        let own = || distinct(&self.own, counts).filter(|outcome| self.holds(outcome, counts));
         let of_unit =
             || distinct(&self.of_unit, counts).filter(|outcome| outcome.at_ms >= self.at_ms);
 
@@ -280,7 +283,13 @@ impl Outcomes {
     pub fn find_code(&self, counts: &dyn Fn(&PlacedOutcome) -> bool) -> Option<&PlacedOutcome> {
         let code = TextHash::new(verdict_config::definition::CODE_OUTCOME);
         let codes = distinct(&self.own, counts).filter(|outcome| outcome.event.name == code);
-        codes.filter(|outcome| text_of(outcome).is_some()).last()
+        codes.filter(|outcome| text_of(outcome).is_some() && self.holds(outcome, counts)).last()
+    }
+
+    /// Returns whether no reopening that `counts` accepts has taken an outcome back.
+    fn holds(&self, outcome: &PlacedOutcome, counts: &dyn Fn(&PlacedOutcome) -> bool) -> bool {
+        let counted = self.own.iter().filter(|other| counts(other)).map(|other| &other.event);
+        !is_withdrawn(outcome.event.name, outcome.at_ms, counted)
     }
 
     /// Returns the sum of the outcomes before `end` that have a name and name the decision.

@@ -62,6 +62,47 @@ pub struct Case {
     /// Whether it is in the random sample for a target accuracy, so that a review needs a `code`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sampled: bool,
+    /// The reopening that took its resolution back; absent if the resolution holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reopened: Option<Box<Reopening>>,
+    /// The reopening that made this case; absent if it continues no earlier case.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reopens: Option<Box<Reopening>>,
+}
+
+/// The withdrawal of a resolution. The resolved case stays as a record, and a new case continues it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Reopening {
+    /// The case whose resolution no longer holds.
+    pub case: u64,
+    /// The new case with its decisions.
+    pub new_case: u64,
+    /// The reviewer who reopened it.
+    pub by: String,
+    /// The time.
+    pub at: TimestampMs,
+    /// The reviewer's reason.
+    pub reason: String,
+    /// Its position in the stream of resolutions.
+    pub sequence: u64,
+}
+
+/// The request to reopen a resolved case.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ReopenRequest {
+    /// Why the resolution is wrong. Applications can read it, so leave personal data out.
+    #[schemars(length(min = 1, max = 200))]
+    pub reason: String,
+}
+
+/// The result of a reopening.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ReopenedCase {
+    /// The new case.
+    pub case: Case,
+    /// The effects of the resolution that remain, each in a sentence.
+    pub not_undone: Vec<String>,
 }
 
 /// The state of a case.
@@ -273,6 +314,9 @@ pub struct CaseListParameters {
     pub decisions: Option<String>,
     /// Whether to add the newest decision of each case. A page then has at most 50.
     pub summaries: Option<bool>,
+    /// Whether `summaries` also has the earlier decisions of the cases, up to 500 in all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub every_decision: Option<bool>,
 }
 
 /// A part of the open cases.
@@ -509,6 +553,15 @@ pub const ASSIGN_CASE: Typed<CaseParameters, AssignRequest, Case> =
 /// The review of a case.
 pub const RESOLVE_CASE: Typed<CaseParameters, ResolveRequest, Case> =
     verb("/v1/cases/{key}:resolve", "resolve_case", "Reviews a case with a reason.").body();
+
+/// The reopening of a resolved case.
+pub const REOPEN_CASE: Typed<CaseParameters, ReopenRequest, ReopenedCase> = verb(
+    "/v1/cases/{key}:reopen",
+    "reopen_case",
+    "Takes a resolution back, and opens a new case with its decisions.",
+)
+.body()
+.returns("The new case, and the effects that remain.");
 
 /// A new note.
 pub const ADD_NOTE: Typed<CaseParameters, TextRequest, CaseNote> =

@@ -153,6 +153,19 @@ pub struct SearchParameters {
     pub limit: Option<u64>,
     /// Whether each decision has its unit, score, revision, label and input. A record always has its input.
     pub input: Option<bool>,
+    /// Whether `field.NAME` may name a field without an index. A request then reads up to 1,000
+    /// decisions that pass the other filters, and returns those that match, with their input.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scan: Option<bool>,
+}
+
+/// How far one request has looked for the values of fields without an index.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Scanned {
+    /// The number of decisions that it compared.
+    pub decisions: u64,
+    /// The time of the oldest of them; `null` if there was none.
+    pub back_to: Option<TimestampMs>,
 }
 
 /// What a search did not cover.
@@ -179,6 +192,9 @@ pub struct SearchCoverage {
 pub struct PageEnd {
     /// Cursor of the next page; `null` on the last page.
     pub next: Option<String>,
+    /// How far the request has looked; absent unless it scanned a field without an index.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scanned: Option<Scanned>,
     /// What the search did not cover.
     #[serde(flatten)]
     pub coverage: SearchCoverage,

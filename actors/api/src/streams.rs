@@ -18,6 +18,10 @@ pub struct StreamParameters {
     /// About the most items of a page; 100 if absent.
     #[schemars(range(min = 1, max = 1000))]
     pub limit: Option<u64>,
+    /// Whether the stream of resolutions also has each reopening, as an item with `reopening` and
+    /// `decisions`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reopenings: Option<bool>,
 }
 
 /// A page of a stream. After a failure in the cluster an item can come again.

@@ -4,6 +4,7 @@ pub(crate) mod aside;
 pub(crate) mod feeds;
 pub(crate) mod hits;
 pub(crate) mod notes;
+mod reopenings;
 mod samples;
 pub(crate) mod terminations;
 pub(crate) mod work;
@@ -21,6 +22,7 @@ use verdict_journal::{Cursor, DecisionId, Place};
 use verdict_records::followers::Cursors;
 
 use self::aside::Aside;
+pub(crate) use self::reopenings::StreamItem;
 use self::work::Claim;
 
 const HEAD: &str = "case/head";
@@ -47,7 +49,7 @@ pub(crate) struct Head {
     /// The cluster that made the last write.
     pub cluster_id: String,
     pub last_id: u64,
-    /// The sequence of the newest resolution.
+    /// The sequence of the newest resolution or reopening.
     pub sequence: u64,
     /// The sequence up to which resolutions have become outcomes, and entries of lists.
     pub recorded: u64,
@@ -139,6 +141,8 @@ pub(crate) enum Index {
     /// The cases of the random sample by flow, with and without a resolution.
     SampleResolved,
     SampleWaiting,
+    /// The cases that a reopening made, by its sequence, in one group.
+    Reopening,
 }
 
 pub(crate) type Key = (Index, Arc<str>, i64, u64);
@@ -191,7 +195,10 @@ fn keys_of(case: &Case) -> Vec<Key> {
             .iter()
             .map(|name| key(Index::Assigned, &assigned_group(&lane, name), case.due_at.0)),
     );
-    if case.sampled {
+    if let Some(reopening) = &case.reopens {
+        keys.push(key(Index::Reopening, "", reopening.sequence.cast_signed()));
+    }
+    if case.sampled && case.reopened.is_none() {
         let index = case.sequence.map_or(Index::SampleWaiting, |_| Index::SampleResolved);
         keys.push(key(index, flow, 0));
     }

@@ -14,6 +14,7 @@ mod entries;
 pub(crate) mod events;
 pub(crate) mod intake;
 mod listing;
+mod reopening;
 mod reports;
 pub(crate) mod requests;
 pub(crate) mod screening;

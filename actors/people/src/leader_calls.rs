@@ -51,6 +51,7 @@ const HANDLERS: &[(&Route, Handler)] = &[
     (&api::ESCALATE_CASE.route, |it| Box::pin(it.escalate_case())),
     (&api::ASSIGN_CASE.route, |it| Box::pin(it.assign_case())),
     (&api::RESOLVE_CASE.route, |it| Box::pin(it.resolve_case())),
+    (&api::REOPEN_CASE.route, |it| Box::pin(it.reopen_case())),
     (&api::STREAM_RESOLUTIONS.route, |it| Box::pin(it.stream_resolutions())),
     (&api::LIST_SCREENINGS.route, |it| Box::pin(it.list_screenings())),
     (&api::UNIT_NOTES.route, |it| Box::pin(it.unit_notes())),
@@ -90,6 +91,7 @@ const NEWER_ROUTES: &[&Route] = &[
     &api::TERMINATE_UNIT.route,
     &api::REINSTATE_UNIT.route,
     &api::SAVE_OFFSETS.route,
+    &api::REOPEN_CASE.route,
 ];
 
 /// A call of a route.

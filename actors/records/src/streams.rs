@@ -138,7 +138,7 @@ impl Records {
         runtime: &Handle,
         caller: &Caller,
         kind: StreamKind,
-        StreamParameters { cursor, flow, limit }: StreamParameters,
+        StreamParameters { cursor, flow, limit, .. }: StreamParameters,
     ) -> Result<StreamPage, ClusterError> {
         flow.iter().try_for_each(|flow| caller.require_flow(flow))?;
         let is_now = cursor.as_deref() == Some("now");

@@ -116,6 +116,14 @@ enum CaseCommand {
         #[arg(long)]
         code: Option<String>,
     },
+    /// Take a resolution back with its label and its list entries, and open a new case with its decisions.
+    #[command(after_help = "Example: verdict cases reopen 17 \"resolved by mistake\"")]
+    Reopen {
+        #[command(flatten)]
+        number: CaseNumber,
+        /// Why the resolution is wrong. Leave personal data out.
+        reason: String,
+    },
     /// Pass a case that you have taken to the next queue, or to another reviewer.
     #[command(after_help = "Example: verdict cases escalate 17")]
     Escalate(CaseNumber),
@@ -195,6 +203,17 @@ pub fn run(arguments: &CasesArgs, client: &mut HttpClient, output: &Output) -> C
             let noted = call_route(client, api::ADD_NOTE.call(&number.parameters()).body(&note))?;
             return noted.show(output, |note| output.print(format!("Noted as {}.", note.by)));
         }
+        C::Reopen { number, reason } => {
+            let request = api::ReopenRequest { reason: reason.clone() };
+            let call = api::REOPEN_CASE.call(&number.parameters()).body(&request);
+            return call_route(client, call)?.show(output, |reopened| {
+                output
+                    .print(format!("Case {} continues as case {}.", number.case, reopened.case.id));
+                for effect in &reopened.not_undone {
+                    output.warn(effect);
+                }
+            });
+        }
         C::Resolve { number, reason, list, duration, fields, dismiss, code } => {
             let list = list.clone().zip(*duration).map(|(name, duration)| Listing {
                 name,
@@ -238,6 +257,9 @@ pub struct StreamArgs {
     /// Read only the items of this flow.
     #[arg(long, value_name = "FLOW")]
     flow: Option<String>,
+    /// Among the resolutions, also print each reopening.
+    #[arg(long)]
+    reopenings: bool,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -249,7 +271,7 @@ enum Items {
 
 /// Prints the items of a stream up to its present end, one line of JSON each.
 pub fn stream(arguments: &StreamArgs, client: &mut HttpClient, output: &Output) -> CommandResult {
-    let StreamArgs { items, cursor_file, flow } = arguments;
+    let StreamArgs { items, cursor_file, flow, reopenings } = arguments;
     let route =
         [&api::STREAM_RESOLUTIONS, &api::STREAM_DECISIONS, &api::STREAM_OUTCOMES][*items as usize];
     let stored =
@@ -257,8 +279,12 @@ pub fn stream(arguments: &StreamArgs, client: &mut HttpClient, output: &Output) 
     let mut cursor = stored.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
     let mut status = EXIT_OK;
     loop {
-        let call =
-            route.call(&api::StreamParameters { cursor, flow: flow.clone(), limit: Some(1_000) });
+        let call = route.call(&api::StreamParameters {
+            cursor,
+            flow: flow.clone(),
+            limit: Some(1_000),
+            reopenings: reopenings.then_some(true),
+        });
         let page = call_route(client, call)?.read()?;
         let mut lines = crate::output::json_lines();
         let written = page.items.iter().try_for_each(|item| writeln!(lines, "{item}"));

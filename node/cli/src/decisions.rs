@@ -6,7 +6,7 @@ pub mod filters;
 use clap::Args;
 use verdict_api::{
     COUNT_DECISIONS, CountParameters, Counted, DecisionCounts, DecisionPage, FoundDecision,
-    SEARCH_DECISIONS, SearchParameters,
+    SEARCH_DECISIONS, Scanned, SearchParameters,
 };
 use verdict_config::definition::Outcome;
 
@@ -48,6 +48,9 @@ pub struct DecisionsArgs {
     /// Add unit, score, revision, label and input.
     #[arg(long)]
     input: bool,
+    /// Let --field name a field without an index. The search then reads each decision, so set --since.
+    #[arg(long, requires = "field", conflicts_with = "counts")]
+    scan: bool,
     /// Count the decisions over time, by outcome and label, with their money.
     #[arg(long, conflicts_with_all = ["input", "limit", "cursor"])]
     counts: bool,
@@ -85,12 +88,16 @@ pub fn run(arguments: &DecisionsArgs, client: &mut dyn Client, output: &Output) 
         counts.coverage
     } else {
         let (cursor, input) = (arguments.cursor.clone(), Some(arguments.input));
-        let parameters = SearchParameters { filter, cursor, limit: None, input };
+        let scan = arguments.scan.then_some(true);
+        let parameters = SearchParameters { filter, cursor, limit: None, input, scan };
         let page = find(client, parameters, arguments.limit, output)?;
         if output.is_json() {
             output.json(&page)
         } else {
             show(&page, arguments.input, output)
+        }
+        if let Some(Scanned { decisions, back_to: Some(time) }) = page.end.scanned {
+            output.note(format!("The scan read {decisions} decisions, back to {time}."));
         }
         page.end.coverage
     };
@@ -111,6 +118,11 @@ pub(crate) fn find(
         let page = call_route(client, SEARCH_DECISIONS.call(&parameters))?.read()?;
         all.decisions.extend(page.decisions);
         add_coverage(&mut all.end.coverage, page.end.coverage);
+        if let Some(scanned) = page.end.scanned {
+            let total = all.end.scanned.get_or_insert_default();
+            total.decisions += scanned.decisions;
+            total.back_to = scanned.back_to.or(total.back_to);
+        }
         bar.set_position(all.decisions.len() as u64);
         parameters.cursor = page.end.next;
         if parameters.cursor.is_none() {

@@ -3,6 +3,7 @@
 //! The sender of labels steers the next model. The node that receives a request checks the scope,
 //! before it records, forwards or queues any outcome of the request.
 
+use verdict_actors::labels::REOPENING_OUTCOME;
 use verdict_compiler::{ObjectFinding, ServingState};
 use verdict_config::definition::{
     CODE_OUTCOME, KeyDefinition, LabelDefinition, NOTE_OUTCOME, RESOLUTION_OUTCOME,
@@ -22,9 +23,8 @@ impl Caller {
         state: &ServingState,
         mut names: impl Iterator<Item = &'a str> + Clone,
     ) -> Result<(), Denied> {
-        if let Some(name) =
-            names.clone().find(|it| [RESOLUTION_OUTCOME, NOTE_OUTCOME, CODE_OUTCOME].contains(it))
-        {
+        let reserved = [RESOLUTION_OUTCOME, NOTE_OUTCOME, CODE_OUTCOME, REOPENING_OUTCOME];
+        if let Some(name) = names.clone().find(|name| reserved.contains(name)) {
             let detail = format!("Only cases add the outcome {name:?}. Nothing was recorded.");
             return Err(Denied::new(Code::OutcomeInvalid, detail));
         }

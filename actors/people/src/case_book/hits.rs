@@ -39,7 +39,7 @@ pub(crate) fn is_new(notes: &UnitNotes, key: &str, request: &str) -> bool {
 /// Returns whether a case is resolved with a positive label.
 pub(crate) fn is_positive(case: &Case) -> bool {
     let label = case.reviews.last().map(|review| review.label);
-    case.sequence.is_some() && label == Some(ReviewLabel::Positive)
+    case.sequence.is_some() && case.reopened.is_none() && label == Some(ReviewLabel::Positive)
 }
 
 /// Returns whether a case shows a carried hit.

@@ -60,7 +60,9 @@ impl Book {
     fn find_code(&self, decision: DecisionId) -> Option<String> {
         let decision = decision.to_string();
         let mut resolved = self.descending((Index::Decision, &decision), 0);
-        resolved.find_map(|(_, id)| self.case(id)?.reviews.pop()?.code)
+        resolved.find_map(|(_, id)| {
+            self.case(id).filter(|case| case.reopened.is_none())?.reviews.pop()?.code
+        })
     }
 
     pub fn accuracy(&self, flow: &str) -> Option<FlowAccuracy> {

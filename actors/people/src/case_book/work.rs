@@ -23,7 +23,7 @@ const JOINABLE_MAX: usize = 8;
 /// The most escalations of a case.
 const ESCALATIONS_MAX: usize = 32;
 
-fn refusal(case: &Case, what: &str) -> ClusterError {
+pub(super) fn refusal(case: &Case, what: &str) -> ClusterError {
     ClusterError::new(Code::CaseState, format!("Case {} {what}.", case.id), false)
 }
 
@@ -282,12 +282,17 @@ impl Book {
         };
         case.reviews.push(Review { lease, reason, label, list, code, dismissed: None, at: now });
         if case.state == CaseState::Resolved {
-            // It follows the clock, so that cursors stay valid after a restore from an older backup.
-            self.head.sequence = (self.head.sequence + 1).max(now.0.cast_unsigned());
-            case.sequence = Some(self.head.sequence);
+            case.sequence = Some(self.advance_sequence(now));
         }
         self.put(&case);
         Ok(case)
+    }
+
+    /// Returns a new position in the stream. It follows the clock, so that cursors stay valid after a
+    /// restore from an older backup.
+    pub(super) fn advance_sequence(&mut self, now: TimestampMs) -> u64 {
+        self.head.sequence = (self.head.sequence + 1).max(now.0.cast_unsigned());
+        self.head.sequence
     }
 
     /// Removes the erased decisions of a case, and the case with its last one.

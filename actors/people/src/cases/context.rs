@@ -4,6 +4,7 @@
 //! A note is an outcome of the case's unit. So it is encrypted, copied, backed up and erased with it.
 
 use std::collections::BTreeSet;
+use std::iter::successors;
 
 use futures::future::join_all;
 use verdict_actors::{Handle, NOTE_CHARS_MAX, NewOutcomeInput};
@@ -23,16 +24,28 @@ use verdict_supervision::clock;
 use super::queue_of;
 use super::requests::SimilarCases;
 use crate::People;
+use crate::case_book::Book;
 use crate::leader_calls::{LeaderCall, parse};
 
 const HISTORY_MAX: usize = 20;
 const PARALLEL_READS: usize = 4;
 /// The most decisions of a case that are tried until one can be read.
 const TRIED_MAX: usize = 3;
+/// The most earlier cases whose notes a reopened case shows.
+const REOPENED_MAX: usize = 32;
+/// The most decisions that one list of cases reads.
+const SUMMARIES_MAX: usize = 500;
 
 /// Returns the unit under which the notes of a case are stored.
 fn unit_of_notes(case: &Case, decision: &ExplainedDecision) -> String {
     decision.explanation.unit.as_deref().map_or_else(|| format!("case/{}", case.id), str::to_owned)
+}
+
+/// Returns how the ids of a case's notes begin. A case also shows the notes of those that it reopens.
+fn note_prefixes(book: &Book, case: &Case) -> Vec<String> {
+    let earlier = |later: &Case| Some(later.reopens.as_ref()?.case);
+    let reopened = successors(earlier(case), |id| earlier(&book.case(*id)?)).take(REOPENED_MAX);
+    reopened.chain([case.id]).map(|id| format!("{}/{id}/", case.flow)).collect()
 }
 
 impl People {
@@ -91,9 +104,10 @@ impl People {
             let mut view =
                 units::view(Some(&self.records), runtime, &reader, &unit, (None, HISTORY_MAX))
                     .await?;
-            let own = format!("{}/{}/", case.flow, case.id);
+            let prefixes = note_prefixes(&self.book().await?, &case);
+            let is_own = |id: &str| prefixes.iter().any(|prefix| id.starts_with(prefix));
             let written = view.outcomes.extract_if(.., |outcome| outcome.metric == NOTE_OUTCOME);
-            notes.extend(written.filter(|note| note.id.starts_with(&own)).filter_map(|note| {
+            notes.extend(written.filter(|note| is_own(&note.id)).filter_map(|note| {
                 Some(CaseNote {
                     by: note.source?,
                     at: note.at?,
@@ -116,7 +130,8 @@ impl People {
         Ok(CaseContext { case, queue, decision, hits, history, notes, similar, missing })
     }
 
-    /// Adds the newest decision of each case that this node can read.
+    /// Adds the newest decision of each case that this node can read, and with `every_decision` the
+    /// earlier ones.
     ///
     /// # Errors
     /// The audit fails.
@@ -125,6 +140,7 @@ impl People {
         runtime: &Handle,
         caller: &Caller,
         list: &mut CaseList,
+        every_decision: bool,
     ) -> Result<(), ClusterError> {
         let sees_sensitive = caller.sees_sensitive() || caller.require_reviews().is_ok();
         let queues: BTreeSet<&String> = list.cases.iter().map(|case| &case.queue).collect();
@@ -137,9 +153,17 @@ impl People {
             record_access(Some(self), runtime, caller, Access::SensitiveRead { subject }).await?;
         }
         let read = DecisionRead::Summary { sees_sensitive };
-        for cases in list.cases.chunks(PARALLEL_READS) {
-            let ids = cases.iter().filter_map(|case| case.decisions.last());
+
+        let mut wanted: Vec<String> =
+            list.cases.iter().filter_map(|case| case.decisions.last().cloned()).collect();
+        if every_decision {
+            let earlier = list.cases.iter().flat_map(|case| case.decisions.iter().rev().skip(1));
+            wanted.extend(earlier.take(SUMMARIES_MAX.saturating_sub(wanted.len())).cloned());
+        }
+
+        for ids in wanted.chunks(PARALLEL_READS) {
             let reading: Vec<_> = ids
+                .iter()
                 .map(|id| self.records.read_decision(runtime, caller.proof(), id, read))
                 .collect();
             let bodies = join_all(reading).await.into_iter().flatten();

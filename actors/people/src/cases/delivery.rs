@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, FutureExt, join_all};
+use verdict_actors::labels::REOPENING_OUTCOME;
 use verdict_actors::{Handle, NewOutcomeInput, Proposal};
 use verdict_alerts::Webhook;
-use verdict_api::Case;
+use verdict_api::{Case, Listing};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, watch_step};
 use verdict_config::definition::{
@@ -29,10 +30,11 @@ use verdict_supervision::clock;
 use super::events::cases::{BATCH_MAX, to_events};
 use super::events::{self, Failed, Target};
 use super::intake;
+use super::reopening::remove_list_entries;
 use super::screening::{Question, ask_about};
 use crate::People;
 use crate::case_book::aside::Aside;
-use crate::case_book::{Book, Head};
+use crate::case_book::{Book, Head, StreamItem};
 use crate::handle::{Agent, Leader};
 
 /// The author of changes of lists. It is no duty, because a freeze does not stop people.
@@ -167,8 +169,9 @@ async fn repeat_after_losses(
     losses.retain(|loss| loss.accepted_by.is_none() || loss.found_at >= recent_from);
     for loss in losses {
         let (book, found_ms) = (cluster.book().await?, loss.found_at.0.unsigned_abs());
-        let recent = book.resolved_after(found_ms.saturating_sub(REPEATED_MS));
-        let cases: Vec<Case> = recent.take_while(|case| case.sequence <= Some(found_ms)).collect();
+        let recent = book.stream_after(found_ms.saturating_sub(REPEATED_MS));
+        let recent = recent.take_while(|item| item.sequence <= found_ms);
+        let cases: Vec<Case> = recent.filter_map(|item| book.resolved_case_of(item)).collect();
         for batch in cases.chunks(BATCH_MAX) {
             match record_outcomes(cluster, runtime, batch).await {
                 // The first delivery has set these aside.
@@ -191,7 +194,20 @@ async fn deliver_batch(
     let mut book = cluster.book().await?;
     let stored = *receiver.cursor(&mut book.head);
     *done = stored.max(*done);
-    let cases: Vec<Case> = book.resolved_after(*done).take(BATCH_MAX).collect();
+
+    let mut items: Vec<StreamItem> = book.stream_after(*done).take(BATCH_MAX).collect();
+    let is_full = items.len() == BATCH_MAX;
+    let end = items.last().map_or(*done, |item| item.sequence);
+    // A target without `events` reads every event as a resolution.
+    if matches!(receiver, Receiver::Webhook(_)) {
+        items.retain(|item| !item.is_reopening);
+    }
+
+    // A batch can have the resolution and the reopening of one case, which is applied as it is now.
+    let mut seen = BTreeSet::new();
+    let cases = items.into_iter().filter_map(|item| book.resolved_case_of(item));
+    let cases: Vec<Case> = cases.filter(|case| seen.insert(case.id)).collect();
+
     let sent = match receiver {
         Receiver::Outcomes => {
             Applying { cluster, runtime, kind: Aside::Outcomes }.run(&book, &cases, tried).await
@@ -204,7 +220,7 @@ async fn deliver_batch(
         }
     };
     if sent.is_ok() {
-        *done = cases.last().and_then(|case| case.sequence).unwrap_or(*done);
+        *done = end;
     }
     if *done > stored {
         let advancing = cluster.change_book(|book| {
@@ -213,7 +229,7 @@ async fn deliver_batch(
         });
         advancing.await?;
     }
-    sent.map(|()| cases.len() == BATCH_MAX)
+    sent.map(|()| is_full)
 }
 
 /// The revision and the time of the last attempt for each case that is set aside.
@@ -280,7 +296,9 @@ impl Applying<'_> {
             tracing::warn!(case = case.id, receiver, %error, "a resolution is refused");
         }
         let key = case.id.to_string();
-        let is_old = case.reviews.last().is_some_and(|it| clock::now().0 - it.at.0 > ASIDE_MS_MAX);
+        let reopened_at = case.reopened.as_ref().map(|reopening| reopening.at);
+        let changed_at = reopened_at.or_else(|| case.reviews.last().map(|review| review.at));
+        let is_old = changed_at.is_some_and(|at| clock::now().0 - at.0 > ASIDE_MS_MAX);
         let noting = self.cluster.change_book(|book| {
             let is_given_up = is_old && book.aside_note(self.kind, &key).is_some();
             match refusal.filter(|_| !is_given_up && book.case(case.id).is_some()) {
@@ -315,6 +333,19 @@ fn outcomes_of(case: &Case) -> Vec<NewOutcomeInput> {
         key: Some(review.lease.reviewer.clone()),
         is_forwarded: false,
     };
+    if let Some(reopening) = &case.reopened {
+        let withdrawal = |decision: &String| NewOutcomeInput {
+            id: format!("reopening-{}-{decision}", case.id),
+            metric: REOPENING_OUTCOME.to_owned(),
+            value: review.at.0.into(),
+            at: Some(reopening.at),
+            source: Some(reopening.by.clone()),
+            key: Some(reopening.by.clone()),
+            ..outcome(decision)
+        };
+        return case.decisions.iter().map(withdrawal).collect();
+    }
+
     let with_code = |decision: &String| {
         let (id, value) = (format!("code-{}-{decision}", case.id), review.code.clone()?.into());
         Some(NewOutcomeInput { id, value, metric: CODE_OUTCOME.to_owned(), ..outcome(decision) })
@@ -350,24 +381,35 @@ async fn record_outcomes(
     result
 }
 
+/// Returns the listings of a resolution that have not expired, each with its end.
+pub(super) fn current_listings(case: &Case) -> Vec<(&Listing, TimestampMs)> {
+    let Some(last) = case.reviews.last() else { return Vec::new() };
+
+    // A second reviewer who agrees also confirms the first one's list.
+    let agreeing = case.reviews.iter().filter(|review| review.label == last.label);
+    agreeing
+        .filter_map(|review| review.list.as_ref())
+        .map(|list| (list, TimestampMs(last.at.0.saturating_add(list.duration.0))))
+        .filter(|(_, until)| *until > clock::now())
+        .collect()
+}
+
 async fn extend_lists(
     cluster: &People,
     runtime: &Handle,
     cases: &[Case],
 ) -> Result<(), ClusterError> {
     let mut by_list = BTreeMap::<&str, Vec<(&Case, TimestampMs, &[String])>>::new();
+    let mut result = Ok(());
     for case in cases {
-        let Some(last) = case.reviews.last() else { continue };
-        // A second reviewer who agrees also confirms the first one's list.
-        let agreeing = case.reviews.iter().filter(|review| review.label == last.label);
-        for list in agreeing.filter_map(|review| review.list.as_ref()) {
-            let until = TimestampMs(last.at.0.saturating_add(list.duration.0));
-            if until > clock::now() {
-                by_list.entry(&list.name).or_default().push((case, until, &list.fields));
-            }
+        if case.reopened.is_some() {
+            result = result.and(remove_list_entries(cluster, runtime, case).await);
+            continue;
+        }
+        for (list, until) in current_listings(case) {
+            by_list.entry(&list.name).or_default().push((case, until, &list.fields));
         }
     }
-    let mut result = Ok(());
     for (name, listed) in by_list {
         result = result.and(extend_list(cluster, runtime, name, &listed).await);
     }

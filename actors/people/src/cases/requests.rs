@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
+use serde_json::value::to_raw_value;
 use verdict_api::{self as api, Case, CaseList, CaseState, StreamPage};
 use verdict_cluster::ClusterError;
 use verdict_config::definition::{QueueDefinition, is_person_name};
@@ -15,7 +17,7 @@ use verdict_supervision::clock;
 use super::{compute, intake, listing, queue_of, upkeep};
 use crate::case_book::aside::Aside;
 use crate::case_book::work::{Reviewer, order_of};
-use crate::case_book::{Book, Index};
+use crate::case_book::{Book, Index, StreamItem};
 use crate::leader_calls::{Answer, Asked, reply};
 
 pub(super) const IDS_MAX: usize = 1_000;
@@ -44,7 +46,7 @@ impl Asked<'_> {
         self.caller.require_flow(flow).is_ok()
     }
 
-    fn case(&self, book: &Book) -> Result<Case, ClusterError> {
+    pub(super) fn case(&self, book: &Book) -> Result<Case, ClusterError> {
         let case = self.call.key.parse().ok().and_then(|id| book.case(id));
         case.filter(|case| self.may_read(&case.flow)).ok_or_else(|| {
             ClusterError::new(Code::CaseNotFound, "There is no case with this number.", false)
@@ -89,7 +91,7 @@ impl Asked<'_> {
     }
 
     /// Checks that the node of the request may show the records of a flow.
-    fn check_region(&self, flow: &str) -> Result<(), ClusterError> {
+    pub(super) fn check_region(&self, flow: &str) -> Result<(), ClusterError> {
         Ok(self.runtime.regions().check_flow_receiver(flow, self.from)?)
     }
 
@@ -273,6 +275,7 @@ impl Asked<'_> {
             let cases =
                 newest.filter(|(_, id)| seen.insert(*id)).filter_map(|(_, id)| book.case(id));
             let cases = cases.filter(|it| it.sequence.is_some() && self.may_read(&it.flow));
+            let cases = cases.filter(|other| other.reopened.is_none());
             let room = SIMILAR_MAX - similar.len();
             similar.extend(cases.take(room));
         }
@@ -315,7 +318,7 @@ impl Asked<'_> {
     }
 
     pub(crate) async fn stream_resolutions(&self) -> Answer {
-        let api::StreamParameters { cursor, flow, limit } = self.body()?;
+        let api::StreamParameters { cursor, flow, limit, reopenings } = self.body()?;
         let (book, caller) = (self.cluster.book().await?, self.caller.clone());
         let losses = self.cluster.records.list_losses().losses;
         let loss_ms = losses.iter().map(|it| it.found_at.0.unsigned_abs()).max().unwrap_or(0);
@@ -329,16 +332,24 @@ impl Asked<'_> {
         let has_gap = (1..book.head.dropped).contains(&after) || known_ms < loss_ms;
         let reading = compute(move || {
             let mut page = StreamPage { has_gap, ..StreamPage::default() };
-            for (scanned, case) in book.resolved_after(after).enumerate() {
+            for (scanned, item) in book.stream_after(after).enumerate() {
                 page.more =
                     scanned == SCANNED_MAX || page.items.len() as u64 >= limit.unwrap_or(100);
                 if page.more {
                     break;
                 }
-                after = case.sequence.unwrap_or(after);
-                if caller.may_read_flow(Some(&case.flow)) && flow.iter().all(|it| *it == case.flow)
-                {
-                    page.items.extend(serde_json::value::to_raw_value(&case));
+                let StreamItem { sequence, case, is_reopening } = item;
+                after = sequence;
+
+                let is_wanted = flow.iter().all(|wanted| *wanted == case.flow);
+                if !is_wanted || !caller.may_read_flow(Some(&case.flow)) {
+                    continue;
+                }
+                if !is_reopening {
+                    page.items.extend(to_raw_value(&case));
+                } else if reopenings == Some(true) {
+                    let item = json!({ "reopening": case.reopens, "decisions": case.decisions });
+                    page.items.extend(to_raw_value(&item));
                 }
             }
             let cursor =

@@ -340,7 +340,14 @@ fn drop_oldest(book: &mut Book) -> Result<(), ClusterError> {
     let cursors = book.head.delivered.values().chain([&book.head.recorded, &book.head.listed]);
     let done = cursors.min().copied().unwrap_or_default().cast_signed();
     let oldest = book.ascending((Index::Stream, ""), 0).take(REMOVED_MAX);
-    let oldest: Vec<_> = oldest.filter(|it| it.0 <= done).map(|it| (it.0, it.1)).collect();
+    let mut oldest: Vec<_> = oldest.filter(|it| it.0 <= done).map(|it| (it.0, it.1)).collect();
+
+    // A reopening needs its resolved case until the label and the list entries are taken back.
+    let waiting = book.stream_after(book.head.recorded.min(book.head.listed));
+    let needed: BTreeSet<u64> = waiting.filter_map(|item| Some(item.case.reopens?.case)).collect();
+    let first_needed = oldest.iter().position(|(_, id)| needed.contains(id));
+    oldest.truncate(first_needed.unwrap_or(REMOVED_MAX));
+
     let now = clock::now();
     let forced_before_ms = if book.bytes > SPARED_BYTES_MAX { now.0 - SPARED_MS } else { 0 };
     book.drop_resolved(&oldest, forced_before_ms, now);

@@ -13,6 +13,7 @@ use verdict_experiments::event::OutcomeValue;
 use verdict_experiments::label::PASSED;
 
 use super::NewOutcomeInput;
+use crate::labels::REOPENING_OUTCOME;
 use crate::serving::ServingState;
 
 /// Maximum time in milliseconds by which an outcome may be ahead of the clock. It allows for a
@@ -112,7 +113,7 @@ pub(super) fn is_value_read(state: &ServingState, outcome: &NewOutcomeInput) -> 
                 source.outcome.as_ref().is_some_and(|name| takes(name, values))
             })
     };
-    [RESOLUTION_OUTCOME, CODE_OUTCOME].contains(&outcome.metric.as_str())
+    [RESOLUTION_OUTCOME, CODE_OUTCOME, REOPENING_OUTCOME].contains(&outcome.metric.as_str())
         || rules.any(|rule| takes(&rule.outcome, &rule.values))
         || stops.any(|stop| {
             takes(&stop.outcome, &stop.values) || takes(&stop.outcome, &[PASSED.into()])

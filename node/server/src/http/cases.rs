@@ -50,7 +50,9 @@ pub(super) async fn list(
         return Ok(Reply::written(page.into()));
     }
     let mut list = serde_json::from_str(&page).map_err(|_| ClusterError::unexpected_response())?;
-    features(&services)?.people.add_summaries(&services.runtime, &target.caller, &mut list).await?;
+    let every_decision = parameters.every_decision == Some(true);
+    let people = &features(&services)?.people;
+    people.add_summaries(&services.runtime, &target.caller, &mut list, every_decision).await?;
     json(&list)
 }
 
@@ -99,6 +101,11 @@ pub(super) async fn stream(
         "outcomes" => StreamKind::Outcomes,
         _ => return Ok(Reply::written(target.ask(&services, &parameters).await?.into())),
     };
+    if parameters.reopenings == Some(true) {
+        let detail = "Only the stream of resolutions has `reopenings`: leave it out.";
+        return Err(ClusterError::new(Code::RequestInvalid, detail, false).into());
+    }
+
     let page = features(&services)?
         .records
         .read_stream(&services.runtime, caller, kind, parameters)

@@ -2,6 +2,7 @@
 
 mod estimate;
 pub(super) mod fates;
+mod scan;
 pub(super) mod search;
 
 use std::sync::LazyLock;

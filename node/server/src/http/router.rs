@@ -56,6 +56,7 @@ pub fn table() -> RouteTable {
         .add(&api::RELEASE_CASE, leader::post)
         .add(&api::ESCALATE_CASE, leader::post)
         .add(&api::ASSIGN_CASE, leader::post)
+        .add(&api::REOPEN_CASE, leader::post)
         .add(&api::FIND_ENTRY, cases::find_entry)
         .add(&api::RESOLVE_CASE, leader::post)
         .add(&api::SCREEN, screening::screen)

@@ -255,3 +255,128 @@ fn a_listed_unit_stays_listed_when_the_folder_is_applied() {
     eventually(|| team.pay(0, "stolen", 1), |it| it["outcome"] == "block");
     assert_eq!(team.pay(0, CARD, 1)["outcome"], "block");
 }
+
+/// Takes the next case, and resolves it as fraud with an entry in the list. Returns its number.
+fn resolve_as_fraud(team: &Team, duration: &str) -> Json {
+    team.wait_for_open(1);
+    let id = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"]["id"].clone();
+    team.text("ann", &format!("cases resolve {id} fraud --list cards --for {duration}"));
+    id
+}
+
+fn probe_card(team: &Team) -> Json {
+    let probe = json!({ "input": { "card": CARD, "amount": 1 }, "test": true });
+    team.ok("decider", "POST /v1/decisions/pay", &probe)["outcome"].take()
+}
+
+#[test]
+fn a_reopening_takes_back_the_label_and_the_listing_and_notifies_once() {
+    let receiver = Remote::start(&["200 OK"]);
+    let events = "events = ['case.opened']\n";
+    let team = Team::new(&["eu", "eu"], &(super::target_of_desk(&receiver) + events), json!({}));
+    let labels = || {
+        let counts = team.get("viewer", "/v1/decision-counts?scope=cluster&flow=pay");
+        counts["total"]["labels"].clone()
+    };
+    let decision = team.pay(0, CARD, 500)["decision_id"].clone();
+    let id = resolve_as_fraud(&team, "1h");
+    team.ok("ann", &format!("POST /v1/cases/{id}/notes"), &json!({ "text": NOTE }));
+    eventually(labels, |labels| labels["positive"]["count"] == 1);
+    eventually(|| probe_card(&team), |outcome| *outcome == "block");
+
+    let reopen = format!("POST /v1/cases/{id}:reopen");
+    let request = json!({ "reason": "wrong key" });
+    assert_eq!(
+        team.send(1, "bo", &reopen, &json!({ "reason": " " })).unwrap().body["case"],
+        Json::Null
+    );
+    let reopened = team.ok("bo", &reopen, &request);
+    let new_id = &reopened["case"]["id"];
+    assert_eq!(reopened["case"]["decisions"], json!([decision]));
+    assert_eq!(team.ok("bo", &reopen, &request), reopened, "a retry");
+    assert_eq!(team.refused("ann", &reopen, &request), "VD0415");
+    assert_eq!(team.refused("bo", &format!("POST /v1/cases/{new_id}:reopen"), &request), "VD0415");
+
+    eventually(labels, |labels| labels["unknown"]["count"] == 1);
+    eventually(|| probe_card(&team), |outcome| *outcome == "approve");
+    let context = team.get("bo", &format!("/v1/cases/{new_id}/context"));
+    assert_eq!(each(&context["notes"], "text"), json!([NOTE]));
+    let notified = || {
+        let calls = receiver.calls.lock();
+        calls.iter().any(|call| call.json()["data"]["reopens"]["case"] == id)
+    };
+    eventually(notified, |is_notified| *is_notified);
+
+    // Without the reopening, the positive label would outrank this one.
+    team.text("ann", &format!("cases take {new_id}"));
+    team.text("ann", &format!("cases resolve {new_id} legitimate"));
+    eventually(labels, |labels| labels["negative"]["count"] == 1);
+
+    let plain = team.get("decider", "/v1/streams/resolutions");
+    assert_eq!(each(&plain["items"], "id"), json!([id, new_id]));
+    let all = team.get("decider", "/v1/streams/resolutions?reopenings=true");
+    assert_eq!(each(&all["items"], "id"), json!([id, null, new_id]));
+    assert_eq!(all["items"][1]["reopening"]["reason"], "wrong key");
+}
+
+#[test]
+fn a_card_stays_listed_until_all_cases_that_list_it_are_reopened() {
+    let team = Team::new(&["eu"], "", json!({ "outcomes": ["review", "block"] }));
+    let entries = || team.get("viewer", "/v1/objects/list/cards")["body"]["entries"].to_string();
+    team.pay(0, CARD, 500);
+    let longer = resolve_as_fraud(&team, "2h");
+    eventually(|| probe_card(&team), |outcome| *outcome == "block");
+    team.pay(0, CARD, 500);
+    let shorter = resolve_as_fraud(&team, "1h");
+
+    team.text("bo", &format!("cases reopen {longer} mistake"));
+    eventually(entries, |entries| entries.contains(&format!("case {shorter} by ann")));
+    assert_eq!(probe_card(&team), "block");
+
+    team.text("bo", &format!("cases reopen {shorter} mistake"));
+    eventually(|| probe_card(&team), |outcome| *outcome == "approve");
+}
+
+#[test]
+fn a_list_of_cases_has_their_earlier_decisions_on_request() {
+    let team = Team::new(&["eu"], "", json!({}));
+    team.pay(0, CARD, 950);
+    team.pay(0, CARD, 103);
+    let amounts = |more: &str| {
+        let list = team.get("ann", &format!("/v1/cases?queue=desk&summaries=true{more}"));
+        let summaries = list["summaries"].as_array().into_iter().flatten();
+        summaries.map(|summary| summary["input"]["amount"].clone()).collect::<Json>()
+    };
+
+    eventually(|| amounts("&every_decision=true"), |found| *found == json!([103, 950]));
+    assert_eq!(amounts(""), json!([103]));
+}
+
+#[test]
+fn a_scan_filters_by_a_field_without_an_index_and_hides_sensitive_ones() {
+    let team = Team::new(&["eu", "eu"], "", Json::Null);
+    for (node, amount) in [(0, 7), (1, 8), (0, 7), (1, 7), (0, 9)] {
+        team.pay(node, CARD, amount);
+    }
+    let search = |key: &str, query: &str| {
+        let line = format!("GET /v1/decisions?scope=cluster&flow=pay&{query}");
+        team.send(0, key, &line, &Json::Null).unwrap()
+    };
+    assert_eq!(search("viewer", "field.amount=7").status, 400);
+    assert_eq!(search("viewer", "field.absent=7&scan=true").status, 400);
+
+    let sevens = "field.amount=7&scan=true";
+    let all =
+        eventually(|| search("viewer", sevens).body, |page| page["scanned"]["decisions"] == 5);
+    assert_eq!(each(&each(&all["decisions"], "input"), "amount"), json!([7, 7, 7]));
+    assert!(!all.to_string().contains(CARD));
+
+    let first = search("viewer", &format!("{sevens}&limit=2")).body;
+    let cursor = first["next"].as_str().unwrap();
+    let rest = search("viewer", &format!("{sevens}&cursor={cursor}")).body;
+    assert_eq!(rest["decisions"], json!([all["decisions"][2]]));
+
+    let by_card = format!("field.card={CARD}&scan=true");
+    assert_eq!(search("viewer", &by_card).status, 403);
+    assert_eq!(search("operator", &by_card).body["decisions"].as_array().map(Vec::len), Some(5));
+}

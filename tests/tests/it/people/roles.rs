@@ -22,6 +22,7 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("POST /v1/cases/9:escalate", "{}", "...x.x.x"),
     ("POST /v1/cases/9:assign", "{}", "...xxxxx"),
     ("POST /v1/cases/9:resolve", r#"{"reason":"fraud"}"#, "...x.x.x"),
+    ("POST /v1/cases/9:reopen", r#"{"reason":"wrong"}"#, "...x.x.x"),
     ("POST /v1/cases/9/notes", r#"{"text":"t"}"#, "...x.x.x"),
     ("GET /v1/streams/resolutions", "", "xxxxxxxx"),
     ("GET /v1/streams/decisions", "", ".xxxxxxx"),

@@ -77,7 +77,9 @@ pub(in crate::cases) async fn to_events(
     let needs_ids = !webhook.events().is_empty();
     let (mut chosen, mut ids) = (Vec::new(), BTreeSet::<DecisionId>::new());
     for case in cases {
-        let has_ended_there = kind == WebhookEvent::CaseResolved && webhook.has_queue(&case.queue);
+        // A target that got a resolution also gets its reopening.
+        let follows_resolution = kind == WebhookEvent::CaseResolved || case.reopens.is_some();
+        let has_ended_there = follows_resolution && webhook.has_queue(&case.queue);
         if !(webhook.has_flow(&case.flow)
             && (has_ended_there || webhook.has_queue(&case.opened_in)))
         {

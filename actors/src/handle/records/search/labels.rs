@@ -15,7 +15,7 @@ use verdict_labels::fate::{Facts, Fate, Reports, SilenceMeans, Waiver};
 use super::fates::FateClass;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::labels::{is_mature, label_of};
+use crate::labels::{is_mature, is_reopening, is_withdrawn, label_of};
 use crate::limits::Limit;
 
 /// The most decisions and units with outcomes that a search keeps in memory.
@@ -47,6 +47,12 @@ pub fn limit_exceeded(detail: String) -> RuntimeError {
 /// Returns the waiver of a decision whose flow would have objected.
 pub fn shadow_waiver(shadow_outcome: Option<Outcome>) -> Option<Waiver> {
     shadow_outcome.filter(|outcome| *outcome != Outcome::Approve).map(|_| Waiver::ShadowMode)
+}
+
+/// Iterates over the readable outcomes of a decision, without those that a reopening took back.
+fn not_withdrawn(own: &[TimedOutcome]) -> impl Iterator<Item = &(i64, OutcomeEvent)> {
+    let events = move || own.iter().flatten().map(|(_, event)| event);
+    own.iter().flatten().filter(move |(at_ms, event)| !is_withdrawn(event.name, *at_ms, events()))
 }
 
 impl Labels {
@@ -136,7 +142,8 @@ impl Labels {
     }
 
     fn add(&mut self, target: LabelTarget, outcome: TimedOutcome) {
-        let is_read = |name| self.by_flow.values().any(|label| label.reads(name));
+        let is_read =
+            |name| is_reopening(name) || self.by_flow.values().any(|label| label.reads(name));
         if outcome.is_some_and(|(_, event)| !is_read(event.name)) {
             return;
         }
@@ -202,7 +209,7 @@ impl Labels {
         let own = self.own_outcomes(found);
         let content = |(_, event): &(i64, OutcomeEvent)| (event.name, event.value);
         let of_unit = self.unit_outcomes(found.unit, found.at_ms).map(content);
-        let timed = own.iter().flatten().map(|(at_ms, event)| (*at_ms, (event.name, event.value)));
+        let timed = not_withdrawn(own).map(|(at_ms, event)| (*at_ms, (event.name, event.value)));
         let reports = label.timed_reports(timed, of_unit);
 
         // An erasure may have removed an outcome of the unit.
@@ -218,7 +225,7 @@ impl Labels {
     /// Returns the time from a decision to its first positive outcome, if that is known.
     pub fn delay_ms(&self, found: &Match<'_>, is_imported: bool) -> Option<i64> {
         let label = self.by_flow.get(found.flow)?;
-        let own = self.own_outcomes(found).iter().flatten();
+        let own = not_withdrawn(self.own_outcomes(found));
         let outcomes = own.chain(self.unit_outcomes(found.unit, found.at_ms));
 
         let positives = outcomes.filter(|(_, event)| label.is_positive(event.name, event.value));

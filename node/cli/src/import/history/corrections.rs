@@ -30,7 +30,8 @@ impl Corrections {
             label: Some(FoundLabel::Positive),
             ..DecisionFilter::default()
         };
-        let parameters = SearchParameters { filter, cursor: None, limit: None, input: Some(true) };
+        let parameters =
+            SearchParameters { filter, input: Some(true), ..SearchParameters::default() };
 
         let Ok(page) = decisions::find(client, parameters, FRAUDS_MAX, output) else {
             output.warn(

@@ -15,6 +15,7 @@ use verdict_records::search::{Gaps, Searcher};
 
 use super::estimate::{estimate, pause_note};
 use super::fates::Report;
+use super::scan::{SCANNED_MAX, Scan};
 use crate::http::admin::records;
 use crate::http::keys::Caller;
 use crate::http::problem::{HandlerResult, Problem};
@@ -32,6 +33,8 @@ struct Asked {
     search: Search,
     /// The names of the parameters in the request.
     names: Vec<String>,
+    /// Whether a filter may name a field without an index.
+    may_scan: bool,
 }
 
 /// Lists decisions, newest first.
@@ -163,9 +166,10 @@ impl Asked {
     /// Reads the request for a page. Also returns whether it asks for the input.
     fn for_page(request: &Incoming<api::SearchParameters>) -> HandlerResult<(Self, bool)> {
         let (parameters, mut faults) = request.parameters_and_faults()?;
-        let api::SearchParameters { filter, cursor, limit, input } = parameters;
+        let api::SearchParameters { filter, cursor, limit, input, scan } = parameters;
         let mut asked = Self::new(request, filter, &mut faults)?;
         faults.finish()?;
+        asked.may_scan = scan.unwrap_or(false);
         asked.search.query.cursor = cursor;
         asked.search.query.limit = limit.map_or(PAGE_DEFAULT, |limit| limit as usize);
         Ok((asked, input.unwrap_or(false)))
@@ -229,6 +233,7 @@ impl Asked {
             scope: filter.scope.unwrap_or_default(),
             search,
             names,
+            may_scan: false,
         })
     }
 
@@ -279,14 +284,37 @@ impl Asked {
         }
     }
 
-    /// Returns a page. It joins the JSON that the nodes wrote, and does not parse it.
-    async fn page(mut self, services: &Services, view: View) -> HandlerResult<Body> {
+    /// Takes the filters without an index out of the search, if the request allows a scan.
+    fn take_scan(&mut self, services: &Services) -> HandlerResult<Option<Scan>> {
+        if !self.may_scan {
+            return Ok(None);
+        }
+
+        let grant = self.caller.grant();
+        self.search.query.flows = grant.flows;
+        Ok(Scan::take_from(&mut self.search.query, &services.runtime, grant.sees_sensitive)?)
+    }
+
+    /// Returns a page. It joins the JSON that the nodes wrote, and parses it only for a scan.
+    async fn page(mut self, services: &Services, mut view: View) -> HandlerResult<Body> {
+        let limit = self.search.query.limit;
+        let scan = self.take_scan(services)?;
+        if scan.is_some() {
+            self.search.query.limit = SCANNED_MAX;
+            if view == View::Summary {
+                view = View::Input;
+            }
+        }
+
         let mut searcher = self.begin(services, view).await?;
         let mut page = searcher.page(&self.search, view).await?;
+        let scanned = scan.map(|scan| scan.filter(&mut page, limit));
+
         // A reader of the newest decisions misses nothing, so only the last page names the time.
         page.left_out.before.take_if(|_| page.next.is_some());
         let end = api::PageEnd {
             next: page.next.map(|rank| rank.to_string()),
+            scanned,
             coverage: self.coverage(searcher.gaps, page.left_out),
         };
         let end = serde_json::to_string(&end).map_err(|_| Problem::of(Code::Internal))?;
