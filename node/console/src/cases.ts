@@ -2,7 +2,11 @@
 import { signal } from "@preact/signals";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { type Api, type Failure, failureOf, get, newId, post, session, unlessUnknown } from "./api";
+import { groupBy, sum, words } from "./format";
+import { amountOf, currencyOf } from "./money";
+import { flowOf, moneyField } from "./objects";
 import { go, link } from "./router";
+import type { Found } from "./search";
 import { flush, pending } from "./undo";
 
 export type Case = Api["Case"];
@@ -95,4 +99,37 @@ export async function casesOf(ids: string[]): Promise<Case[]> {
     for (const one of (await get("/v1/cases", { decisions: ids.slice(at, at + IDS_MAX).join() })).cases)
       found.set(one.id, one);
   return [...found.values()];
+}
+
+const RESULTS: Record<Case["state"], string> = {
+  open: "is open",
+  resolved: "is resolved",
+  second_review: "waits for a second reviewer",
+  disputed: "is disputed, and waits for a final review",
+};
+
+/** Returns what a review has made of a case, as the end of a sentence. */
+export const describeReview = ({ state }: Case, reason: string): string =>
+  RESULTS[state] + (state === "resolved" ? ` as ${words(reason)}` : "");
+
+/** Returns the decisions of a case among some summaries, the largest amount first. */
+export function paymentsOf(found: Case, summaries: Found[]): Found[] {
+  const field = moneyField(flowOf(found.flow));
+  const amount = (payment: Found): number => Number(payment.input?.[field]) || 0;
+  const own = new Map(summaries.map((summary) => [summary.decision_id, summary]));
+  return found.decisions.flatMap((id) => own.get(id) ?? []).sort((left, right) => amount(right) - amount(left));
+}
+
+/** Returns the sum of a case's payments in each of their currencies, or `undefined` if none has an amount. */
+export function sumOf(found: Case, payments: Found[]): string | undefined {
+  const flow = flowOf(found.flow);
+  const field = moneyField(flow);
+  const inputs = payments.map(({ input }) => input ?? {}).filter((input) => !isNaN(Number(input[field] ?? NaN)));
+  if (!inputs.length) return undefined;
+
+  const sums = groupBy(inputs, (input) => currencyOf(flow, input)).map(([, same]) => {
+    const total = sum(same.map((input) => Number(input[field])));
+    return amountOf(flow, { ...same[0], [field]: total });
+  });
+  return (payments.length < found.decisions.length ? "at least " : "") + sums.join(" and ");
 }

@@ -27,6 +27,32 @@ export async function searchAll(
   return all;
 }
 
+type Reported = Api["ReportedOutcome"];
+
+/** Reads the outcomes that were reported for the decisions of a search, such as chargebacks, by decision id. */
+export async function readOutcomes(query: Search, found: Api["DecisionPage"]): Promise<Map<string, Reported[]>> {
+  const outcomes = new Map<string, Reported[]>();
+  const isPartial = !!found.missing?.length;
+  const newest = found.decisions[0];
+  if (!newest) return outcomes;
+
+  // Later decisions are not in the file, and must not prolong the reading.
+  const until = new Date(Date.parse(newest.at) + 1).toISOString();
+  let cursor: string | null = null;
+  do {
+    const parameters: Search = { ...query, until, cursor, limit: PAGE_MAX, scope: "cluster" };
+    const page = await get("/v1/records", parameters);
+    for (const { decision, observed } of page.records) {
+      // The column `label` already has what reviewers have decided.
+      const reported = observed.filter((outcome) => !outcome.metric.startsWith("verdict:"));
+      if (reported.length) outcomes.set(String(decision.decision_id), reported);
+    }
+    if (page.missing?.length && !isPartial) throw new Error("A node stopped responding. Try the download again.");
+    cursor = page.next;
+  } while (cursor);
+  return outcomes;
+}
+
 /** Every cell is quoted, because some spreadsheets split at semicolons. */
 function toCell(value: unknown): string {
   const text = value == null ? "" : show(value);
@@ -34,17 +60,34 @@ function toCell(value: unknown): string {
   return `"${isFormula ? "'" : ""}${text.replaceAll('"', '""')}"`;
 }
 
-export function toCsv(decisions: Found[]): string {
+export function toCsv(decisions: Found[], outcomes: Map<string, Reported[]>): string {
   const own = ["decision_id", "at", "flow", "outcome", "score", "label", "request_id", "erased", "unreadable"] as const;
   const fields = [...new Set(decisions.flatMap((it) => Object.keys(it.input ?? {})))].sort();
   const orAlias = (value: unknown, alias?: string | null): unknown => (value === REDACTED && alias) || value;
+  const metrics = [...new Set([...outcomes.values()].flat().map((outcome) => outcome.metric))].sort();
+  const reportedCells = (decision: Found, metric: string): unknown[] => {
+    const last = outcomes.get(decision.decision_id)?.findLast((outcome) => outcome.metric === metric);
+    return [last?.value, last?.at];
+  };
+
   const rows = decisions.map((it) => [
     ...own.map((name) => it[name]),
     orAlias(it.unit, it.unit_alias),
     it.reasons.join(" "),
     ...fields.map((name) => orAlias(it.input?.[name], it.aliases?.[name])),
+    it.fate?.passage,
+    it.fate?.truth,
+    ...metrics.flatMap((metric) => reportedCells(it, metric)),
   ]);
-  const header = [...own, "unit", "reasons", ...fields.map((name) => `input.${name}`)];
+  const header = [
+    ...own,
+    "unit",
+    "reasons",
+    ...fields.map((name) => `input.${name}`),
+    "passage",
+    "truth",
+    ...metrics.flatMap((metric) => [`reported.${metric}`, `reported.${metric}.at`]),
+  ];
   // Without the mark, Excel reads the file in the system's code page.
   return "\ufeff" + [header, ...rows].map((row) => `${row.map(toCell).join(",")}\r\n`).join("");
 }

@@ -1,4 +1,4 @@
-// A review waits here for a few seconds. The node cannot take one back: it labels, lists and calls webhooks.
+// A review waits here for a few seconds. Once it is sent, the application acts on it, and only a reopening corrects it.
 import { signal } from "@preact/signals";
 import { type Api, failureOf, get, session, unlessMissing } from "./api";
 import { setTyped, typed } from "./typed";

@@ -256,7 +256,7 @@ test("a reviewer signs on, resolves five cases by keyboard, and the rule's preci
   await press("Escape");
   await page.reload();
   await shows("card-1");
-  await press("w", "Enter");
+  await press("w", "Control+Enter");
   await page.getByRole("listitem").getByText(`1 e r ${MARKUP}`).waitFor();
   await check(page);
 

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { type Api, type Failure, failureOf, get, newId, objects, post } from "../api";
-import { type Case, caseLink, goWithNotice, hasMoved, isMine, takeNext, useLease } from "../cases";
+import { type Case, caseLink, describeReview, goWithNotice, hasMoved, isMine, takeNext, useLease } from "../cases";
 import { plural, words } from "../format";
 import { useLoad } from "../load";
 import { flowOf, type RuleSet } from "../objects";
@@ -12,18 +12,14 @@ import { Form, Opens } from "../ui/action";
 import { Input, Note, Select, toneOf } from "../ui/basics";
 import { Shortcut } from "../ui/shortcut";
 import { confirmEarlier, defer, lastResult, pending, setUnconfirmed, takeBack, unconfirmed, UNDO_MS } from "../undo";
+import { Assign } from "./case-assign";
 import { CaseHits, hitsOf } from "./case-hits";
-import { Assign, NextCase } from "./queues";
+import { Reopen } from "./case-reopen";
+import { NextCase } from "./queues";
 
 type Context = Api["CaseContext"];
 type Findings = Pick<Api["ResolveRequest"], "list" | "code">;
 const LABELS: Record<string, string> = { positive: "the label fraud", negative: "the label good", unknown: "no label" };
-const RESULTS: Record<Case["state"], string> = {
-  open: "is open",
-  resolved: "is resolved",
-  second_review: "waits for a second reviewer",
-  disputed: "is disputed, and waits for a final review",
-};
 
 function ResolveForm({
   context,
@@ -135,7 +131,7 @@ function Verbs({ context, reload, dismiss }: Props & { dismiss: Api["HitChoice"]
       dismiss: dismiss.length ? dismiss : undefined,
       decisions_seen: found.decisions.length,
     };
-    const result = ({ state }: Case): string => RESULTS[state] + (state === "resolved" ? ` as ${words(reason)}` : "");
+    const result = (after: Case): string => describeReview(after, reason);
     const now = await get("/v1/cases/{key}", { key: found.id });
     // A refusal must come while the case is on the screen, and an ended lease would bring the case again.
     const isInDoubt =
@@ -163,6 +159,7 @@ function Verbs({ context, reload, dismiss }: Props & { dismiss: Api["HitChoice"]
             <Shortcut name="T" />
           </button>
         )}
+        <Reopen found={found} />
         <NextCase queue={found.queue} shortcut="N" />
         <a class="button" aria-keyshortcuts="Q" href={link(["cases", found.queue])}>
           Queue

@@ -1,36 +1,90 @@
 // One case, with all that its reviewer needs on one page.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, type Failure, get, post, session } from "../api";
-import type { Case } from "../cases";
+import { type Api, type Failure, get, session } from "../api";
+import { type Case, paymentsOf, sumOf } from "../cases";
 import { count, plural, words } from "../format";
 import { useLoad } from "../load";
 import { amountOf, currencyField } from "../money";
 import { flowOf, flowsWithFiles, moneyField } from "../objects";
 import { fileLink, link } from "../router";
+import type { Found } from "../search";
 import { Badge, Card, Data, Facts, Failed, Fold, Heading, Note, Notes, Rows, Time } from "../ui/basics";
-import { Comments } from "../ui/comments";
-import { InputFacts, Reasons, unitOf, valueOf } from "../ui/values";
+import { InputFacts, Reasons, unitOf, valueOf, whoOf } from "../ui/values";
 import { capital, describeFact } from "../wording";
 import { Classification } from "./accuracy";
+import { CaseNotes } from "./case-notes";
+import { Reopenings } from "./case-reopen";
 import { CaseVerbs } from "./case-verbs";
 import { BlockOf, type Explained, Explanation, headline, Sentences, Why } from "./decision";
 import { SharedValues } from "./links";
 import { CaseRows, CaseState, Notice } from "./queues";
 import { Reported } from "./what-if";
 
-function Title({ id, found, decision }: { id: string; found?: Case; decision?: Explained | null }): VNode {
+/** Loads the decisions of a case that has several. */
+function usePayments(found?: Case): Found[] {
+  const ids = found && found.decisions.length > 1 ? found.decisions.join() : "";
+  const load = async (): Promise<Found[] | undefined> =>
+    ids ? (await get("/v1/cases", { decisions: ids, summaries: true, every_decision: true })).summaries : [];
+
+  const loaded = useLoad(load, [ids], { isFixed: true });
+  return found ? paymentsOf(found, loaded.value ?? []) : [];
+}
+
+function Payments({ payments }: { payments: Found[] }): VNode | null {
+  if (!payments.length) return null;
+
+  const timeLink = (payment: Found): VNode => (
+    <a href={link(["decisions", payment.decision_id])}>
+      <Time at={payment.at} />
+    </a>
+  );
+  return (
+    <Card title="In this case">
+      <Rows
+        name="Decisions of this case"
+        rows={payments}
+        columns={[
+          ["Time", timeLink],
+          ["Amount", (payment) => amountOf(flowOf(payment.flow), payment.input), "number"],
+          ["Why", (payment) => <Reasons {...payment} />],
+        ]}
+      />
+    </Card>
+  );
+}
+
+/** The newest amount alone would hide a larger payment, so a case with several shows their sum. */
+function describeCase(found: Case, decision: Explained, payments: Found[]): string {
+  if (found.decisions.length === 1) return headline(decision);
+
+  const sum = sumOf(found, payments);
+  const what = sum ? `${sum} in ${found.decisions.length} payments` : `${found.decisions.length} decisions`;
+  return [what, whoOf(decision)?.title].filter(Boolean).join(" from ");
+}
+
+interface TitleProps {
+  id: string;
+  found?: Case;
+  decision?: Explained | null;
+  payments: Found[];
+}
+
+function Title({ id, found, decision, payments }: TitleProps): VNode {
   const about = found && (
     <>
       <CaseState of={found} /> · <a href={link(["cases", found.queue])}>{found.queue}</a>{" "}
-      {found.decisions.length > 1 && ` · the newest of ${found.decisions.length} decisions`} · due{" "}
+      {found.decisions.length > 1 && ` · details of the newest of ${found.decisions.length} decisions`} · due{" "}
       <Time at={found.due_at} />
     </>
   );
   const merchant = decision && flowsWithFiles().includes(decision.flow) && unitOf(decision);
   return (
     <>
-      <Heading title={`Case ${id}${decision ? `: ${headline(decision)}` : ""}`} about={about}>
+      <Heading
+        title={`Case ${id}${found && decision ? `: ${describeCase(found, decision, payments)}` : ""}`}
+        about={about}
+      >
         {merchant && (
           <a class="button" href={fileLink(decision.flow, merchant.key)}>
             Merchant's file
@@ -39,6 +93,7 @@ function Title({ id, found, decision }: { id: string; found?: Case; decision?: E
         {decision && <BlockOf found={decision} />}
       </Heading>
       {found?.cause && <Note tone="warn">{capital(found.cause)}</Note>}
+      {found && <Reopenings found={found} />}
     </>
   );
 }
@@ -156,13 +211,13 @@ function Brief({ decision }: { decision: Explained }): VNode {
 
 function Evidence({
   context: { case: found, decision, history, notes, similar },
+  payments,
   reload,
 }: {
   context: Api["CaseContext"];
+  payments: Found[];
   reload: () => void;
 }): VNode {
-  const addNote = (text: string): Promise<void> =>
-    post("/v1/cases/{key}/notes", { text }, { key: found.id }).then(reload);
   const reported = history?.outcomes ?? decision?.observed ?? [];
   const older = history?.decisions.slice(SHOWN) ?? [];
   return (
@@ -170,6 +225,7 @@ function Evidence({
       {decision && <Brief decision={decision} />}
       <div class="columns">
         <div class="stack">
+          <Payments payments={payments} />
           {/* The model's answer would steer the reviewer of a sample. */}
           {decision && !found.sampled && <Classification found={decision} />}
           {history && <History found={found} decisions={history.decisions.slice(0, SHOWN)} title="Newest decisions" />}
@@ -180,7 +236,7 @@ function Evidence({
           )}
         </div>
         <div class="stack">
-          <Comments noun="note" written={notes} onAdd={addNote} shortcut="W" subject={`case ${found.id}`} />
+          <CaseNotes id={found.id} notes={notes} onAdded={reload} />
           {history && <SharedValues unit={history} isBrief />}
         </div>
       </div>
@@ -214,9 +270,10 @@ function Review({ id }: { id: string }): VNode {
     keeps: true,
   });
   const reload = (failure?: Failure): void => setLast({ failure });
+  const payments = usePayments(loaded.value?.case);
   return (
     <>
-      <Title id={id} found={loaded.value?.case} decision={loaded.value?.decision} />
+      <Title id={id} found={loaded.value?.case} decision={loaded.value?.decision} payments={payments} />
       <Data of={loaded}>
         {(context) => (
           <>
@@ -224,7 +281,7 @@ function Review({ id }: { id: string }): VNode {
             <Notice />
             <Failed failure={last.failure} />
             <Notes tone="warn" notes={context.missing.map((what) => `Missing: ${what}`)} />
-            <Evidence context={context} reload={() => reload()} />
+            <Evidence context={context} payments={payments} reload={() => reload()} />
           </>
         )}
       </Data>
@@ -236,10 +293,12 @@ function Outline({ id }: { id: string }): VNode {
   const loaded = useLoad(() => get("/v1/cases/{key}", { key: Number(id) }), [id], { everyMs: 5_000 });
   const key = loaded.value?.decisions.at(-1);
   const decision = useLoad(async () => (key ? get("/v1/decisions/{key}", { key }) : null), [key], { isFixed: true });
+  const payments = usePayments(loaded.value);
   return (
     <>
-      <Title id={id} found={loaded.value} decision={decision.value} />
+      <Title id={id} found={loaded.value} decision={decision.value} payments={payments} />
       <Data of={decision}>{(found) => found && <Brief decision={found} />}</Data>
+      <Payments payments={payments} />
       <Note tone="plain">Only a reviewer sees the notes, and can take the case.</Note>
       <Data of={loaded}>{(found) => <Summary found={found} />}</Data>
     </>

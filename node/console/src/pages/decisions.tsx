@@ -1,13 +1,13 @@
 // The search for decisions, with a time series and the most frequent values.
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, may } from "../api";
-import { refreshMs, useCounts } from "../counts";
-import { count, groupBy, periodOf, plural, show, since, words } from "../format";
+import { type Api, type Failure, failureOf, get, may } from "../api";
+import { refreshMs } from "../counts";
+import { count, groupBy, moment, periodOf, PERIODS, plural, show, since, words } from "../format";
 import { useLoad } from "../load";
 import { flowOf, flows, indexedFields, moneyField } from "../objects";
 import { go, here, route } from "../router";
-import { type Found, search, type Search, searchAll, toCsv } from "../search";
+import { type Found, readOutcomes, search, type Search, searchAll, toCsv } from "../search";
 import { Opens } from "../ui/action";
 import {
   Card,
@@ -16,6 +16,7 @@ import {
   download,
   Empty,
   Failed,
+  Fold,
   Gaps,
   Heading,
   Input,
@@ -81,13 +82,15 @@ function Download({ query, total = 0 }: { query: () => Search; total?: number })
   const [state, setState] = useState<{ read?: number; failure?: Failure; done?: Api["DecisionPage"] }>({});
   const run = async (): Promise<void> => {
     setState({ read: 0 });
-    const done =
-      total <= DOWNLOADED_MAX && (await searchAll(query(), DOWNLOADED_MAX + 1, (read) => setState({ read })));
+    const asked = query();
+    const done = total <= DOWNLOADED_MAX && (await searchAll(asked, DOWNLOADED_MAX + 1, (read) => setState({ read })));
     if (!done || done.next)
       throw new Error(`A download has at most ${count(DOWNLOADED_MAX)} decisions. Choose fewer days.`);
+
+    const outcomes = await readOutcomes(asked, done);
     download(
       done.missing?.length ? "decisions-partial.csv" : "decisions.csv",
-      toCsv(sorted(done.decisions, route.value.query.order)),
+      toCsv(sorted(done.decisions, route.value.query.order), outcomes),
     );
     setState({ done });
   };
@@ -97,7 +100,7 @@ function Download({ query, total = 0 }: { query: () => Search; total?: number })
         disabled={state.read !== undefined}
         onClick={() => void run().catch((error: unknown) => setState({ failure: failureOf(error) }))}
       >
-        {state.read === undefined ? "Download CSV" : `Read ${count(state.read)} of ${count(total)}…`}
+        {state.read === undefined ? "Download CSV" : `Read ${count(state.read)}${total ? ` of ${count(total)}` : ""}…`}
       </button>
       <Failed failure={state.failure} />
       {state.done && <Gaps of={state.done} />}
@@ -153,7 +156,28 @@ function TopValues({ found }: { found: Found[] }): VNode {
   );
 }
 
-function TextFilter({ indexed }: { indexed: string[] }): VNode {
+function TopCard({ query, searchKey }: { query: () => Search; searchKey: string }): VNode {
+  const sample = useLoad(() => search({ ...query(), limit: SAMPLE }), [searchKey], { isFixed: true, delayMs: 200 });
+  return (
+    <Card title="Top values">
+      <Data of={sample}>
+        {({ decisions }) => (decisions.length ? <TopValues found={decisions} /> : <Empty>None.</Empty>)}
+      </Data>
+    </Card>
+  );
+}
+
+function ScanNote({ page: { scanned, next } }: { page: Api["DecisionPage"] }): VNode | null {
+  if (!scanned?.back_to) return null;
+  return (
+    <Note tone="plain">
+      A field of this search has no index, so this page compared {plural(scanned.decisions, "decision")}, back to{" "}
+      {moment(scanned.back_to)}. {next ? "The next page searches on." : "No older decision passes the other filters."}
+    </Note>
+  );
+}
+
+function TextFilter({ fields }: { fields: string[] }): VNode {
   const [name, setName] = useState("unit");
   const [value, setValue] = useState("");
   const submit = (event: Event): void => {
@@ -167,7 +191,7 @@ function TextFilter({ indexed }: { indexed: string[] }): VNode {
         label="Filter"
         value={name}
         onChange={setName}
-        options={[...FILTERS.slice(3), ...indexed.map((field) => `field.${field}`)].map((name): [string, string] => [
+        options={[...FILTERS.slice(3), ...fields.map((field) => `field.${field}`)].map((name): [string, string] => [
           name,
           words(name.replace("field.", "")),
         ])}
@@ -191,30 +215,41 @@ export function DecisionsPage(): VNode {
     until: query.to && startOf(query.to, 1),
   };
   const hasDays = !!(query.from || query.to);
-  const asked = (): Search => ({
-    ...filters,
-    ...limits,
-    since: hasDays ? query.from && startOf(query.from) : since(period),
-  });
+  const searched = all?.filter((flow) => !query.flow || flow.name === query.flow) ?? [];
+  const fields = [...new Set(searched.flatMap((flow) => Object.keys(flow.body.fields)))].sort();
+  const indexed = searched.flatMap((flow) => indexedFields(flow.body)).map((field) => `field.${field}`);
+  // Until the flows have loaded, any field may lack its index.
+  const isScan = Object.keys(filters).some((name) => name.startsWith("field.") && !indexed.includes(name));
+
+  const bounds = (): Search => ({ ...limits, since: hasDays ? query.from && startOf(query.from) : since(period) });
+  const asked = (): Search => ({ ...filters, ...bounds(), scan: isScan || undefined });
   const key = JSON.stringify([filters, limits, period, query.from]);
-  const counts = useCounts(hasDays ? { ...asked(), interval: "1d" } : { ...filters, ...limits }, period);
   const [isPointed, setPointed] = useState(false);
   const [read, setRead] = useState(0);
   const page = useLoad(
     () =>
       query.order ? searchAll(asked(), SORTED_MAX, setRead) : search({ ...asked(), cursor: query.cursor, limit: PAGE }),
     [key, !query.order && query.cursor],
-    { everyMs: query.cursor || query.order ? 0 : Math.min(5_000, refreshMs(period)), isFixed: true },
+    { everyMs: query.cursor || query.order || isScan ? 0 : Math.min(5_000, refreshMs(period)), isFixed: true },
   );
   // The rows stand still while a person aims at one.
   const [still, setStill] = useState(page.value);
   useEffect(() => void ((!isPointed || !page.value || !still) && setStill(page.value)), [page.value, isPointed]);
-  const sample = useLoad(() => search({ ...asked(), limit: SAMPLE }), [key], {
-    isFixed: true,
-    delayMs: 200,
-  });
-  const searched = all?.filter((flow) => !query.flow || flow.name === query.flow) ?? [];
-  const indexed = [...new Set(searched.flatMap((flow) => indexedFields(flow.body)))];
+  // Counts read only indexes, so a scan has none.
+  const counted = hasDays ? { ...filters, ...bounds(), interval: "1d" } : { ...filters, ...limits };
+  const counts = useLoad(
+    async () =>
+      isScan
+        ? null
+        : get("/v1/decision-counts", {
+            scope: "cluster",
+            since: since(period),
+            interval: PERIODS[period].interval,
+            ...counted,
+          }),
+    [key, isScan],
+    { everyMs: refreshMs(period), isFixed: true },
+  );
   const first = query.order ? Number(query.cursor) || 0 : 0;
   const next = query.order ? first + PAGE < (still?.decisions.length ?? 0) && first + PAGE : still?.next;
   const choose = (name: string, label: string, options: (string | [string, string])[]): VNode => (
@@ -225,7 +260,7 @@ export function DecisionsPage(): VNode {
       onChange={(value) => go(here({ [name]: value, cursor: null }))}
     />
   );
-  const options = Object.entries(asked())
+  const options = Object.entries({ ...filters, ...bounds() })
     .filter(([, value]) => value)
     .flatMap(([name, value]) =>
       name.startsWith("field.")
@@ -258,7 +293,7 @@ export function DecisionsPage(): VNode {
         <Limit name="to" label="Last day" type="date" />
         <Limit name="amount_min" label="Amount from" type="number" />
         <Limit name="amount_max" label="Amount up to" type="number" />
-        <TextFilter indexed={indexed} />
+        <TextFilter fields={fields} />
         {Object.entries(filters)
           .filter(([name]) => !FILTERS.slice(0, 3).includes(name))
           .map(([name, value]) => (
@@ -267,23 +302,22 @@ export function DecisionsPage(): VNode {
             </a>
           ))}
       </div>
-      <div class="columns">
-        <Card title="Over time">
-          <Data of={counts}>
-            {(found) => (
-              <>
-                <Gaps of={found} />
-                <OutcomeBars counts={found} period={hasDays ? undefined : period} />
-              </>
-            )}
-          </Data>
-        </Card>
-        <Card title="Top values">
-          <Data of={sample}>
-            {({ decisions }) => (decisions.length ? <TopValues found={decisions} /> : <Empty>None.</Empty>)}
-          </Data>
-        </Card>
-      </div>
+      <Fold title="Over time, and top values">
+        <div class="columns">
+          <Card title="Over time">
+            <Data of={counts}>
+              {(found) =>
+                found ? (
+                  <OutcomeBars counts={found} period={hasDays ? undefined : period} />
+                ) : (
+                  <Empty>Counts need an index on each filtered field.</Empty>
+                )
+              }
+            </Data>
+          </Card>
+          <TopCard query={asked} searchKey={key} />
+        </div>
+      </Fold>
       <Card
         title="Results"
         side={
@@ -319,7 +353,8 @@ export function DecisionsPage(): VNode {
           <Data of={{ ...page, value: page.value && (still ?? page.value) }}>
             {(found) => (
               <>
-                {!counts.value && <Gaps of={found} />}
+                <Gaps of={counts.value ?? found} />
+                {!query.order && <ScanNote page={found} />}
                 {query.order && found.next && (
                   <Note tone="warn">
                     Only the newest {count(SORTED_MAX)} decisions are sorted. Narrow the days or the amounts.
@@ -338,7 +373,7 @@ export function DecisionsPage(): VNode {
             )}
           </Data>
         </div>
-        <Command words={["decisions", ...options]} />
+        <Command words={["decisions", ...options, ...(isScan ? ["--scan"] : [])]} />
       </Card>
     </>
   );

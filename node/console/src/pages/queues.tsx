@@ -1,15 +1,14 @@
 // Queues: their backlogs, their cases, and the work of their reviewers.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, get, may, mayDraft, objects, post, session } from "../api";
-import { type Case, caseLink, isMine, notice, takeNext } from "../cases";
+import { type Api, get, may, mayDraft, session } from "../api";
+import { type Case, caseLink, isMine, notice, paymentsOf, sumOf, takeNext } from "../cases";
 import { count, duration, NONE, percent, periodOf, since, words } from "../format";
 import { useLoad } from "../load";
 import { amountOf } from "../money";
-import { flowOf, type Key } from "../objects";
+import { flowOf } from "../objects";
 import { here, link, objectLink, route } from "../router";
 import type { Found } from "../search";
-import { Form, Opens } from "../ui/action";
 import {
   Badge,
   Card,
@@ -17,7 +16,6 @@ import {
   Data,
   Gaps,
   Heading,
-  Input,
   Note,
   PeriodSelect,
   Rows,
@@ -29,8 +27,12 @@ import { Shortcut } from "../ui/shortcut";
 import { Reasons, ValueLink, whoOf } from "../ui/values";
 import { lastResult } from "../undo";
 import { KeptAccuracy } from "./accuracy";
+import { Assign } from "./case-assign";
+import { CaseBatch } from "./case-batch";
+import "./cases.css";
 
 const LISTED = 25;
+const AMOUNTS_SHOWN = 6;
 const REFRESH = { everyMs: 5_000 };
 
 export const Notice = (): VNode => (
@@ -59,7 +61,8 @@ export function CaseState({ of }: { of: Case }): VNode {
   if (resolution)
     return (
       <>
-        <Badge word={resolution.label} text={words(resolution.reason)} /> by {resolution.lease.reviewer}
+        <Badge word={resolution.label} text={words(resolution.reason)} /> by {resolution.lease.reviewer}{" "}
+        {of.reopened && <Badge word="warning" text="reopened" />}
       </>
     );
   return (
@@ -73,53 +76,34 @@ export function CaseState({ of }: { of: Case }): VNode {
   );
 }
 
-function AssignForm({ found, onDone, close }: { found: Case; onDone: () => void; close: () => void }): VNode {
-  const [to, setTo] = useState(found.assignee ?? "");
-  const keys = useLoad(() => objects<Key>("key"), [], { isFixed: true }).value;
-  const reviewers = keys
-    ?.filter(({ body }) => !body.group && (body.cases || ["reviewer", "operator"].includes(body.role)))
-    .map((it) => it.body.person ?? it.name);
+/** The sum of a case, and the amounts that make it up. */
+function Amounts({ of, summaries = [] }: { of: Case; summaries?: Found[] }): VNode {
+  const payments = paymentsOf(of, summaries);
+  const sum = sumOf(of, payments);
+  if (of.decisions.length === 1) return <>{sum ?? NONE}</>;
+
+  const amounts = sum ? payments.slice(0, AMOUNTS_SHOWN).map(({ input }) => amountOf(flowOf(of.flow), input)) : [];
+  const others = of.decisions.length - amounts.length;
+  const parts = others ? [...amounts, `${others} more`] : amounts;
   return (
-    <Form
-      verb="Assign"
-      close={close}
-      onSubmit={() => post("/v1/cases/{key}:assign", { to: to.trim() || null }, { key: found.id }).then(onDone)}
-    >
-      <Input
-        label="Reviewer, or empty for anybody"
-        value={to}
-        onChange={setTo}
-        list="reviewers"
-        autofocus
-        maxLength={64}
-      />
-      <datalist id="reviewers">
-        {[...new Set(reviewers)].map((name) => (
-          <option key={name} value={name} />
-        ))}
-      </datalist>
-      {to && reviewers && !reviewers.some((name) => name.toLowerCase().startsWith(to.trim().toLowerCase())) && (
-        <Note tone="warn">No reviewer of this name has a key or a session. Check the spelling.</Note>
-      )}
-      <p>Case {found.id} is this person's next one. Others get it once it is overdue.</p>
-    </Form>
+    <>
+      {sum} <small class="payments">{sum ? parts.join(" + ") : `${others} decisions`}</small>
+    </>
   );
 }
-
-export const Assign = (props: { found: Case; onDone: () => void }): VNode | null =>
-  may("reviewer") ? <Opens title="Assign">{(close) => <AssignForm {...props} close={close} />}</Opens> : null;
 
 interface RowsProps {
   name: string;
   cases: Case[];
   empty: string;
   isResolved?: boolean;
-  /** The newest decision of each case. */
+  /** The decisions of the cases. */
   summaries?: Found[];
   onAssigned?: () => void;
+  selection?: { selected: Case[]; select: (cases: Case[]) => void };
 }
 
-export function CaseRows({ name, cases, isResolved, empty, summaries, onAssigned }: RowsProps): VNode {
+export function CaseRows({ name, cases, isResolved, empty, summaries, onAssigned, selection }: RowsProps): VNode {
   const rows = cases.map((it) => ({
     ...it,
     newest: summaries?.find((one) => one.decision_id === it.decisions.at(-1)),
@@ -127,16 +111,7 @@ export function CaseRows({ name, cases, isResolved, empty, summaries, onAssigned
   type Columns = Column<(typeof rows)[number]>[];
   const about: Columns = [
     ["Who", ({ newest }) => <ValueLink to={newest && whoOf(newest)} />],
-    [
-      "Amount",
-      (it) => (
-        <>
-          {amountOf(flowOf(it.flow), it.newest?.input)}{" "}
-          {it.decisions.length > 1 && <small>and {it.decisions.length - 1} more</small>}
-        </>
-      ),
-      "number",
-    ],
+    ["Amount", (found) => <Amounts of={found} summaries={summaries} />, "number"],
     [
       "Why",
       ({ newest }) => (newest ? <Reasons {...newest} /> : <small>This node cannot read the decision now.</small>),
@@ -146,6 +121,17 @@ export function CaseRows({ name, cases, isResolved, empty, summaries, onAssigned
     onAssigned && !isResolved && may("reviewer")
       ? [["Reviewer", (it) => <Assign found={it} onDone={onAssigned} />]]
       : [];
+  if (selection) {
+    const { selected, select } = selection;
+    const checkbox = (found: Case): VNode => {
+      const others = selected.filter((other) => other.id !== found.id);
+      const isSelected = others.length < selected.length;
+      const toggle = (): void => select(isSelected ? others : [...others, found]);
+      return <input type="checkbox" aria-label={`Select case ${found.id}`} checked={isSelected} onChange={toggle} />;
+    };
+    verbs.push(["Select", checkbox]);
+  }
+
   return (
     <Rows
       name={name}
@@ -218,43 +204,58 @@ export function QueuesPage(): VNode {
   );
 }
 
-function Cases({ queue, tab }: { queue?: string; tab: string }): VNode {
+function Cases({ definition, tab }: { definition?: Api["QueueDefinition"]; tab: string }): VNode {
+  const queue = definition?.queue;
+  const [selected, select] = useState<Case[]>([]);
   const { cursor } = route.value.query;
   const [changed, setChanged] = useState({});
   const isResolved = tab === "resolved";
   const filter = isResolved ? { state: "resolved" as const } : { only: tab as Api["CaseFilter"] };
   const listed = useLoad(
-    () => get("/v1/cases", { queue, ...filter, cursor, summaries: true, limit: LISTED }),
+    () => get("/v1/cases", { queue, ...filter, cursor, summaries: true, every_decision: true, limit: LISTED }),
     [queue, tab, cursor, changed, lastResult.value],
     { everyMs: 10_000, isFixed: true },
   );
+  const canSelect = definition && !isResolved && may("reviewer");
   return (
-    <Data of={listed}>
-      {({ cases, summaries = [], next }) => (
-        <>
-          <CaseRows
-            name="Cases"
-            cases={cases}
-            summaries={summaries}
-            isResolved={isResolved}
-            onAssigned={() => setChanged({})}
-            empty={isResolved ? "No case is resolved yet." : "No case waits here."}
-          />
-          <div class="row">
-            {cursor && (
-              <a class="button" href={here({ cursor: null })}>
-                First page
-              </a>
-            )}
-            {next && (
-              <a class="button" href={here({ cursor: next })}>
-                Next page
-              </a>
-            )}
-          </div>
-        </>
+    <>
+      {canSelect && (
+        <CaseBatch
+          listed={listed.value?.cases ?? []}
+          selected={selected}
+          select={select}
+          queue={definition}
+          onDone={() => setChanged({})}
+        />
       )}
-    </Data>
+      <Data of={listed}>
+        {({ cases, summaries = [], next }) => (
+          <>
+            <CaseRows
+              name="Cases"
+              cases={cases}
+              summaries={summaries}
+              isResolved={isResolved}
+              onAssigned={() => setChanged({})}
+              selection={canSelect ? { selected, select } : undefined}
+              empty={isResolved ? "No case is resolved yet." : "No case waits here."}
+            />
+            <div class="row">
+              {cursor && (
+                <a class="button" href={here({ cursor: null })}>
+                  First page
+                </a>
+              )}
+              {next && (
+                <a class="button" href={here({ cursor: next })}>
+                  Next page
+                </a>
+              )}
+            </div>
+          </>
+        )}
+      </Data>
+    </>
   );
 }
 
@@ -290,7 +291,7 @@ function Reviewers({ report }: { report: Api["QueueReport"] }): VNode {
 }
 
 export function QueuePage({ name }: { name: string }): VNode {
-  const { tab = "" } = route.value.query;
+  const { tab = "", cursor = "" } = route.value.query;
   const period = periodOf(route.value.query.period);
   const loaded = useLoad(() => get("/v1/queues/{key}", { key: name, since: since(period) }), [name, period], {
     everyMs: 15_000,
@@ -337,7 +338,13 @@ export function QueuePage({ name }: { name: string }): VNode {
               ]}
               current={tab}
             />
-            <Card>{tab === "reviewers" ? <Reviewers report={report} /> : <Cases queue={name} tab={tab} />}</Card>
+            <Card>
+              {tab === "reviewers" ? (
+                <Reviewers report={report} />
+              ) : (
+                <Cases key={`${name}/${tab}/${cursor}`} definition={report.backlog.definition} tab={tab} />
+              )}
+            </Card>
           </>
         )}
       </Data>
