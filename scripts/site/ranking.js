@@ -1,15 +1,11 @@
-// The order of search results. References have nearly every word, and pages about the code answer few questions
-// of users, so both rank below the guides.
+// The order of search results. References and overviews have nearly every word, so they rank below the guide's pages.
 {
-  const reference = /^docs\/(README|codes|figures|glossary|reference)\b/;
-  const background = /^(ARCHITECTURE|CHANGELOG|CONTRIBUTING|THREAT_MODEL|tests|docs\/(decisions|formats))\b/;
+  const overview = /^(README|docs\/(reference|runbook|guide\/(why-verdict|concepts)))\b/;
   const search = elasticlunr.Index.prototype.search;
   elasticlunr.Index.prototype.search = function (query, options) {
     const results = search.call(this, query, options);
     for (const result of results) {
-      const url = window.search.doc_urls[result.ref];
-      if (reference.test(url)) result.score *= 0.5;
-      if (background.test(url)) result.score *= 0.2;
+      if (overview.test(window.search.doc_urls[result.ref])) result.score *= 0.5;
     }
     return results.sort((first, second) => second.score - first.score);
   };
