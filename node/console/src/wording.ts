@@ -101,6 +101,7 @@ export function describeSource(source: string): string {
 
 export function describeOutcome({ metric, value }: Api["ReportedOutcome"]): [what: string, value: string] {
   if (metric === "verdict:resolution") return ["Review", value ? "fraud" : "good"];
+  if (metric === "verdict:reopening") return ["Review", "taken back"];
   return [phrase(metric.replace("verdict:", "")), rounded(value)];
 }
 

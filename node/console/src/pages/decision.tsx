@@ -80,7 +80,9 @@ export function Why({ found }: { found: Explained }): VNode {
       {imported && <Note>This payment is from an imported history. It was {DONE[found.outcome]} then.</Note>}
       {found.shadow_outcome && !imported && <Note>The flow was in shadow mode, so it approved this request.</Note>}
       {degraded.length > 0 && (
-        <Note tone="warn">Partial: this decision was made with {degraded.map(words).join(", ")}.</Note>
+        <Note tone="warn">
+          This decision lacked some data or a model: <code>{degraded.join(", ")}</code>.
+        </Note>
       )}
       <p>
         <strong>

@@ -241,7 +241,6 @@ function Shown({ saved }: { saved: Saved }): VNode {
         <div class="stack">
           <Evidence saved={saved} />
           <Comments
-            noun="comment"
             subject={`draft ${name}`}
             written={draft.comments}
             onAdd={isOpen && mayDraft() ? comment : undefined}
