@@ -38,7 +38,9 @@ class Example:
     def command(self) -> str:
         target = f"'{self.target}'" if "?" in self.target else self.target
         if self.body.endswith(".tar"):
-            headers = "-H \"Authorization: Bearer $(cat verdict-dev/api-key)\" -H 'Content-Type: application/octet-stream'"
+            headers = (
+                "-H \"Authorization: Bearer $(cat verdict-dev/api-key)\" -H 'Content-Type: application/octet-stream'"
+            )
             return f"curl http://127.0.0.1:7700{target} --data-binary {self.body} \\\n  {headers}"
         return f"api {self.method} {target}" + (f" '{self.body}'" if self.body else "")
 

@@ -1,4 +1,4 @@
-"""The programs of docs/internals/clients/go-java.md, built on what openapi-generator makes, against a node and broken proxies.
+"""The programs of docs/internals/clients/go-java.md, on generated clients, against a node and broken proxies.
 
 Usage: generated.py PATH-OF-VERDICT BASE_PORT FOLDER JAVA_CLASS_PATH (it starts and stops a node of its own)
 """

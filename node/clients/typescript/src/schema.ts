@@ -455,6 +455,10 @@ export interface components {
             sequence: number | null;
             /** @description Whether it is in the random sample for a target accuracy, so that a review needs a `code`. */
             sampled?: boolean;
+            /** @description The reopening that took its resolution back; absent if the resolution holds. */
+            reopened?: components["schemas"]["Reopening"] | null;
+            /** @description The reopening that made this case; absent if it continues no earlier case. */
+            reopens?: components["schemas"]["Reopening"] | null;
         };
         /** @description A case with all that a reviewer needs. */
         CaseContext: {
@@ -527,6 +531,10 @@ export interface components {
             sequence: number | null;
             /** @description Whether it is in the random sample for a target accuracy, so that a review needs a `code`. */
             sampled?: boolean;
+            /** @description The reopening that took its resolution back; absent if the resolution holds. */
+            reopened?: components["schemas"]["Reopening"] | null;
+            /** @description The reopening that made this case; absent if it continues no earlier case. */
+            reopens?: components["schemas"]["Reopening"] | null;
             /**
              * @description The `request_id` of each of its decisions that has one, in their order and without repeats.
              * @default []
@@ -827,6 +835,8 @@ export interface components {
             decisions: components["schemas"]["FoundDecision"][];
             /** @description Cursor of the next page; `null` on the last page. */
             next: string | null;
+            /** @description How far the request has looked; absent unless it scanned a field without an index. */
+            scanned?: components["schemas"]["Scanned"] | null;
             /** @description The members that did not respond. Only with `scope=cluster`. */
             silent?: number[] | null;
             /**
@@ -1904,6 +1914,21 @@ export interface components {
              */
             retryable: boolean;
         };
+        /** @description The withdrawal of a resolution. The resolved case stays as a record, and a new case continues it. */
+        Reopening: {
+            /** @description The case whose resolution no longer holds. */
+            case: number;
+            /** @description The new case with its decisions. */
+            new_case: number;
+            /** @description The reviewer who reopened it. */
+            by: string;
+            /** @description The time. */
+            at: components["schemas"]["Timestamp"];
+            /** @description The reviewer's reason. */
+            reason: string;
+            /** @description Its position in the stream of resolutions. */
+            sequence: number;
+        };
         /** @description The replay of the base, which shows how far the backtest can be trusted. */
         ReplayProof: {
             /** @description The decisions that the base made in the history, and has made again. */
@@ -2075,6 +2100,13 @@ export interface components {
             suppressed: string[];
             /** @description Whether one of these lists or the reasons were shortened. */
             truncated: boolean;
+        };
+        /** @description How far one request has looked for the values of fields without an index. */
+        Scanned: {
+            /** @description The number of decisions that it compared. */
+            decisions: number;
+            /** @description The time of the oldest of them; `null` if there was none. */
+            back_to: components["schemas"]["Timestamp"] | null;
         };
         /**
          * @description Severity of a rule's hit.

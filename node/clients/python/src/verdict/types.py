@@ -860,6 +860,15 @@ class Recall(TypedDict):
     notes: list[str]
 
 
+class Reopening(TypedDict):
+    case: int
+    new_case: int
+    by: str
+    at: Timestamp
+    reason: str
+    sequence: int
+
+
 class ReplayProof(TypedDict):
     replayed: int
     differing: int
@@ -905,6 +914,11 @@ class RulesReport(TypedDict):
     snoozed: list[str]
     suppressed: list[str]
     truncated: bool
+
+
+class Scanned(TypedDict):
+    decisions: int
+    back_to: Timestamp | None
 
 
 class SharedValue(TypedDict):
@@ -983,6 +997,8 @@ class Case(TypedDict):
     reviews: list[Review]
     sequence: int | None
     sampled: NotRequired[bool]
+    reopened: NotRequired[Reopening | None]
+    reopens: NotRequired[Reopening | None]
 
 
 class CaseEvent(TypedDict):
@@ -1007,6 +1023,8 @@ class CaseEvent(TypedDict):
     reviews: list[Review]
     sequence: int | None
     sampled: NotRequired[bool]
+    reopened: NotRequired[Reopening | None]
+    reopens: NotRequired[Reopening | None]
     request_ids: list[str]
     unread_decisions: list[str]
 
@@ -1031,6 +1049,7 @@ class ChangeImpact(TypedDict):
 class DecisionPage(TypedDict):
     decisions: list[FoundDecision]
     next: str | None
+    scanned: NotRequired[Scanned | None]
     silent: NotRequired[list[int] | None]
     missing: NotRequired[list[int] | None]
     flows_left_out: NotRequired[dict[str, str]]
