@@ -113,6 +113,8 @@ pub struct FolderSync {
     runtime: Handle,
     agreed: BTreeMap<String, AgreedHashes>,
     key: FolderKey,
+    /// The key under which the last result holds; `None` if the key changed meanwhile.
+    checked_key: Option<String>,
     /// Hash of a rejected folder, so that the same faults are reported once.
     rejected: Option<String>,
     /// Hash of the folder and of the catalogue that it matched. A long list makes each comparison slow.
@@ -142,6 +144,7 @@ impl FolderSync {
             runtime,
             agreed,
             key,
+            checked_key: None,
             rejected: None,
             settled: None,
             is_waiting: false,
@@ -186,6 +189,19 @@ impl FolderSync {
     /// # Errors
     /// The folder cannot be read or written.
     pub async fn synchronise(&mut self) -> Result<Synced, FolderError> {
+        // A platform may deliver the files before the key that they need.
+        let key = self.key.current();
+        if key != self.checked_key {
+            self.rejected = None;
+            self.settled = None;
+        }
+
+        let synced = self.compare_and_apply().await;
+        self.checked_key = if key == self.key.current() { key } else { None };
+        synced
+    }
+
+    async fn compare_and_apply(&mut self) -> Result<Synced, FolderError> {
         let files = self.read().await?;
         // Files that were rejected under one revision may be valid under the next.
         let (of_files, log) = (files.fingerprint(), Arc::clone(self.runtime.log()));
@@ -408,7 +424,6 @@ impl FolderSync {
         let mut revisions = self.runtime.log().watch();
         let mut retries = Retries::default();
         let mut waiting = None;
-        let mut key = self.key.current();
         if self.is_waiting {
             retries.postpone();
         }
@@ -430,17 +445,13 @@ impl FolderSync {
                     let target = resolve_links(&self.dir);
                     if target.is_some() && target != watched.0 {
                         watched = (target, watch(&self.dir, events.clone())?);
-                    } else if key == self.key.current() {
+                    } else if self.checked_key == self.key.current() {
                         continue;
                     }
                 }
             }
             if retries.is_paused() {
                 continue;
-            }
-            // A platform may deliver the files before the key that they need.
-            if std::mem::replace(&mut key, self.key.current()) != key {
-                (self.rejected, self.settled) = (None, None);
             }
             match self.synchronise().await {
                 Ok(Synced::Waiting(faults)) => {
