@@ -47,6 +47,7 @@ impl Decision<'_> {
         let is_present = as_of == self.timing.received_at;
         let is_replay = origin.is_some()
             && !is_present
+            && !session.is_test()
             && core.filling.mark_replay(flow.name(), UncheckedEvent::Request { as_of }).await;
 
         let series = core.recording.series_of_session(session);

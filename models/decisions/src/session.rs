@@ -295,6 +295,12 @@ impl Session {
         self.inputs.as_of
     }
 
+    /// Returns whether the request is a test, which counts in no window.
+    #[must_use]
+    pub fn is_test(&self) -> bool {
+        self.inputs.test
+    }
+
     /// Returns the unit, if the request has one.
     #[must_use]
     pub fn unit(&self) -> Option<&Arc<str>> {
