@@ -25,6 +25,8 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "resent-busy-label": restores.check_resent_busy_label,
     "resent-label": restores.check_resent_label,
     "resent-payment": restores.check_resent_payment,
+    "resent-request-id": restores.check_resent_request_id,
+    "resent-payment-and-label": restores.check_resent_payment_and_label,
     "second-restore": restores.check_second_restore,
     "backfill-after-restore": restores.check_backfill_after_restore,
     "zone-with-replica": losses.check_zone_with_replica,

@@ -106,6 +106,50 @@ def check_resent_payment(stack: ExitStack, program: Path) -> None:
     wait("the lower count has a mark", lambda: node.peek("pay", "card") == (1, ["windows_partial"]))
 
 
+def pay_with_id(node: Node, request_id: str, card: str, flow: str = "pay") -> Json:
+    return node.call(f"/v1/decisions/{flow}", {"request_id": request_id, "input": {"card": card}})
+
+
+def check_resent_request_id(stack: ExitStack, program: Path) -> None:
+    """After a restore, each payment that is resent without its time has a mark, and new payments have none."""
+    node = start_with_store(stack, program, Server(stack))
+    node.put_flow("pay", "30d")
+    command(node, "backup")
+
+    # So many that the key folds the first ones into its buckets.
+    for number in range(14):
+        pay_with_id(node, f"lost-{number}", "card")
+        node.expect("pay", "card", number + 1)
+    restore(node)
+    node.expect("pay", "card", 14)
+
+    for card in ["card", "another"]:
+        require(pay_with_id(node, f"new-{card}", card)["degraded"] == [], f"a new payment of {card} has a mark")
+
+    # The second one shows that an acceptance covers no later repeat.
+    for lost in ["lost-0", "lost-13"]:
+        require("windows_partial" in pay_with_id(node, lost, "card")["degraded"], f"{lost} has no mark")
+        wait("the status names the doubt", lambda: "may repeat them" in node.warnings())
+        accept_losses(node)
+        wait("the mark ends", lambda: node.peek("pay", "card")[1] == [])
+
+
+def check_resent_payment_and_label(stack: ExitStack, program: Path) -> None:
+    """A chargeback that is resent with its payment has a mark, also if no window counts the payment itself."""
+    node = start_with_store(stack, program, Server(stack))
+    put_label_flow(node)
+    node.expect("pay", "card", 0)
+    command(node, "backup")
+
+    charge_back(node, pay_with_id(node, "lost", "card"))
+    node.expect("pay", "card", 1)
+    restore(node)
+    node.expect("pay", "card", 1)
+
+    charge_back(node, pay_with_id(node, "lost", "card"))
+    wait("the count has a mark", lambda: node.peek("pay", "card") == (2, ["windows_partial"]))
+
+
 def check_second_restore(stack: ExitStack, program: Path) -> None:
     """The mark of a payment that counts twice outlasts a second restore, until an operator accepts it by itself."""
     server = Server(stack)

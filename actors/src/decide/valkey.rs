@@ -18,7 +18,7 @@ use crate::windows::causes::Cause;
 use crate::windows::filling::UncheckedEvent;
 use crate::windows::readings::Reading;
 use crate::windows::reserved::Reserved;
-use crate::windows::valkey::Lookup;
+use crate::windows::valkey::{Lookup, RequestTrace};
 
 /// Returns whether another attempt has a higher value in a window that grows with its events.
 fn has_counted_more(other: &FirstAttempt<'_>, series: &ReadSeries, own: &[Option<Value>]) -> bool {
@@ -30,6 +30,11 @@ fn has_counted_more(other: &FirstAttempt<'_>, series: &ReadSeries, own: &[Option
         matches!(read.function, Count | Distinct | Sum)
             && both.is_some_and(|(theirs, own)| theirs > own)
     })
+}
+
+/// Returns whether the journal has no decision of this request yet.
+pub(super) fn is_first_record(origin: &RecordOrigin) -> bool {
+    !origin.request.as_ref().is_some_and(RequestGuard::is_repeat)
 }
 
 impl Decision<'_> {
@@ -45,10 +50,7 @@ impl Decision<'_> {
         let (core, flow, as_of) = (self.core, &self.served.flow, session.as_of());
         let in_valkey = flow.definition().uses_valkey();
         let is_present = as_of == self.timing.received_at;
-        let is_replay = origin.is_some()
-            && !is_present
-            && !session.is_test()
-            && core.filling.mark_replay(flow.name(), UncheckedEvent::Request { as_of }).await;
+        let is_recorded = origin.as_deref().is_some_and(is_first_record);
 
         let series = core.recording.series_of_session(session);
         let reader = Source::new(id.0, self.shared_request, clock::now().0);
@@ -85,6 +87,10 @@ impl Decision<'_> {
             }
             return;
         }
+
+        let trace = found.as_ref().map(|found| found.trace).unwrap_or_default();
+        let is_replay = is_recorded && self.mark_resend(session, trace).await;
+
         let Some(found) = found else {
             metrics::counter!("verdict_windows_unavailable_total").increment(1);
             return read.causes.add(Cause::Unavailable);
@@ -97,6 +103,44 @@ impl Decision<'_> {
         self.add_report(session, read, found.lag_ms, found.is_partial || is_replay);
     }
 
+    /// Marks the flow's windows in Valkey if the request may repeat one that a restore has lost.
+    /// Returns whether it has raised the mark.
+    pub(super) async fn mark_resend(&self, session: &Session, trace: RequestTrace) -> bool {
+        let core = self.core;
+        let flow = self.served.flow.name();
+        if session.is_test() || !core.filling.has_counts_of_lost_records() {
+            return false;
+        }
+        let Some(window_ms) = self.state.longest_valkey_window_ms(flow) else { return false };
+
+        if let Some(event) = self.find_unchecked_id(trace, window_ms)
+            && core.filling.mark_replay(flow, event).await
+        {
+            return true;
+        }
+
+        let as_of = session.as_of();
+        as_of != self.timing.received_at
+            && core.filling.mark_replay(flow, UncheckedEvent::Request { as_of }).await
+    }
+
+    /// Returns `None` if the request has no id, or if a key or this node shows that it counts once.
+    fn find_unchecked_id(&self, trace: RequestTrace, window_ms: u64) -> Option<UncheckedEvent> {
+        if self.core.first_attempt(self.shared_request?, None).is_some() {
+            return None;
+        }
+
+        // After this time, a client may use the id for another request.
+        let known_ms = self.core.recording.journal.request_known_ms();
+        let known_from_ms = self.timing.received_at.0 - known_ms;
+        if let Some(first_ms) = trace.first_ms {
+            return Some(UncheckedEvent::Resent { known_from_ms, first_ms });
+        }
+
+        let is_new = trace.complete_for_ms >= window_ms.min(known_ms.unsigned_abs());
+        (!is_new).then_some(UncheckedEvent::RequestId { known_from_ms })
+    }
+
     /// Returns the entries of the events that do not depend on the outcome, and notes them in `origin`.
     fn reserve_events(
         &self,
@@ -106,8 +150,7 @@ impl Decision<'_> {
         origin: &mut RecordOrigin,
     ) -> Vec<(Key, Entry)> {
         origin.series.clone_from(series);
-        let is_repeat = origin.request.as_ref().is_some_and(RequestGuard::is_repeat);
-        let Some(valkey) = self.core.valkey.as_ref().filter(|_| !is_repeat) else {
+        let Some(valkey) = self.core.valkey.as_ref().filter(|_| is_first_record(origin)) else {
             return Vec::new();
         };
         let (recording, flow) = (&self.core.recording, &self.served.flow);

@@ -10,11 +10,13 @@ use verdict_journal::DecisionId;
 use verdict_rules::Scratch;
 
 use super::Decision;
+use super::valkey::is_first_record;
 use crate::error::RuntimeError;
 use crate::recording::{ReadSeries, RecordOrigin};
 use crate::windows::causes::{Cause, Causes};
 use crate::windows::filling::BeforeRead;
 use crate::windows::peers::Horizon;
+use crate::windows::valkey::RequestTrace;
 
 /// A read in progress.
 pub(super) struct Read {
@@ -37,6 +39,16 @@ impl Decision<'_> {
         session: &mut Session,
         origin: Option<&mut RecordOrigin>,
     ) {
+        let reads_valkey =
+            self.served.flow.definition().uses_valkey() && !session.window_queries().is_empty();
+        if !reads_valkey
+            && self.core.valkey.is_some()
+            && origin.as_deref().is_some_and(is_first_record)
+        {
+            // Another flow's windows may count this one in Valkey.
+            Box::pin(self.mark_resend(session, RequestTrace::default())).await;
+        }
+
         if session.window_queries().is_empty() {
             // A failed challenger may have left its series.
             origin.into_iter().for_each(|origin| origin.series.clear());
@@ -46,7 +58,7 @@ impl Decision<'_> {
         let mut read = self.begin_read(session);
 
         // The boxes keep the future of flows without these stores small.
-        if self.served.flow.definition().uses_valkey() {
+        if reads_valkey {
             Box::pin(self.read_valkey(id, session, origin, &mut read)).await;
         } else {
             let series = self.read_memory(session, &mut read);

@@ -44,7 +44,7 @@ use crate::journals::KeptJournals;
 use crate::windows::filling::Filling;
 use client::Client;
 use connecting::{Credentials, read_addresses};
-pub(crate) use reading::Lookup;
+pub(crate) use reading::{Lookup, RequestTrace};
 use server_state::ServerState;
 use view::View;
 use writing::Storage;

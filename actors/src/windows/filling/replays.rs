@@ -1,6 +1,6 @@
 //! Events that are sent again after a restore, while Valkey still has their counts.
 //!
-//! Neither Valkey nor a journal has their ids. So the first event that may be a repeat marks its
+//! The journal has lost their ids, and Valkey has only some. So an event that may be a repeat marks its
 //! flow's windows, until an operator accepts that doubt or empties Valkey. So do a backfill, and the
 //! marks that Valkey's counts had before the restore.
 
@@ -26,11 +26,15 @@ pub(crate) struct SharedMarks {
     pub adopted: Vec<u64>,
 }
 
-/// An event that Valkey cannot compare with those that it has counted.
+/// An event that Valkey counts, although it may have counted it before.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum UncheckedEvent {
     /// A request that names its own time.
     Request { as_of: TimestampMs },
+    /// A request whose id no key can rule out. It repeats nothing that ended before `known_from_ms`.
+    RequestId { known_from_ms: i64 },
+    /// A request whose id a key got at `first_ms`, and which the journal lacks.
+    Resent { known_from_ms: i64, first_ms: i64 },
     /// A label of a key that has forgotten earlier ones.
     Label { received_ms: i64, span: WindowSpan },
 }
@@ -39,6 +43,8 @@ impl UncheckedEvent {
     fn may_repeat(self, lost_until: TimestampMs) -> bool {
         match self {
             Self::Request { as_of } => as_of <= lost_until,
+            Self::RequestId { known_from_ms } => known_from_ms <= lost_until.0,
+            Self::Resent { known_from_ms, first_ms } => known_from_ms.max(first_ms) <= lost_until.0,
             Self::Label { received_ms, span } => {
                 (lost_until.0..span.leaves_at(lost_until).0).contains(&received_ms)
             }
@@ -95,12 +101,22 @@ impl Replays {
     /// Returns the doubt that an event adds.
     fn new_doubt_ms(&self, flow: &str, event: UncheckedEvent) -> Option<i64> {
         let until_ms = *self.lost_ms.values().max()?;
-        let known_ms = self.doubted_ms(flow).max(self.accepted_ms);
+
+        // An operator has accepted a possibility, and this is a fact.
+        let is_certain = matches!(event, UncheckedEvent::Resent { .. });
+        let accepted_ms = self.accepted_ms.filter(|_| !is_certain);
+
+        let known_ms = self.doubted_ms(flow).max(accepted_ms);
         (event.may_repeat(TimestampMs(until_ms)) && known_ms < Some(until_ms)).then_some(until_ms)
     }
 }
 
 impl Filling {
+    /// Returns whether Valkey has counts of records that a node has lost.
+    pub(crate) fn has_counts_of_lost_records(&self) -> bool {
+        !self.replays.read().lost_ms.is_empty()
+    }
+
     /// Marks the windows in Valkey that count a flow, if the event is the first that may be a repeat.
     /// Returns whether it is.
     pub(crate) async fn mark_replay(self: &Arc<Self>, flow: &str, event: UncheckedEvent) -> bool {
@@ -115,7 +131,7 @@ impl Filling {
     /// Blocking.
     fn store_doubt(&self, flow: String, until_ms: i64) {
         let Some(book) = &mut self.known.lock().book else { return };
-        book.ledger.replays.doubted_ms.insert(flow, until_ms);
+        book.ledger.replays.raise_doubt(&flow, until_ms);
         self.announce(book);
     }
 

@@ -56,6 +56,28 @@ pub(crate) struct Found {
     pub has_lost: bool,
     /// Whether the embedded store, which stands in for the past, may have evicted a series.
     pub was_evicted: bool,
+    pub trace: RequestTrace,
+}
+
+/// What the keys that count a request have stored about its id.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) struct RequestTrace {
+    /// The earliest time at which a key may have got the same request.
+    pub first_ms: Option<i64>,
+    /// How far back one of the keys has the ids of all its requests.
+    pub complete_for_ms: u64,
+}
+
+impl RequestTrace {
+    fn add(&mut self, entry: &Entry, content: &Content) {
+        self.first_ms = self.first_ms.into_iter().chain(content.earlier_attempt_ms()).min();
+
+        let now_ms = entry.source.received_ms;
+        let life_ms = entry.lifetime_ms(TimestampMs(now_ms)).unwrap_or(0).unsigned_abs();
+        let age = |at_ms: i64| u64::try_from(now_ms.saturating_sub(at_ms)).unwrap_or(0);
+        let memory_ms = content.forgotten_requests_ms().map_or(u64::MAX, age);
+        self.complete_for_ms = self.complete_for_ms.max(life_ms.min(memory_ms));
+    }
 }
 
 struct KeyRead {
@@ -111,7 +133,12 @@ impl Valkey {
         let lag_ms = lookup.horizon.map(|it| self.filling.peers.judge(it).0);
         let known_ms = lag_ms.map(|it| clock::now().0.saturating_sub_unsigned(it));
         let read_of = |key: Key| reads.get(keys.iter().position(|known| *known == key)?);
+
         let mut found = Found::default();
+        for (key, entry) in &lookup.reserved {
+            found.trace.add(entry, &read_of(*key)?.content);
+        }
+
         for ((read, key, series), name) in lookup.windows.iter().zip(names) {
             let replicas = if in_valkey && lookup.lacks_past {
                 Box::pin(self.unclaimed_parts(&client, window_id(flow, read), name, deadline)).await

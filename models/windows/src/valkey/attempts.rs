@@ -1,6 +1,9 @@
 //! The requests that a fold has put into buckets, until the nodes have told each other of them.
+//!
+//! The newest few stay for a day. A restored journal has forgotten them, and takes them again.
 
 use serde::{Deserialize, Serialize};
+use verdict_config::time::DAY_MS;
 
 use super::Source;
 
@@ -9,6 +12,8 @@ use super::Source;
 pub(super) const ATTEMPTS_MS: u64 = 60_000;
 const KEPT_MS: i64 = 1_000;
 const KEPT_MAX: usize = 2_048;
+/// The requests that stay for a day. Few cards have more in that time.
+const NEWEST_KEPT: usize = 16;
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Attempt {
@@ -50,13 +55,22 @@ impl Attempts {
         self.kept.binary_search_by_key(&request, |it| it.request).is_ok()
     }
 
+    /// Returns the earliest time at which another attempt of the same request may have arrived.
+    pub fn earlier_ms(&self, source: &Source) -> Option<i64> {
+        let index = self.kept.binary_search_by_key(&source.request?, |it| it.request).ok()?;
+        Some(self.kept[index].recorded_ms.saturating_sub_unsigned(ATTEMPTS_MS))
+    }
+
     /// Keeps only the newest.
     pub fn forget(&mut self, now_ms: i64) {
         let mut times: Vec<i64> = self.kept.iter().map(|it| it.recorded_ms).collect();
         times.sort_unstable();
-        let old = times.partition_point(|at_ms| *at_ms <= now_ms - KEPT_MS);
+
+        let older_than = |age_ms: i64| times.partition_point(|at_ms| *at_ms <= now_ms - age_ms);
+        let old = older_than(KEPT_MS).min(times.len().saturating_sub(NEWEST_KEPT));
         let surplus = times.len().saturating_sub(KEPT_MAX);
-        let until_ms = times[..old.max(surplus)].last().copied();
+        let until_ms = times[..old.max(older_than(DAY_MS)).max(surplus)].last().copied();
+
         self.kept.retain(|it| Some(it.recorded_ms) > until_ms);
         self.forgotten_ms = self.forgotten_ms.max(until_ms);
     }

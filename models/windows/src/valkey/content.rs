@@ -205,6 +205,7 @@ pub struct Content {
     folded: Arc<Folded>,
     entries: Vec<Entry>,
     has_reader: bool,
+    earlier_attempt_ms: Option<i64>,
     unchecked_label_ms: Option<i64>,
 }
 
@@ -215,6 +216,13 @@ impl Content {
         let unchecked_label_ms = folded.labels.drop_repeats(&mut entries).unchecked_ms;
 
         let mut entries = without_taken_out(entries);
+        let earlier_attempt_ms = (entries.iter().map(|entry| &entry.source))
+            .filter(|source| source.request.is_some() && source.request == reader.request)
+            .filter(|source| source.id != reader.id)
+            .map(|source| source.received_ms)
+            .chain(folded.attempts.earlier_ms(reader))
+            .min();
+
         let mut seen: HashedMap<u64, i64> = HashedMap::default();
         seen.extend(reader.request.map(|request| (request, reader.received_ms)));
         let removals = entries.iter().filter(|it| it.source.takes_out);
@@ -229,7 +237,19 @@ impl Content {
         let has_reader = reader.request.is_some_and(|own| {
             folded.attempts.has(own) || entries.iter().any(|it| it.source.request == Some(own))
         });
-        Self { folded, entries, has_reader, unchecked_label_ms }
+        Self { folded, entries, has_reader, earlier_attempt_ms, unchecked_label_ms }
+    }
+
+    /// Returns the earliest time at which the key may have got another attempt of the reader's request.
+    #[must_use]
+    pub const fn earlier_attempt_ms(&self) -> Option<i64> {
+        self.earlier_attempt_ms
+    }
+
+    /// Returns the time until which the key has forgotten the ids of its requests.
+    #[must_use]
+    pub fn forgotten_requests_ms(&self) -> Option<i64> {
+        self.folded.attempts.forgotten_ms
     }
 
     /// Returns the receipt of the newest label that arrived after the key had begun to forget labels.

@@ -248,6 +248,31 @@ fn a_retry_learns_that_its_first_attempt_may_be_folded() {
 }
 
 #[test]
+fn a_key_keeps_its_newest_requests_for_a_day() {
+    let find = |bytes: &[u8], request| {
+        let content = content(bytes, Some(request)).unwrap();
+        (content.earlier_attempt_ms().is_some(), content.forgotten_requests_ms())
+    };
+    let mut bytes = vec![0; 10];
+    for request in 1..=16 {
+        fold_requests(&mut bytes, request..request + 1, request as i64 * 100_000);
+    }
+    fold_requests(&mut bytes, 0..0, 1_700_000);
+    assert_eq!([1, 16, 77].map(|it| find(&bytes, it)), [(true, None), (true, None), (false, None)]);
+
+    // A request in the tail needs no room yet.
+    append(&mut bytes, Source::new(17, Some(17), after(1_700_000).0), events(1, NOW, 1));
+    assert_eq!(find(&bytes, 17), (true, None));
+
+    fold_requests(&mut bytes, 0..0, 1_800_000);
+    assert_eq!(find(&bytes, 1), (false, Some(after(160_000).0)));
+    assert!(find(&bytes, 2).0);
+
+    fold_requests(&mut bytes, 0..0, DAY_MS + 1_800_000);
+    assert_eq!(find(&bytes, 17), (false, Some(after(1_760_000).0)));
+}
+
+#[test]
 fn the_events_of_a_replica_add_to_those_in_valkey() {
     let [reader, whole] = [1, 2].map(store);
     let mut bytes = vec![0; 10];
