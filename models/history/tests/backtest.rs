@@ -61,9 +61,10 @@ fn timeline(rules: Json, more: Json) -> Timeline {
         complete_columns: Vec::new(),
     };
     let flags = Arc::new(FlagSet::default());
+    let stolen = from_value(json!({"entries": [{"value": "card-1"}]})).unwrap();
     let parts = FlowDependencies {
         rule_sets: &BTreeMap::from([("risk".to_owned(), set)]),
-        lists: &BTreeMap::new(),
+        lists: &BTreeMap::from([("stolen".to_owned(), Arc::new(stolen))]),
         snoozes: &BTreeMap::new(),
         tables: &BTreeMap::new(),
         flows: &BTreeMap::new(),
@@ -124,6 +125,19 @@ fn run(mut backtest: Backtest, rows: &[(i64, u32, Option<LabelValue>)]) -> Backt
 
 fn has_note(report: &BacktestReport, text: &str) -> bool {
     report.notes.iter().any(|note| note.contains(text))
+}
+
+#[test]
+fn hits_of_todays_list_entries_are_a_warning() {
+    let rows = [(0, 20, GOOD), (1, 50, FRAUD), (2, 5, FRAUD)];
+    let when = "amount > 10 && listed('stolen', card)";
+    let rules = json!([{"id": "stolen", "when": when, "then": {"outcome": "decline"}}]);
+
+    let report = run(start(timeline(rules, json!({})), None, json!({})), &rows);
+    assert!(has_note(&report, "of the list stolen: 2, with 1 frauds"), "{:?}", report.notes);
+
+    let report = run(start(declining(10), None, json!({})), &rows);
+    assert!(!has_note(&report, "of the list"), "{:?}", report.notes);
 }
 
 #[test]

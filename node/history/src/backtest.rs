@@ -194,7 +194,7 @@ impl FileBacktest {
             self.history.add_problem(ProblemKind::EmptyKey, row, fault);
         }
 
-        let sides = [("draft", &compared.draft), ("base", &compared.base)];
+        let sides = [("candidate", &compared.draft), ("base", &compared.base)];
         let results = sides.into_iter().filter_map(|(side, result)| Some((side, result.as_ref()?)));
         let rejection = results.clone().find_map(|(side, it)| Some((side, it.as_ref().err()?)));
         if let Some((side, rejected)) = rejection {

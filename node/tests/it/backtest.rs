@@ -65,7 +65,7 @@ fn each_side_reads_its_own_fields_and_rows_keep_the_order_of_the_file() {
     let output = run(folder.path(), &format!("{HISTORY} {options}"));
     let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(3), "{errors}");
-    assert!(errors.contains("the draft rejects the row"), "{errors}");
+    assert!(errors.contains("the candidate rejects the row"), "{errors}");
     let report: Json = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(report["problems"]["invalid_row"]["examples"][0]["line"], 5);
     let proof = &report["proof"];

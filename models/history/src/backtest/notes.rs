@@ -49,6 +49,16 @@ pub(super) fn let_in_warnings(let_in: &[LetIn]) -> Vec<String> {
     warnings
 }
 
+/// Returns a warning for each list with hits. Entries have no start, so they may know the future.
+pub(super) fn list_warnings(draft: &Side) -> impl Iterator<Item = String> {
+    draft.lists.iter().map(|(list, BacktestTally { count, positives, .. })| {
+        format!(
+            "Decisions that hit today's entries of the list {list}: {count}, with {positives} \
+             frauds. An entry that was added later, such as after a chargeback, would not have hit."
+        )
+    })
+}
+
 impl Backtest {
     pub(super) fn notes(&self, report: &BacktestReport) -> Vec<String> {
         if report.decisions == 0 {
@@ -58,7 +68,7 @@ impl Backtest {
         notes.extend(self.decline_notes(report));
         notes.extend(side_notes(
             &self.draft,
-            if self.draft.is_served { "loop" } else { "draft" },
+            if self.draft.is_served { "loop" } else { "candidate" },
             self.totals.sum(|_, to| to == Disposition::Rejected).count,
         ));
         if let Some(base) = &self.base {
@@ -104,7 +114,7 @@ impl Backtest {
         if self.totals.with_outcome == 0 {
             notes.push(
                 "The history has no outcomes of its decisions. If it declined some, they had no \
-                 chance of a positive label, and a looser draft looks better than it is."
+                 chance of a positive label, and a looser candidate looks better than it is."
                     .into(),
             );
         }
