@@ -1,6 +1,7 @@
 //! Compilation of a catalogue, object by object. Unchanged parts are shared.
 
 mod counted_flows;
+pub(super) mod disabled_flags;
 mod experiment_findings;
 mod experiments;
 mod flags;
@@ -12,6 +13,7 @@ mod overdue_reviews;
 mod overlapping_experiments;
 mod rollout_findings;
 mod unfit_models;
+mod unranked_cases;
 pub(super) mod unreachable_shares;
 mod unused_rule_sets;
 mod unverified_models;
@@ -86,6 +88,7 @@ pub fn compile(
     compiler.compile_flags();
     compiler.report_unreachable_shares();
     compiler.compile_flows();
+    compiler.report_disabled_flags();
     compiler.find_unfit_models();
     compiler.compile_experiments();
     compiler.find_ineffective_experiments();
@@ -93,6 +96,7 @@ pub fn compile(
         compiler.compile_unused_rule_sets();
         compiler.report_invisible();
         compiler.report_entries();
+        compiler.report_cases_without_money();
         compiler.report_experiments();
         compiler.report_incomplete_rollouts();
         compiler.report_overdue_reviews();

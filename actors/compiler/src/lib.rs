@@ -29,6 +29,7 @@ mod validator;
 mod way_back;
 mod window_readers;
 
+pub use compile::disabled_flags::{DISABLED_FLAG, disables_flag};
 pub use compile::unreachable_shares::{UNREACHABLE_SHARE, may_hide_share};
 pub use compile::{Compilation, CompileOptions, check_catalogue, compile};
 pub use experiments::{MetricField, ServedExperiments};

@@ -1,11 +1,11 @@
 //! Catalogue changes: checked as a whole, proposed, and awaited until they are served.
 
 mod failing_tests;
+mod flags;
 mod managed_lists;
 mod outside;
 pub(crate) mod plan;
 mod plans;
-mod shares;
 mod trials;
 mod watches;
 
@@ -26,7 +26,7 @@ use verdict_consensus::{
 
 use verdict_compiler::{
     CatalogueObjects, CheckReport, CompileOptions, ObjectFault, ObjectFinding, check_rollouts,
-    check_ways_back, compile, may_hide_share, run_flow_tests, starts_rollout,
+    check_ways_back, compile, run_flow_tests, starts_rollout,
 };
 use verdict_decisions::{ModelCall, TestScorer};
 use verdict_inference::Inference;
@@ -180,10 +180,9 @@ impl Changes<'_> {
                     // A flag can select a model.
                     check.findings = crate::suites::untested_models(&log.catalogue(), changes);
                 }
-                if changes.iter().any(may_hide_share) {
+                if changes.iter().any(flags::may_warn) {
                     let changes = changes.clone();
-                    let find =
-                        move |core: &RuntimeCore| Ok(shares::find_unreachable(core, &changes));
+                    let find = move |core: &RuntimeCore| Ok(flags::find_warnings(core, &changes));
                     check.findings.extend(self.handle.blocking("check", find).await?);
                 }
                 check

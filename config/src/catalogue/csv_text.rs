@@ -8,7 +8,8 @@ use crate::csv::{
     decode_table, read_csv,
 };
 use crate::definition::{
-    COLUMNS_MAX, ListDefinition, ListEntry, ROWS_MAX, SIGNATURE_COLUMNS, TableDefinition,
+    COLUMNS_MAX, LISTED_UNIT, ListDefinition, ListEntry, ROWS_MAX, SIGNATURE_COLUMNS,
+    TableDefinition,
 };
 use crate::fault::BoundedFaults;
 use crate::{Code, Fault, Faults, TimestampMs};
@@ -142,6 +143,7 @@ pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListD
         if name.starts_with('#')
             || PARTY_QUALIFIERS.contains(&name)
             || SIGNATURE_COLUMNS.contains(&name)
+            || name == LISTED_UNIT
         {
             continue;
         }

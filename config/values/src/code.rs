@@ -96,7 +96,7 @@ codes! {
     JobLimit = "VD0509", "a learning job has reached a limit", "Raise the limit in the message, or train on fewer rows.";
     RebuildRefused = "VD0510", "the version cannot be rebuilt", "Train a new version instead.";
     ValidationOverdue = "VD0511", "the model version has no current validation", "Review the version, and record that with `verdict model validate`.";
-    ChangeConflict = "VD0601", "another change came first", "Read the object again and send the change with its new revision.";
+    ChangeConflict = "VD0601", "another change came first", "Wait until that change ends, and read its result. Then send yours again, with the new revision if it names one.";
     ChangeInvalid = "VD0602", "the change set was rejected", "Correct every listed error. Nothing was applied.";
     RevisionNotRetained = "VD0603", "that revision is not retained", "Ask for a retained revision: GET /v1/history lists them.";
     ChangeTooOld = "VD0604", "the request_id has expired", "Send the change again under a new request_id.";

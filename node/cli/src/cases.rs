@@ -215,12 +215,6 @@ pub fn run(arguments: &CasesArgs, client: &mut HttpClient, output: &Output) -> C
             });
         }
         C::Resolve { number, reason, list, duration, fields, dismiss, code } => {
-            if let Some(list) = list.as_ref().filter(|_| fields.is_empty()) {
-                output.note(format!(
-                    "{list} gets the flow's unit. If rules look up another field there, use --fields."
-                ));
-            }
-
             let list = list.clone().zip(*duration).map(|(name, duration)| Listing {
                 name,
                 duration,

@@ -54,6 +54,10 @@ struct Explained {
     #[serde(default)]
     misses: Vec<Rule>,
     #[serde(default)]
+    disabled: Vec<Rule>,
+    #[serde(default)]
+    outcomes: Vec<RequestedOutcome>,
+    #[serde(default)]
     models: Vec<ModelContributions>,
     #[serde(default)]
     observed: Vec<ReportedOutcome>,
@@ -106,6 +110,14 @@ struct Reason {
     points: Option<i32>,
     outcome: Option<String>,
     evidence: Option<Evidence>,
+}
+
+#[derive(Deserialize)]
+struct RequestedOutcome {
+    source: String,
+    outcome: String,
+    #[serde(default)]
+    suppressed: bool,
 }
 
 #[derive(Deserialize)]
@@ -210,7 +222,6 @@ pub fn explain(arguments: &ExplainArgs, client: &mut dyn Client, output: &Output
     }
 }
 
-/// Shows a decision with its explanation.
 /// Shows a decision that another response has.
 pub(crate) fn show_decision(decision: &verdict_api::ExplainedDecision, output: &Output) {
     match crate::client::read_part(&serde_json::json!(decision)) {
@@ -272,6 +283,7 @@ fn show(explained: &Explained, output: &Output) {
     for rule in &explained.unknown {
         show_rule(rule, output.styled(WARN, "unknown"), output);
     }
+    show_overridden(explained, output);
     show_misses(&explained.misses, output);
     show_contributions(&explained.models, output);
     for ReportedOutcome { metric, value, at, .. } in &explained.observed {
@@ -410,6 +422,26 @@ fn show_rule(rule: &Rule, title: String, output: &Output) {
         parts.iter().map(String::as_str).filter(|part| !part.is_empty()).collect();
     output.print(format!("{title} {}{}: {}", rule.id, snooze_note(rule), parts.join(" | ")));
     rule.evidence.iter().for_each(|it| crate::screening::show_hits(&it.hits, output));
+}
+
+/// Shows the outcomes that did not apply, and the rules that did not run.
+fn show_overridden(explained: &Explained, output: &Output) {
+    for RequestedOutcome { source, outcome, .. } in
+        explained.outcomes.iter().filter(|asked| asked.suppressed)
+    {
+        let by = if source.starts_with("level:") { "the control group" } else { "an allow rule" };
+        output.print(format!(
+            "{} {source}: {by} overrides its {outcome}",
+            output.styled(WARN, "overridden")
+        ));
+    }
+    for rule in &explained.disabled {
+        output.print(format!(
+            "{} {}: its flag has switched it off",
+            output.styled(WARN, "off"),
+            rule.id
+        ));
+    }
 }
 
 fn show_misses(misses: &[Rule], output: &Output) {

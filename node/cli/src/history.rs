@@ -283,12 +283,12 @@ impl HistoryFileArgs {
     ///
     /// # Errors
     /// There is none, or it has faults.
-    pub fn open_table(&self, output: &Output) -> Result<TableReader, Failure> {
+    pub fn open_table(&self, flow: Option<&str>, output: &Output) -> Result<TableReader, Failure> {
         let data = self
             .data
             .as_ref()
             .ok_or_else(|| Failure::new("name the table of past decisions with --data"))?;
-        let mut table = self.table.open(data, Purpose::History, output)?;
+        let mut table = self.table.open_for_flow(data, Purpose::History, flow, output)?;
 
         saved::note_absent(&self.saved.decisions, &table, output);
         self.decision_columns(&table).apply(&mut table).map_err(|fault| vec![fault])?;
@@ -408,7 +408,7 @@ impl HistoryFileArgs {
         label: Option<&LabelDefinition>,
         output: &Output,
     ) -> Result<History, Failure> {
-        self.open_from(self.open_table(output)?, flow, keys, label, output)
+        self.open_from(self.open_table(Some(&flow.flow), output)?, flow, keys, label, output)
     }
 
     /// Does what [`Self::open`] does, with the result of [`Self::open_table`].

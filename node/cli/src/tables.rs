@@ -86,11 +86,25 @@ impl TableArgs {
         purpose: Purpose,
         output: &Output,
     ) -> Result<TableReader, Failure> {
+        self.open_for_flow(path, purpose, None, output)
+    }
+
+    /// Does what [`Self::open`] does, and leaves out the records of other flows in an export.
+    ///
+    /// # Errors
+    /// Those of [`Self::open`].
+    pub fn open_for_flow(
+        &self,
+        path: &Path,
+        purpose: Purpose,
+        flow: Option<&str>,
+        output: &Output,
+    ) -> Result<TableReader, Failure> {
         let reader = self.open_as_written(path, purpose, output)?;
         if purpose == Purpose::Import || !is_export(&columns(reader.header())) {
             return Ok(reader);
         }
-        exports::flatten(reader, purpose, output)
+        exports::flatten(reader, purpose, flow, output)
     }
 
     /// Does what [`Self::open`] does, but leaves the records of `export-decisions` as they are.

@@ -182,7 +182,8 @@ impl Records<'_> {
         for (name, text) in &mut query.values {
             if !flows.values().any(|flow| flow.indexed.contains(name)) {
                 return Err(RuntimeError::Invalid(format!(
-                    "no searched flow indexes the field {name:?}: give the field `indexed: true`"
+                    "no searched flow indexes the field {name:?}: give the field `indexed: true`, or \
+                     search with `scan` (--scan)"
                 )));
             }
             *text = resolve(name, text)?;

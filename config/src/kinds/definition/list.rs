@@ -16,7 +16,7 @@ pub use self::entries::ListEntries;
 pub use self::facts::Maintainer;
 pub use self::indexes::ListIndex;
 pub use self::patch::{ListDelta, ListPatch};
-pub use self::signature::{SIGNATURE_COLUMNS, Signature};
+pub use self::signature::{LISTED_UNIT, SIGNATURE_COLUMNS, Signature};
 pub use self::splice::TextUndo;
 use crate::fault::BoundedFaults;
 use crate::kinds::{CompiledInto, FileFormat, FileSpelling, Kind, Properties, parse_stored};

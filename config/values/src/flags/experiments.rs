@@ -53,6 +53,12 @@ impl FlagSet {
         named.into_iter().flatten().filter(is_unknown).collect()
     }
 
+    /// Returns whether a flag has the state `DISABLED`, and so no value.
+    #[must_use]
+    pub fn is_disabled(&self, flag: &str) -> bool {
+        self.find(flag).is_some_and(|flag| !flag.enabled)
+    }
+
     /// Returns whether a flag is disabled, or its kill switch is set.
     #[must_use]
     pub fn is_switched_off(&self, flag: &str) -> bool {

@@ -33,7 +33,7 @@ use flags::{flag_keys, switch_flags};
 impl CompiledFlow {
     /// Compiles a flow with its rule sets, and resolves all its references.
     ///
-    /// An absent flag is only a finding. It switches nothing.
+    /// An absent flag is only a finding. It switches nothing off.
     ///
     /// # Errors
     /// Every fault of the flow and of its rule sets, by object.
@@ -145,11 +145,6 @@ impl<'a> Compiler<'a> {
             let message = "members of the cluster run a program that does not know tests of flows: \
                            update every node first";
             self.fault(Code::UnknownKey, "tests", message);
-        }
-        for key in self.flags.clone() {
-            if !self.dependencies.flags.contains(&key) {
-                self.finding("flags", format!("flag {key:?} does not exist; it has no effect"));
-            }
         }
     }
 
@@ -372,7 +367,7 @@ impl<'a> Compiler<'a> {
         }
         let expected =
             |field: &verdict_config::Field| field.need == verdict_config::Presence::Expected;
-        Ok(CompiledFlow {
+        let mut flow = CompiledFlow {
             name: self.definition.flow.as_str().into(),
             content_hash: self.content_hash(),
             evaluation: self.dependencies.limits.evaluation,
@@ -411,7 +406,14 @@ impl<'a> Compiler<'a> {
             flags: self.flags,
             snoozes,
             findings: self.findings,
-        })
+        };
+
+        for key in flow.flags.iter().filter(|key| !self.dependencies.flags.contains(key)) {
+            let effect = flow.describe_flag_without_value(key);
+            let message = format!("flag {key:?} does not exist, so {effect}");
+            flow.findings.push(FlowFinding::new("flags", message));
+        }
+        Ok(flow)
     }
 
     fn check_cost(&mut self) {

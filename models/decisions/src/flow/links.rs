@@ -17,12 +17,17 @@ pub enum LinkSide {
 }
 
 impl CompiledFlow {
+    /// Iterates over the list and the field of each call of `listed` in a rule or a feature.
+    pub fn list_lookups(&self) -> impl Iterator<Item = (&str, &str)> {
+        let of_rules = self.sets.iter().flat_map(|set| set.compiled.listed_fields());
+        let calls = of_rules.chain(self.features.listed_fields());
+        calls.filter_map(|(list, slot)| Some((list, self.schema.field(slot)?.0)))
+    }
+
     /// Returns whether a rule or a feature compares a field with a list by `listed`.
     #[must_use]
     pub fn looks_up(&self, list: &str, field: &str) -> bool {
-        let of_rules = self.sets.iter().flat_map(|set| set.compiled.listed_fields());
-        let mut calls = of_rules.chain(self.features.listed_fields());
-        calls.any(|(name, slot)| name == list && self.schema.slot(field) == Some(slot))
+        self.list_lookups().any(|lookup| lookup == (list, field))
     }
 
     /// Returns the fields whose values a list can hold.

@@ -10,7 +10,9 @@ use serde_json::{Map, Value as Json, json};
 use verdict_admin::{ObjectChange, Request};
 use verdict_api::DryRun;
 use verdict_config::ObjectKind;
+use verdict_config::TimestampMs;
 use verdict_config::definition::{ListDefinition, ListPatch, SIGNATURE_COLUMNS};
+use verdict_config::time::parse_duration_ms;
 use verdict_consensus::{Op, PATCHES_SINCE};
 
 use super::changes::{self, Edit, WriteArgs};
@@ -54,7 +56,7 @@ pub enum ListCommand {
         /// Values to add.
         #[arg(required = true)]
         values: Vec<String>,
-        /// Expiry time of the values.
+        /// Expiry time of the values, or a duration from now such as 30d.
         #[arg(long, value_name = "TIME")]
         expires: Option<String>,
         /// Comment on the values.
@@ -97,6 +99,7 @@ pub fn run(command: &ListCommand, client: &mut dyn Client, output: &Output) -> C
             if let Some(case) = case {
                 others.insert("qualifiers".to_owned(), json!({ "case": case.to_string() }));
             }
+            let expires = expires.as_deref().map(resolve_expiry);
             let entry = |value: &String| Entry {
                 value: value.clone(),
                 expires: expires.clone(),
@@ -116,6 +119,14 @@ pub fn run(command: &ListCommand, client: &mut dyn Client, output: &Output) -> C
             send_patch(client, name, json!({ "remove": values }), &Edit { write, why }, output)
         }
     }
+}
+
+/// Turns a duration into the time at its end. The node reads any other text.
+fn resolve_expiry(text: &str) -> String {
+    let duration_ms = parse_duration_ms(text).filter(|_| TimestampMs::parse(text).is_err());
+    let end =
+        |duration_ms| TimestampMs(verdict_supervision::clock::now().0.saturating_add(duration_ms));
+    duration_ms.map_or_else(|| text.to_owned(), |duration_ms| end(duration_ms).to_string())
 }
 
 /// Names values for a reason, whose length is limited.

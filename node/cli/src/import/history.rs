@@ -75,7 +75,7 @@ pub fn import(arguments: &ImportHistoryArgs, output: &Output) -> CommandResult {
 
     let mut files =
         arguments.files.described(arguments.catalogue.as_deref(), &arguments.flow, output)?;
-    let mut table = files.open_table(output)?;
+    let mut table = files.open_table(Some(&arguments.flow), output)?;
     guess_status(&mut files, &mut table, served.flow.definition(), output)?;
 
     let keys = served.flow.key_fields();

@@ -49,7 +49,7 @@ pub(super) fn read(
         return Ok(Found { description: *files.saved, design, ..Found::default() });
     }
 
-    let mut table = files.open_table(output)?;
+    let mut table = files.open_table(None, output)?;
     let mut outcomes = files.open_outcomes(output)?;
     let description = describe(&files, &mut table, outcomes.as_mut(), !arguments.update, output)?;
     check_words(&description, &table, &arguments.dir, output)?;

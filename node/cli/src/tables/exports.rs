@@ -1,6 +1,7 @@
 //! A file of `export-decisions` as a table, with the columns that models read.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::io::{BufWriter, Write};
 
 use serde_json::{Map, Value as Json};
@@ -21,46 +22,80 @@ pub fn is_export(columns: &[String]) -> bool {
     EXPORT_COLUMNS.iter().all(|name| columns.iter().any(|it| it == name))
 }
 
-/// Returns a table with one row for each record.
+/// The rows of a part of an export, in a temporary file.
+struct Rows {
+    writer: BufWriter<File>,
+    count: u64,
+    redacted: BTreeSet<String>,
+}
+
+impl Rows {
+    fn new() -> anyhow::Result<Self> {
+        let writer = BufWriter::new(tempfile::tempfile()?);
+        Ok(Self { writer, count: 0, redacted: BTreeSet::new() })
+    }
+
+    fn add(&mut self, mut row: Map<String, Json>) -> anyhow::Result<()> {
+        for (name, value) in row.iter_mut().filter(|(_, value)| **value == REDACTED) {
+            self.redacted.extend((self.redacted.len() < NAMES_MAX).then(|| name.clone()));
+            *value = Json::Null;
+        }
+        self.count += 1;
+        Ok(writeln!(self.writer, "{}", Json::Object(row))?)
+    }
+}
+
+/// Returns a table with one row for each record. If some records are of `flow`, it has only those.
 pub(super) fn flatten(
     mut export: TableReader,
     purpose: Purpose,
+    flow: Option<&str>,
     output: &Output,
 ) -> Result<TableReader, Failure> {
-    let file = tempfile::tempfile().map_err(anyhow::Error::from)?;
-    let (mut writer, mut redacted) = (BufWriter::new(&file), BTreeSet::new());
+    let mut own = Rows::new()?;
+    let mut others = Rows::new()?;
+    let mut other_flows = BTreeSet::new();
     let mut tests = 0_u64;
-    let mut flows = BTreeSet::new();
+
     while let Some(read) = export.read() {
         let record = read.map_err(|fault| vec![fault])?.to_object(export.header());
         let row =
             if purpose == Purpose::History { request_of(&record) } else { Some(row_of(&record)) };
-        let Some(mut row) = row else {
+        let Some(row) = row else {
             tests += 1;
             continue;
         };
-        if flows.len() < NAMES_MAX {
-            let flow = record.get("decision").and_then(|decision| decision["flow"].as_str());
-            flows.extend(flow.map(str::to_owned));
+
+        let recorded = record.get("decision").and_then(|decision| decision["flow"].as_str());
+        if flow.is_some() && recorded == flow {
+            own.add(row)?;
+        } else {
+            other_flows
+                .extend(recorded.filter(|_| other_flows.len() < NAMES_MAX).map(str::to_owned));
+            others.add(row)?;
         }
-        for (name, value) in row.iter_mut().filter(|(_, value)| **value == REDACTED) {
-            redacted.extend((redacted.len() < NAMES_MAX).then(|| name.clone()));
-            *value = Json::Null;
-        }
-        writeln!(writer, "{}", Json::Object(row)).map_err(anyhow::Error::from)?;
     }
-    writer.flush().map_err(anyhow::Error::from)?;
-    drop(writer);
+
     if tests > 0 {
         output.note(format!("{}: {tests} test decisions are left out.", export.name()));
     }
-    if flows.len() > 1 {
+
+    let is_mixed = other_flows.len() > 1;
+    let names = Vec::from_iter(other_flows).join(", ");
+    if own.count > 0 && others.count > 0 {
+        let count = others.count;
+        output.note(format!(
+            "{}: {count} decisions of other flows are left out ({names}).",
+            export.name()
+        ));
+    } else if is_mixed {
         output.warn(format!(
-            "{} mixes the flows {}, and every row counts: export one flow with --flow.",
-            export.name(),
-            Vec::from_iter(flows).join(", ")
+            "{} mixes the flows {names}, and every row counts: export one flow with --flow.",
+            export.name()
         ));
     }
+
+    let Rows { writer, redacted, .. } = if own.count > 0 { own } else { others };
     if !redacted.is_empty() {
         output.warn(format!(
             "{}: redacted values count as missing ({}): export with a key of the role operator.",
@@ -69,6 +104,7 @@ pub(super) fn flatten(
         ));
     }
 
+    let file = writer.into_inner().map_err(|error| anyhow::Error::from(error.into_error()))?;
     let mut table =
         TableReader::open(file, export.name(), &ReadOptions::default(), &mut |_, _| {})?;
     table.detach(RECORD_MEMBER);

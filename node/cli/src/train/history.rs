@@ -81,7 +81,7 @@ impl TrainingHistory {
         };
         let files = files.described(arguments.catalogue.as_deref(), folder.flow.name(), output)?;
         let definition = folder.flow.definition();
-        let mut table = files.open_table(output)?;
+        let mut table = files.open_table(Some(folder.flow.name()), output)?;
         table.name_columns(&definition.fields);
 
         let options = files.options(&table, |name| definition.fields.contains_key(name))?;

@@ -256,6 +256,33 @@ fn a_listed_unit_stays_listed_when_the_folder_is_applied() {
     assert_eq!(team.pay(0, CARD, 1)["outcome"], "block");
 }
 
+#[test]
+fn a_resolution_lists_only_what_rules_look_up() {
+    let team = Team::new(&["eu"], "", json!({}));
+    let mut by_country = rules(100);
+    by_country["rules"][1]["when"] = json!("listed('cards', country)");
+    team.put(&[put("rule_set", "limits", &by_country)]);
+
+    let payment = json!({ "input": { "card": CARD, "amount": 500, "country": "XX" } });
+    team.ok("decider", "POST /v1/decisions/pay", &payment);
+    team.wait_for_open(1);
+    let id = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"]["id"].clone();
+
+    let resolve = format!("cases resolve {id} fraud --list cards --for 1h");
+    let refused = team.run("ann", &Vec::from_iter(resolve.split(' ')));
+    assert!(refused.stderr.contains("but rules look up country"), "{}", refused.stderr);
+
+    team.text("ann", &format!("{resolve} --fields country"));
+    eventually(
+        || team.ok("decider", "POST /v1/decisions/pay", &payment),
+        |it| it["outcome"] == "block",
+    );
+
+    team.text("operator", "export folder");
+    let checked = team.run("operator", &["check", "folder"]);
+    assert!(!(checked.stdout + &checked.stderr).contains("nothing reads the column"));
+}
+
 /// Takes the next case, and resolves it as fraud with an entry in the list. Returns its number.
 fn resolve_as_fraud(team: &Team, duration: &str) -> Json {
     team.wait_for_open(1);

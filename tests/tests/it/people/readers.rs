@@ -151,7 +151,7 @@ fn a_backup_has_the_cases_with_their_reviews() {
 }
 
 #[test]
-fn a_command_warns_of_an_export_that_mixes_flows() {
+fn a_command_reads_only_its_own_flow_from_an_export() {
     let team = Team::new(&["eu"], "", json!(null));
     let fields = json!({ "amount": { "type": "int" } });
     team.put(&[put("flow", "refund", &json!({ "flow": "refund", "fields": fields }))]);
@@ -164,6 +164,36 @@ fn a_command_warns_of_an_export_that_mixes_flows() {
     let arguments = Vec::from_iter(command.split(' '));
     let output = crate::commands::run(team.cluster.folder.path(), "operator", &arguments);
 
-    let warnings = String::from_utf8_lossy(&output.stderr);
-    assert!(warnings.contains("mixes the flows pay, refund"), "{warnings}");
+    let notes = String::from_utf8_lossy(&output.stderr);
+    assert!(notes.contains("1 decisions of other flows are left out (pay)"), "{notes}");
+
+    let rows = std::fs::read_to_string(team.cluster.folder.path().join("rows.jsonl")).unwrap();
+    assert_eq!(rows.lines().count(), 1, "{rows}");
+}
+
+#[test]
+fn commands_name_the_rules_that_a_flag_or_an_allow_rule_overrides() {
+    let team = Team::new(&["eu"], "", json!(null));
+    let flag = |state| json!({ "state": state, "variants": { "on": true, "off": false }, "defaultVariant": "off" });
+    let rules = json!({ "rule_set": "limits", "flow": "pay", "rules": [
+        { "id": "large", "when": "amount > 100", "then": { "outcome": "review" } },
+        { "id": "new", "flag": "strict", "when": "amount > 10", "then": { "outcome": "decline" } },
+        { "id": "trusted", "when": "listed('cards', card)", "then": { "allow": true } },
+    ]});
+    team.put(&[put("flag", "strict", &flag("ENABLED")), put("rule_set", "limits", &rules)]);
+
+    team.text("operator", "admin list add cards friend --expires 30d");
+    let entries = team.get("viewer", "/v1/objects/list/cards")["body"]["entries"].clone();
+    assert!(entries[0]["expires"].is_string(), "{entries}");
+
+    let decision = team.pay(0, "friend", 500);
+    let explained =
+        team.text("operator", &format!("explain {}", decision["decision_id"].as_str().unwrap()));
+    assert!(explained.contains("rule:large: an allow rule overrides its review"), "{explained}");
+    assert!(explained.contains("new: its flag has switched it off"), "{explained}");
+
+    let changes = [put("flag", "strict", &flag("DISABLED"))];
+    let change = json!({ "request_id": "disable", "why": "a test", "changes": changes });
+    let applied = team.ok("operator", "POST /v1/changes", &change);
+    assert_eq!(each(&applied["findings"], "kind"), json!(["flag_disabled"]), "{applied}");
 }

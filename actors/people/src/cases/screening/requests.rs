@@ -1,5 +1,7 @@
 //! The leader's handlers for dismissals, reports and the end of monitoring.
 
+use std::collections::BTreeSet;
+
 use verdict_actors::Handle;
 use verdict_actors::aliases::UNIT;
 use verdict_actors::screening::KeyedHit;
@@ -41,12 +43,45 @@ impl Asked<'_> {
         Signature { by: self.caller.name.to_string(), at: clock::now() }
     }
 
+    /// Refuses to list a case's unit if only its own flow reads the list, and by other fields.
+    fn check_unit_is_looked_up(&self, case: &Case, list: &str) -> Result<(), ClusterError> {
+        let state = self.runtime.serving();
+        let own = state.flows.get(&case.flow);
+        let Some(unit) = own.and_then(|served| served.flow.definition().unit.as_deref()) else {
+            return Ok(());
+        };
+
+        let mut fields = BTreeSet::new();
+        for (flow, served) in state.flows.iter() {
+            for (_, field) in served.flow.list_lookups().filter(|(name, _)| *name == list) {
+                // Another flow may have the unit under any name.
+                if *flow != case.flow || field == unit {
+                    return Ok(());
+                }
+                fields.insert(field);
+            }
+        }
+        if fields.is_empty() {
+            return Ok(());
+        }
+
+        let fields = Vec::from_iter(fields).join(", ");
+        Err(invalid(format!(
+            "The list {list} would get the case's {unit}, but rules look up {fields} there, so it \
+             would stop nothing. Name the fields to list, with `list.fields` or --fields."
+        )))
+    }
+
     /// Checks the dismissals, the code and the listed fields of a resolution against the case's flow.
     pub(crate) async fn check_findings(
         &self,
         case: &Case,
         request: &api::ResolveRequest,
     ) -> Result<(), ClusterError> {
+        if let Some(list) = request.list.as_ref().filter(|list| list.fields.is_empty()) {
+            self.check_unit_is_looked_up(case, &list.name)?;
+        }
+
         let fields = request.list.as_ref().map_or(&[][..], |list| &list.fields);
         if fields.is_empty() && request.dismiss.is_empty() && request.code.is_none() {
             return Ok(());

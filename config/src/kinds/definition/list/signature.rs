@@ -9,7 +9,7 @@ use crate::definition::is_cluster_author;
 const AUTHOR: &str = "author";
 const CASE: &str = "case";
 /// The qualifier that names the unit whose value an entry is. So two units with one account have two entries.
-const LISTED_UNIT: &str = "listed_unit";
+pub const LISTED_UNIT: &str = "listed_unit";
 /// The qualifiers that say where an entry came from, and not whom it means.
 pub const SIGNATURE_COLUMNS: [&str; 2] = [AUTHOR, CASE];
 /// The most characters of a change set's reason that each of its entries repeats.

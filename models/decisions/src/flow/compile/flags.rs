@@ -6,7 +6,10 @@ use std::sync::Arc;
 use verdict_config::definition::{ExperimentDefinition, FlowDefinition, ModelChoice};
 
 use crate::dependencies::RuleSetDependency;
-use crate::flow::SwitchFlags;
+use crate::flow::{CompiledFlow, SwitchFlags};
+
+/// The most rules that a warning about a flag names.
+const NAMED_RULES_MAX: usize = 5;
 
 /// Returns every flag that the flow reads: switches, models, rules. The keys are sorted, so that
 /// positions are stable.
@@ -58,4 +61,29 @@ pub(super) fn switch_flags(definition: &FlowDefinition, flags: &[Arc<str>]) -> S
     let [flow, rules, classify_rules, classify_model, models, score, abstain, shadow] =
         switch_keys(definition).map(position);
     SwitchFlags { flow, rules, classify_rules, classify_model, models, score, abstain, shadow }
+}
+
+impl CompiledFlow {
+    /// Describes what the flow does while one of its flags is absent or disabled.
+    #[must_use]
+    pub fn describe_flag_without_value(&self, key: &str) -> String {
+        let rules = self.sets.iter().flat_map(|set| set.compiled.rules().iter().zip(&set.rules));
+        let names: BTreeSet<&str> = rules
+            .filter(|(info, _)| info.flag.as_deref() == Some(key))
+            .map(|(_, rule)| &*rule.name)
+            .collect();
+        let names: Vec<&str> = names.into_iter().collect();
+
+        match names.as_slice() {
+            [] if switch_keys(&self.definition).contains(&Some(key)) => {
+                "its switch is on for everybody".to_owned()
+            }
+            [] => "it selects no model".to_owned(),
+            [name] => format!("the rule {name} runs for everybody"),
+            _ if names.len() > NAMED_RULES_MAX => {
+                format!("{} rules run for everybody", names.len())
+            }
+            _ => format!("the rules {} run for everybody", names.join(", ")),
+        }
+    }
 }
