@@ -11,7 +11,7 @@ from .processes import Node, Server
 MISSED_WAITS = "verdict_journal_copy_waits_missed_total"
 
 
-def put_label_flow(node: Node, over: str = "30d", key: Json = "card") -> None:
+def put_label_flow(node: Node, over: str = "30d", key: Json = "card", has_rule: bool = False) -> None:
     label = {"label": "fraud", "outcomes": [{"outcome": "chargeback", "means": "positive"}], "mature_after": "9d"}
     flow = {
         "flow": "pay",
@@ -26,6 +26,13 @@ def put_label_flow(node: Node, over: str = "30d", key: Json = "card") -> None:
         {"kind": "label", "name": "fraud", "op": "put", "body": label},
         {"kind": "flow", "name": "pay", "op": "put", "body": flow},
     ]
+    if has_rule:
+        # A response has the marks of those windows only that a rule or a model reads.
+        flow["rules"] = ["pay"]
+        rule = {"id": "many", "when": "windows.frauds >= 1000", "then": {"outcome": "decline"}}
+        rules = {"rule_set": "pay", "flow": "pay", "rules": [rule]}
+        changes.append({"kind": "rule_set", "name": "pay", "op": "put", "body": rules})
+
     change = {"request_id": "label-flow", "why": "a check", "changes": changes}
     wait("the flow is applied", lambda: node.call("/v1/changes", change))
 

@@ -137,7 +137,7 @@ def check_resent_request_id(stack: ExitStack, program: Path) -> None:
 def check_resent_payment_and_label(stack: ExitStack, program: Path) -> None:
     """A chargeback that is resent with its payment has a mark, also if no window counts the payment itself."""
     node = start_with_store(stack, program, Server(stack))
-    put_label_flow(node)
+    put_label_flow(node, has_rule=True)
     node.expect("pay", "card", 0)
     command(node, "backup")
 

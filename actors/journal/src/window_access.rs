@@ -124,6 +124,12 @@ impl Journal {
         guard.shared
     }
 
+    /// Returns the hash that a reserved request has in Valkey, also on a node without peers.
+    #[must_use]
+    pub fn valkey_request(&self, guard: &RequestGuard) -> u128 {
+        guard.shared.unwrap_or_else(|| shared_request_hash(&self.core().keys, guard.request))
+    }
+
     /// Returns the value that an event adds to a window: an amount, a token or a last value.
     #[must_use]
     pub fn window_value(&self, read: &WindowRead, value: &Value) -> Option<Value> {

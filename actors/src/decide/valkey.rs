@@ -51,9 +51,10 @@ impl Decision<'_> {
         let in_valkey = flow.definition().uses_valkey();
         let is_present = as_of == self.timing.received_at;
         let is_recorded = origin.as_deref().is_some_and(is_first_record);
+        let request = self.valkey_request(origin.as_deref());
 
         let series = core.recording.series_of_session(session);
-        let reader = Source::new(id.0, self.shared_request, clock::now().0);
+        let reader = Source::new(id.0, request, clock::now().0);
         let reserved = origin.map(|origin| self.reserve_events(session, &series, reader, origin));
         let queries = session.window_queries().iter().zip(&series);
         let is_retry = self.shared_request.is_some_and(|it| core.first_attempt(it, None).is_some());
@@ -89,7 +90,7 @@ impl Decision<'_> {
         }
 
         let trace = found.as_ref().map(|found| found.trace).unwrap_or_default();
-        let is_replay = is_recorded && self.mark_resend(session, trace).await;
+        let is_replay = is_recorded && self.mark_resend(session, request, trace).await;
 
         let Some(found) = found else {
             metrics::counter!("verdict_windows_unavailable_total").increment(1);
@@ -103,9 +104,21 @@ impl Decision<'_> {
         self.add_report(session, read, found.lag_ms, found.is_partial || is_replay);
     }
 
+    /// Returns the hash of the request's id in Valkey.
+    pub(super) fn valkey_request(&self, origin: Option<&RecordOrigin>) -> Option<u128> {
+        let guard = origin.and_then(|origin| origin.request.as_ref());
+        let journal = &self.core.recording.journal;
+        self.shared_request.or_else(|| Some(journal.valkey_request(guard?)))
+    }
+
     /// Marks the flow's windows in Valkey if the request may repeat one that a restore has lost.
     /// Returns whether it has raised the mark.
-    pub(super) async fn mark_resend(&self, session: &Session, trace: RequestTrace) -> bool {
+    pub(super) async fn mark_resend(
+        &self,
+        session: &Session,
+        request: Option<u128>,
+        trace: RequestTrace,
+    ) -> bool {
         let core = self.core;
         let flow = self.served.flow.name();
         if session.is_test() || !core.filling.has_counts_of_lost_records() {
@@ -113,7 +126,8 @@ impl Decision<'_> {
         }
         let Some(window_ms) = self.state.longest_valkey_window_ms(flow) else { return false };
 
-        if let Some(event) = self.find_unchecked_id(trace, window_ms)
+        if let Some(event) =
+            request.and_then(|request| self.find_unchecked_id(request, trace, window_ms))
             && core.filling.mark_replay(flow, event).await
         {
             return true;
@@ -124,9 +138,14 @@ impl Decision<'_> {
             && core.filling.mark_replay(flow, UncheckedEvent::Request { as_of }).await
     }
 
-    /// Returns `None` if the request has no id, or if a key or this node shows that it counts once.
-    fn find_unchecked_id(&self, trace: RequestTrace, window_ms: u64) -> Option<UncheckedEvent> {
-        if self.core.first_attempt(self.shared_request?, None).is_some() {
+    /// Returns `None` if a key or this node shows that the request counts once.
+    fn find_unchecked_id(
+        &self,
+        request: u128,
+        trace: RequestTrace,
+        window_ms: u64,
+    ) -> Option<UncheckedEvent> {
+        if self.core.first_attempt(request, None).is_some() {
             return None;
         }
 

@@ -46,7 +46,8 @@ impl Decision<'_> {
             && origin.as_deref().is_some_and(is_first_record)
         {
             // Another flow's windows may count this one in Valkey.
-            Box::pin(self.mark_resend(session, RequestTrace::default())).await;
+            let request = self.valkey_request(origin.as_deref());
+            Box::pin(self.mark_resend(session, request, RequestTrace::default())).await;
         }
 
         if session.window_queries().is_empty() {
