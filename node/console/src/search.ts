@@ -66,8 +66,9 @@ export function toCsv(decisions: Found[], outcomes: Map<string, Reported[]>): st
   const orAlias = (value: unknown, alias?: string | null): unknown => (value === REDACTED && alias) || value;
   const metrics = [...new Set([...outcomes.values()].flat().map((outcome) => outcome.metric))].sort();
   const reportedCells = (decision: Found, metric: string): unknown[] => {
-    const last = outcomes.get(decision.decision_id)?.findLast((outcome) => outcome.metric === metric);
-    return [last?.value, last?.at];
+    const reported = outcomes.get(decision.decision_id)?.filter((outcome) => outcome.metric === metric) ?? [];
+    const last = reported.at(-1);
+    return [last?.value, last?.at, reported.length];
   };
 
   const rows = decisions.map((it) => [
@@ -86,7 +87,7 @@ export function toCsv(decisions: Found[], outcomes: Map<string, Reported[]>): st
     ...fields.map((name) => `input.${name}`),
     "passage",
     "truth",
-    ...metrics.flatMap((metric) => [`reported.${metric}`, `reported.${metric}.at`]),
+    ...metrics.flatMap((metric) => [`reported.${metric}`, `reported.${metric}.at`, `reported.${metric}.count`]),
   ];
   // Without the mark, Excel reads the file in the system's code page.
   return "\ufeff" + [header, ...rows].map((row) => `${row.map(toCell).join(",")}\r\n`).join("");

@@ -147,7 +147,8 @@ function testCases({ prepare, queue, ruleSet, list, currency, countryField, toIn
     assert.equal(await rows.count(), 2);
     assert.deepEqual(await audit(page), []);
 
-    const chargebacks = (await downloadCsv(page)).map((row) => row["reported.chargeback"]);
-    assert.deepEqual(chargebacks, ["", "10.4"]);
+    const downloaded = await downloadCsv(page);
+    const chargebacks = downloaded.map((row) => `${row["reported.chargeback.count"]}: ${row["reported.chargeback"]}`);
+    assert.deepEqual(chargebacks, ["0: ", "1: 10.4"]);
   });
 }

@@ -19,6 +19,8 @@ function testFlags(prepare) {
     await put("flag", "backend", { ...ON_OFF, defaultVariant: "on" });
     await put("flag", "basket", { ...ON_OFF, targeting: { if: [UNUSUAL, "off", null] } });
     await put("metric", "bought", { metric: "bought", type: "binary", source: { outcome: "purchase" } });
+    const source = { decision: "outcome", outcomes: ["approve"] };
+    await put("metric", "approved", { metric: "approved", type: "binary", source });
   });
 
   test("an editor targets a flag with a segment, ordered rules, a prerequisite and a schedule", async () => {
@@ -64,6 +66,20 @@ function testFlags(prepare) {
     });
   });
 
+  test("a new flag is saved as it begins, and is a prerequisite before it is published", async () => {
+    const page = await open("editor", "/flags/wallet");
+    await button(page, "Add to my edits").click();
+
+    await open("editor", "/flags/wallet-top-up");
+    await button(page, "Add a prerequisite").click();
+    await field(page, "Required flag").selectOption("wallet");
+    await field(page, "Must give").selectOption("on");
+
+    await publishEdits();
+    assert.deepEqual(await stored("flag/wallet"), ON_OFF);
+    assert.deepEqual((await stored("flag/wallet-top-up")).prerequisites, [{ flag: "wallet", variant: "on" }]);
+  });
+
   test("a viewer reads every step, and cannot edit", async () => {
     const page = await open("viewer", "/flags");
     await page.getByText("needs backend; on a schedule; 2 rules").waitFor();
@@ -95,6 +111,8 @@ function testFlags(prepare) {
     await confirm(page, "Start an A/B test", {
       verb: "Start the experiment",
       fill: async (dialog) => {
+        await field(dialog, "Primary metric").selectOption("approved");
+        await dialog.getByText("This metric measures decisions").waitFor();
         await field(dialog, "Primary metric").selectOption("bought");
         await awaitDryRun(dialog);
       },

@@ -35,7 +35,13 @@ describe("on the demo", () => {
 
   test("a new threshold shows the broken tests and a backtest, and the tests are updated in place", async () => {
     await edit("/rule/payment_fraud/card_fast/payment");
-    await page.getByLabel('Threshold: window_count("1h", card_id) >=').fill("8");
+    const threshold = page.getByLabel('Threshold: window_count("1h", card_id) >=');
+    await threshold.clear();
+    await threshold.pressSequentially("6,000");
+    await page.getByText("Write a threshold like 2000").waitFor();
+    assert.ok(await button(page, "Ask for approval").isDisabled());
+
+    await threshold.fill("8");
     await page.getByRole("heading", { name: "This change breaks 2 tests" }).waitFor();
     await page.getByText("It hits 0 of").waitFor();
     assert.ok(await button(page, "Ask for approval").isDisabled());
@@ -105,6 +111,8 @@ describe("on the demo", () => {
     await eventually(async () => (await decide(stolen)).outcome !== "block", "the allow rule");
     assert.equal((await decide(stolen)).risk.score, 0);
     assert.equal((await decide({ ...stolen, account_id: "acc-other" })).outcome, "block");
+
+    await page.getByText("which overrides a block").waitFor();
   });
 
   test("the list's filter finds a blocked card, which is stored as a hash", async () => {

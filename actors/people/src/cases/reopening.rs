@@ -90,8 +90,8 @@ impl Asked<'_> {
         let effects = [
             (
                 !functions.iter().all(is_reversible),
-                "A window with a minimum, maximum, distinct count, last value or age keeps the old \
-                 label's value if another label of its key has about the same time.",
+                "Windows of counts and sums drop the old label. One with a minimum, maximum, distinct \
+                 count, last value or age may keep it, if the same card or other key got two labels at once.",
             ),
             (
                 !functions.is_empty() && has_lost_node,

@@ -77,6 +77,16 @@ function Reach({ flow, value }: { flow: string; value: Named }): VNode | null {
   ) : null;
 }
 
+/** Says that a block would have no effect. */
+function AllowedNote(props: Props): VNode | null {
+  const allowed = useLoad(() => findListed({ ...props, isAllow: true }), []).value?.find((it) => it.isListed);
+  return allowed ? (
+    <Note tone="warn">
+      {allowed.value.title} is in the list {words(allowed.list)}, which overrides a block. Choose “Stop allowing” too.
+    </Note>
+  ) : null;
+}
+
 function BlockForm({
   flow,
   targets,
@@ -139,6 +149,7 @@ function BlockForm({
               <Select label="End" value={days} onChange={setDays} options={ENDS} />
             )}
             <Reach flow={flow} value={value} />
+            {!isAllow && !valid && <AllowedNote flow={flow} valueIn={valueIn} />}
             <p>
               While it is listed, the rule “{words(rule.id)}”{" "}
               {isAllow
@@ -186,6 +197,7 @@ export function Block(props: Props): VNode | null {
       <span role="status" class="notice">
         {listed.map((it) => `${it.value.title} is in the list ${words(it.list)}. `)}
       </span>
+      {listed.length > 0 && <AllowedNote {...props} />}
       <Allow {...props} isAllow />
       <Opens
         title={listed.length ? (listed.length < targets.length ? "Block or unblock" : "Unblock") : "Block"}

@@ -190,7 +190,7 @@ function Result({ name }: { name: string }): VNode {
                 ...result.arms.map((it): [string, string, string] => [
                   `Arm ${it.arm}`,
                   count(it.units),
-                  percent(it.units / result.units),
+                  `${percent(it.units / result.units)} of the units`,
                 ]),
               ]}
             />

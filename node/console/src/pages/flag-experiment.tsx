@@ -7,7 +7,7 @@ import { useLoad } from "../load";
 import type { Flag } from "../objects";
 import { go, link } from "../router";
 import { ChangeForm, Opens } from "../ui/action";
-import { Data, Empty, Input, Select } from "../ui/basics";
+import { Data, Empty, Input, Note, Select } from "../ui/basics";
 import { phrase } from "../wording";
 
 interface Props {
@@ -15,13 +15,27 @@ interface Props {
   close: () => void;
 }
 
-function TestForm({ original, metrics, close }: Props & { metrics: string[] }): VNode {
+interface Metric {
+  name: string;
+  /** Whether the application reports its values. Otherwise they come from a flow's decisions. */
+  isReported: boolean;
+}
+
+async function loadMetrics(): Promise<Metric[]> {
+  const stored = await objects<{ source?: { outcome?: string } }>("metric");
+  const metrics = stored.map(({ name, body }) => ({ name, isReported: !!body.source?.outcome }));
+  return metrics.toSorted((left, right) => Number(right.isReported) - Number(left.isReported));
+}
+
+const EXAMPLE = <code>{"source: { outcome: purchase }"}</code>;
+
+function TestForm({ original, metrics, close }: Props & { metrics: Metric[] }): VNode {
   const flag = original.before as unknown as Flag;
   const variants = Object.keys(flag.variants);
   const [name, setName] = useState(`${original.name}-test`);
   const [control, setControl] = useState(flag.defaultVariant ?? variants[0] ?? "");
   const [chosen, setChosen] = useState("");
-  const [metric, setMetric] = useState(metrics[0] ?? "");
+  const [metric, setMetric] = useState(metrics[0]?.name ?? "");
   const [allocation, setAllocation] = useState("100");
   const [units, setUnits] = useState("10000");
 
@@ -66,10 +80,16 @@ function TestForm({ original, metrics, close }: Props & { metrics: string[] }): 
         <Select
           label="Primary metric"
           value={metric}
-          options={metrics.map((key) => [key, phrase(key)])}
+          options={metrics.map(({ name }) => [name, phrase(name)])}
           onChange={setMetric}
         />
       </div>
+      {metrics.some(({ name, isReported }) => name === metric && !isReported) && (
+        <Note tone="warn">
+          This metric measures decisions, so it has values only where a flow reads this flag. For what users do in your
+          application, publish a metric with {EXAMPLE}, and report that outcome.
+        </Note>
+      )}
       <div class="row fields">
         <Input label="Percent who take part" type="number" value={allocation} onChange={setAllocation} required />
         <Input label="Users to compare" type="number" value={units} onChange={setUnits} required />
@@ -83,15 +103,16 @@ function TestForm({ original, metrics, close }: Props & { metrics: string[] }): 
 }
 
 function WithMetrics(props: Props): VNode {
-  const metrics = useLoad(() => objects("metric", false), []);
+  const metrics = useLoad(loadMetrics, []);
   return (
     <Data of={metrics}>
       {(all) =>
         all.length ? (
-          <TestForm {...props} metrics={all.map((metric) => metric.name)} />
+          <TestForm {...props} metrics={all} />
         ) : (
           <Empty>
-            An A/B test needs a metric. <a href="#/rules?tab=metric">Publish a metric first.</a>
+            An A/B test needs a metric, for example with {EXAMPLE}.{" "}
+            <a href="#/rules?tab=metric">Publish a metric first.</a>
           </Empty>
         )
       }

@@ -36,7 +36,11 @@ const Step = ({ title, about, children }: { title: string; about: string; childr
   </li>
 );
 
-function Prerequisites({ value, onChange, others }: Editor<Prerequisite[]> & { others: Stored<Flag>[] }): VNode {
+function Prerequisites({
+  value,
+  onChange,
+  others,
+}: Editor<Prerequisite[]> & { others: Pick<Stored<Flag>, "name" | "body">[] }): VNode {
   const names = others.map((other) => other.name);
   const variantsOf = (flag: string): string[] =>
     Object.keys(others.find((other) => other.name === flag)?.body.variants ?? {});
@@ -180,7 +184,7 @@ function Share({ value, onChange, variants }: Editor<Flag["rollout"]> & { varian
 }
 
 interface StepsProps extends Editor<Flag> {
-  others: Stored<Flag>[];
+  others: Pick<Stored<Flag>, "name" | "body">[];
   segments: string[];
   /** Whether the node's check found that the share reaches nobody. */
   isShareHidden: boolean;

@@ -59,6 +59,13 @@ function useSegments(): Original[] {
   return [...originals, ...draft.value.filter(isNew)];
 }
 
+/** Loads the flags, with those that exist only in the person's edits. */
+function useFlags(): { name: string; body: Flag }[] {
+  const stored = useLoad(() => objects<Flag>("flag"), []).value ?? [];
+  const added = draft.value.filter((edit) => edit.kind === "flag" && !edit.revision && edit.after);
+  return [...stored, ...added.map(({ name, after }) => ({ name, body: after as unknown as Flag }))];
+}
+
 function NewSegment({ taken }: { taken: string[] }): VNode {
   const [name, setName] = useState("");
   const add = (): void => {
@@ -148,7 +155,7 @@ function Editing({ original }: { original: Original }): VNode {
   const { kind, name } = original;
   const edit = findEdit(kind, name);
   const flag = (edit?.after ?? (original.revision ? original.before : NEW_FLAG)) as Flag;
-  const others = useLoad(() => objects<Flag>("flag"), []).value?.filter((other) => other.name !== name);
+  const others = useFlags().filter((other) => other.name !== name);
   const segments = useSegments().map((segment) => segment.name);
 
   const checked = useCheck(original);
@@ -172,7 +179,7 @@ function Editing({ original }: { original: Original }): VNode {
       <FlagSteps
         value={flag}
         onChange={(after) => setEdit(edit ?? original, { ...after })}
-        others={others ?? []}
+        others={others}
         segments={segments}
         isShareHidden={!!isShareHidden}
       />
@@ -218,7 +225,8 @@ function Kill({ original: { kind, name, revision, before } }: { original: Origin
 
 export function FlagPage({ name }: { name: string }): VNode {
   const loaded = useLoad(() => readOriginal("flag", name), [name]);
-  const served = loaded.value?.revision ? (loaded.value.before as unknown as Flag) : undefined;
+  const original = loaded.value;
+  const served = original?.revision ? (original.before as unknown as Flag) : undefined;
   const isEdited = !!findEdit("flag", name);
   const isTestable = served && !isEdited && !served.experiment && Object.keys(served.variants).length > 1;
   return (
@@ -235,8 +243,13 @@ export function FlagPage({ name }: { name: string }): VNode {
           )
         }
       >
-        {served && loaded.value && may("editor") && <Kill original={loaded.value} />}
-        {isTestable && loaded.value && may("editor") && <StartFlagTest original={loaded.value} />}
+        {served && original && may("editor") && <Kill original={original} />}
+        {isTestable && original && may("editor") && <StartFlagTest original={original} />}
+        {original && !served && !isEdited && mayDraft() && (
+          <button class="primary" onClick={() => setEdit(original, { ...NEW_FLAG })}>
+            Add to my edits
+          </button>
+        )}
         {isEdited && <ReviewLink />}
       </Heading>
       <Data of={loaded}>{(original) => <Editing original={original} />}</Data>

@@ -69,6 +69,7 @@ function Figures({ flow, period }: { flow: string; period: Period }): VNode {
       {(found) => {
         const { total, fates } = found;
         const share = (outcome: string): string => percent(fates?.outcome_rates[outcome]);
+        const blocked = fates?.outcome_rates.block ? `, ${share("block")} blocked` : "";
         const lost = flowOf(flow)?.label ? fates?.lost : undefined;
         const missed = link(["decisions"], { flow, period, passage: "went_through", label: "positive" });
         return (
@@ -78,7 +79,7 @@ function Figures({ flow, period }: { flow: string; period: Period }): VNode {
             <Stats
               items={[
                 ["Decisions", count(total.count), <a href={link(["week"], { flow })}>The money of this week</a>],
-                ["Approval rate", share("approve"), `${share("decline")} declined`],
+                ["Approval rate", share("approve"), `${share("decline")} declined${blocked}`],
                 ["Review rate", share("review"), `${share("challenge")} challenged`],
                 [
                   "Fraud rate so far",

@@ -1,31 +1,40 @@
 // The numbers that a condition compares with, as inputs, so that tuning needs no knowledge of the language.
 import type { VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { Input } from "../ui/basics";
 
 /** A string or a comment, which is skipped, or a comparison with its number. */
 const TOKEN = /"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|\/\/.*|([<>]=?\s*)(-?\d+(?:\.\d+)?)(?![\w.])/g;
 
-function Threshold({
-  label,
-  value,
-  onChange,
-}: {
-  label: string;
+const NUMBER = /^-?\d+(\.\d+)?$/;
+
+interface Props {
   value: string;
   onChange: (value: string) => void;
-}): VNode {
+  /** Gets 1 when an input's text becomes invalid, and -1 when that ends. */
+  onInvalid: (change: number) => void;
+}
+
+function Threshold({ label, value, onChange, onInvalid }: Props & { label: string }): VNode {
   // A half-typed number stays here. In the condition it would remove this input.
   const [text, setText] = useState(value);
   useEffect(() => setText(value), [value]);
   const type = (typed: string): void => {
     setText(typed);
-    if (/^-?\d+(\.\d+)?$/.test(typed)) onChange(typed);
+    if (NUMBER.test(typed)) onChange(typed);
   };
-  return <Input label={label} value={text} onChange={type} pattern="-?\d+(\.\d+)?" required />;
+
+  // The condition then has only the digits before the mistake, such as the 2 of 2,000.
+  const isValid = NUMBER.test(text);
+  useLayoutEffect(() => {
+    if (isValid) return;
+    onInvalid(1);
+    return () => onInvalid(-1);
+  }, [isValid]);
+  return <Input label={label} value={text} onChange={type} required />;
 }
 
-export function Thresholds({ value, onChange }: { value: string; onChange: (condition: string) => void }): VNode {
+export function Thresholds({ value, onChange, onInvalid }: Props): VNode {
   const comparisons = [...value.matchAll(TOKEN)].filter((token) => token[2]);
 
   return (
@@ -40,6 +49,7 @@ export function Thresholds({ value, onChange }: { value: string; onChange: (cond
             label={`Threshold: ${subject.replace(/^[\s(]+/, "").trim()}`}
             value={number}
             onChange={(typed) => onChange(before + typed + after)}
+            onInvalid={onInvalid}
           />
         );
       })}

@@ -220,7 +220,8 @@ function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: 
   const checked = useLoad(async () => (isChanged ? review(change) : null), [JSON.stringify(change)], { delayMs: 500 });
   const preview = checked.value?.preview ?? [];
   const changes = checked.value?.changes ?? [];
-  const isReady = changes.length > 0 && NAME.test(parts.id) && !conflict;
+  const [invalidThresholds, setInvalidThresholds] = useState(0);
+  const isReady = changes.length > 0 && NAME.test(parts.id) && !conflict && !invalidThresholds;
   const ask = async (): Promise<void> => {
     const name = newName([{ name: parts.id }]);
     await storeDraft(
@@ -271,7 +272,8 @@ function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: 
           {moneyField(flow.body)} &gt; 500 &amp;&amp; window_count("1h", {flow.body.unit ?? "FIELD"}) &gt;= 3
         </code>
       </small>
-      <Thresholds {...bind("when")} />
+      <Thresholds {...bind("when")} onInvalid={(change) => setInvalidThresholds((count) => count + change)} />
+      {invalidThresholds > 0 && <Note tone="bad">Write a threshold like 2000 or 11.5, without a comma or a unit.</Note>}
       <div class="row fields">
         <Select
           label="Outcome, at least"
