@@ -26,6 +26,7 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "resent-label": restores.check_resent_label,
     "resent-payment": restores.check_resent_payment,
     "resent-request-id": restores.check_resent_request_id,
+    "resent-outlasts-original": restores.check_resent_outlasts_original,
     "resent-payment-and-label": restores.check_resent_payment_and_label,
     "second-restore": restores.check_second_restore,
     "backfill-after-restore": restores.check_backfill_after_restore,

@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+import time
 from contextlib import ExitStack
 from datetime import UTC, datetime
 from pathlib import Path
@@ -132,6 +133,24 @@ def check_resent_request_id(stack: ExitStack, program: Path) -> None:
         wait("the status names the doubt", lambda: "may repeat them" in node.warnings())
         accept_losses(node)
         wait("the mark ends", lambda: node.peek("pay", "card")[1] == [])
+
+
+def check_resent_outlasts_original(stack: ExitStack, program: Path) -> None:
+    """The mark of a resent payment lasts while that payment counts, also after the original has left."""
+    node = start_with_store(stack, program, Server(stack))
+    node.put_flow("pay", "40s")
+    command(node, "backup")
+
+    pay_with_id(node, "lost", "card")
+    node.expect("pay", "card", 1)
+    restore(node)
+    restored = time.monotonic()
+
+    # The resent payment must stay in the window for some time after the restore has left it.
+    wait("the restore is old enough", lambda: time.monotonic() > restored + 10)
+    require("windows_partial" in pay_with_id(node, "lost", "card")["degraded"], "the resent one has no mark")
+    wait("the restore has left the window", lambda: time.monotonic() > restored + 43)
+    require(node.peek("pay", "card")[1] == ["windows_partial"], "the mark has ended before the resent payment")
 
 
 def check_resent_payment_and_label(stack: ExitStack, program: Path) -> None:

@@ -151,9 +151,10 @@ impl Decision<'_> {
 
         // After this time, a client may use the id for another request.
         let known_ms = self.core.recording.journal.request_known_ms();
-        let known_from_ms = self.timing.received_at.0 - known_ms;
+        let received_ms = self.timing.received_at.0;
+        let known_from_ms = received_ms - known_ms;
         if let Some(first_ms) = trace.first_ms {
-            return Some(UncheckedEvent::Resent { known_from_ms, first_ms });
+            return Some(UncheckedEvent::Resent { received_ms, known_from_ms, first_ms });
         }
 
         let is_new = trace.complete_for_ms >= window_ms.min(known_ms.unsigned_abs());

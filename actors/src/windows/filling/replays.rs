@@ -9,12 +9,16 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
+use verdict_config::time::MINUTE_MS;
 use verdict_rules::window::WindowSpan;
 use verdict_supervision::{clock, spawn};
 
 use super::Filling;
 use super::book::Book;
 use super::coverage::partial_until_ms;
+
+/// The time of further repeats that the doubt of one covers, so that a replay reports few losses.
+const RESENDING_MS: i64 = 10 * MINUTE_MS;
 
 /// For each flow, the time until which its counts in Valkey may be wrong.
 pub(crate) type FlowMarks = BTreeMap<String, i64>;
@@ -34,7 +38,7 @@ pub(crate) enum UncheckedEvent {
     /// A request whose id no key can rule out. It repeats nothing that ended before `known_from_ms`.
     RequestId { known_from_ms: i64 },
     /// A request whose id a key got at `first_ms`, and which the journal lacks.
-    Resent { known_from_ms: i64, first_ms: i64 },
+    Resent { received_ms: i64, known_from_ms: i64, first_ms: i64 },
     /// A label of a key that has forgotten earlier ones.
     Label { received_ms: i64, span: WindowSpan },
 }
@@ -44,7 +48,9 @@ impl UncheckedEvent {
         match self {
             Self::Request { as_of } => as_of <= lost_until,
             Self::RequestId { known_from_ms } => known_from_ms <= lost_until.0,
-            Self::Resent { known_from_ms, first_ms } => known_from_ms.max(first_ms) <= lost_until.0,
+            Self::Resent { known_from_ms, first_ms, .. } => {
+                known_from_ms.max(first_ms) <= lost_until.0
+            }
             Self::Label { received_ms, span } => {
                 (lost_until.0..span.leaves_at(lost_until).0).contains(&received_ms)
             }
@@ -100,14 +106,17 @@ impl Replays {
 
     /// Returns the doubt that an event adds.
     fn new_doubt_ms(&self, flow: &str, event: UncheckedEvent) -> Option<i64> {
-        let until_ms = *self.lost_ms.values().max()?;
+        let lost_ms = *self.lost_ms.values().max()?;
+        if !event.may_repeat(TimestampMs(lost_ms)) {
+            return None;
+        }
 
-        // An operator has accepted a possibility, and this is a fact.
-        let is_certain = matches!(event, UncheckedEvent::Resent { .. });
-        let accepted_ms = self.accepted_ms.filter(|_| !is_certain);
-
-        let known_ms = self.doubted_ms(flow).max(accepted_ms);
-        (event.may_repeat(TimestampMs(until_ms)) && known_ms < Some(until_ms)).then_some(until_ms)
+        let doubted_ms = self.doubted_ms(flow);
+        if let UncheckedEvent::Resent { received_ms, .. } = event {
+            // No acceptance covers a certain repeat, and its event outlasts the original's.
+            return (doubted_ms < Some(received_ms)).then_some(received_ms + RESENDING_MS);
+        }
+        (doubted_ms.max(self.accepted_ms) < Some(lost_ms)).then_some(lost_ms)
     }
 }
 
