@@ -335,7 +335,8 @@ async function findHitsOfEachRule() {
     .getByRole("group", { name: "Decisions" })
     .getByRole("row", { name: /decline/ })
     .first()
-    .waitFor();
+    .waitFor()
+    .catch(async (error) => assert.fail(`${error}\n${await page.locator("main").innerText()}`));
 }
 
 async function readPlainPages() {

@@ -24,7 +24,7 @@ import {
   Time,
 } from "../ui/basics";
 import { Lines, Span } from "../ui/charts";
-import { phrase } from "../wording";
+import { capital, phrase } from "../wording";
 import { JobVerbs, Registry, Retrain } from "./registry";
 
 type Model = Api["ModelObject"];
@@ -257,7 +257,9 @@ function Monitoring({ name }: { name: string }): VNode {
         return (
           <>
             <Gaps of={found} />
-            <Notes notes={last === ALL_KEPT ? found.notes.map((note) => note.replace(LATE_START, "")) : found.notes} />
+            <Notes
+              notes={last === ALL_KEPT ? found.notes.map((note) => capital(note.replace(LATE_START, ""))) : found.notes}
+            />
             <Stats
               items={[
                 ["Calls", count(found.requests), `${count(found.errors)} errors`],
