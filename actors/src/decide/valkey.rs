@@ -158,7 +158,7 @@ impl Decision<'_> {
         }
 
         let is_new = trace.complete_for_ms >= window_ms.min(known_ms.unsigned_abs());
-        (!is_new).then_some(UncheckedEvent::RequestId { known_from_ms })
+        (!is_new).then_some(UncheckedEvent::RequestId { received_ms, known_from_ms })
     }
 
     /// Returns the entries of the events that do not depend on the outcome, and notes them in `origin`.

@@ -17,8 +17,9 @@ use super::Filling;
 use super::book::Book;
 use super::coverage::partial_until_ms;
 
-/// The time of further repeats that the doubt of one covers, so that a replay reports few losses.
-const RESENDING_MS: i64 = 10 * MINUTE_MS;
+/// The least time of further events that one event's doubt covers. It doubles, so that a long replay
+/// reports few losses.
+const MARGIN_MS_MIN: i64 = 10 * MINUTE_MS;
 
 /// For each flow, the time until which its counts in Valkey may be wrong.
 pub(crate) type FlowMarks = BTreeMap<String, i64>;
@@ -36,7 +37,7 @@ pub(crate) enum UncheckedEvent {
     /// A request that names its own time.
     Request { as_of: TimestampMs },
     /// A request whose id no key can rule out. It repeats nothing that ended before `known_from_ms`.
-    RequestId { known_from_ms: i64 },
+    RequestId { received_ms: i64, known_from_ms: i64 },
     /// A request whose id a key got at `first_ms`, and which the journal lacks.
     Resent { received_ms: i64, known_from_ms: i64, first_ms: i64 },
     /// A label of a key that has forgotten earlier ones.
@@ -44,10 +45,20 @@ pub(crate) enum UncheckedEvent {
 }
 
 impl UncheckedEvent {
+    /// Returns the time of its arrival, unless it names the time at which it counts.
+    const fn received_ms(self) -> Option<i64> {
+        match self {
+            Self::Request { .. } => None,
+            Self::RequestId { received_ms, .. }
+            | Self::Resent { received_ms, .. }
+            | Self::Label { received_ms, .. } => Some(received_ms),
+        }
+    }
+
     fn may_repeat(self, lost_until: TimestampMs) -> bool {
         match self {
             Self::Request { as_of } => as_of <= lost_until,
-            Self::RequestId { known_from_ms } => known_from_ms <= lost_until.0,
+            Self::RequestId { known_from_ms, .. } => known_from_ms <= lost_until.0,
             Self::Resent { known_from_ms, first_ms, .. } => {
                 known_from_ms.max(first_ms) <= lost_until.0
             }
@@ -77,6 +88,14 @@ impl Replays {
     }
 
     pub fn set_lost_ms(&mut self, node: u64, until_ms: Option<i64>) {
+        let is_new_loss = until_ms > self.lost_ms.values().max().copied();
+        if let Some(until_ms) = until_ms.filter(|_| is_new_loss) {
+            // The margin of an accepted doubt must not cover a later restore.
+            let accepted_ms = self.accepted_ms;
+            self.doubted_ms.retain(|_, doubted_ms| Some(*doubted_ms) > accepted_ms);
+            self.accepted_ms = accepted_ms.map(|accepted_ms| accepted_ms.min(until_ms - 1));
+        }
+
         match until_ms {
             Some(until_ms) => self.lost_ms.insert(node, until_ms),
             None => self.lost_ms.remove(&node),
@@ -111,12 +130,19 @@ impl Replays {
             return None;
         }
 
-        let doubted_ms = self.doubted_ms(flow);
-        if let UncheckedEvent::Resent { received_ms, .. } = event {
-            // No acceptance covers a certain repeat, and its event outlasts the original's.
-            return (doubted_ms < Some(received_ms)).then_some(received_ms + RESENDING_MS);
+        // No acceptance covers a certain repeat.
+        let is_certain = matches!(event, UncheckedEvent::Resent { .. });
+        if !is_certain && self.accepted_ms >= Some(lost_ms) {
+            return None;
         }
-        (doubted_ms.max(self.accepted_ms) < Some(lost_ms)).then_some(lost_ms)
+
+        // An event that counts at its arrival outlasts its original.
+        let doubted_ms = self.doubted_ms(flow);
+        let Some(received_ms) = event.received_ms() else {
+            return (doubted_ms < Some(lost_ms)).then_some(lost_ms);
+        };
+        let margin_ms = MARGIN_MS_MIN.max(received_ms - lost_ms);
+        (doubted_ms < Some(received_ms)).then_some(received_ms + margin_ms)
     }
 }
 
@@ -207,5 +233,36 @@ impl Filling {
             }
         }
         marks
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Sends a request that no key rules out. Returns the doubt that it adds.
+    fn send(replays: &mut Replays, received_ms: i64) -> Option<i64> {
+        let event = UncheckedEvent::RequestId { received_ms, known_from_ms: 0 };
+        let until_ms = replays.new_doubt_ms("pay", event)?;
+        replays.raise_doubt("pay", until_ms);
+        Some(until_ms)
+    }
+
+    #[test]
+    fn a_doubt_follows_the_traffic_until_it_is_accepted_and_covers_no_later_restore() {
+        let mut replays = Replays::default();
+        replays.set_lost_ms(1, Some(0));
+
+        let minutes = (1..=24 * 60).map(|minute| minute * MINUTE_MS);
+        let doubts: Vec<i64> = minutes.filter_map(|at_ms| send(&mut replays, at_ms)).collect();
+        assert_eq!(doubts.len(), 8);
+        assert!(doubts[7] >= 24 * 60 * MINUTE_MS);
+
+        replays.accept(doubts[7]);
+        assert_eq!(send(&mut replays, doubts[7] + 1), None);
+
+        replays.set_lost_ms(1, Some(doubts[6]));
+        assert_eq!(replays.doubted_ms("pay"), None);
+        assert!(send(&mut replays, doubts[6] + 1).is_some());
     }
 }
