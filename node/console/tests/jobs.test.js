@@ -330,13 +330,12 @@ async function findHitsOfEachRule() {
     [],
   );
 
-  const page = await as("analyst", "/decisions?flow=payment&rule=card_testing&period=7d");
+  const page = await as("lead", "/decisions?flow=payment&rule=card_testing&period=7d");
   await page
     .getByRole("group", { name: "Decisions" })
     .getByRole("row", { name: /decline/ })
     .first()
-    .waitFor()
-    .catch(async (error) => assert.fail(`${error}\n${await page.locator("main").innerText()}`));
+    .waitFor();
 }
 
 async function readPlainPages() {
@@ -353,8 +352,9 @@ async function readPlainPages() {
   await sees(page, /^Nodes keep only 48 windows/);
 
   const { cases } = await api("cases?queue=merchants");
-  await as("lead", `/cases/merchants/${cases[0].id}`);
-  await page
+  // Parties are sensitive, and the lead's role does not see them.
+  const casePage = await as("operator", `/cases/merchants/${cases[0].id}`);
+  await casePage
     .getByRole("definition")
     .getByText(/^\w+ \w+ \(.*owner/)
     .waitFor();
