@@ -171,7 +171,7 @@ impl CompiledRuleSet {
         let reads: Vec<String> = trace.reads.iter().map(value).collect();
         let reads = if reads.is_empty() { "nothing".to_owned() } else { reads.join(", ") };
         match trace.failing {
-            Some(clause) => format!("It read {reads}; not true is `{}`", clause.text),
+            Some(clause) => format!("It read {reads}, so `{}` is not true", clause.text),
             None => format!("It read {reads}"),
         }
     }

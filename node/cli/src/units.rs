@@ -169,6 +169,13 @@ fn show_view(view: &UnitView, output: &Output) {
         view.unit_hash,
         view.exposures.len()
     ));
+    if decisions == 0 && view.next.is_none() {
+        output.note(
+            "a unit is the value of a flow's `unit` field. For another field, run \
+             `verdict decisions --field NAME=VALUE`",
+        );
+    }
+
     show_holds(view.hold.as_slice(), output);
     let rows = view.decisions.iter().map(|it| {
         let outcome = format!("{}{}", as_text(&it.outcome), if it.test { " (test)" } else { "" });

@@ -20,9 +20,16 @@ fn describe_cause(cause: &Cause) -> String {
         Cause::Age => "they were older than the window when it was filled".to_owned(),
         Cause::Retention => "the journal does not reach back so far".to_owned(),
         Cause::Valkey => "Valkey has lost them, and the journal cannot send them again".to_owned(),
-        Cause::Inherited => "it has only a part of the records from before a restore or a removal, or has some twice".into(),
-        Cause::Doubled => "Valkey has the counts of lost records, and may have got the same events again. To count them anew, empty Valkey and import them".into(),
-        Cause::Replayed => "Valkey has the counts of lost records, and requests, labels or a backfill may repeat them, or the counts had a mark before the restore. If they are right, run `verdict admin losses accept`".into(),
+        Cause::Inherited => "it has only a part of the records from before a restore or a \
+            removal, or has some twice"
+            .to_owned(),
+        Cause::Doubled => "Valkey has the counts of lost records, and may have got the same events \
+            again. To count them anew, empty Valkey and import them"
+            .to_owned(),
+        Cause::Replayed => "Valkey has the counts of lost records, and requests, labels or a \
+            backfill may repeat them, or the counts had a mark before the restore. If they are \
+            right, run `verdict admin losses accept`"
+            .to_owned(),
         Cause::Unreadable => "records cannot be read".to_owned(),
         Cause::Erased => "it needs sensitive fields of erased units".to_owned(),
         Cause::Field(name) => format!("the field {name} did not exist, or had another type"),
@@ -48,14 +55,14 @@ fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
         }
         if loss.cause == Cause::Corrected {
             return format!(
-                "is in doubt, because {}. Answers say windows_partial until {until}: wait, or give it \
+                "is in doubt, because {}. Responses say windows_partial until {until}: wait, or give it \
                  another `over` or `where`, so that it is counted anew",
                 describe_cause(&loss.cause)
             );
         }
         if !loss.cause.ends_by_import() {
             let cause = describe_cause(&loss.cause);
-            return format!("is in doubt, because {cause}. Answers say windows_partial until {until}");
+            return format!("is in doubt, because {cause}. Responses say windows_partial until {until}");
         }
         let accept = if loss.cause == Cause::Restored {
             "accept the loss if `verdict admin losses` lists it, "
@@ -63,7 +70,7 @@ fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
             ""
         };
         format!(
-            "lacks events until {}, because {}. Answers say windows_partial until {until}: wait, {accept}or \
+            "lacks events until {}, because {}. Responses say windows_partial until {until}: wait, {accept}or \
              add the events with `verdict import events --complete-from`",
             TimestampMs(loss.until_ms),
             describe_cause(&loss.cause)
@@ -124,7 +131,7 @@ impl Filling {
             let text = match book.next_unread(counter.id) {
                 Some(gap) => format!(
                     "is being filled from the journal (records read: {}, segments left: {}): \
-                     answers say windows_partial until that ends",
+                     responses say windows_partial until that ends",
                     book.records.get(&counter.id).unwrap_or(&0),
                     gap.pass.map_or(&self.journal, |pass| &pass.journal).segments_in(&gap.range)
                 ),
@@ -169,7 +176,7 @@ impl Filling {
             let describe = |text| {
                 format!(
                     "{text} is new to a flow that has decided before: it counts from the publication \
-                     on, and answers say windows_partial until it is as old as it is long"
+                     on, and responses say windows_partial until it is as old as it is long"
                 )
             };
             return self.ages.young_windows(flow).into_iter().map(describe).collect();
@@ -191,7 +198,7 @@ impl Filling {
                 }
             };
             Some(format!(
-                "{} is new and cannot be filled whole, because {}: answers say windows_partial until \
+                "{} is new and cannot be filled whole, because {}: responses say windows_partial until \
                  the missing events have left the window, or `verdict import events` adds them",
                 read.text,
                 describe_cause(&cause)

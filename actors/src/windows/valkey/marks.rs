@@ -56,10 +56,10 @@ impl Valkey {
             let fields: BTreeMap<u64, Vec<u8>> =
                 client.query(LANE, cmd("HGETALL").arg(&key)).await?;
             for (journal, bytes) in fields {
-                stored.insert(
-                    journal,
-                    serde_json::from_slice::<FlowMarks>(&bytes).unwrap_or_default(),
-                );
+                let marks = serde_json::from_slice::<FlowMarks>(&bytes).inspect_err(|error| {
+                    tracing::warn!(%error, journal, "ignored unreadable marks in Valkey");
+                });
+                stored.insert(journal, marks.unwrap_or_default());
             }
         }
 

@@ -193,7 +193,8 @@ pub fn show_applied(response: &Response, output: &Output) -> CommandResult {
             for change in done.applied {
                 let sign = match change.op {
                     Operation::Delete => output.styled(BAD, "-"),
-                    Operation::Put | Operation::Patch => output.styled(GOOD, "+"),
+                    Operation::Put => output.styled(GOOD, "+"),
+                    Operation::Patch => output.styled(WARN, "~"),
                 };
                 output.print(format!("{sign} {} {}", change.kind, change.name));
             }
