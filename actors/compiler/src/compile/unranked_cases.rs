@@ -6,8 +6,10 @@ use verdict_config::{FieldType, ObjectKind};
 use super::{Compiler, id_of};
 use crate::ObjectFinding;
 
+const MONEY_WORDS: [&str; 4] = ["amount", "cents", "price", "total"];
+
 impl Compiler<'_> {
-    /// Reports the changed flows that have cases and a number, but no field for money.
+    /// Reports the changed flows that have cases, and money that is not marked as such.
     pub(super) fn report_cases_without_money(&mut self) {
         let changed = self.changed.iter().map(|changed| changed.key);
 
@@ -19,8 +21,9 @@ impl Compiler<'_> {
                 continue;
             }
 
-            // A flow without a number has no money to name, such as one for onboarding.
-            let Some((name, _)) = flow.fields.iter().find(|(_, field)| is_number(field.field_type))
+            // A flow for logins has no money, and its cases rank well by risk alone.
+            let mut fields = flow.fields.iter();
+            let Some((name, _)) = fields.find(|(name, field)| may_be_money(name, field.field_type))
             else {
                 continue;
             };
@@ -41,8 +44,15 @@ impl Compiler<'_> {
     }
 }
 
-const fn is_number(field_type: FieldType) -> bool {
-    matches!(field_type, FieldType::Int | FieldType::Decimal | FieldType::Float)
+fn may_be_money(name: &str, field_type: FieldType) -> bool {
+    match field_type {
+        FieldType::Decimal => true,
+        FieldType::Int | FieldType::Float => {
+            let name = name.to_lowercase();
+            MONEY_WORDS.iter().any(|word| name.contains(word))
+        }
+        _ => false,
+    }
 }
 
 #[cfg(test)]
@@ -73,5 +83,13 @@ mod tests {
         assert!(!has_warning(&json!({"type": "decimal"}), "age"));
         assert!(!has_warning(&json!({"type": "decimal", "unit": "money"}), "expected_loss"));
         assert!(!has_warning(&json!({"type": "string"}), "expected_loss"));
+    }
+
+    #[test]
+    fn a_count_or_a_coordinate_is_no_money() {
+        assert!(may_be_money("orderTotal", FieldType::Int));
+
+        assert!(!may_be_money("failed_logins", FieldType::Int));
+        assert!(!may_be_money("lat", FieldType::Float));
     }
 }
