@@ -203,6 +203,9 @@ pub struct CaseContext {
     pub similar: Vec<Case>,
     /// What could not be read, each in a sentence.
     pub missing: Vec<String>,
+    /// The allow rules that hit the decision. While one hits, it overrides a block by a list.
+    #[serde(default)]
+    pub allowed_by: Vec<String>,
 }
 
 /// A note on a case.

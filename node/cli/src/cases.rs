@@ -215,6 +215,10 @@ pub fn run(arguments: &CasesArgs, client: &mut HttpClient, output: &Output) -> C
             });
         }
         C::Resolve { number, reason, list, duration, fields, dismiss, code } => {
+            if list.is_some() {
+                warn_of_allow_rules(client, number, output);
+            }
+
             let list = list.clone().zip(*duration).map(|(name, duration)| Listing {
                 name,
                 duration,
@@ -238,6 +242,19 @@ pub fn run(arguments: &CasesArgs, client: &mut HttpClient, output: &Output) -> C
         }
     };
     call_route(client, step)?.show(output, |case| tables::cases(&[case], output))
+}
+
+/// A case that cannot be read from this node can still be resolved, so a failure is no error.
+fn warn_of_allow_rules(client: &mut HttpClient, number: &CaseNumber, output: &Output) {
+    let response = call_route(client, api::CASE_CONTEXT.call(&number.parameters()));
+    let Ok(context) = response.and_then(|response| response.read()) else { return };
+
+    for rule in &context.allowed_by {
+        output.warn(format!(
+            "the allow rule {rule} hit this case, and overrides a block: remove the customer from \
+             its list, or change the rule"
+        ));
+    }
 }
 
 fn show(client: &mut HttpClient, case: u64, output: &Output) -> CommandResult {

@@ -151,4 +151,21 @@ function testCases({ prepare, queue, ruleSet, list, currency, countryField, toIn
     const chargebacks = downloaded.map((row) => `${row["reported.chargeback.count"]}: ${row["reported.chargeback"]}`);
     assert.deepEqual(chargebacks, ["0: ", "1: 10.4"]);
   });
+
+  test("a reviewer who lists an allowed card is warned", async () => {
+    const set = await stored(`rule_set/${ruleSet}`);
+    const [cardField] = Object.entries(toInput("friend", 20)).find(([, value]) => value === "friend");
+    const rule = { id: "friend", when: `${cardField} == "friend"`, then: { allow: true } };
+    await put("rule_set", ruleSet, { ...set, rules: [...set.rules, rule] });
+
+    const hits = async () => (await decide(toInput("friend", 20), { test: true })).rules.hits;
+    await eventually(async () => (await hits()).includes("friend"), "the rule");
+
+    const id = await openCase("friend", 20);
+    const page = await open("reviewer", `/cases/${queue}/${id}`);
+    await page.getByRole("button", { name: "Take this case" }).click();
+    await page.getByRole("button", { name: "Resolve as fraud" }).click();
+    await field(page, "Add to a list").selectOption(list);
+    await page.getByText("hit this case, and overrides a block").waitFor();
+  });
 }

@@ -15,9 +15,9 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::keys::Caller;
 use verdict_cluster::order_format::DecisionRead;
-use verdict_config::Code;
-use verdict_config::definition::NOTE_OUTCOME;
-use verdict_consensus::Log;
+use verdict_config::definition::{FlowDefinition, NOTE_OUTCOME, RuleSetDefinition};
+use verdict_config::{Code, ObjectKind};
+use verdict_consensus::{Catalogue, Log};
 use verdict_records::units;
 use verdict_supervision::clock;
 
@@ -46,6 +46,27 @@ fn note_prefixes(book: &Book, case: &Case) -> Vec<String> {
     let earlier = |later: &Case| Some(later.reopens.as_ref()?.case);
     let reopened = successors(earlier(case), |id| earlier(&book.case(*id)?)).take(REOPENED_MAX);
     reopened.chain([case.id]).map(|id| format!("{}/{id}/", case.flow)).collect()
+}
+
+/// Returns the allow rules of a flow that hit a decision.
+fn allow_rules_hit(catalogue: &Catalogue, flow: &str, decision: &ExplainedDecision) -> Vec<String> {
+    let flow = catalogue.find(ObjectKind::Flow, flow);
+    let Some(flow) = flow.and_then(|object| object.parse::<FlowDefinition>().ok()) else {
+        return Vec::new();
+    };
+
+    let mut found = Vec::new();
+    for name in &flow.rules {
+        let hits = decision.explanation.hits.iter().filter(|hit| !hit.snoozed);
+        let own = hits.filter(|hit| hit.set.split('@').next() == Some(name));
+        let ids: BTreeSet<&str> = own.map(|hit| &*hit.id).collect();
+
+        let set = catalogue.find(ObjectKind::RuleSet, name).filter(|_| !ids.is_empty());
+        let set = set.and_then(|object| object.parse::<RuleSetDefinition>().ok());
+        let allows = set.into_iter().flat_map(|set| set.rules).filter(|rule| rule.then.allow);
+        found.extend(allows.map(|rule| rule.id).filter(|id| ids.contains(id.as_str())));
+    }
+    found
 }
 
 impl People {
@@ -127,7 +148,21 @@ impl People {
             parse(&self.ask_leader(runtime, Some(caller), call).await?)?;
         let queue = queue_of(&self.log().catalogue(), &case.queue);
         let hits = self.name_hits(runtime, caller, &case.flow, hits).await?;
-        Ok(CaseContext { case, queue, decision, hits, history, notes, similar, missing })
+
+        let catalogue = self.log().catalogue();
+        let allowed_by = decision.iter().flat_map(|it| allow_rules_hit(&catalogue, &case.flow, it));
+        let allowed_by = allowed_by.collect();
+        Ok(CaseContext {
+            case,
+            queue,
+            decision,
+            hits,
+            history,
+            notes,
+            similar,
+            missing,
+            allowed_by,
+        })
     }
 
     /// Adds the newest decision of each case that this node can read, and with `every_decision` the

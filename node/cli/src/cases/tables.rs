@@ -100,7 +100,7 @@ pub(super) fn cases(cases: &[Case], output: &Output) {
 }
 
 pub(super) fn context(context: &CaseContext, output: &Output) {
-    let CaseContext { case, queue, decision, hits, history, notes, similar, missing } = context;
+    let CaseContext { case, queue, decision, hits, history, notes, similar, missing, .. } = context;
     let heading = |text| output.print(format!("\n{}", output.styled(HEAD, text)));
     cases(std::slice::from_ref(case), output);
     if let Some(cause) = &case.cause {

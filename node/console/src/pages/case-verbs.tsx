@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { type Api, type Failure, failureOf, get, newId, objects, post } from "../api";
 import { type Case, caseLink, describeReview, goWithNotice, hasMoved, isMine, takeNext, useLease } from "../cases";
-import { plural } from "../format";
+import { plural, words } from "../format";
 import { useLoad } from "../load";
 import { flowOf, type RuleSet } from "../objects";
 import { link, route } from "../router";
@@ -93,6 +93,13 @@ function ResolveForm({
           {list && <Input label="Time, such as 12h or 30d" value={time} onChange={setTime} required />}
         </div>
       )}
+      {list &&
+        context.allowed_by?.map((rule) => (
+          <Note key={rule} tone="warn">
+            The allow rule “{words(rule)}” hit this case, and overrides a block. Ask an editor to stop allowing this
+            customer.
+          </Note>
+        ))}
       <small>
         <kbd>Enter</kbd> resolves it and takes the next case. <kbd>Esc</kbd> cancels.
         {lists.length > 0 && (

@@ -283,6 +283,26 @@ fn a_resolution_lists_only_what_rules_look_up() {
     assert!(!(checked.stdout + &checked.stderr).contains("nothing reads the column"));
 }
 
+#[test]
+fn listing_an_allowed_card_warns_of_the_allow_rule() {
+    let team = Team::new(&["eu"], "", json!({}));
+    let mut with_allow = rules(100);
+    let allow = json!({ "id": "trusted", "when": "card == 'friend'", "then": { "allow": true } });
+    with_allow["rules"].as_array_mut().unwrap().push(allow);
+    team.put(&[put("rule_set", "limits", &with_allow)]);
+
+    for (card, is_allowed) in [("friend", true), ("other", false)] {
+        team.pay(0, card, 500);
+        team.wait_for_open(1);
+        let id = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"]["id"].clone();
+
+        let resolve = format!("cases resolve {id} fraud --list cards --for 1h");
+        let resolved = team.run("ann", &Vec::from_iter(resolve.split(' ')));
+        assert_eq!(resolved.code, Some(0), "{}", resolved.stderr);
+        assert_eq!(resolved.stderr.contains("the allow rule trusted"), is_allowed);
+    }
+}
+
 /// Takes the next case, and resolves it as fraud with an entry in the list. Returns its number.
 fn resolve_as_fraud(team: &Team, duration: &str) -> Json {
     team.wait_for_open(1);

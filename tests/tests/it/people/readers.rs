@@ -176,7 +176,7 @@ fn commands_name_the_rules_that_a_flag_or_an_allow_rule_overrides() {
     let team = Team::new(&["eu"], "", json!(null));
     let flag = |state| json!({ "state": state, "variants": { "on": true, "off": false }, "defaultVariant": "off" });
     let rules = json!({ "rule_set": "limits", "flow": "pay", "rules": [
-        { "id": "large", "when": "amount > 100", "then": { "outcome": "review" } },
+        { "id": "large", "when": "amount > 100", "then": { "outcome": "decline" } },
         { "id": "new", "flag": "strict", "when": "amount > 10", "then": { "outcome": "decline" } },
         { "id": "trusted", "when": "listed('cards', card)", "then": { "allow": true } },
     ]});
@@ -189,7 +189,7 @@ fn commands_name_the_rules_that_a_flag_or_an_allow_rule_overrides() {
     let decision = team.pay(0, "friend", 500);
     let explained =
         team.text("operator", &format!("explain {}", decision["decision_id"].as_str().unwrap()));
-    assert!(explained.contains("rule:large: an allow rule overrides its review"), "{explained}");
+    assert!(explained.contains("rule:large: an allow rule overrides its decline"), "{explained}");
     assert!(explained.contains("new: its flag has switched it off"), "{explained}");
 
     let removed = team.text("operator", "admin list remove cards friend");
