@@ -193,8 +193,7 @@ pub fn show_applied(response: &Response, output: &Output) -> CommandResult {
             for change in done.applied {
                 let sign = match change.op {
                     Operation::Delete => output.styled(BAD, "-"),
-                    Operation::Put => output.styled(GOOD, "+"),
-                    Operation::Patch => output.styled(WARN, "~"),
+                    Operation::Put | Operation::Patch => output.styled(GOOD, "+"),
                 };
                 output.print(format!("{sign} {} {}", change.kind, change.name));
             }

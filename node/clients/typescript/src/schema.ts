@@ -481,6 +481,11 @@ export interface components {
             similar: components["schemas"]["Case"][];
             /** @description What could not be read, each in a sentence. */
             missing: string[];
+            /**
+             * @description The allow rules that hit the decision. While one hits, it overrides a block by a list.
+             * @default []
+             */
+            allowed_by: string[];
         };
         /** @description The data of `case.opened` and `case.resolved`: the case as it is when the webhook is sent. */
         CaseEvent: {

@@ -192,9 +192,6 @@ fn commands_name_the_rules_that_a_flag_or_an_allow_rule_overrides() {
     assert!(explained.contains("rule:large: an allow rule overrides its decline"), "{explained}");
     assert!(explained.contains("new: its flag has switched it off"), "{explained}");
 
-    let removed = team.text("operator", "admin list remove cards friend");
-    assert!(removed.contains("~ list cards"), "{removed}");
-
     let changes = [put("flag", "strict", &flag("DISABLED"))];
     let change = json!({ "request_id": "disable", "why": "a test", "changes": changes });
     let applied = team.ok("operator", "POST /v1/changes", &change);

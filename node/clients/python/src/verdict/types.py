@@ -1159,6 +1159,7 @@ class CaseContext(TypedDict):
     notes: list[CaseNote]
     similar: list[Case]
     missing: list[str]
+    allowed_by: list[str]
 
 
 class Decision(TypedDict):
