@@ -265,7 +265,8 @@ pub(super) const fn operation(op: Op) -> Operation {
 pub(super) const FINDINGS_MAX: usize = 200;
 
 /// Kinds of findings that a change can cause in objects it does not touch.
-const INDIRECT_FINDINGS: [&str; 6] = [
+const INDIRECT_FINDINGS: [&str; 7] = [
+    "flag_disabled",
     "windows_partial",
     "model_misfit",
     "ineffective",
@@ -275,7 +276,8 @@ const INDIRECT_FINDINGS: [&str; 6] = [
 ];
 
 /// Kinds of findings that also the response to an applied change has.
-const APPLIED_FINDINGS: [&str; 15] = [
+const APPLIED_FINDINGS: [&str; 16] = [
+    "flag_disabled",
     "cannot_finish",
     "share_unreachable",
     "short_retention",
