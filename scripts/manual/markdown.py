@@ -1,4 +1,4 @@
-"""Prose and tables in Markdown."""
+"""Prose, lists and tables in Markdown."""
 
 import re
 
@@ -8,6 +8,10 @@ def prose(text: str) -> str:
     parts = " ".join(text.split()).split("`")
     parts[::2] = [re.sub(r"([<*])", r"\\\1", part) for part in parts[::2]]
     return "`".join(parts)
+
+
+def bullets(items: list[str]) -> str:
+    return "\n".join(f"- {item}" for item in items)
 
 
 def table(head: tuple[str, ...], rows: list[tuple[str, ...]]) -> str:

@@ -1,20 +1,24 @@
 """The reference of the HTTP routes: the OpenAPI document, with an example for each route."""
 
 import re
+from collections import Counter
 from dataclasses import dataclass
 
 from deploy_checks.common import ROOT, Json
 
-from .markdown import prose, table
+from .markdown import bullets, prose
 
 EXAMPLES = "scripts/data/http-examples.txt"
-# A longer list of values would not fit into a table.
+# A longer list of values would hide the parameter's meaning.
 VALUES_MAX = 8
+# A parameter that this many routes of a section have with the same meaning is described only once.
+SHARED_FROM = 3
 
 INTRODUCTION = """# HTTP API
 
 Each route has its parameters and an example, whose names are those of the demo. `verdict openapi` and
 `GET /openapi.json` also describe the responses and the nested fields. [Errors](codes.md) lists the error codes.
+A parameter is a string unless it has another type. A section begins with the parameters that its routes share.
 
 A route needs an API key, as `Authorization: Bearer KEY` or `X-API-Key: KEY`, unless its text says otherwise.
 The examples use this shell function, in the folder of `verdict dev`:
@@ -43,6 +47,25 @@ class Example:
             )
             return f"curl http://127.0.0.1:7700{target} --data-binary {self.body} \\\n  {headers}"
         return f"api {self.method} {target}" + (f" '{self.body}'" if self.body else "")
+
+
+@dataclass(frozen=True)
+class Parameter:
+    """A parameter in the path, the query or a header, or a field of the body."""
+
+    name: str
+    place: str
+    type: str
+    is_required: bool
+    meaning: str
+
+    def describe(self) -> str:
+        traits = [self.place]
+        if self.type != "string":
+            traits.append(self.type)
+        if self.is_required and self.place != "path":
+            traits.append("required")
+        return f"`{self.name}` ({', '.join(traits)}): {self.meaning}"
 
 
 def find_examples(document: Json) -> dict[tuple[str, str], Example]:
@@ -94,12 +117,11 @@ def describe_field(schema: Json) -> str:
     return prose(next(filter(None, texts), ""))
 
 
-def list_parameters(document: Json, route: Json) -> list[tuple[str, ...]]:
-    rows: dict[tuple[str, str], tuple[str, ...]] = {}
+def list_parameters(document: Json, route: Json) -> list[Parameter]:
+    found: dict[tuple[str, str], Parameter] = {}
 
     def add(name: str, place: str, is_required: bool, schema: Json, meaning: str) -> None:
-        label = f"`{name}`, required" if is_required and place != "path" else f"`{name}`"
-        rows.setdefault((name, place), (label, place, describe_type(document, schema), meaning))
+        found.setdefault((name, place), Parameter(name, place, describe_type(document, schema), is_required, meaning))
 
     for parameter in route.get("parameters", []):
         meaning = prose(parameter.get("description", ""))
@@ -111,25 +133,50 @@ def list_parameters(document: Json, route: Json) -> list[tuple[str, ...]]:
         for name, schema in form.get("properties", {}).items():
             is_required = all(name in other.get("required", []) for other in forms)
             add(name, "body", is_required, schema, describe_field(schema))
-    return list(rows.values())
+    return list(found.values())
 
 
-def describe_route(document: Json, route: Json, example: Example) -> list[str]:
+def find_shared_parameters(document: Json, routes: list[Json]) -> list[Parameter]:
+    """Returns the parameters of many routes. A name with several meanings gets the most common one."""
+    counts = Counter(parameter for route in routes for parameter in list_parameters(document, route))
+    shared: dict[tuple[str, str], Parameter] = {}
+    for parameter, count in counts.most_common():
+        # The meaning of `{key}` depends on the path, so it stays at the route.
+        if count >= SHARED_FROM and parameter.place != "path":
+            shared.setdefault((parameter.name, parameter.place), parameter)
+    return [parameter for parameter in counts if parameter in shared.values()]
+
+
+def describe_route(document: Json, route: Json, example: Example, shared: list[Parameter], section: str) -> list[str]:
     texts = [route["summary"], route.get("description", ""), "" if route.get("security") else "It needs no API key."]
     blocks = [prose(" ".join(texts)), f"```sh\n{example.command()}\n```"]
-    if parameters := list_parameters(document, route):
-        blocks.append(table(("parameter", "in", "type", "meaning"), parameters))
-    return blocks
+
+    items = []
+    shared_names: dict[str, list[str]] = {}
+    for parameter in list_parameters(document, route):
+        if parameter in shared:
+            name = f"`{parameter.name}` (required)" if parameter.is_required else f"`{parameter.name}`"
+            shared_names.setdefault(parameter.place, []).append(name)
+        else:
+            items.append(parameter.describe())
+    items += [f"[Shared](#{section.lower()}) ({place}): {', '.join(names)}." for place, names in shared_names.items()]
+    return [*blocks, bullets(items)] if items else blocks
 
 
 def make_page(document: Json) -> list[str]:
     examples = find_examples(document)
+    all_routes = {(method, path): document["paths"][path][method] for method, path in examples}
+
     blocks = INTRODUCTION.split("\n\n", 1)
     for tag in document["tags"]:
-        routes = [key for key in examples if tag["name"] in document["paths"][key[1]][key[0]]["tags"]]
+        routes = {key: route for key, route in all_routes.items() if tag["name"] in route["tags"]}
         if routes:
             blocks += [f"## {tag['name']}", prose(tag["description"])]
-        for method, path in routes:
+
+        shared = find_shared_parameters(document, list(routes.values()))
+        if shared:
+            blocks += ["Shared parameters:", bullets([parameter.describe() for parameter in shared])]
+        for (method, path), route in routes.items():
             blocks.append(f"### `{method.upper()} {path}`")
-            blocks += describe_route(document, document["paths"][path][method], examples[method, path])
+            blocks += describe_route(document, route, examples[method, path], shared, tag["name"])
     return blocks
