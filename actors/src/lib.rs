@@ -62,7 +62,7 @@ pub use recording::DecisionResponse;
 pub use rollouts::copy_progress::CopyProgress;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};
 pub use windows::filling::replicas::{ReplicaGap, ReplicaPage, ReplicaQuery};
-pub use windows::filling::{Doubt, LostEvents, has_counts_of, note_recovered};
+pub use windows::filling::{LostEvents, has_counts_of, note_recovered};
 
 #[cfg(test)]
 mod tests;

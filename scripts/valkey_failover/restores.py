@@ -28,11 +28,12 @@ def start_with_store(stack: ExitStack, program: Path, server: Server) -> Node:
     return Node(stack, program, [server.url], {"archive.url": str(store)})
 
 
-def accept_losses(node: Node) -> None:
-    def list_open() -> list[Json]:
-        return [loss for loss in node.call("/v1/admin/losses")["losses"] if not loss.get("accepted_by")]
+def list_open_losses(node: Node) -> list[Json]:
+    return [loss for loss in node.call("/v1/admin/losses")["losses"] if not loss.get("accepted_by")]
 
-    wait("a loss is open", list_open)
+
+def accept_losses(node: Node) -> None:
+    wait("a loss is open", lambda: list_open_losses(node))
     command(node, "admin", "losses", "accept", "--why", "a check")
 
 
@@ -135,6 +136,34 @@ def check_resent_request_id(stack: ExitStack, program: Path) -> None:
         wait("the mark ends", lambda: node.peek("pay", "card")[1] == [])
 
 
+def check_resent_after_acceptance(stack: ExitStack, program: Path) -> None:
+    """An accepted doubt covers no later resend, whether a busy key has forgotten its id or it names its time."""
+    node = start_with_store(stack, program, Server(stack))
+    node.put_flow("pay", "30d")
+    command(node, "backup")
+
+    dated = {"as_of": datetime.now(UTC).isoformat(), "input": {"card": "card"}}
+    node.call("/v1/decisions/pay", dated)
+    for number in range(60):
+        pay_with_id(node, f"lost-{number}", "card")
+        node.expect("pay", "card", number + 2)
+    restore(node)
+    node.expect("pay", "card", 61)
+
+    by_id = {"request_id": "lost-0", "input": {"card": "card"}}
+    for payment in [dated, by_id, dated]:
+        require("windows_partial" in node.call("/v1/decisions/pay", payment)["degraded"], f"{payment} has no mark")
+        accept_losses(node)
+        wait("the mark ends", lambda: node.peek("pay", "card")[1] == [])
+
+    # The node has not seen the acceptance yet when the second payment arrives.
+    node.call("/v1/decisions/pay", dated)
+    accept_losses(node)
+    node.call("/v1/decisions/pay", dated)
+    wait("another loss is open", lambda: list_open_losses(node))
+    require(node.peek("pay", "card")[1] == ["windows_partial"], "the acceptance has covered a later payment")
+
+
 def check_resent_outlasts_original(stack: ExitStack, program: Path) -> None:
     """The mark of a resent payment lasts while that payment counts, also after the original has left."""
     node = start_with_store(stack, program, Server(stack))
@@ -154,7 +183,7 @@ def check_resent_outlasts_original(stack: ExitStack, program: Path) -> None:
 
 
 def check_resent_payment_and_label(stack: ExitStack, program: Path) -> None:
-    """A chargeback that is resent with its payment has a mark, also if no window counts the payment itself."""
+    """The chargeback of a resent payment has a mark, also after the payment's own doubt is accepted."""
     node = start_with_store(stack, program, Server(stack))
     put_label_flow(node, has_rule=True)
     node.expect("pay", "card", 0)
@@ -165,8 +194,34 @@ def check_resent_payment_and_label(stack: ExitStack, program: Path) -> None:
     restore(node)
     node.expect("pay", "card", 1)
 
-    charge_back(node, pay_with_id(node, "lost", "card"))
+    # No window counts the payment itself.
+    resent = pay_with_id(node, "lost", "card")
+    accept_losses(node)
+    node.expect("pay", "card", 1)
+
+    charge_back(node, resent)
     wait("the count has a mark", lambda: node.peek("pay", "card") == (2, ["windows_partial"]))
+
+
+def check_import_after_acceptance(stack: ExitStack, program: Path) -> None:
+    """An operator who has kept Valkey's counts can still empty Valkey, and complete the windows from a file."""
+    server = Server(stack)
+    node = start_with_store(stack, program, server)
+    node.put_flow("pay", "30d")
+    command(node, "backup")
+
+    paid = datetime.now(UTC).isoformat()
+    node.call("/v1/decisions/pay", {"as_of": paid, "input": {"card": "card"}})
+    node.expect("pay", "card", 1)
+    restore(node)
+    node.expect("pay", "card", 1)
+
+    server.ask("flushall")
+    wait("the status names the remedy", lambda: "--complete-from" in node.warnings())
+
+    (node.folder / "lost.csv").write_text(f"id,time,card\nlost,{paid},card\n")
+    command(node, "import", "events", "lost.csv", "--flow", "pay", "--complete-from", "2000-01-01T00:00:00Z")
+    node.expect("pay", "card", 1)
 
 
 def check_second_restore(stack: ExitStack, program: Path) -> None:

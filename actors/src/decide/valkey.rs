@@ -6,6 +6,7 @@ use std::time::Instant;
 use verdict_config::Value;
 use verdict_decisions::{Session, WindowEvent};
 use verdict_journal::{DecisionId, NewWindowEvent, RequestGuard};
+use verdict_rules::window::EVER_MS;
 use verdict_rules::{Scratch, WindowFunction};
 use verdict_supervision::clock;
 use verdict_windows::valkey::{Entry, Key, Source};
@@ -15,7 +16,7 @@ use super::retry::FirstAttempt;
 use super::windows::Read;
 use crate::recording::{ReadSeries, RecordOrigin};
 use crate::windows::causes::Cause;
-use crate::windows::filling::UncheckedEvent;
+use crate::windows::filling::{UncheckedEvent, UncheckedKind};
 use crate::windows::readings::Reading;
 use crate::windows::reserved::Reserved;
 use crate::windows::valkey::{Lookup, RequestTrace};
@@ -112,7 +113,7 @@ impl Decision<'_> {
     }
 
     /// Marks the flow's windows in Valkey if the request may repeat one that a restore has lost.
-    /// Returns whether it has raised the mark.
+    /// Returns whether it may.
     pub(super) async fn mark_resend(
         &self,
         session: &Session,
@@ -126,39 +127,37 @@ impl Decision<'_> {
         }
         let Some(window_ms) = self.state.longest_valkey_window_ms(flow) else { return false };
 
-        if let Some(event) =
-            request.and_then(|request| self.find_unchecked_id(request, trace, window_ms))
-            && core.filling.mark_replay(flow, event).await
-        {
-            return true;
-        }
+        let by_id = request.and_then(|request| self.date_original(request, trace, window_ms));
 
-        let as_of = session.as_of();
-        as_of != self.timing.received_at
-            && core.filling.mark_replay(flow, UncheckedEvent::Request { as_of }).await
+        // An event stays for its window and the rest of its bucket, which is shorter than that.
+        let received_ms = self.timing.received_at.0;
+        let as_of_ms = session.as_of().0;
+        let is_counted = window_ms == EVER_MS || received_ms.abs_diff(as_of_ms) <= 2 * window_ms;
+        let by_time = (as_of_ms != received_ms && is_counted).then_some(as_of_ms);
+
+        let Some(original_ms) = by_id.into_iter().chain(by_time).min() else { return false };
+
+        let kind = UncheckedKind::Request { original_ms };
+        let event = UncheckedEvent { received_ms, kind };
+        core.filling.mark_replay(flow, event).await
     }
 
-    /// Returns `None` if a key or this node shows that the request counts once.
-    fn find_unchecked_id(
-        &self,
-        request: u128,
-        trace: RequestTrace,
-        window_ms: u64,
-    ) -> Option<UncheckedEvent> {
+    /// Returns the earliest time of a request with the same id that Valkey may have counted; `None` if a
+    /// key or this node shows that the request counts once.
+    fn date_original(&self, request: u128, trace: RequestTrace, window_ms: u64) -> Option<i64> {
         if self.core.first_attempt(request, None).is_some() {
             return None;
         }
 
         // After this time, a client may use the id for another request.
         let known_ms = self.core.recording.journal.request_known_ms();
-        let received_ms = self.timing.received_at.0;
-        let known_from_ms = received_ms - known_ms;
+        let known_from_ms = self.timing.received_at.0 - known_ms;
         if let Some(first_ms) = trace.first_ms {
-            return Some(UncheckedEvent::Resent { received_ms, known_from_ms, first_ms });
+            return Some(first_ms.max(known_from_ms));
         }
 
         let is_new = trace.complete_for_ms >= window_ms.min(known_ms.unsigned_abs());
-        (!is_new).then_some(UncheckedEvent::RequestId { received_ms, known_from_ms })
+        (!is_new).then_some(known_from_ms)
     }
 
     /// Returns the entries of the events that do not depend on the outcome, and notes them in `origin`.

@@ -15,6 +15,7 @@ mod accepted;
 mod book;
 pub(crate) mod claims;
 mod coverage;
+mod doubts;
 mod first_events;
 pub(crate) mod imported;
 mod inherited;
@@ -52,17 +53,17 @@ use verdict_supervision::clock;
 use crate::windows::ages::WindowAges;
 use crate::windows::causes::Cause;
 use crate::windows::peers::{WindowPeer, WindowPeers};
-pub use accepted::{Doubt, LostEvents};
+pub use accepted::LostEvents;
 use book::Book;
 use claims::ImportClaims;
 use coverage::{COMPLETE, Coverages, FILLING};
+pub(crate) use doubts::{FlowMarks, UncheckedEvent, UncheckedKind};
 use first_events::FirstEvents;
 use imported::FirstDecisions;
 use ledger::Statement;
 pub(crate) use plan::{Plan, window_id};
 pub(crate) use published::{BackfillClaim, BackfillClaims};
 pub use recovered::{has_counts_of, note_recovered};
-pub(crate) use replays::{FlowMarks, UncheckedEvent};
 pub(crate) use scan::Sources;
 pub use scan::is_decided_again;
 pub(crate) use valkey::ValkeyWindows;
@@ -89,8 +90,10 @@ pub(crate) struct Filling {
     corrupted: Vec<Range<Place>>,
     /// The time until which the journal lacks events, or [`COMPLETE`].
     lost_ms: AtomicI64,
+    /// For each flow, the last time at which an event or a backfill gave cause for a doubt.
+    newest_causes: Mutex<FlowMarks>,
     /// A copy from the ledger, which decisions read without waiting for the disk.
-    replays: RwLock<replays::Replays>,
+    doubts: RwLock<doubts::Doubts>,
     /// Number of window keys that this process has used.
     keys: AtomicU64,
     /// Number of plans that brought a window.
@@ -152,7 +155,8 @@ impl Filling {
             ages: WindowAges::open(journal.folder(), journal.clone()),
             keys: AtomicU64::new(journal.window_key().is_some().into()),
             lost_ms: AtomicI64::new(journal.lost_until().map_or(COMPLETE, |until| until.0)),
-            replays: RwLock::default(),
+            newest_causes: Mutex::default(),
+            doubts: RwLock::default(),
             corrupted: journal.corrupted_segments(&recovery.damage),
             may_follow_records: AtomicBool::new(false),
             needs_checkpoint: AtomicBool::new(false),
@@ -235,7 +239,7 @@ impl Filling {
 
         book.add_lost(self.lost_until_ms());
         let only_in_valkey_ms = self.lost_until_ms().filter(|_| book.ledger.valkey_knows_more);
-        book.ledger.replays.set_lost_ms(self.journal.id().node().into(), only_in_valkey_ms);
+        book.ledger.doubts.set_lost_ms(self.journal.id().node().into(), only_in_valkey_ms);
 
         self.first_events.merge(&mut book.ledger.first_events_ms);
         book.store(&self.journal);
@@ -247,7 +251,7 @@ impl Filling {
             self.journal.windows().set_coverage(Vec::new());
             tracing::error!("the flows have too many windows, so all are partial: remove some");
         }
-        self.replays.write().clone_from(&book.ledger.replays);
+        self.doubts.write().clone_from(&book.ledger.doubts);
         self.peers.notify_record();
     }
 

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use verdict_actors::{Doubt, Handle, LostEvents};
+use verdict_actors::{Handle, LostEvents};
 use verdict_api::LossReport;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
@@ -12,9 +12,11 @@ use verdict_cluster::windows::exchange::settle_departure;
 use verdict_config::TimestampMs;
 use verdict_consensus::{FATES_SINCE, Log};
 use verdict_journal::{JournalId, JournalRole};
+use verdict_supervision::clock;
 use verdict_windows::lag::{Departure, Holding};
 
 use super::Loss;
+use super::doubts::{ValkeyDoubt, follow_inherited_doubt};
 use super::ledger::COUNTS;
 use super::recovered::{is_recovered, mark_recovered};
 use super::regions::mark_restored;
@@ -47,6 +49,7 @@ pub(crate) struct FollowLosses {
     waiting: Vec<Departure>,
     /// The time since which every journal has an owner, with these members removed.
     owned_since: Option<Instant>,
+    valkey_doubt: ValkeyDoubt,
 }
 
 impl Duty for FollowLosses {
@@ -76,11 +79,9 @@ impl Duty for FollowLosses {
             return Ok(Next::Period);
         };
         if let Some(until_ms) = lost.doubted_ms {
-            follow_doubt(agent, Doubt::Inherited, TimestampMs(until_ms)).await?;
+            follow_inherited_doubt(agent, TimestampMs(until_ms)).await?;
         }
-        if let Some(until_ms) = lost.valkey_doubted_ms {
-            follow_doubt(agent, Doubt::Valkey, TimestampMs(until_ms)).await?;
-        }
+        self.valkey_doubt.follow(agent, lost).await?;
 
         let step = if awaits_counts {
             MarkStep::Wait
@@ -95,7 +96,8 @@ impl Duty for FollowLosses {
             (is_partial || !peers.is_settled(gone.node_id)) && !has_open_loss(&losses, gone)
         });
         if waiting.is_empty() && step == MarkStep::Wait {
-            return Ok(if losses.iter().any(is_open) {
+            let expects_resends = lost.resends_until_ms > Some(clock::now().0);
+            return Ok(if expects_resends || losses.iter().any(is_open) {
                 Next::Period
             } else {
                 Next::After(IDLE_PERIOD)
@@ -162,32 +164,6 @@ async fn mark_windows(
     let mut awaited = mark_restored(cluster, runtime, losses).await?;
     awaited.extend(mark_recovered(cluster, runtime, losses).await?);
     Ok(awaited)
-}
-
-/// Names a doubt as a loss, and ends its mark after the acceptance.
-async fn follow_doubt(agent: &Agent, doubt: Doubt, until: TimestampMs) -> Result<(), ClusterError> {
-    let Agent { cluster, runtime, .. } = agent;
-    let journal = runtime.journals().current().id();
-
-    let (part, cause) = match doubt {
-        Doubt::Inherited => (
-            format!("{COUNTS} of inherited journals until {until}"),
-            "a window may lack some of their records, or count them twice. `verdict status` names it, \
-             and another `over` or `where` counts it anew",
-        ),
-        Doubt::Valkey => (
-            format!("{COUNTS} in Valkey until {until}"),
-            "events that were sent again after a restore may count twice, or the counts had a mark \
-             before the restore. `verdict status` names the windows. To count them anew, empty Valkey \
-             and import the lost decisions",
-        ),
-    };
-    let loss = Loss { is_certain: false, ..Loss::new(journal, part, cause) };
-
-    if cluster.ledger().has_accepted(&loss) {
-        return Ok(runtime.windows().accept_doubt(doubt, until.0).await?);
-    }
-    cluster.report_loss(loss).await
 }
 
 /// Returns whether all members respond, and each journal has an owner or is named as lost.

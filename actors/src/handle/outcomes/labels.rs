@@ -13,8 +13,8 @@ use verdict_journal::{DecisionId, JournalRole, Sensitive};
 
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::windows::filling::Plan;
 use crate::windows::filling::imported::{ImportedRow, counted_flow, imported_label_events};
+use crate::windows::filling::{Plan, UncheckedEvent, UncheckedKind};
 use crate::windows::labels::{LabelEvents, TimedOutcome, label_events, stored_outcomes};
 
 /// New outcomes that may change a label, by decision and in the order of their request.
@@ -104,6 +104,13 @@ fn count_label(
         if journal.role() != JournalRole::Own && journal.window_events_once(label.once)?.is_some() {
             continue;
         }
+
+        let (observed, outcome) = &outcomes[label.outcome];
+        let kind =
+            UncheckedKind::Label { observed_ms: observed.0, decided_ms: stored.written_at().0 };
+        let event = UncheckedEvent { received_ms: outcome.received_ms, kind };
+        core.filling.mark_replay_blocking(flow, event);
+
         // The window key must not change between the naming of the series and their frame.
         let _plan = core.filling.plan();
         label.append(&core.journals.own, flow, stored.written_at())?;

@@ -8,7 +8,7 @@ use verdict_windows::lag::Departure;
 
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
-use crate::windows::filling::{Doubt, LostEvents};
+use crate::windows::filling::LostEvents;
 
 impl Windows<'_> {
     /// Makes all further decisions fail, also those that have begun. Blocking.
@@ -84,13 +84,29 @@ impl Windows<'_> {
         reviewing.await
     }
 
-    /// Ends a doubt about the counts until a time.
+    /// Ends a doubt about the counts of inherited journals until a time.
     ///
     /// # Errors
     /// The node is shutting down.
-    pub async fn accept_doubt(self, doubt: Doubt, until_ms: i64) -> Result<(), RuntimeError> {
+    pub async fn accept_inherited_doubt(self, until_ms: i64) -> Result<(), RuntimeError> {
         let accepting = self.handle.blocking("filling", move |core| {
-            core.filling.accept_doubt(doubt, until_ms);
+            core.filling.accept_inherited_doubt(until_ms);
+            Ok(())
+        });
+        accepting.await
+    }
+
+    /// Ends the doubt about Valkey's counts that began at `opened`, for the events until `covered`.
+    ///
+    /// # Errors
+    /// The node is shutting down.
+    pub async fn accept_valkey_doubt(
+        self,
+        opened: TimestampMs,
+        covered: TimestampMs,
+    ) -> Result<(), RuntimeError> {
+        let accepting = self.handle.blocking("filling", move |core| {
+            core.filling.accept_valkey_doubt(opened, covered);
             Ok(())
         });
         accepting.await

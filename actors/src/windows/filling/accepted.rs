@@ -22,17 +22,10 @@ pub struct LostEvents {
     pub recounted_ms: Option<i64>,
     /// The time until which a window has an unknown share of an inherited journal.
     pub doubted_ms: Option<i64>,
-    /// The time until which counts that Valkey has kept through a restore may be wrong.
-    pub valkey_doubted_ms: Option<i64>,
-}
-
-/// A doubt about counts, which an operator can accept.
-#[derive(Debug, Clone, Copy)]
-pub enum Doubt {
-    /// A window has an unknown share of an inherited journal.
-    Inherited,
-    /// Counts that Valkey has kept through a restore may be wrong.
-    Valkey,
+    /// The start of the doubt about counts that Valkey has kept through a restore, if it marks a window.
+    pub valkey_doubt_opened_ms: Option<i64>,
+    /// The time until which new requests can look like those that only Valkey has counted.
+    pub resends_until_ms: Option<i64>,
 }
 
 /// Returns the expired records before an accepted loss. A cursor has only its newest loss, which hid them.
@@ -55,12 +48,15 @@ impl Filling {
             Some(coverage_of(&self.journal, Some(peer.node_id)).get(&note)?.missing_until_ms)
         });
         let recounted_ms = recounts.max();
+        let only_in_valkey_ms = book.ledger.doubts.newest_loss_ms();
 
         Some(LostEvents {
             until_ms,
             is_marked: !self.marked_windows(book, &Cause::Restored).is_empty(),
             doubted_ms: self.doubted_until_ms(book),
-            valkey_doubted_ms: self.valkey_doubted_until_ms(book),
+            valkey_doubt_opened_ms: self.valkey_doubt_opened_ms(book),
+            resends_until_ms: only_in_valkey_ms
+                .map(|at_ms| at_ms + self.journal.request_known_ms()),
             accepted_ms,
             recounted_ms,
         })
@@ -88,19 +84,15 @@ impl Filling {
         times.max().filter(|_| !book.has_gap())
     }
 
-    fn valkey_doubted_until_ms(&self, book: &Book) -> Option<i64> {
-        let windows = self.marked_windows(book, &Cause::Replayed).into_iter();
-        let times = windows.filter_map(|window| Some(book.loss(window)?.until_ms));
-        times.max().filter(|_| !book.has_gap())
+    /// Returns `None` during a backfill, which would open the doubt again.
+    fn valkey_doubt_opened_ms(&self, book: &Book) -> Option<i64> {
+        let is_marked = !self.marked_windows(book, &Cause::Replayed).is_empty();
+        book.ledger.doubts.opened_ms().filter(|_| is_marked && !book.has_gap())
     }
 
-    /// Ends a doubt about the counts until a time. Blocking.
-    pub(crate) fn accept_doubt(&self, doubt: Doubt, accepted_ms: i64) {
+    /// Ends a doubt about the counts of inherited journals until a time. Blocking.
+    pub(crate) fn accept_inherited_doubt(&self, accepted_ms: i64) {
         let Some(book) = &mut self.known.lock().book else { return };
-        if matches!(doubt, Doubt::Valkey) {
-            book.ledger.replays.accept(accepted_ms);
-            return self.announce(book);
-        }
 
         for pass in &book.passes {
             for (&window, entry) in &book.ledger.windows {

@@ -295,7 +295,7 @@ impl Book {
 
     fn replayed(&self, entry: &Entry) -> Option<Loss> {
         let flow = entry.flow.as_deref().filter(|_| entry.in_valkey)?;
-        Some(Loss { until_ms: self.ledger.replays.doubted_ms(flow)?, cause: Cause::Replayed })
+        Some(Loss { until_ms: self.ledger.doubts.doubted_ms(flow)?, cause: Cause::Replayed })
     }
 
     /// Returns the time until which a window's counts in Valkey may be wrong, whatever the journals have.
@@ -322,7 +322,7 @@ impl Book {
         // Members rely on these ranges, so they must outlast a crash.
         parts.extend(self.stored.iter().flat_map(list_ranges));
         parts.extend(self.list_backlogs(own));
-        if let Some(until_ms) = self.ledger.replays.lost_ms(own.id().node().into()) {
+        if let Some(until_ms) = self.ledger.doubts.lost_ms(own.id().node().into()) {
             parts.insert(Note::OnlyInValkey.id(0, 0), Part::note(until_ms));
         }
 

@@ -12,7 +12,7 @@ use verdict_config::time::DAY_MS;
 use verdict_journal::Place;
 use verdict_rules::window::EVER_MS;
 
-use super::replays::Replays;
+use super::doubts::Doubts;
 
 /// Hash of a window's definition. It is equal on all nodes.
 pub(super) type WindowId = u64;
@@ -234,8 +234,8 @@ pub(super) struct Ledger {
     /// Whether Valkey is older than that loss, and so has counts that no journal has.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub valkey_knows_more: bool,
-    #[serde(default, skip_serializing_if = "Replays::is_empty")]
-    pub replays: Replays,
+    #[serde(default, skip_serializing_if = "Doubts::is_empty")]
+    pub doubts: Doubts,
     /// The time from which the windows have the events of each flow.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub first_events_ms: BTreeMap<String, i64>,

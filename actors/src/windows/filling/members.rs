@@ -58,7 +58,7 @@ impl Filling {
     pub(super) fn follow_member(&self, book: &mut Book, peer: &WindowPeer, coverage: &Coverage) {
         if let Some(part) = coverage.get(&Note::Writes.id(0, 0)) {
             let lost = coverage.get(&Note::OnlyInValkey.id(0, 0));
-            book.ledger.replays.set_lost_ms(peer.node_id, lost.map(|note| note.missing_until_ms));
+            book.ledger.doubts.set_lost_ms(peer.node_id, lost.map(|note| note.missing_until_ms));
 
             let journal = part.missing_until_ms.cast_unsigned();
             let earlier = book.ledger.writers.insert(peer.node_id, journal);

@@ -27,8 +27,8 @@ fn describe_cause(cause: &Cause) -> String {
             again. To count them anew, empty Valkey and import them"
             .to_owned(),
         Cause::Replayed => "Valkey has the counts of lost records, and requests, labels or a \
-            backfill may repeat them, or the counts had a mark before the restore. If they are \
-            right, run `verdict admin losses accept`"
+            backfill may repeat them, or the counts had a mark before the restore. `verdict admin \
+            losses` lists the remedies"
             .to_owned(),
         Cause::Unreadable => "records cannot be read".to_owned(),
         Cause::Erased => "it needs sensitive fields of erased units".to_owned(),

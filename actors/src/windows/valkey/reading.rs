@@ -21,7 +21,7 @@ use super::cursor::Cursor;
 use super::feed::next_place;
 use super::key_read::KeyRequest;
 use super::view::View;
-use crate::windows::filling::{UncheckedEvent, window_id};
+use crate::windows::filling::{UncheckedEvent, UncheckedKind, window_id};
 use crate::windows::peers::{Horizon, WindowPeer};
 use crate::windows::reserved::Reservations;
 
@@ -169,7 +169,8 @@ impl Valkey {
             if let Some(received_ms) = of_key.content.unchecked_label_ms()
                 && read.counts_labels()
             {
-                let label = UncheckedEvent::Label { received_ms, span: query.span };
+                let kind = UncheckedKind::LabelOfBusyKey { span: query.span };
+                let label = UncheckedEvent { received_ms, kind };
                 found.is_partial |= self.filling.mark_replay(counted_flow, label).await;
             }
 

@@ -1,0 +1,67 @@
+//! The doubts about window counts, as losses that an operator can accept.
+
+use verdict_actors::LostEvents;
+use verdict_cluster::ClusterError;
+use verdict_config::TimestampMs;
+use verdict_consensus::Log;
+use verdict_supervision::clock;
+
+use super::Loss;
+use super::ledger::COUNTS;
+use crate::handle::Agent;
+
+fn possible_loss(agent: &Agent, part: String, cause: &str) -> Loss {
+    let journal = agent.runtime.journals().current().id();
+    Loss { is_certain: false, ..Loss::new(journal, part, cause) }
+}
+
+/// Names the doubt about the counts of inherited journals, and ends its mark after the acceptance.
+pub(super) async fn follow_inherited_doubt(
+    agent: &Agent,
+    until: TimestampMs,
+) -> Result<(), ClusterError> {
+    let cause = "a window may lack some of their records, or count them twice. `verdict status` names \
+                 it, and another `over` or `where` counts it anew";
+    let loss = possible_loss(agent, format!("{COUNTS} of inherited journals until {until}"), cause);
+
+    if agent.cluster.ledger().has_accepted(&loss) {
+        return Ok(agent.runtime.windows().accept_inherited_doubt(until.0).await?);
+    }
+    agent.cluster.report_loss(loss).await
+}
+
+/// The doubt about the counts that Valkey has kept through a restore.
+#[derive(Default)]
+pub(super) struct ValkeyDoubt {
+    /// The last time at which its loss was not accepted yet. A later event may have followed the acceptance.
+    unaccepted_ms: i64,
+}
+
+impl ValkeyDoubt {
+    /// Names the doubt, and ends its mark after the acceptance.
+    pub async fn follow(&mut self, agent: &Agent, lost: LostEvents) -> Result<(), ClusterError> {
+        let Agent { cluster, runtime, .. } = agent;
+        let Some(opened) = lost.valkey_doubt_opened_ms.map(TimestampMs) else { return Ok(()) };
+        let Some(resends_until) = lost.resends_until_ms.map(TimestampMs) else { return Ok(()) };
+
+        let cause = format!(
+            "events that were sent again after a restore may count twice, or the counts had a mark \
+             before the restore. To count them anew, empty Valkey and import the lost decisions. To keep \
+             the counts, accept this loss once all senders have finished resending. Until \
+             {resends_until}, new traffic that looks like a resend can open it again"
+        );
+        let loss = possible_loss(agent, format!("{COUNTS} in Valkey since {opened}"), &cause);
+
+        // This node's list of losses is as old as its last contact with the leader.
+        let age_ms = i64::try_from(cluster.log().time_since_contact().as_millis());
+        let listed_ms = clock::now().0.saturating_sub(age_ms.unwrap_or(i64::MAX));
+
+        if cluster.ledger().has_accepted(&loss) {
+            let covered = TimestampMs(self.unaccepted_ms.max(opened.0));
+            return Ok(runtime.windows().accept_valkey_doubt(opened, covered).await?);
+        }
+
+        self.unaccepted_ms = listed_ms;
+        cluster.report_loss(loss).await
+    }
+}
