@@ -2,9 +2,9 @@
 //!
 //! Any member reports a loss. Searches and the alert `records_lost` name it until an operator accepts it.
 
-pub(crate) mod doubts;
+mod doubts;
 mod ends;
-mod ledger;
+pub(crate) mod ledger;
 mod recovered;
 mod regions;
 pub(crate) mod windows;
