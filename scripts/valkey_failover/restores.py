@@ -219,8 +219,13 @@ def check_import_after_acceptance(stack: ExitStack, program: Path) -> None:
     server.ask("flushall")
     wait("the status names the remedy", lambda: "--complete-from" in node.warnings())
 
+    def import_file() -> bool:
+        command(node, "import", "events", "lost.csv", "--flow", "pay", "--complete-from", "2000-01-01T00:00:00Z")
+        return True
+
+    # The node refuses the file until it has seen that all lanes are empty.
     (node.folder / "lost.csv").write_text(f"id,time,card\nlost,{paid},card\n")
-    command(node, "import", "events", "lost.csv", "--flow", "pay", "--complete-from", "2000-01-01T00:00:00Z")
+    wait("the file is imported", import_file)
     node.expect("pay", "card", 1)
 
 
