@@ -14,12 +14,14 @@ from .labels import charge_back, put_label_flow
 from .processes import KEY, Node, Server
 
 
-def command(node: Node, *words: str) -> None:
+def command(node: Node, *words: str) -> str:
+    """Returns what the command prints on standard error."""
     variables = {"VERDICT_API_KEY": KEY, "VERDICT_URL": f"http://127.0.0.1:{node.port}"}
     done = subprocess.run(
         [node.program, *words], cwd=node.folder, env=os.environ | variables, capture_output=True, check=False
     )
     require(done.returncode == 0, f"{words} failed: {done.stderr!r}")
+    return done.stderr.decode()
 
 
 def start_with_store(stack: ExitStack, program: Path, server: Server) -> Node:
@@ -161,6 +163,7 @@ def check_resent_after_acceptance(stack: ExitStack, program: Path) -> None:
     accept_losses(node)
     node.call("/v1/decisions/pay", dated)
     wait("another loss is open", lambda: list_open_losses(node))
+    require(list_open_losses(node)[0]["cause"].endswith("after that time"), "the advice is cut off")
     require(node.peek("pay", "card")[1] == ["windows_partial"], "the acceptance has covered a later payment")
 
 
@@ -183,24 +186,33 @@ def check_resent_outlasts_original(stack: ExitStack, program: Path) -> None:
 
 
 def check_resent_payment_and_label(stack: ExitStack, program: Path) -> None:
-    """The chargeback of a resent payment has a mark, also after the payment's own doubt is accepted."""
-    node = start_with_store(stack, program, Server(stack))
+    """A resent payment that no window counts has no mark, and its chargeback has one, also after a second restore."""
+    server = Server(stack)
+    node = start_with_store(stack, program, server)
     put_label_flow(node, has_rule=True)
     node.expect("pay", "card", 0)
     command(node, "backup")
 
-    charge_back(node, pay_with_id(node, "lost", "card"))
-    node.expect("pay", "card", 1)
+    for lost in ["first", "second"]:
+        charge_back(node, pay_with_id(node, lost, "card"))
+    node.expect("pay", "card", 2)
     restore(node)
-    node.expect("pay", "card", 1)
+    node.expect("pay", "card", 2)
 
-    # No window counts the payment itself.
-    resent = pay_with_id(node, "lost", "card")
+    first, second = [pay_with_id(node, lost, "card") for lost in ["first", "second"]]
+    require(second["degraded"] == [], "a payment that counts nowhere has a mark")
+    charge_back(node, first)
+    wait("the count has a mark", lambda: node.peek("pay", "card") == (3, ["windows_partial"]))
     accept_losses(node)
-    node.expect("pay", "card", 1)
+    node.expect("pay", "card", 3)
 
-    charge_back(node, resent)
-    wait("the count has a mark", lambda: node.peek("pay", "card") == (2, ["windows_partial"]))
+    # After this, only Valkey has the time of the resent payments.
+    wait("the mark has left Valkey", lambda: not server.ask("keys vd{00}:*:cm").strip())
+    command(node, "backup")
+    restore(node)
+    node.expect("pay", "card", 3)
+    charge_back(node, second)
+    wait("the count has a mark again", lambda: node.peek("pay", "card") == (4, ["windows_partial"]))
 
 
 def check_import_after_acceptance(stack: ExitStack, program: Path) -> None:
@@ -219,13 +231,11 @@ def check_import_after_acceptance(stack: ExitStack, program: Path) -> None:
     server.ask("flushall")
     wait("the status names the remedy", lambda: "--complete-from" in node.warnings())
 
-    def import_file() -> bool:
-        command(node, "import", "events", "lost.csv", "--flow", "pay", "--complete-from", "2000-01-01T00:00:00Z")
-        return True
+    words = ["import", "events", "lost.csv", "--flow", "pay", "--complete-from", "2000-01-01T00:00:00Z"]
 
     # The node refuses the file until it has seen that all lanes are empty.
     (node.folder / "lost.csv").write_text(f"id,time,card\nlost,{paid},card\n")
-    wait("the file is imported", import_file)
+    wait("the import warns of a resend", lambda: "would count twice" in command(node, *words))
     node.expect("pay", "card", 1)
 
 

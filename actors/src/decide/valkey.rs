@@ -113,7 +113,7 @@ impl Decision<'_> {
     }
 
     /// Marks the flow's windows in Valkey if the request may repeat one that a restore has lost.
-    /// Returns whether it may.
+    /// Returns whether it has marked them.
     pub(super) async fn mark_resend(
         &self,
         session: &Session,
@@ -125,21 +125,33 @@ impl Decision<'_> {
         if session.is_test() || !core.filling.has_counts_of_lost_records() {
             return false;
         }
-        let Some(window_ms) = self.state.longest_valkey_window_ms(flow) else { return false };
 
-        let by_id = request.and_then(|request| self.date_original(request, trace, window_ms));
-
-        // An event stays for its window and the rest of its bucket, which is shorter than that.
         let received_ms = self.timing.received_at.0;
-        let as_of_ms = session.as_of().0;
-        let is_counted = window_ms == EVER_MS || received_ms.abs_diff(as_of_ms) <= 2 * window_ms;
-        let by_time = (as_of_ms != received_ms && is_counted).then_some(as_of_ms);
+        for of_labels in [false, true] {
+            let Some(window_ms) = self.state.longest_valkey_window_ms(flow, of_labels) else {
+                continue;
+            };
+            let by_id = request.and_then(|request| self.date_original(request, trace, window_ms));
 
-        let Some(original_ms) = by_id.into_iter().chain(by_time).min() else { return false };
+            // An event stays for its window and the rest of its bucket, which is shorter than that. A label
+            // may be of any later time.
+            let as_of_ms = session.as_of().0;
+            let is_counted = of_labels
+                || window_ms == EVER_MS
+                || received_ms.abs_diff(as_of_ms) <= 2 * window_ms;
+            let by_time = (as_of_ms != received_ms && is_counted).then_some(as_of_ms);
 
-        let kind = UncheckedKind::Request { original_ms };
-        let event = UncheckedEvent { received_ms, kind };
-        core.filling.mark_replay(flow, event).await
+            let Some(original_ms) = by_id.into_iter().chain(by_time).min() else { continue };
+            let kind = if of_labels {
+                UncheckedKind::RequestBeforeLabel { original_ms }
+            } else {
+                UncheckedKind::Request { original_ms }
+            };
+            if core.filling.mark_replay(flow, UncheckedEvent { received_ms, kind }).await {
+                return true;
+            }
+        }
+        false
     }
 
     /// Returns the earliest time of a request with the same id that Valkey may have counted; `None` if a

@@ -57,7 +57,7 @@ pub use accepted::LostEvents;
 use book::Book;
 use claims::ImportClaims;
 use coverage::{COMPLETE, Coverages, FILLING};
-pub(crate) use doubts::{FlowMarks, UncheckedEvent, UncheckedKind};
+pub(crate) use doubts::{FlowMarks, RepeatRisk, UncheckedEvent, UncheckedKind};
 use first_events::FirstEvents;
 use imported::FirstDecisions;
 use ledger::Statement;

@@ -45,10 +45,9 @@ impl ValkeyDoubt {
         let Some(resends_until) = lost.resends_until_ms.map(TimestampMs) else { return Ok(()) };
 
         let cause = format!(
-            "events that were sent again after a restore may count twice, or the counts had a mark \
-             before the restore. To count them anew, empty Valkey and import the lost decisions. To keep \
-             the counts, accept this loss once all senders have finished resending. Until \
-             {resends_until}, new traffic that looks like a resend can open it again"
+            "events that were resent after a restore may count twice. Accept this once all resends are \
+             done, or empty Valkey and import them. New traffic can reopen it until \
+             {resends_until}: if so, accept it after that time"
         );
         let loss = possible_loss(agent, format!("{COUNTS} in Valkey since {opened}"), &cause);
 

@@ -238,8 +238,9 @@ fn check_not_in_valkey(core: &RuntimeCore, flow: &str, at_ms: i64) -> Result<(),
         return Ok(());
     }
     let detail = "these events could count twice: a node has lost records, and Valkey may have their \
-                  counts. To keep those counts and end windows_partial, import a file that has only \
-                  its header, with --complete-from. To count from your file, empty Valkey first";
+                  counts. To keep those counts and end windows_partial, accept the loss \
+                  that `verdict admin losses` lists, or import a file that has only its header, with \
+                  --complete-from. To count from your file, empty Valkey first";
     Err(RuntimeError::Invalid(detail.to_owned()))
 }
 

@@ -3,7 +3,7 @@
 //! Each such event opens a doubt, or extends the open one. An operator's acceptance covers only the events
 //! that arrived before it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
@@ -27,6 +27,8 @@ pub(crate) struct UncheckedEvent {
 pub(crate) enum UncheckedKind {
     /// A request. If it repeats another one, that one arrived at `original_ms` or later.
     Request { original_ms: i64 },
+    /// The same for a request that cannot count twice itself, but whose labels can.
+    RequestBeforeLabel { original_ms: i64 },
     /// A label, with the time of its observation and the arrival of its decision.
     Label { observed_ms: i64, decided_ms: i64 },
     /// A label of a key that has forgotten earlier ones.
@@ -34,25 +36,69 @@ pub(crate) enum UncheckedKind {
 }
 
 impl UncheckedEvent {
+    pub const fn opens_doubt(self) -> bool {
+        !matches!(self.kind, UncheckedKind::RequestBeforeLabel { .. })
+    }
+
     const fn is_request(self) -> bool {
-        matches!(self.kind, UncheckedKind::Request { .. })
+        matches!(
+            self.kind,
+            UncheckedKind::Request { .. } | UncheckedKind::RequestBeforeLabel { .. }
+        )
     }
 }
 
-/// A flow that has had a doubt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Period {
+    from_ms: i64,
+    until_ms: i64,
+}
+
+impl Period {
+    fn contains(self, at_ms: i64) -> bool {
+        (self.from_ms..=self.until_ms).contains(&at_ms)
+    }
+}
+
+/// What a node needs to recognise a repeat. Valkey has a copy, because the risk outlasts nodes and restores.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct DoubtedFlow {
-    /// The time until which an event may have counted twice, unless that is accepted.
-    until_ms: Option<i64>,
-    /// The time until which its requests may have been repeats. Their labels then have new ids.
-    requests_until_ms: Option<i64>,
+pub(crate) struct RepeatRisk {
+    /// The time until which Valkey has counts of lost records.
+    lost_ms: Option<i64>,
+    /// For each flow, the arrivals of the requests that may be repeats. Their labels have new ids.
+    suspects: BTreeMap<String, Period>,
+    /// The flows with a key that has forgotten labels.
+    busy_flows: BTreeSet<String>,
+}
+
+impl RepeatRisk {
+    pub fn merge(&mut self, other: &Self) {
+        self.lost_ms = self.lost_ms.max(other.lost_ms);
+        self.busy_flows.extend(other.busy_flows.iter().cloned());
+        for (flow, period) in &other.suspects {
+            self.add_suspects(flow, *period);
+        }
+    }
+
+    fn add_suspects(&mut self, flow: &str, added: Period) {
+        let period = self.suspects.entry(flow.to_owned()).or_insert(added);
+        period.from_ms = period.from_ms.min(added.from_ms);
+        period.until_ms = period.until_ms.max(added.until_ms);
+    }
+
+    fn is_suspect(&self, flow: &str, decided_ms: i64) -> bool {
+        self.suspects.get(flow).is_some_and(|period| period.contains(decided_ms))
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Doubts {
     /// For each node, the time until which Valkey has counts of records that it has lost.
     lost_ms: BTreeMap<u64, i64>,
-    flows: BTreeMap<String, DoubtedFlow>,
+    /// This node's suspects, and those that it has read in Valkey.
+    risk: RepeatRisk,
+    /// For each flow, the time until which an event may have counted twice, unless that is accepted.
+    doubted_ms: FlowMarks,
     /// The start of the open doubt, which names its loss.
     opened_ms: Option<i64>,
     /// The time until which events are accepted.
@@ -69,7 +115,7 @@ impl Doubts {
     }
 
     pub fn newest_loss_ms(&self) -> Option<i64> {
-        self.lost_ms.values().max().copied()
+        self.lost_ms.values().max().copied().max(self.risk.lost_ms)
     }
 
     pub fn set_lost_ms(&mut self, node: u64, until_ms: Option<i64>) {
@@ -77,14 +123,28 @@ impl Doubts {
             Some(until_ms) => self.lost_ms.insert(node, until_ms),
             None => self.lost_ms.remove(&node),
         };
+        self.forget_without_loss();
+    }
 
-        if self.lost_ms.is_empty() {
+    /// Takes what Valkey has stored, and returns this node's part of it.
+    pub fn exchange_risk(&mut self, node: u64, stored: &RepeatRisk) -> Option<RepeatRisk> {
+        // Only the node with the loss writes its time again, so that the time ends when Valkey is emptied.
+        self.risk.merge(stored);
+        self.risk.lost_ms = stored.lost_ms;
+        self.forget_without_loss();
+
+        let own = RepeatRisk { lost_ms: self.lost_ms(node), ..self.risk.clone() };
+        (own != RepeatRisk::default()).then_some(own)
+    }
+
+    fn forget_without_loss(&mut self) {
+        if self.newest_loss_ms().is_none() {
             *self = Self::default();
         }
     }
 
     pub fn doubted_ms(&self, flow: &str) -> Option<i64> {
-        self.flows.get(flow)?.until_ms
+        self.doubted_ms.get(flow).copied()
     }
 
     pub const fn opened_ms(&self) -> Option<i64> {
@@ -97,12 +157,16 @@ impl Doubts {
         let received_ms = event.received_ms;
 
         match event.kind {
-            UncheckedKind::Request { original_ms } => original_ms <= lost_ms,
+            UncheckedKind::Request { original_ms }
+            | UncheckedKind::RequestBeforeLabel { original_ms } => original_ms <= lost_ms,
             UncheckedKind::Label { observed_ms, decided_ms } => {
-                let Some(flow) = self.flows.get(flow) else { return false };
-                let may_be_resent =
-                    decided_ms > lost_ms && Some(decided_ms) <= flow.requests_until_ms;
-                observed_ms <= lost_ms || (may_be_resent && received_ms - decided_ms <= resend_ms)
+                let is_dated_before = observed_ms <= lost_ms;
+                let follows_decision = received_ms - decided_ms <= resend_ms;
+                let has_busy_key = self.risk.busy_flows.contains(flow);
+
+                (is_dated_before && has_busy_key)
+                    || (self.risk.is_suspect(flow, decided_ms)
+                        && (is_dated_before || follows_decision))
             }
             UncheckedKind::LabelOfBusyKey { span } => {
                 // Each new label of such a key looks like this, so a late acceptance covers the later ones.
@@ -113,40 +177,37 @@ impl Doubts {
         }
     }
 
-    /// Returns whether the open doubt includes an event.
+    /// Returns whether [`Self::add_event`] is not needed for an event.
     pub fn covers(&self, flow: &str, event: UncheckedEvent) -> bool {
-        let Some(flow) = self.flows.get(flow) else { return false };
-        let received_ms = Some(event.received_ms);
-        received_ms <= flow.until_ms
-            && (!event.is_request() || received_ms <= flow.requests_until_ms)
+        let is_doubted = !event.opens_doubt() || Some(event.received_ms) <= self.doubted_ms(flow);
+        is_doubted && (!event.is_request() || self.risk.is_suspect(flow, event.received_ms))
     }
 
     pub fn add_event(&mut self, flow: &str, event: UncheckedEvent, now_ms: i64) {
         let until_ms = event.received_ms + MARGIN_MS;
-        self.raise(flow, until_ms, now_ms);
+        if event.opens_doubt() {
+            self.raise(flow, until_ms, now_ms);
+        }
 
-        if let Some(flow) = self.flows.get_mut(flow).filter(|_| event.is_request()) {
-            flow.requests_until_ms = flow.requests_until_ms.max(Some(until_ms));
+        if event.is_request() {
+            self.risk.add_suspects(flow, Period { from_ms: event.received_ms, until_ms });
+        } else if matches!(event.kind, UncheckedKind::LabelOfBusyKey { .. }) {
+            self.risk.busy_flows.insert(flow.to_owned());
         }
     }
 
     pub fn raise(&mut self, flow: &str, until_ms: i64, now_ms: i64) {
         self.opened_ms.get_or_insert(now_ms);
 
-        let flow = self.flows.entry(flow.to_owned()).or_default();
-        flow.until_ms = flow.until_ms.max(Some(until_ms));
+        let known_ms = self.doubted_ms.entry(flow.to_owned()).or_insert(until_ms);
+        *known_ms = until_ms.max(*known_ms);
     }
 
     /// Ends the open doubt. A new one begins for the flows whose newest cause is after `covered_ms`.
     pub fn accept(&mut self, covered_ms: i64, newest_causes: &FlowMarks, now_ms: i64) {
         self.accepted_ms = self.accepted_ms.max(Some(covered_ms));
-        self.opened_ms = None;
-
-        for (name, flow) in &mut self.flows {
-            let has_later_cause = newest_causes.get(name).is_some_and(|at_ms| *at_ms > covered_ms);
-            flow.until_ms = flow.until_ms.filter(|_| has_later_cause);
-            self.opened_ms = self.opened_ms.or(flow.until_ms.and(Some(now_ms)));
-        }
+        self.doubted_ms.retain(|flow, _| newest_causes.get(flow) > Some(&covered_ms));
+        self.opened_ms = (!self.doubted_ms.is_empty()).then_some(now_ms);
     }
 }
 
@@ -227,6 +288,20 @@ mod tests {
     }
 
     #[test]
+    fn a_new_node_takes_the_risk_from_valkey_until_that_is_emptied() {
+        let mut first = restored();
+        assert!(!send(&mut first, 10, UncheckedKind::RequestBeforeLabel { original_ms: 0 }));
+        let stored = first.exchange_risk(1, &RepeatRisk::default()).unwrap();
+
+        let mut later = Doubts::default();
+        assert_eq!(later.exchange_risk(2, &stored).unwrap().lost_ms, None);
+        assert!(send(&mut later, 20, UncheckedKind::Label { observed_ms: 20, decided_ms: 10 }));
+
+        assert_eq!(later.exchange_risk(2, &RepeatRisk::default()), None);
+        assert!(later.is_empty());
+    }
+
+    #[test]
     fn only_a_late_acceptance_covers_later_labels_of_a_busy_key_and_no_later_restore() {
         let span = WindowSpan::new(30 * DAY_MS.cast_unsigned()).unwrap();
         let busy = UncheckedKind::LabelOfBusyKey { span };
@@ -239,6 +314,12 @@ mod tests {
 
         accept(&mut doubts, 2 * DAY_MS + 1);
         assert!(!send(&mut doubts, 3 * DAY_MS, busy));
+        assert!(send(
+            &mut doubts,
+            3 * DAY_MS,
+            UncheckedKind::Label { observed_ms: -5, decided_ms: -9 }
+        ));
+        accept(&mut doubts, 3 * DAY_MS + 1);
 
         doubts.set_lost_ms(2, Some(4 * DAY_MS));
         assert!(send(&mut doubts, 5 * DAY_MS, busy));

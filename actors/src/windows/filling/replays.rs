@@ -13,7 +13,7 @@ use verdict_supervision::{clock, spawn};
 use super::Filling;
 use super::book::Book;
 use super::coverage::partial_until_ms;
-use super::doubts::{FlowMarks, UncheckedEvent};
+use super::doubts::{FlowMarks, RepeatRisk, UncheckedEvent};
 
 /// The changes that a node makes to the marks in Valkey.
 pub(crate) struct SharedMarks {
@@ -29,7 +29,7 @@ impl Filling {
     }
 
     /// Marks the windows in Valkey that count a flow, if the event may be a repeat. Returns whether it
-    /// may.
+    /// has marked them.
     pub(crate) async fn mark_replay(self: &Arc<Self>, flow: &str, event: UncheckedEvent) -> bool {
         if !self.note_arrival(flow, event) {
             return false;
@@ -40,7 +40,7 @@ impl Filling {
             let flow = flow.to_owned();
             _ = spawn::blocking("valkey", move || filling.store_doubt(&flow, event)).await;
         }
-        true
+        event.opens_doubt()
     }
 
     /// Like [`Self::mark_replay`]. Blocking.
@@ -54,7 +54,7 @@ impl Filling {
     fn note_arrival(&self, flow: &str, event: UncheckedEvent) -> bool {
         let may_repeat =
             self.doubts.read().may_repeat(flow, event, self.journal.request_known_ms());
-        if may_repeat {
+        if may_repeat && event.opens_doubt() {
             self.note_cause(flow, event.received_ms);
         }
         may_repeat
@@ -113,6 +113,18 @@ impl Filling {
         if !book.is_stored() {
             self.announce(book);
         }
+    }
+
+    /// Takes the risk that Valkey has stored, and returns this node's part of it. Blocking.
+    pub(crate) fn exchange_risk(&self, stored: &RepeatRisk) -> Option<RepeatRisk> {
+        let mut known = self.known.lock();
+        let book = known.book.as_mut()?;
+
+        let own = book.ledger.doubts.exchange_risk(self.journal.id().node().into(), stored);
+        if !book.is_stored() {
+            self.announce(book);
+        }
+        own
     }
 
     /// Turns the marks that Valkey has from before a restore into doubts. Returns `None` without a

@@ -1,7 +1,8 @@
 //! A copy in Valkey of the marks that concern its counts.
 //!
 //! A restore replaces the nodes' ledgers, while Valkey keeps counts that they knew to be wrong. The copy
-//! lasts exactly as long as those counts, and a restored node turns it into a doubt.
+//! lasts exactly as long as those counts, and a restored node turns it into a doubt. A second hash has what
+//! any later node needs to recognise an event that is sent again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use verdict_supervision::spawn;
 
 use super::Valkey;
 use super::client::Client;
-use crate::windows::filling::FlowMarks;
+use crate::windows::filling::{FlowMarks, RepeatRisk};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The lane with the hash, which has a field for each journal.
@@ -27,6 +28,10 @@ impl Valkey {
             tokio::time::sleep(INTERVAL).await;
             let Some(client) = self.client.load_full() else { continue };
 
+            if let Err(error) = self.exchange_risk(&client).await {
+                tracing::debug!(%error, "the risk of repeats cannot be copied to Valkey");
+            }
+
             match self.exchange_marks(&client, is_first, has_stored).await {
                 Ok(Some(has_marks)) => {
                     is_first = false;
@@ -35,6 +40,36 @@ impl Valkey {
                 Ok(None) => {}
                 Err(error) => tracing::debug!(%error, "the marks cannot be copied to Valkey"),
             }
+        }
+    }
+
+    async fn exchange_risk(&self, client: &Client) -> RedisResult<()> {
+        let key = client.lane_keys(LANE).repeat_risk();
+        let own_id = self.journal.id().0;
+        let fields: BTreeMap<u64, Vec<u8>> = client.query(LANE, cmd("HGETALL").arg(&key)).await?;
+        if fields.is_empty() && !self.filling.has_counts_of_lost_records() {
+            return Ok(());
+        }
+
+        let mut stored = RepeatRisk::default();
+        for (journal, bytes) in &fields {
+            match serde_json::from_slice(bytes) {
+                Ok(risk) => stored.merge(&risk),
+                Err(error) => {
+                    tracing::debug!(%error, journal, "ignored an unreadable risk in Valkey")
+                }
+            }
+        }
+
+        let filling = Arc::clone(&self.filling);
+        let exchange = move || filling.exchange_risk(&stored);
+        let Ok(own) = spawn::blocking("valkey", exchange).await else { return Ok(()) };
+
+        let bytes = own.and_then(|own| serde_json::to_vec(&own).ok());
+        match bytes {
+            _ if bytes.as_ref() == fields.get(&own_id) => Ok(()),
+            Some(bytes) => client.query(LANE, cmd("HSET").arg(&key).arg(own_id).arg(bytes)).await,
+            None => client.query(LANE, cmd("HDEL").arg(&key).arg(own_id)).await,
         }
     }
 

@@ -85,6 +85,10 @@ impl LaneKeys<'_> {
         [self.cursors, "m"].concat()
     }
 
+    pub fn repeat_risk(self) -> String {
+        [self.cursors, "k"].concat()
+    }
+
     pub fn claims(self, window: u64) -> String {
         format!("{}f{window}", self.cursors)
     }

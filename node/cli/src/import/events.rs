@@ -9,7 +9,9 @@ use clap::Args;
 use serde::Serialize;
 use verdict_api::{IMPORT_EVENTS, ImportParameters, ImportRequest, ImportedEvent};
 use verdict_config::definition::FlowDefinition;
+use verdict_config::time::DAY_MS;
 use verdict_config::{Code, Fault, ObjectKind, TimestampMs};
+use verdict_supervision::clock;
 
 use crate::admin::changes;
 use crate::client::{HttpClient, call_with_retries};
@@ -84,6 +86,8 @@ struct Report {
     replaced: u64,
     outdated: u64,
     overlapping: u64,
+    /// Rows of the last day, which a sender may still send as requests.
+    recent: u64,
     rejected: u64,
     ignored_columns: BTreeSet<String>,
     /// The time from which the node took the history as complete.
@@ -132,6 +136,7 @@ impl Import {
         if self.events.len() == BATCH_EVENTS_MAX || self.bytes + bytes > BATCH_BYTES_MAX {
             self.send(None)?;
         }
+        self.report.recent += u64::from(clock::now().0.saturating_sub(event.at.0) < DAY_MS);
         self.events.push(event);
         self.lines.push(line);
         self.bytes += bytes;
@@ -286,6 +291,13 @@ fn print_report(report: &Report, arguments: &EventsArgs, output: &Output) {
             "events from a time in which Verdict decided {flow} itself: {}. Those that it decided \
              too now count twice",
             report.overlapping
+        ));
+    }
+    if report.recent > 0 && *imported > 0 {
+        output.warn(format!(
+            "rows of the last day: {}. Do not also send or replay them as decisions: they would \
+             count twice, even with the same id",
+            report.recent
         ));
     }
     match (arguments.complete_from, report.complete_from) {
