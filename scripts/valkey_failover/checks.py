@@ -30,6 +30,7 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "resent-outlasts-original": restores.check_resent_outlasts_original,
     "resent-payment-and-label": restores.check_resent_payment_and_label,
     "import-after-acceptance": restores.check_import_after_acceptance,
+    "restored-node-replaced": restores.check_restored_node_replaced,
     "second-restore": restores.check_second_restore,
     "backfill-after-restore": restores.check_backfill_after_restore,
     "zone-with-replica": losses.check_zone_with_replica,

@@ -239,6 +239,41 @@ def check_import_after_acceptance(stack: ExitStack, program: Path) -> None:
     node.expect("pay", "card", 1)
 
 
+def check_restored_node_replaced(stack: ExitStack, program: Path) -> None:
+    """Replacing the restored node leaves no mark, and the others still detect a resend and the loss of its counts."""
+    server = Server(stack)
+    restored = start_with_store(stack, program, server)
+    restored.put_flow("pay", "30d")
+    command(restored, "backup")
+
+    payment = {"as_of": datetime.now(UTC).isoformat(), "input": {"card": "card"}}
+    restored.call("/v1/decisions/pay", payment)
+    restore(restored)
+
+    def join(member: Node) -> Node:
+        return Node(stack, program, [server.url], {"cluster.join": member.call("/v1/admin/tokens", {})["token"]})
+
+    nodes = [join(restored), join(restored)]
+    wait("the node can stop", lambda: command(restored, "admin", "safe-to-stop", "1") is not None)
+    nodes[0].expect("pay", "card", 1)
+    restored.stop()
+
+    # This node never hears the removed one.
+    nodes.append(join(nodes[0]))
+    wait("it is removed", lambda: command(nodes[0], "admin", "members", "remove", "1", "--why", "a check") is not None)
+    for node in nodes:
+        node.expect("pay", "card", 1)
+
+    require("windows_partial" in nodes[2].call("/v1/decisions/pay", payment)["degraded"], "the resent one has no mark")
+    accept_losses(nodes[0])
+    for node in nodes:
+        node.expect("pay", "card", 2)
+
+    server.ask("flushall")
+    wait("the status names the loss", lambda: "Valkey has lost them" in nodes[2].warnings())
+    wait("the lower count has a mark", lambda: nodes[2].peek("pay", "card") == (1, ["windows_partial"]))
+
+
 def check_second_restore(stack: ExitStack, program: Path) -> None:
     """The mark of a payment that counts twice outlasts a second restore, until an operator accepts it by itself."""
     server = Server(stack)

@@ -143,6 +143,16 @@ impl Doubts {
         }
     }
 
+    /// Forgets the losses of removed members, which never announce their end. Valkey has their times.
+    pub fn retain_nodes(&mut self, is_member: impl Fn(u64) -> bool) {
+        self.lost_ms.retain(|node, _| is_member(*node));
+    }
+
+    /// Returns the time of a loss that Valkey had stored, and now lacks.
+    pub fn find_vanished_loss(&self, stored: &RepeatRisk) -> Option<i64> {
+        self.risk.lost_ms.filter(|_| stored.lost_ms.is_none())
+    }
+
     pub fn doubted_ms(&self, flow: &str) -> Option<i64> {
         self.doubted_ms.get(flow).copied()
     }
@@ -297,6 +307,8 @@ mod tests {
         assert_eq!(later.exchange_risk(2, &stored).unwrap().lost_ms, None);
         assert!(send(&mut later, 20, UncheckedKind::Label { observed_ms: 20, decided_ms: 10 }));
 
+        assert_eq!(later.find_vanished_loss(&stored), None);
+        assert_eq!(later.find_vanished_loss(&RepeatRisk::default()), Some(0));
         assert_eq!(later.exchange_risk(2, &RepeatRisk::default()), None);
         assert!(later.is_empty());
     }

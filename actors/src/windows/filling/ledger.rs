@@ -289,6 +289,18 @@ impl Ledger {
         }
     }
 
+    /// Marks the windows in Valkey, which was emptied while it alone had events until `lost_ms`.
+    pub fn lose_kept_counts(&mut self, lost_ms: i64, emptied_ms: i64, now_ms: i64) {
+        for entry in self.windows.values_mut().filter(|entry| entry.in_valkey) {
+            entry.valkey_lost_ms = entry.valkey_lost_ms.max(Some(lost_ms));
+
+            // An earlier statement that the past is complete rested on those counts.
+            if entry.statement.is_some_and(|stated| (lost_ms..emptied_ms).contains(&stated.at_ms)) {
+                entry.statement = Some(Statement { at_ms: now_ms, from_ms: now_ms });
+            }
+        }
+    }
+
     /// Moves all places into a journal that a power loss may have cut.
     pub fn cut_to(&mut self, end: Place) {
         self.flows.values_mut().for_each(|flow| flow.place = flow.place.min(end));

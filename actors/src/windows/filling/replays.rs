@@ -115,12 +115,23 @@ impl Filling {
         }
     }
 
-    /// Takes the risk that Valkey has stored, and returns this node's part of it. Blocking.
-    pub(crate) fn exchange_risk(&self, stored: &RepeatRisk) -> Option<RepeatRisk> {
+    /// Takes the risk that a Valkey from `born_ms` has stored, and returns this node's part of it. Blocking.
+    pub(crate) fn exchange_risk(&self, stored: &RepeatRisk, born_ms: i64) -> Option<RepeatRisk> {
         let mut known = self.known.lock();
         let book = known.book.as_mut()?;
+        let own_node = u64::from(self.journal.id().node());
 
-        let own = book.ledger.doubts.exchange_risk(self.journal.id().node().into(), stored);
+        // The node that lost the records detects this too, but it may have been replaced.
+        let vanished_ms = book.ledger.doubts.find_vanished_loss(stored);
+        if let Some(lost_ms) = vanished_ms.filter(|_| vanished_ms != self.lost_until_ms()) {
+            let now_ms = clock::now().0;
+            let emptied_ms = if born_ms > lost_ms { born_ms } else { now_ms };
+            book.ledger.lose_kept_counts(lost_ms, emptied_ms, now_ms);
+        }
+
+        let departures = self.peers.departures();
+        book.ledger.doubts.retain_nodes(|node| departures.iter().all(|gone| gone.node_id != node));
+        let own = book.ledger.doubts.exchange_risk(own_node, stored);
         if !book.is_stored() {
             self.announce(book);
         }

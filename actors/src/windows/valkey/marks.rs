@@ -62,7 +62,8 @@ impl Valkey {
         }
 
         let filling = Arc::clone(&self.filling);
-        let exchange = move || filling.exchange_risk(&stored);
+        let born_ms = self.born_ms();
+        let exchange = move || filling.exchange_risk(&stored, born_ms);
         let Ok(own) = spawn::blocking("valkey", exchange).await else { return Ok(()) };
 
         let bytes = own.and_then(|own| serde_json::to_vec(&own).ok());

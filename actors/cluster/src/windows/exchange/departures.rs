@@ -39,9 +39,9 @@ pub(super) fn record_removal(
     let is_complete = journal.checkpoint_windows().is_ok() && is_current;
     let holding = if is_complete { Holding::Complete } else { Holding::Partial };
     let newest_event = |flow: &str| journal.windows().newest_event(node_id, Scope::of_flow(flow));
-    // No batch shows what a silent member had not sent to Valkey.
-    let readers =
-        || state.flows.values().filter(|it| !is_current && it.flow.definition().uses_valkey());
+    // No batch shows what a member has sent to Valkey. A complete flow is listed too: a node that never
+    // heard the member reports that flow, and has no counts to pass on.
+    let readers = || state.flows.values().filter(|it| it.flow.definition().uses_valkey());
     let is_in_valkey = |flow: &str| {
         readers().any(|it| it.flow.counted_flows().iter().any(|counted| **counted == *flow))
     };
