@@ -98,9 +98,18 @@ impl FaultRunner {
         ready.map(drop).context("the original has left in place of its clone")
     }
 
+    /// Waits until a node names its holder. After a restart, its first push may come later than its readiness.
     async fn holder_of(&self, node: u64) -> Result<u64> {
-        let status = fetch(self.cluster(), node, ApiRequest::get("/v1/status")).await?;
-        status["runtime"]["journal"]["copy"]["holder"].as_u64().context("a holder")
+        let until = Instant::now() + CONVERGE_TIMEOUT;
+        loop {
+            let status = fetch(self.cluster(), node, ApiRequest::get("/v1/status")).await?;
+            if let Some(holder) = status["runtime"]["journal"]["copy"]["holder"].as_u64() {
+                return Ok(holder);
+            }
+
+            ensure!(Instant::now() < until, "node {node} names no holder");
+            tokio::time::sleep(LOOK_INTERVAL).await;
+        }
     }
 
     /// Replaces the volume of a node, and then that of its holder. In between the operator waits only
