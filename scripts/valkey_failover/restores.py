@@ -14,14 +14,18 @@ from .labels import charge_back, put_label_flow
 from .processes import KEY, Node, Server
 
 
+def attempt_command(node: Node, *words: str) -> subprocess.CompletedProcess[str]:
+    variables = {"VERDICT_API_KEY": KEY, "VERDICT_URL": f"http://127.0.0.1:{node.port}"}
+    return subprocess.run(
+        [node.program, *words], cwd=node.folder, env=os.environ | variables, capture_output=True, text=True, check=False
+    )
+
+
 def command(node: Node, *words: str) -> str:
     """Returns what the command prints on standard error."""
-    variables = {"VERDICT_API_KEY": KEY, "VERDICT_URL": f"http://127.0.0.1:{node.port}"}
-    done = subprocess.run(
-        [node.program, *words], cwd=node.folder, env=os.environ | variables, capture_output=True, check=False
-    )
-    require(done.returncode == 0, f"{words} failed: {done.stderr!r}")
-    return done.stderr.decode()
+    done = attempt_command(node, *words)
+    require(done.returncode == 0, f"{words} failed: {done.stderr}")
+    return done.stderr
 
 
 def start_with_store(stack: ExitStack, program: Path, server: Server) -> Node:
@@ -254,24 +258,39 @@ def check_restored_node_replaced(stack: ExitStack, program: Path) -> None:
         return Node(stack, program, [server.url], {"cluster.join": member.call("/v1/admin/tokens", {})["token"]})
 
     nodes = [join(restored), join(restored)]
-    wait("the node can stop", lambda: command(restored, "admin", "safe-to-stop", "1") is not None)
+    wait("the node can stop", lambda: attempt_command(restored, "admin", "safe-to-stop", "1").returncode == 0)
     nodes[0].expect("pay", "card", 1)
     restored.stop()
 
     # This node never hears the removed one.
     nodes.append(join(nodes[0]))
-    wait("it is removed", lambda: command(nodes[0], "admin", "members", "remove", "1", "--why", "a check") is not None)
+    removal = ["admin", "members", "remove", "1", "--why", "a check"]
+    wait("the node is removed", lambda: attempt_command(nodes[0], *removal).returncode == 0)
     for node in nodes:
         node.expect("pay", "card", 1)
 
     require("windows_partial" in nodes[2].call("/v1/decisions/pay", payment)["degraded"], "the resent one has no mark")
-    accept_losses(nodes[0])
-    for node in nodes:
-        node.expect("pay", "card", 2)
+    wait("Valkey has the mark", lambda: server.ask("keys vd{00}:*:cm").strip())
+
+    # The doubt outlasts the node that has raised it.
+    command(nodes[0], "admin", "members", "retire", str(nodes[2].call("/v1/status")["node_id"]), "--why", "a check")
+    nodes.pop().stop()
+    wait("another node has the doubt", lambda: any("may repeat them" in node.warnings() for node in nodes))
+
+    def accept_and_peek() -> bool:
+        if list_open_losses(nodes[0]):
+            accept_losses(nodes[0])
+        return all(node.peek("pay", "card") == (2, []) for node in nodes)
+
+    wait("the marks end", accept_and_peek)
+
+    (nodes[0].folder / "lost.csv").write_text(f"id,time,card\nlost,{payment['as_of']},card\n")
+    refusal = attempt_command(nodes[0], "import", "events", "lost.csv", "--flow", "pay").stderr
+    require("could count twice" in refusal, f"the lost payment is imported: {refusal}")
 
     server.ask("flushall")
-    wait("the status names the loss", lambda: "Valkey has lost them" in nodes[2].warnings())
-    wait("the lower count has a mark", lambda: nodes[2].peek("pay", "card") == (1, ["windows_partial"]))
+    wait("the status names the loss", lambda: "Valkey has lost them" in nodes[1].warnings())
+    wait("the lower count has a mark", lambda: nodes[1].peek("pay", "card") == (1, ["windows_partial"]))
 
 
 def check_second_restore(stack: ExitStack, program: Path) -> None:

@@ -14,6 +14,7 @@ use super::Filling;
 use super::book::Book;
 use super::coverage::partial_until_ms;
 use super::doubts::{FlowMarks, RepeatRisk, UncheckedEvent};
+use crate::windows::peers::WindowPeer;
 
 /// The changes that a node makes to the marks in Valkey.
 pub(crate) struct SharedMarks {
@@ -101,12 +102,12 @@ impl Filling {
 
     /// Records that a backfill sends events, which it may also have sent before the restore. Blocking.
     pub(super) fn note_backfill(&self, flow: &str) {
-        let Some(lost_ms) = self.lost_until_ms() else { return };
         let Some(book) = &mut self.known.lock().book else { return };
 
-        if book.ledger.valkey_knows_more {
+        if let Some(lost_ms) = book.ledger.doubts.newest_loss_ms() {
             self.raise_doubt(book, flow, lost_ms);
-        } else {
+        }
+        if self.lost_until_ms().is_some() && !book.ledger.valkey_knows_more {
             book.ledger.refilled.insert(flow.to_owned());
         }
 
@@ -129,8 +130,7 @@ impl Filling {
             book.ledger.lose_kept_counts(lost_ms, emptied_ms, now_ms);
         }
 
-        let departures = self.peers.departures();
-        book.ledger.doubts.retain_nodes(|node| departures.iter().all(|gone| gone.node_id != node));
+        book.ledger.doubts.retain_nodes(|node| !self.is_removed(node));
         let own = book.ledger.doubts.exchange_risk(own_node, stored);
         if !book.is_stored() {
             self.announce(book);
@@ -138,7 +138,11 @@ impl Filling {
         own
     }
 
-    /// Turns the marks that Valkey has from before a restore into doubts. Returns `None` without a
+    fn is_removed(&self, node: u64) -> bool {
+        self.peers.departures().iter().any(|gone| gone.node_id == node)
+    }
+
+    /// Turns the marks of a removed node, or from before a restore, into doubts. Returns `None` without a
     /// window key. Blocking.
     pub(crate) fn adopt_marks(
         &self,
@@ -152,11 +156,20 @@ impl Filling {
         // An old copy of a state folder has the same journal, and has forgotten its later marks.
         let may_be_old_copy = is_first && self.lost_until_ms() > book.ledger.accepted_ms;
 
+        // A new node cannot tell whose marks are orphans until it has heard all members.
+        let is_heard = |peer: &WindowPeer| book.ledger.writers.contains_key(&peer.node_id);
+        let knows_members =
+            self.peers.roster_version() > 0 && self.peers.roster().iter().all(is_heard);
+        let has_loss = book.ledger.doubts.newest_loss_ms().is_some();
+        let may_adopt = book.ledger.valkey_knows_more || (has_loss && knows_members);
+
         let mut adopted = Vec::new();
         for (journal, marks) in stored {
-            let is_of_member = book.ledger.writers.values().any(|writer| *writer == journal);
+            let mut writers = book.ledger.writers.iter();
+            let is_of_member =
+                writers.any(|(node, written)| *written == journal && !self.is_removed(*node));
             let is_forgotten = if journal == own_id { may_be_old_copy } else { !is_of_member };
-            if !is_forgotten || !book.ledger.valkey_knows_more {
+            if !is_forgotten || !may_adopt {
                 continue;
             }
 

@@ -147,12 +147,15 @@ impl Filling {
 
     /// Returns whether a Valkey that began at `born_ms` may have an event whose record is lost.
     pub(crate) fn may_be_only_in_valkey(&self, flow: &str, at_ms: i64, born_ms: i64) -> bool {
+        let of_any_node_ms = self.doubts.read().newest_loss_ms();
         let known = self.known.lock();
         let entries = known.book.iter().flat_map(|book| book.ledger.windows.values());
         let mut counting = entries
             .filter(|it| it.in_valkey && it.stopped.is_none() && it.flow.as_deref() == Some(flow));
         counting.any(|entry| {
-            let Some(lost_ms) = entry.lost_ms.filter(|lost_ms| born_ms < *lost_ms) else {
+            let Some(lost_ms) =
+                entry.lost_ms.max(of_any_node_ms).filter(|lost_ms| born_ms < *lost_ms)
+            else {
                 return false;
             };
             // Lost imports have any time. After the statement, an older event is new history.

@@ -88,7 +88,7 @@ impl Valkey {
 
         let key = client.lane_keys(LANE).marks();
         let mut stored = BTreeMap::new();
-        if is_first || self.filling.lost_until_ms().is_some() {
+        if is_first || self.filling.has_counts_of_lost_records() {
             let fields: BTreeMap<u64, Vec<u8>> =
                 client.query(LANE, cmd("HGETALL").arg(&key)).await?;
             for (journal, bytes) in fields {
