@@ -273,7 +273,7 @@ def check_restored_node_replaced(stack: ExitStack, program: Path) -> None:
     wait("Valkey has the mark", lambda: server.ask("keys vd{00}:*:cm").strip())
 
     # The doubt outlasts the node that has raised it.
-    command(nodes[0], "admin", "members", "retire", str(nodes[2].call("/v1/status")["node_id"]), "--why", "a check")
+    command(nodes[0], "admin", "members", "retire", "4", "--why", "a check")
     nodes.pop().stop()
     wait("another node has the doubt", lambda: any("may repeat them" in node.warnings() for node in nodes))
 
