@@ -298,6 +298,8 @@ fn a_stop_holds_until_the_node_may_have_started_again() {
     // A silent address looks like a node that decides behind a partition.
     let silent = std::net::TcpListener::bind(&site.peer_addresses[0]).unwrap();
     eventually(check, |reasons| reasons.contains("cut off"));
+    // One timeout can give that reason, but the stop holds until a new start could have decided.
+    site.wait_partial(2, true);
     drop(silent);
     site.destroy(0);
     site.start(&[0]);
