@@ -317,7 +317,7 @@ impl Recording {
         DecisionRecord::with_sensitive(open, sensitive).map_err(record_error)
     }
 
-    fn decode_open(&self, bytes: &[u8]) -> Result<OpenRecord, RuntimeError> {
+    pub(crate) fn decode_open(&self, bytes: &[u8]) -> Result<OpenRecord, RuntimeError> {
         let Some(flow) = OpenRecord::stored_flow(bytes) else {
             return OpenRecord::decode(bytes).map_err(record_error);
         };

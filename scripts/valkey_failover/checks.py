@@ -31,6 +31,7 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "resent-payment-and-label": restores.check_resent_payment_and_label,
     "import-after-acceptance": restores.check_import_after_acceptance,
     "restored-node-replaced": restores.check_restored_node_replaced,
+    "retry-at-new-node": restores.check_retry_at_new_node,
     "second-restore": restores.check_second_restore,
     "backfill-after-restore": restores.check_backfill_after_restore,
     "zone-with-replica": losses.check_zone_with_replica,

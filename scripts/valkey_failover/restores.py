@@ -243,6 +243,32 @@ def check_import_after_acceptance(stack: ExitStack, program: Path) -> None:
     node.expect("pay", "card", 1)
 
 
+def check_retry_at_new_node(stack: ExitStack, program: Path) -> None:
+    """Payments of a backup count once, although their retries go to a node that has joined after the restore."""
+    server = Server(stack)
+    restored = start_with_store(stack, program, server)
+    restored.put_flow("pay", "30d")
+
+    # More than the key itself can recognise.
+    payments = [{"request_id": f"pay-{number}", "input": {"card": "card"}} for number in range(40)]
+    for payment in payments:
+        restored.call("/v1/decisions/pay", payment)
+    command(restored, "backup")
+    restore(restored)
+
+    joined = Node(stack, program, [server.url], {"cluster.join": restored.call("/v1/admin/tokens", {})["token"]})
+    for payment in payments:
+        joined.call("/v1/decisions/pay", payment)
+    restored.pay("pay", ["card"] * 20)
+
+    def accept_and_peek() -> bool:
+        if list_open_losses(restored):
+            accept_losses(restored)
+        return all(node.peek("pay", "card") == (60, []) for node in (restored, joined))
+
+    wait("each payment counts once", accept_and_peek)
+
+
 def check_restored_node_replaced(stack: ExitStack, program: Path) -> None:
     """Replacing the restored node leaves no mark, and the others still detect a resend and the loss of its counts."""
     server = Server(stack)

@@ -31,6 +31,7 @@ pub(crate) const DUTIES: &[DutyRow<Cluster>] = &[
     always::<crate::windows::exchange::ExchangeWindows>(),
     always::<crate::windows::exchange::FetchRemovedWindows>().lasting_hours(1),
     always::<crate::windows::exchange::BackfillFromMembers>().lasting_hours(1),
+    always::<crate::windows::exchange::AnnounceRequests>().lasting_hours(1),
     always::<crate::windows::exact::ChooseHomes>(),
     always::<connections::CloseConnections>(),
     always::<status_metrics::RecordMetrics>(),

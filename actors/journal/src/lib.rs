@@ -463,6 +463,20 @@ impl Journal {
         self.core().known_outcome(outcome)
     }
 
+    /// Returns the decision of the newest stored outcome with a client's id. Blocking.
+    ///
+    /// # Errors
+    /// An index cannot be read.
+    pub fn decision_of_outcome(&self, id: &str) -> Result<Option<DecisionId>, JournalError> {
+        let Some((_, row)) = self.core().find_outcome(content_hash(id.as_bytes()))? else {
+            return Ok(None);
+        };
+
+        // The target may also be the hash of a unit.
+        let target = DecisionId(row.target);
+        Ok(self.contains(target)?.then_some(target))
+    }
+
     /// Returns the reported outcomes of a decision or unit, oldest first; at most 1,000.
     ///
     /// # Errors

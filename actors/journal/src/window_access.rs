@@ -93,6 +93,12 @@ impl Journal {
         Ok(())
     }
 
+    /// Returns whether [`Self::share_windows`] is on.
+    #[must_use]
+    pub fn shares_windows(&self) -> bool {
+        self.core().keys.window_key().is_some_and(|key| key.is_shared)
+    }
+
     /// Makes this node's batches name their offset in the journal. Blocking.
     pub fn start_window_offsets(&self) {
         let writer = self.core().writer.lock();

@@ -19,7 +19,9 @@ use verdict_supervision::spawn;
 use crate::Records;
 use crate::erasure::Erasure;
 use crate::erasures::{ErasureRequest, ErasureResponse};
-use crate::outcomes::{Arrival, OutcomeReceipt, OutcomeRequest, ReceiptState, is_refusal};
+use crate::outcomes::{
+    Arrival, OutcomeReceipt, OutcomeRequest, ReceiptState, count_at_doubles, is_refusal,
+};
 
 /// Maximum number of entries, and of their bytes, in one batch.
 const BATCH_MAX: usize = 500;
@@ -180,11 +182,20 @@ pub(crate) async fn deliver_to(
     if outcomes.is_empty() {
         return Ok(());
     }
-    let whole = deliver_outcomes(cluster, runtime, node_id, member, &outcomes).await?;
+    if !member {
+        cluster.keep_with_doubles(runtime, &mut outcomes).await?;
+    }
+
+    let whole = outcomes.is_empty()
+        || deliver_outcomes(cluster, runtime, node_id, member, &outcomes).await?;
     if !whole {
         // A rejected outcome must not delay the others.
         for outcome in outcomes.chunks(1) {
             if !deliver_outcomes(cluster, runtime, node_id, member, outcome).await? {
+                if outcome.iter().all(|outcome| outcome.is_forwarded) {
+                    count_at_doubles(runtime, outcome).await?;
+                }
+
                 metrics::counter!("verdict_outbox_refused_total").increment(1);
                 tracing::warn!(
                     node_id,

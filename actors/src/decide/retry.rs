@@ -3,8 +3,7 @@
 //! Batches of windows announce which member decided a `request_id`. Only that member has the
 //! record, so this node asks it. If it is silent, the retry reads the windows as its first attempt
 //! did. A retry that overtakes the batch is decided twice, and the journal takes the later event out
-//! of the windows. No batch announces the decisions of a restored cluster, so they are found in the
-//! inherited journals.
+//! of the windows. The heir of a journal announces its requests, and responds for it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,7 +20,7 @@ use super::Decision;
 use super::windows::Read;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::recording::{ReadWindows, Recording, RequestTurn};
+use crate::recording::{DecisionResponse, ReadWindows, Recording, RequestTurn};
 use crate::windows::causes::Cause;
 use crate::windows::peers::{FirstResponse, Retry};
 use crate::windows::readings::Reading;
@@ -54,6 +53,23 @@ const fn can_subtract(function: WindowFunction) -> bool {
 }
 
 impl RuntimeCore {
+    /// Returns the response to a request that an inherited journal has.
+    pub(crate) fn inherited_response(
+        &self,
+        flow: &str,
+        request_id: &str,
+        body_sha256: &[u8; 32],
+    ) -> Result<Option<DecisionResponse>, RuntimeError> {
+        let inherited: Vec<_> = self.journals.inherited.read().values().cloned().collect();
+
+        for old in inherited.into_iter().map(|journal| Recording { journal }) {
+            if let Some(response) = old.known_response(flow, request_id, body_sha256)? {
+                return Ok(Some(response));
+            }
+        }
+        Ok(None)
+    }
+
     /// Returns the earlier attempt of a request, with `as_of` if the client has chosen the time. Call
     /// it after the read of the windows: a request is known no later than its events.
     pub(super) fn first_attempt(
@@ -145,15 +161,15 @@ impl Decision<'_> {
             (self.core.recording.journal.windows(), verdict_supervision::clock::now());
         let request = self.shared_request.filter(|_| !peers.is_alone());
         let first = request.and_then(|request| store.first_decision(request, now));
+        let first = first.filter(|first| !first.is_inherited());
         let Some((first, source)) = first.and_then(|it| Some((it, peers.first_decisions()?)))
         else {
-            let inherited: Vec<_> = self.core.journals.inherited.read().values().cloned().collect();
-            for old in inherited.into_iter().map(|journal| Recording { journal }) {
-                if let Some(response) = old.known_response(flow.name(), request_id, &body_sha256)? {
-                    return Ok(RequestTurn::Decided(Box::new(response)));
-                }
-            }
-            return Ok(RequestTurn::Reserved(guard));
+            return Ok(
+                match self.core.inherited_response(flow.name(), request_id, &body_sha256)? {
+                    Some(response) => RequestTurn::Decided(Box::new(response)),
+                    None => RequestTurn::Reserved(guard),
+                },
+            );
         };
         let announced = peers.readings.of_decision(DecisionId(first.decision));
         if announced.is_some_and(|(body, _)| body != self.shared_body()) {

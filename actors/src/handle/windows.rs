@@ -1,5 +1,6 @@
 //! The handle for velocity windows.
 
+mod announcements;
 pub(crate) mod exact;
 pub(crate) mod exchange;
 pub(crate) mod filling;

@@ -12,6 +12,9 @@ use crate::{NodeId, Request, Scope, StoreOptions};
 /// Entries of a chunk. A snapshot shares full chunks instead of copying them.
 const CHUNK_ENTRIES: usize = 1_024;
 
+/// The origin of a first decision in an inherited journal. After a restore, a member can have its node's id.
+const INHERITED_ORIGIN: NodeId = 0;
+
 /// The first decision that another node made for a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FirstDecision {
@@ -19,6 +22,14 @@ pub struct FirstDecision {
     pub origin: NodeId,
     /// Its id.
     pub decision: u128,
+}
+
+impl FirstDecision {
+    /// Returns whether a journal that this node has inherited holds it.
+    #[must_use]
+    pub const fn is_inherited(&self) -> bool {
+        self.origin == INHERITED_ORIGIN
+    }
 }
 
 /// The data of an own request beside its hash and decision.
@@ -119,6 +130,15 @@ const fn is_one_request(one: Request, other: Request, options: &StoreOptions) ->
     time_ms(one.decision).abs_diff(time_ms(other.decision)) <= options.request_ms
 }
 
+/// Returns whether a decision is the first one of a known request, or a later use of its id.
+const fn replaces(request: Request, known: Request, options: &StoreOptions) -> bool {
+    if is_one_request(known, request, options) {
+        request.decision < known.decision
+    } else {
+        request.decision > known.decision
+    }
+}
+
 fn is_remembered(decision: u128, now: TimestampMs, request_ms: u64) -> bool {
     let until_ms = time_ms(decision).saturating_add(request_ms);
     now.0 <= i64::try_from(until_ms).unwrap_or(i64::MAX)
@@ -153,16 +173,30 @@ impl Requests {
         {
             self.add_double(own.decision, options);
         }
-        let is_first = self.others.get(request.hash).is_none_or(|(known, _)| {
-            if is_one_request(known, request, options) {
-                request.decision < known.decision
-            } else {
-                request.decision > known.decision
-            }
-        });
-        if is_first {
+        if self.others.get(request.hash).is_none_or(|(known, _)| replaces(request, known, options))
+        {
             self.others.push(request, origin, options.requests_max);
         }
+    }
+
+    /// Adds a request whose record this node has, although it has not announced it.
+    pub fn add_missed(
+        &mut self,
+        request: Request,
+        announcement: Announcement,
+        is_inherited: bool,
+        options: &StoreOptions,
+    ) {
+        if let Some((known, _)) = self.own.get(request.hash) {
+            if !replaces(request, known, options) {
+                return;
+            }
+            if is_inherited {
+                // This node has decided a retry before it inherited the first decision.
+                self.add_other(request, INHERITED_ORIGIN, options);
+            }
+        }
+        self.add_own(request, announcement, true, options);
     }
 
     fn add_double(&mut self, decision: u128, options: &StoreOptions) {

@@ -10,6 +10,8 @@ mod exchange;
 mod features;
 #[path = "regions/fill.rs"]
 mod fill;
+#[path = "regions/heirs.rs"]
+mod heirs;
 #[path = "regions/idle.rs"]
 mod idle;
 #[path = "regions/language.rs"]

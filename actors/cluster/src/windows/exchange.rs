@@ -11,6 +11,7 @@
 //! so a restart, a healed partition and a join are the same request, and no origin keeps a queue.
 
 mod absence;
+mod announcements;
 mod backfill;
 mod departures;
 mod key;
@@ -35,6 +36,7 @@ use verdict_windows::Origin;
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::windows::links::task_error;
 use crate::{Cluster, ClusterError};
+pub(crate) use announcements::AnnounceRequests;
 pub(crate) use backfill::BackfillFromMembers;
 pub(crate) use key::KeepWindowKey;
 pub(crate) use receiver::ExchangeWindows;

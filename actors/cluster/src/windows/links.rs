@@ -53,6 +53,8 @@ pub(crate) struct Exchange {
     pub(crate) proposed_key: Mutex<Option<[u8; 32]>>,
     /// Whether the journal keeps track of its changes for other members.
     pub(crate) is_sharing: AtomicBool,
+    /// Whether the journal has begun to share since this start, and so has unannounced requests.
+    pub(crate) was_alone: AtomicBool,
     pub(crate) links: Mutex<BTreeMap<u64, Link>>,
     /// Ends the pause of this node's links after a failure, when a member is back.
     pub(crate) member_returned: tokio::sync::Notify,
@@ -87,6 +89,7 @@ impl Exchange {
             threads: tokio::runtime::Handle::current(),
             proposed_key: Mutex::default(),
             is_sharing: AtomicBool::new(false),
+            was_alone: AtomicBool::new(false),
             links: Mutex::default(),
             member_returned: tokio::sync::Notify::new(),
             departure_reported: tokio::sync::Notify::new(),
@@ -103,6 +106,8 @@ impl Exchange {
     pub(crate) async fn start_sharing(&self, runtime: &Handle) -> Result<(), ClusterError> {
         if !self.is_sharing.load(Ordering::Acquire) {
             let journal = runtime.windows().window_journal().clone();
+            self.was_alone.fetch_or(!journal.shares_windows(), Ordering::AcqRel);
+
             let shared = self.run_blocking(move || journal.share_windows(true)).await?;
             shared.map_err(RuntimeError::from)?;
             self.is_sharing.store(true, Ordering::Release);

@@ -46,7 +46,7 @@ impl ValkeyDoubt {
 
         let cause = format!(
             "events that were resent after a restore may count twice. Accept this once all resends are \
-             done, or empty Valkey and import them. New traffic can reopen it until \
+             done. For exact counts, first empty Valkey and import the lost events. New traffic can reopen it until \
              {resends_until}: if so, accept it after that time"
         );
         let loss = possible_loss(agent, format!("{COUNTS} in Valkey since {opened}"), &cause);

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use verdict_actors::Handle;
 use verdict_actors::outbox::OutboxEntry;
+use verdict_actors::{Handle, NewOutcomeInput};
 use verdict_cluster::ClusterError;
 use verdict_journal::DecisionId;
 
@@ -29,4 +29,45 @@ impl Records {
         }
         Ok(())
     }
+
+    /// Removes the forwarded outcomes whose first decisions no journal has, and counts their labels.
+    /// The node of these decisions must be removed.
+    pub(crate) async fn keep_with_doubles(
+        &self,
+        runtime: &Handle,
+        outcomes: &mut Vec<NewOutcomeInput>,
+    ) -> Result<(), ClusterError> {
+        let forwarded = outcomes.iter().filter(|outcome| outcome.is_forwarded);
+        let firsts: Vec<DecisionId> = forwarded.filter_map(NewOutcomeInput::decision).collect();
+        if firsts.is_empty() {
+            return Ok(());
+        }
+
+        let absent = runtime.outcomes().absent_records(firsts).await?;
+        let mut lost: Vec<DecisionId> = absent.into_iter().map(DecisionId).collect();
+        let located = self.locate(runtime, lost.clone(), None).await;
+        lost.retain(|first| !located.contains_key(first));
+
+        let is_lost = |outcome: &mut NewOutcomeInput| {
+            outcome.is_forwarded && outcome.decision().is_some_and(|first| lost.contains(&first))
+        };
+        let kept: Vec<NewOutcomeInput> = outcomes.extract_if(.., is_lost).collect();
+        count_at_doubles(runtime, &kept).await
+    }
+}
+
+/// Counts the labels of forwarded outcomes whose first decisions are lost.
+pub(crate) async fn count_at_doubles(
+    runtime: &Handle,
+    forwarded: &[NewOutcomeInput],
+) -> Result<(), ClusterError> {
+    if forwarded.is_empty() {
+        return Ok(());
+    }
+
+    for journal in runtime.journals().owned() {
+        let opened = runtime.journals().open(journal.id()).await?;
+        opened.outcomes().count_at_doubles(forwarded.to_vec()).await?;
+    }
+    Ok(())
 }

@@ -58,6 +58,28 @@ impl Outcomes<'_> {
         self.handle.blocking("outcomes", read).await
     }
 
+    /// Counts the labels of forwarded outcomes at their doubles, because the first decisions are lost.
+    ///
+    /// # Errors
+    /// An error of the journal.
+    pub async fn count_at_doubles(
+        self,
+        forwarded: Vec<NewOutcomeInput>,
+    ) -> Result<(), RuntimeError> {
+        let count = move |core: &RuntimeCore| {
+            for outcome in &forwarded {
+                let double = core.recording.journal.decision_of_outcome(&outcome.id)?;
+                if let Some((double, first)) = double.zip(outcome.decision()) {
+                    super::labels::count_for_lost(core, double, first)?;
+                }
+            }
+            Ok(())
+        };
+
+        self.handle.blocking("outcomes", count).await?;
+        Ok(self.core.journals.own.sync_all_written().await?)
+    }
+
     /// Returns what two decisions of one request should share; `None` for a record that is absent,
     /// erased or unreadable.
     ///

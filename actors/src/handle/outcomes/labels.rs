@@ -39,20 +39,39 @@ pub(super) fn select_counted(
 /// with the outcomes. Blocking.
 pub(super) fn count_labels(core: &RuntimeCore, outcomes: NewOutcomes) -> Result<(), RuntimeError> {
     for (id, new) in outcomes {
-        match count_label(core, id, new) {
-            // No retry would repair the record, and an error would block the sender's outbox.
-            Err(error) if error.code() == Code::StateDamaged => count_uncounted("corrupted"),
-            result => result?,
-        }
+        skip_corrupted(count_label(core, id, Cause::NewOutcomes(new)))?;
     }
     Ok(())
 }
 
-fn count_label(
+/// Writes the window events of a double's label, in place of its lost first decision. Blocking.
+pub(super) fn count_for_lost(
     core: &RuntimeCore,
-    id: DecisionId,
-    new: Vec<TimedOutcome>,
+    double: DecisionId,
+    first: DecisionId,
 ) -> Result<(), RuntimeError> {
+    skip_corrupted(count_label(core, double, Cause::FirstIsLost(first)))
+}
+
+/// No retry would repair the record, and an error would block the sender's outbox.
+fn skip_corrupted(result: Result<(), RuntimeError>) -> Result<(), RuntimeError> {
+    match result {
+        Err(error) if error.code() == Code::StateDamaged => {
+            count_uncounted("corrupted");
+            Ok(())
+        }
+        result => result,
+    }
+}
+
+/// The reason to count a decision's label.
+enum Cause {
+    NewOutcomes(Vec<TimedOutcome>),
+    /// The decision is a double, and no journal has this first decision.
+    FirstIsLost(DecisionId),
+}
+
+fn count_label(core: &RuntimeCore, id: DecisionId, cause: Cause) -> Result<(), RuntimeError> {
     let _erasures = core.journals.own.delay_erasures();
 
     let journal = &core.recording.journal;
@@ -67,7 +86,11 @@ fn count_label(
         return Ok(());
     }
     // The first decision of the request gets the same outcomes, and counts them.
-    if super::doubles::first_decision(core, id)?.is_some() {
+    let lost = match cause {
+        Cause::NewOutcomes(_) => None,
+        Cause::FirstIsLost(first) => Some(first),
+    };
+    if super::doubles::first_decision(core, id)? != lost {
         return Ok(());
     }
 
@@ -78,8 +101,13 @@ fn count_label(
     }
 
     let mut outcomes = stored_outcomes(journal, id)?;
-    let first_new = outcomes.len();
-    outcomes.extend(new);
+    let first_new = if lost.is_some() { 0 } else { outcomes.len() };
+    if let Cause::NewOutcomes(new) = cause {
+        outcomes.extend(new);
+    }
+
+    // Each new outcome of a double takes out the events that are stored under the double's id.
+    let id = lost.unwrap_or(id);
     let labels = if stored.is_import() {
         let Some(row) = ImportedRow::read(&stored, journal, &core.serving.state()) else {
             count_uncounted("corrupted");
@@ -102,6 +130,9 @@ fn count_label(
     for label in standing.filter(|label| is_new(label.outcome)) {
         // The node that is gone may have counted the label, and lost only the outcome.
         if journal.role() != JournalRole::Own && journal.window_events_once(label.once)?.is_some() {
+            continue;
+        }
+        if lost.is_some() && core.journals.own.window_events_once(label.once)?.is_some() {
             continue;
         }
 

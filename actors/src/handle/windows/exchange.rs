@@ -51,7 +51,14 @@ impl<'a> Windows<'a> {
                 }
                 Ok(FirstResponse::Found(response))
             }
-            Ok(RequestTurn::Reserved(_)) => Ok(FirstResponse::Unknown),
+            Ok(RequestTurn::Reserved(_)) => {
+                match self.core.inherited_response(flow, request_id, body_sha256) {
+                    Ok(Some(response)) => Ok(FirstResponse::Found(Box::new(response))),
+                    Ok(None) => Ok(FirstResponse::Unknown),
+                    Err(RuntimeError::RequestIdConflict(_)) => Ok(FirstResponse::Conflict),
+                    Err(error) => Err(error),
+                }
+            }
             Err(RuntimeError::RequestIdConflict(_)) => Ok(FirstResponse::Conflict),
             Err(error) => Err(error),
         }

@@ -4,8 +4,9 @@ use verdict_config::{TimestampMs, Value};
 use verdict_rules::window::WindowReading;
 
 use super::WindowStore;
+use crate::requests::Announcement;
 use crate::series::{Cell, OWN, Slot, View};
-use crate::{Origin, Query};
+use crate::{Origin, Query, Request, Scope};
 
 impl WindowStore {
     /// Returns origin and id of the first known decision for a request's hash, which may be an own one.
@@ -16,6 +17,20 @@ impl WindowStore {
         let other = state.requests.first(request, now, request_ms);
         let other = other.map(|first| (Origin::Member(first.origin), first.decision));
         own.into_iter().chain(other).min_by_key(|(_, decision)| *decision)
+    }
+
+    /// Makes batches announce a request that this node can respond to, but has not recorded while it
+    /// shared its windows. Repeats change nothing that a receiver sees.
+    pub fn announce_missed(&self, scope: Scope, request: Request, is_inherited: bool) {
+        let state = &mut *self.state.lock();
+        let announcement = Announcement { sequence: state.next_sequence(), scope };
+        state.requests.add_missed(request, announcement, is_inherited, &self.options);
+    }
+
+    /// Returns how many requests of one journal may be announced so, and still leave room for new ones.
+    #[must_use]
+    pub const fn missed_requests_max(&self) -> usize {
+        self.options.requests_max / 2
     }
 
     /// Forgets another node's decision for a request, because that node has lost its record. The

@@ -61,7 +61,7 @@ fn wait_partial(cluster: &Regions, id: u64, flow: &str, is_partial: bool) -> Jso
 }
 
 /// Waits for a loss, and accepts all.
-fn accept_losses(cluster: &Regions) {
+pub(super) fn accept_losses(cluster: &Regions) {
     let list =
         eventually(|| cluster.get(1, "/v1/admin/losses").body, |list| list["losses"] != json!([]));
     let ids: Vec<&Json> =
@@ -290,7 +290,7 @@ fn a_backfill_reads_the_replica_of_a_member_that_is_away_and_counts_nothing_twic
     assert_complete(&cluster, &[1, other], 2);
 }
 
-fn wait_safe_to_stop(cluster: &Regions, id: u64) {
+pub(super) fn wait_safe_to_stop(cluster: &Regions, id: u64) {
     let path = format!("/v1/admin/safe-to-stop?node={id}");
     eventually(|| cluster.get(1, &path).body, |check| check["safe"] == true);
 }
