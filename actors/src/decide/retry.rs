@@ -162,15 +162,16 @@ impl Decision<'_> {
         let request = self.shared_request.filter(|_| !peers.is_alone());
         let first = request.and_then(|request| store.first_decision(request, now));
         let first = first.filter(|first| !first.is_inherited());
-        let Some((first, source)) = first.and_then(|it| Some((it, peers.first_decisions()?)))
-        else {
-            return Ok(
-                match self.core.inherited_response(flow.name(), request_id, &body_sha256)? {
-                    Some(response) => RequestTurn::Decided(Box::new(response)),
-                    None => RequestTurn::Reserved(guard),
-                },
-            );
-        };
+        let first = first.and_then(|first| Some((first, peers.first_decisions()?)));
+
+        if first.as_ref().is_none_or(|(first, _)| first.is_relayed)
+            && let Some(response) =
+                self.core.inherited_response(flow.name(), request_id, &body_sha256)?
+        {
+            return Ok(RequestTurn::Decided(Box::new(response)));
+        }
+        let Some((first, source)) = first else { return Ok(RequestTurn::Reserved(guard)) };
+
         let announced = peers.readings.of_decision(DecisionId(first.decision));
         if announced.is_some_and(|(body, _)| body != self.shared_body()) {
             return Err(RuntimeError::RequestIdConflict(request_id.to_owned()));

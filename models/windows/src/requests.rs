@@ -15,6 +15,15 @@ const CHUNK_ENTRIES: usize = 1_024;
 /// The origin of a first decision in an inherited journal. After a restore, a member can have its node's id.
 const INHERITED_ORIGIN: NodeId = 0;
 
+/// The origin of a decision that its node has lost with its counts. A relay may name it again.
+const FORGOTTEN_ORIGIN: NodeId = 1 << 61;
+
+/// Set in the stored origin of a request that came with the counts of a removed member.
+const RELAYED_BIT: NodeId = 1 << 62;
+
+/// Maximum entries that one page of a relay visits, which bounds the time under the store's lock.
+const RELAY_VISITS_MAX: u64 = 65_536;
+
 /// The first decision that another node made for a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FirstDecision {
@@ -22,6 +31,8 @@ pub struct FirstDecision {
     pub origin: NodeId,
     /// Its id.
     pub decision: u128,
+    /// Whether only a relay has named it, so that its record may be lost or inherited.
+    pub is_relayed: bool,
 }
 
 impl FirstDecision {
@@ -63,9 +74,12 @@ impl<T: Copy> Log<T> {
     }
 
     fn get(&self, hash: u128) -> Option<(Request, T)> {
-        let index = self.positions.get(&(hash as u64))?.checked_sub(self.start)? as usize;
-        let entry = self.chunks.get(index / CHUNK_ENTRIES)?.get(index % CHUNK_ENTRIES)?;
-        (entry.0.hash == hash).then_some(*entry)
+        self.at(*self.positions.get(&(hash as u64))?).filter(|entry| entry.0.hash == hash)
+    }
+
+    fn at(&self, position: u64) -> Option<(Request, T)> {
+        let index = position.checked_sub(self.start)? as usize;
+        self.chunks.get(index / CHUNK_ENTRIES)?.get(index % CHUNK_ENTRIES).copied()
     }
 
     /// Appends an entry, and drops the oldest chunk if `entries_max` remain without it.
@@ -154,7 +168,7 @@ impl Requests {
         has_events: bool,
         options: &StoreOptions,
     ) {
-        let other = self.others.get(request.hash).map(|(other, _)| other);
+        let other = self.other(request.hash).map(|(other, _)| other);
         if let Some(other) = other.filter(|other| is_one_request(request, *other, options)) {
             if !has_events || other.decision < request.decision {
                 self.add_double(request.decision, options);
@@ -173,10 +187,46 @@ impl Requests {
         {
             self.add_double(own.decision, options);
         }
-        if self.others.get(request.hash).is_none_or(|(known, _)| replaces(request, known, options))
-        {
+
+        // An heir can respond with the record, which a removed member cannot.
+        let is_heir = |known: Request, known_origin: NodeId| {
+            known == request && known_origin & !origin & RELAYED_BIT != 0
+        };
+        let is_news = self.other(request.hash).is_none_or(|(known, known_origin)| {
+            replaces(request, known, options) || is_heir(known, known_origin)
+        });
+        if is_news {
             self.others.push(request, origin, options.requests_max);
         }
+    }
+
+    /// Adds a request of a removed origin that another member has passed on.
+    pub fn add_relayed(&mut self, request: Request, origin: NodeId, options: &StoreOptions) {
+        if self.others.get(request.hash) != Some((request, FORGOTTEN_ORIGIN)) {
+            self.add_other(request, origin | RELAYED_BIT, options);
+        }
+    }
+
+    /// Returns a page of an origin's requests, and the position of the next page.
+    pub fn page_of(
+        &self,
+        origin: NodeId,
+        from: u64,
+        requests_max: usize,
+    ) -> (Vec<Request>, Option<u64>) {
+        let from = from.max(self.others.start);
+        let mut page = Vec::new();
+
+        for position in from.. {
+            let Some((request, known_origin)) = self.others.at(position) else { break };
+            if page.len() == requests_max || position - from == RELAY_VISITS_MAX {
+                return (page, Some(position));
+            }
+            if known_origin & !RELAYED_BIT == origin {
+                page.push(request);
+            }
+        }
+        (page, None)
     }
 
     /// Adds a request whose record this node has, although it has not announced it.
@@ -206,8 +256,11 @@ impl Requests {
     }
 
     pub fn first(&self, hash: u128, now: TimestampMs, request_ms: u64) -> Option<FirstDecision> {
-        let (Request { decision, .. }, origin) = self.others.get(hash)?;
-        is_remembered(decision, now, request_ms).then_some(FirstDecision { origin, decision })
+        let (Request { decision, .. }, origin) = self.other(hash)?;
+        let is_relayed = origin & RELAYED_BIT != 0;
+
+        let first = FirstDecision { origin: origin & !RELAYED_BIT, decision, is_relayed };
+        is_remembered(decision, now, request_ms).then_some(first)
     }
 
     pub fn own(&self, hash: u128, now: TimestampMs, request_ms: u64) -> Option<u128> {
@@ -233,9 +286,13 @@ impl Requests {
         Some(last.sequence)
     }
 
-    pub fn forget_other(&mut self, hash: u128) {
-        if self.others.get(hash).is_some() {
-            self.others.positions.remove(&(hash as u64));
+    fn other(&self, hash: u128) -> Option<(Request, NodeId)> {
+        self.others.get(hash).filter(|(_, origin)| *origin != FORGOTTEN_ORIGIN)
+    }
+
+    pub fn forget_other(&mut self, hash: u128, options: &StoreOptions) {
+        if let Some((request, _)) = self.other(hash) {
+            self.others.push(request, FORGOTTEN_ORIGIN, options.requests_max);
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Without it, a cluster whose nodes are replaced one by one would lose all counts. The parts of a
 //! removed origin no longer change, so pages follow the order of names and need no sequence numbers.
+//! The origin's request ids come last: a count may include a request whose record is lost.
 
 use std::sync::atomic::Ordering;
 
@@ -9,11 +10,11 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 
 use super::exchange::Page;
-use super::offsets::SentOffsets;
+use super::offsets::{OFFSETS_HASH, SentOffsets};
 use super::{Peer, WindowStore};
-use crate::batch::{CHANGES_MAX, Delta, WITHHELD_MAX};
-use crate::series::{Kind, Stamp};
-use crate::shard::SHARDS;
+use crate::batch::{CHANGES_MAX, Delta, REQUEST_BYTES, WITHHELD_MAX};
+use crate::series::{Kind, Part, Stamp};
+use crate::shard::{SHARDS, Shard};
 use crate::{Batch, BatchError, Cursor, NodeId, Scope};
 
 /// The epoch of a sequence number that compares with no other.
@@ -55,8 +56,9 @@ impl Peer {
 /// A position in the parts of a removed origin. The default is the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RelayCursor {
+    /// The request ids follow the last shard.
     shard: u8,
-    /// The lowest name that the next page may have.
+    /// The lowest name, or position of a request, that the next page may have.
     name: u128,
 }
 
@@ -83,6 +85,38 @@ impl Relay {
     }
 }
 
+impl Page<'_> {
+    /// Adds a shard's series of one part from a name on. Returns the first name that does not fit.
+    fn push_parts(
+        &mut self,
+        shard: &Shard,
+        part: Part,
+        from: u128,
+        bytes_max: usize,
+    ) -> Option<u128> {
+        // Any series that this node has evicted may have had a part of the origin.
+        for mark in shard.evicted.marks().iter().chain(shard.lost.iter()) {
+            self.batch.lost.raise(mark);
+        }
+
+        let mut parts: Vec<_> = shard
+            .iter()
+            .filter(|(name, series)| *name >= from && !series.part(part).is_empty())
+            .collect();
+        parts.sort_unstable_by_key(|(name, _)| *name);
+
+        for (name, series) in parts {
+            if self.batch.deltas.len() == CHANGES_MAX || self.bytes >= bytes_max.max(1) {
+                return Some(name);
+            }
+            if self.admits(series.scope) {
+                self.push_series(name, &series, part);
+            }
+        }
+        None
+    }
+}
+
 impl WindowStore {
     /// Builds a page of this store's copy of another origin's parts, with the scopes that `allows`
     /// accepts. A page covers at most one of 64 shards, and ends as a batch does at `bytes_max`.
@@ -99,35 +133,33 @@ impl WindowStore {
     ) -> Option<Relay> {
         let state = self.state.lock();
         let peer = state.progress.peers.get(&origin).filter(|peer| !peer.is_rebuilding)?;
-        let shard = self.shards.get(usize::from(from.shard))?.lock();
+
         // The sequence number shows which of two members has the newer coverage.
         let withheld = peer.cursor.withheld.clone();
         let epoch = peer.known_epoch().unwrap_or(UNKNOWN_EPOCH);
         let to = Cursor { epoch, complete: 0, paged: peer.cursor.complete, withheld };
         let mut page = Page { batch: Batch { to, ..Batch::empty() }, allows, bytes: 0 };
+
+        let has_requests = allows(Scope::REQUESTS);
+        let next = if let Some(shard) = self.shards.get(usize::from(from.shard)) {
+            let next_shard = RelayCursor { shard: from.shard + 1, name: 0 };
+            let is_last = usize::from(next_shard.shard) == SHARDS && !has_requests;
+
+            match page.push_parts(&shard.lock(), peer.part, from.name, bytes_max) {
+                Some(name) => Some(RelayCursor { name, ..from }),
+                None => (!is_last).then_some(next_shard),
+            }
+        } else if has_requests {
+            let requests_max = (bytes_max / REQUEST_BYTES).clamp(1, CHANGES_MAX);
+            let (requests, next) = state.requests.page_of(origin, from.name as u64, requests_max);
+
+            page.batch.requests = requests;
+            next.map(|position| RelayCursor { name: position.into(), ..from })
+        } else {
+            None
+        };
+
         peer.sent().add_to(&mut page.batch);
-        // Any series that this node has evicted may have had a part of the origin.
-        shard
-            .evicted
-            .marks()
-            .iter()
-            .chain(shard.lost.iter())
-            .for_each(|mark| page.batch.lost.raise(mark));
-        let mut parts: Vec<_> = shard
-            .iter()
-            .filter(|(name, series)| *name >= from.name && !series.part(peer.part).is_empty())
-            .collect();
-        parts.sort_unstable_by_key(|(name, _)| *name);
-        for (name, series) in parts {
-            if page.batch.deltas.len() == CHANGES_MAX || page.bytes >= bytes_max.max(1) {
-                return Some(Relay { next: Some(RelayCursor { name, ..from }), batch: page.batch });
-            }
-            if page.admits(series.scope) {
-                page.push_series(name, &series, peer.part);
-            }
-        }
-        let next = Some(RelayCursor { shard: from.shard + 1, name: 0 })
-            .filter(|next| usize::from(next.shard) < SHARDS);
         page.batch.coverage = peer.coverage.clone().filter(|_| next.is_none());
         Some(Relay { next, batch: page.batch })
     }
@@ -181,6 +213,10 @@ impl WindowStore {
                 has_added |= !larger.cells.is_empty();
                 self.apply_delta(state, &mut peer, &larger, *kind, now);
             }
+        }
+
+        for request in batch.requests.iter().filter(|request| request.hash != OFFSETS_HASH) {
+            state.requests.add_relayed(*request, origin, &self.options);
         }
 
         // The counts of another epoch may be newer, whatever their sequence number is.

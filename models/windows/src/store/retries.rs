@@ -36,7 +36,7 @@ impl WindowStore {
     /// Forgets another node's decision for a request, because that node has lost its record. The
     /// next own decision is then no double.
     pub fn forget_first_decision(&self, request: u128) {
-        self.state.lock().requests.forget_other(request);
+        self.state.lock().requests.forget_other(request, &self.options);
     }
 
     /// Returns whether an own decision is among [`Self::doubles`].

@@ -78,8 +78,8 @@ fn a_new_node_knows_the_requests_of_a_removed_member() {
     assert_retries_count_once(&cluster, joined, &older);
 }
 
-#[test]
-fn the_chargeback_of_a_retry_counts_if_its_first_decision_is_lost() {
+/// Starts a cluster whose first node counts a payment of `card`, although its record is lost.
+fn start_with_lost_record() -> Regions {
     let cluster = start_alone();
     let lost = cluster.add(Place::learner("eu", "b"));
     pay(&cluster, lost, "card");
@@ -101,6 +101,23 @@ fn the_chargeback_of_a_retry_counts_if_its_first_decision_is_lost() {
         cluster.decide(1, "pay", &json!({ "input": { "card": "card" }, "test": true }))
     };
     eventually(accept_and_probe, |probe| probe["degraded"] == json!([]));
+    cluster
+}
+
+#[test]
+fn a_new_node_knows_a_request_whose_record_is_lost() {
+    let cluster = start_with_lost_record();
+    let joined = cluster.add(Place::learner("eu", "b"));
+    wait_for_count(&cluster, joined, "card", "windows.payments", 1);
+
+    let retry = pay(&cluster, joined, "card");
+    assert_eq!(retry["degraded"], json!(["decided_again"]));
+    wait_for_count(&cluster, joined, "card", "windows.payments", 1);
+}
+
+#[test]
+fn the_chargeback_of_a_retry_counts_if_its_first_decision_is_lost() {
+    let cluster = start_with_lost_record();
 
     let retry = pay(&cluster, 1, "card");
     assert_eq!(retry["degraded"], json!(["decided_again"]));

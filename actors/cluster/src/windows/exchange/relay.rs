@@ -59,7 +59,12 @@ pub(super) async fn respond(
     if flows.is_empty() {
         return None;
     }
-    let scopes: BTreeSet<Scope> = flows.keys().map(|flow| Scope::of_flow(flow)).collect();
+
+    let mut scopes: BTreeSet<Scope> = flows.keys().map(|flow| Scope::of_flow(flow)).collect();
+    if served_flows(&runtime).is_subset(&flows_of_region(&runtime, region)) {
+        scopes.insert(Scope::REQUESTS);
+    }
+
     let (windows, allows) =
         (runtime.windows().window_journal().windows(), |scope: Scope| scopes.contains(&scope));
     let page = windows.relay(request.removed, request.from, &allows, PAGE_BYTES)?;
