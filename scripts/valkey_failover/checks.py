@@ -32,6 +32,7 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "import-after-acceptance": restores.check_import_after_acceptance,
     "restored-node-replaced": restores.check_restored_node_replaced,
     "retry-at-new-node": restores.check_retry_at_new_node,
+    "refill-after-lost-records": restores.check_refill_after_lost_records,
     "second-restore": restores.check_second_restore,
     "backfill-after-restore": restores.check_backfill_after_restore,
     "zone-with-replica": losses.check_zone_with_replica,

@@ -269,6 +269,43 @@ def check_retry_at_new_node(stack: ExitStack, program: Path) -> None:
     wait("each payment counts once", accept_and_peek)
 
 
+def check_refill_after_lost_records(stack: ExitStack, program: Path) -> None:
+    """A refill counts the resent payments whose first records are lost, and nothing else counts them again."""
+    server = Server(stack)
+    survivor = Node(stack, program, [server.url])
+    token = survivor.call("/v1/admin/tokens", {"voter": False})["token"]
+    lost = Node(stack, program, [server.url], {"cluster.join": token, "journal.copy": False})
+    survivor.put_flow("pay", "30d")
+    lost.expect("pay", "card", 0)
+
+    payments = [{"request_id": f"pay-{number}", "input": {"card": "card"}} for number in range(20)]
+    for payment in payments:
+        lost.call("/v1/decisions/pay", payment)
+    survivor.expect("pay", "card", 20)
+
+    lost.stop()
+    command(survivor, "admin", "members", "remove", "2")
+    accept_losses(survivor)
+    for payment in payments:
+        degraded = survivor.call("/v1/decisions/pay", payment)["degraded"]
+        require("decided_again" in degraded, f"a resend is marked {degraded}")
+
+    def accept_and_peek() -> bool:
+        if list_open_losses(survivor):
+            accept_losses(survivor)
+        return not survivor.peek("pay", "card")[1]
+
+    def refill_and_peek() -> bool:
+        server.ask("flushall")
+        wait("the refill ends", accept_and_peek)
+        return survivor.peek("pay", "card") == (20, [])
+
+    wait("a refill counts each payment", refill_and_peek)
+    survivor.start()
+    survivor.pay("pay", ["card"])
+    survivor.expect("pay", "card", 21)
+
+
 def check_restored_node_replaced(stack: ExitStack, program: Path) -> None:
     """Replacing the restored node leaves no mark, and the others still detect a resend and the loss of its counts."""
     server = Server(stack)

@@ -88,6 +88,7 @@ mod series_names;
 mod share;
 mod sidecar;
 mod space;
+mod stand_ins;
 mod starts;
 mod sync;
 mod synced_length;
@@ -156,7 +157,7 @@ pub use series_names::KeyWindows;
 pub use space::{default_bytes_max, disk_space, room_to_resume, stored_bytes, trim_if_full};
 pub use tail::{EventBatch, EventFrame};
 pub use tombstones::TOMBSTONES_MAX;
-pub use valkey_access::{ValkeyExtent, ValkeySegment};
+pub use valkey_access::{ValkeyExtent, ValkeyPage, ValkeySegment};
 pub use valkey_erasures::ValkeyErasures;
 pub use valkey_outbox::{ValkeyOutbox, ValkeyStart};
 

@@ -16,6 +16,7 @@ use super::event_part::{NewEvents, Parts};
 use super::events;
 use super::frame::KIND_WINDOW_EVENTS;
 use super::head::{RecordHead, WindowEventsHead, read_head, window_events_key};
+use super::stand_ins::lost_decision;
 use super::windows::{ERASURE_FLOW, MARK_FLOW};
 use super::{
     Appended, DecisionId, Journal, JournalError, NewWindowEvent, Place, SeriesId, StoredRecord,
@@ -312,14 +313,19 @@ impl JournalCore {
     }
 
     /// Writes a frame, and runs `count` before another frame is written. `rest` follows the head,
-    /// where older programs ignore it: a [`removal_note`], the unit of a mark, or the cursor of a fill.
+    /// where older programs ignore it: a [`removal_note`], the unit of a mark, the cursor of a fill, or
+    /// the note of a stand-in.
     pub(super) fn write_window_events(
         &self,
         head: &WindowEventsHead,
         rest: &[u8],
         count: impl FnOnce(),
     ) -> Result<Appended, JournalError> {
-        let for_valkey = self.entries_of_events(head, rest).unwrap_or_default();
+        // Valkey has the events of a stand-in from its lost decision.
+        let for_valkey =
+            self.entries_of_events(head, rest).filter(|_| lost_decision(rest).is_none());
+        let for_valkey = for_valkey.unwrap_or_default();
+
         let none = NewEvents { received_ms: head.received_ms, events: &[] };
         let position = self.write(
             KIND_WINDOW_EVENTS,

@@ -174,7 +174,12 @@ impl Records {
     }
 
     /// Notes which journals exist, names those that are gone, and sets the alerts. Only for the leader.
-    pub(crate) async fn watch_losses(&self, listings: &Listings) -> Result<(), ClusterError> {
+    /// `removed` are the members that have just left, and that may have decided.
+    pub(crate) async fn watch_losses(
+        &self,
+        listings: &Listings,
+        removed: &[u64],
+    ) -> Result<(), ClusterError> {
         if !self.names_losses() {
             return Ok(());
         }
@@ -190,6 +195,7 @@ impl Records {
             }
             if sources.silent.is_empty() {
                 ledger.name_absent_journals(&found, now());
+                removed.iter().for_each(|node| ledger.name_unlisted(*node, now()));
             }
             Ok(())
         };

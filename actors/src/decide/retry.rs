@@ -159,8 +159,7 @@ impl Decision<'_> {
         let (peers, flow) = (&self.core.window_peers, &self.served.flow);
         let (store, now) =
             (self.core.recording.journal.windows(), verdict_supervision::clock::now());
-        let request = self.shared_request.filter(|_| !peers.is_alone());
-        let first = request.and_then(|request| store.first_decision(request, now));
+        let first = self.shared_request.and_then(|request| store.first_decision(request, now));
         let first = first.filter(|first| !first.is_inherited());
         let first = first.and_then(|first| Some((first, peers.first_decisions()?)));
 
@@ -199,6 +198,7 @@ impl Decision<'_> {
                 return Err(RuntimeError::RequestIdConflict(request_id.to_owned()));
             }
             Ok(FirstResponse::Unknown) => guard.mark_replacement(),
+            Ok(FirstResponse::Lost) => guard.mark_repeat(),
             Err(detail) if flow.record_mode() == RecordMode::Durable => {
                 return Err(RuntimeError::FirstDecisionAway { node_id, detail });
             }

@@ -16,6 +16,8 @@ use verdict_experiments::event::OutcomeEvent;
 use verdict_experiments::label::Label;
 use verdict_experiments::reopenings::is_reopening;
 use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget, NewWindowEvent};
+use verdict_supervision::clock;
+use verdict_windows::{Request, Scope};
 
 /// The events that one value of a decision's label adds to windows.
 #[derive(Debug)]
@@ -38,8 +40,30 @@ impl LabelEvents {
         flow: &str,
         recorded: TimestampMs,
     ) -> Result<(), JournalError> {
-        let events = self.name_events(journal, flow, recorded);
+        let mut events = self.name_events(journal, flow, recorded);
+
+        // A lost node's counts may have outlived its frame. Valkey recognises such a repeat itself.
+        let first_count = |hash| journal.windows().first_decision(hash, clock::now());
+        if self.shared_id(journal, flow).and_then(first_count).is_some() {
+            events.retain(|event| event.read.storage.in_valkey);
+        }
         journal.append_window_events(self.once, flow, recorded, &events).map(drop)
+    }
+
+    /// Makes batches announce the label as they announce a request, so that no other node counts it.
+    pub(crate) fn announce(&self, journal: &Journal, flow: &str) {
+        let Some(hash) = self.shared_id(journal, flow) else { return };
+        if journal.windows().first_decision(hash, clock::now()).is_some() {
+            return;
+        }
+
+        // No record has this id. It only says when the announcement expires.
+        let decision = DecisionId::new(clock::now(), 0, 0).0;
+        journal.windows().announce_missed(Scope::of_flow(flow), Request { hash, decision }, false);
+    }
+
+    fn shared_id(&self, journal: &Journal, flow: &str) -> Option<u128> {
+        journal.shared_request(flow, &format!("\0label {:x}", self.once))
     }
 
     /// Takes the events out, also of windows that a completed backfill has given them. Blocking.

@@ -87,6 +87,8 @@ pub enum FirstResponse {
     Conflict,
     /// The node has no such record, for example after its retention.
     Unknown,
+    /// The record is lost, but the windows count the request.
+    Lost,
 }
 
 /// The way to the first decisions of other members.

@@ -15,6 +15,9 @@ const CHUNK_ENTRIES: usize = 1_024;
 /// The origin of a first decision in an inherited journal. After a restore, a member can have its node's id.
 const INHERITED_ORIGIN: NodeId = 0;
 
+/// The origin of a request that came with restored counts.
+pub const RESTORED_ORIGIN: NodeId = 1 << 60;
+
 /// The origin of a decision that its node has lost with its counts. A relay may name it again.
 const FORGOTTEN_ORIGIN: NodeId = 1 << 61;
 
@@ -77,6 +80,10 @@ impl<T: Copy> Log<T> {
         self.at(*self.positions.get(&(hash as u64))?).filter(|entry| entry.0.hash == hash)
     }
 
+    fn entries(&self) -> impl DoubleEndedIterator<Item = (Request, T)> {
+        self.chunks.iter().flat_map(|chunk| chunk.iter().copied())
+    }
+
     fn at(&self, position: u64) -> Option<(Request, T)> {
         let index = position.checked_sub(self.start)? as usize;
         self.chunks.get(index / CHUNK_ENTRIES)?.get(index % CHUNK_ENTRIES).copied()
@@ -121,7 +128,7 @@ impl<T: Copy> Log<T> {
     }
 
     fn find_positions(&mut self) {
-        let hashes = self.chunks.iter().flat_map(|chunk| chunk.iter()).map(|(one, _)| one.hash);
+        let hashes = self.entries().map(|(request, _)| request.hash);
         self.positions = hashes.map(|hash| hash as u64).zip(self.start..).collect();
     }
 }
@@ -205,6 +212,22 @@ impl Requests {
         if self.others.get(request.hash) != Some((request, FORGOTTEN_ORIGIN)) {
             self.add_other(request, origin | RELAYED_BIT, options);
         }
+    }
+
+    /// Returns the requests of all nodes.
+    pub fn all(&self) -> impl Iterator<Item = Request> {
+        let own = self.own.entries().map(|(request, _)| request);
+        let others = self.others.entries().filter_map(|(request, _)| self.other(request.hash));
+
+        own.chain(others.map(|(request, _)| request))
+    }
+
+    /// Returns the restored requests that this node has not announced, newest first.
+    pub fn unannounced(&self) -> impl Iterator<Item = Request> {
+        let is_unannounced = |(request, origin): &(Request, NodeId)| {
+            *origin == RESTORED_ORIGIN | RELAYED_BIT && self.own.get(request.hash).is_none()
+        };
+        self.others.entries().rev().filter(is_unannounced).map(|(request, _)| request)
     }
 
     /// Returns a page of an origin's requests, and the position of the next page.

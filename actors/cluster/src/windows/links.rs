@@ -40,6 +40,9 @@ impl RegionFlows {
                 flows.withheld.push(Scope::of_flow(name));
             }
         }
+        if flows.withheld.is_empty() {
+            flows.served.insert(Scope::REQUESTS);
+        }
         Arc::new(flows)
     }
 }

@@ -345,6 +345,7 @@ impl Unpacking<'_> {
             let members: Vec<_> = stores.iter().flat_map(|store| &store.manifest.members).collect();
             drop_other_shares(&mut carried.windows, &self.folder.join("state"), &members)?;
         }
+        journal.share_windows(carried.windows.has_requests())?;
         carried.windows.merge_into(journal.windows(), now());
         journal.checkpoint_windows()?;
         Ok(format!("{} series", journal.windows().series_count()))

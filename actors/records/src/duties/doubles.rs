@@ -1,7 +1,8 @@
 //! Duty of every member: to follow the doubles that its journals mark.
 //!
 //! It forwards the outcomes that came before a mark, and compares each double with its first decision.
-//! Both can be repeated, so it stores no cursor, and reads the last day again after a start.
+//! If that is lost, a double stands in for it. All this can be repeated, so it stores no cursor,
+//! and reads the last day again after a start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,6 +24,8 @@ use crate::handle::{Agent, Incoming};
 
 /// The most doubles that wait for their comparison. The oldest give way.
 const UNCOMPARED_MAX: usize = 4_096;
+/// The most doubles whose other records one run searches.
+const SEARCHED_MAX: usize = 256;
 
 /// The request for the fingerprint of a decision.
 #[derive(Serialize, Deserialize)]
@@ -52,8 +55,8 @@ impl Topic for FingerprintRequest {
 #[derive(Default)]
 pub(crate) struct FollowDoubles {
     cursors: BTreeMap<JournalId, Cursor>,
-    /// The own doubles with their first decisions.
-    uncompared: BTreeSet<(DecisionId, DecisionId)>,
+    /// The doubles with their first decisions, and the journal of each.
+    uncompared: BTreeMap<(DecisionId, DecisionId), JournalId>,
     /// The newest double that differs from its first decision, with the text of the alert.
     differing: Option<(DecisionId, String)>,
 }
@@ -75,6 +78,10 @@ impl Duty for FollowDoubles {
         for journal in runtime.journals().owned() {
             result = self.follow(cluster, runtime, journal).await.and(result);
         }
+        // A journal may have gone back to its writer.
+        let owned = runtime.journals().owned();
+        self.uncompared.retain(|_, id| owned.iter().any(|journal| journal.id() == *id));
+
         self.compare(cluster, runtime).await?;
         self.differing.take_if(|(double, _)| double.at().0 + DAY_MS < clock::now().0);
         let text = self.differing.as_ref().map(|(_, text)| text.clone());
@@ -104,7 +111,7 @@ impl FollowDoubles {
                 let doubles = pairs.iter().map(|(double, _)| *double).collect();
                 cluster.forward_outcomes(&runtime.journals().open(id).await?, doubles).await?;
             }
-            self.uncompared.extend(pairs);
+            self.uncompared.extend(pairs.into_iter().map(|pair| (pair, id)));
             while self.uncompared.len() > UNCOMPARED_MAX {
                 self.uncompared.pop_first();
             }
@@ -119,31 +126,59 @@ impl FollowDoubles {
     /// Compares the doubles whose first nodes respond. The others wait for the next run.
     async fn compare(&mut self, cluster: &Records, runtime: &Handle) -> Result<(), ClusterError> {
         let mut silent = BTreeSet::new();
-        for (double, first) in self.uncompared.clone() {
+        let mut orphans = BTreeMap::<JournalId, Vec<DecisionId>>::new();
+
+        for ((double, first), journal) in self.uncompared.clone() {
             let node_id = u64::from(first.node());
             if silent.contains(&node_id) {
                 continue;
             }
-            if cluster.member_ids().contains(&node_id) {
-                let request = FingerprintRequest::Of(first.0);
-                let Ok(earlier) = cluster.ask_part(runtime, Part::Member(node_id), request).await
-                else {
+
+            let request = FingerprintRequest::Of(first.0);
+            let earlier = if cluster.member_ids().contains(&node_id) {
+                cluster.ask_part(runtime, Part::Member(node_id), request).await
+            } else {
+                Ok(None)
+            };
+
+            match earlier {
+                Ok(Some(earlier)) => {
+                    let later = runtime.outcomes().fingerprint(double).await?;
+                    self.note_difference((first, earlier), (double, later));
+                    self.uncompared.remove(&(double, first));
+                }
+                Ok(None) => orphans.entry(journal).or_default().push(double),
+                Err(_) => {
                     silent.insert(node_id);
-                    continue;
-                };
-                let later = runtime.outcomes().fingerprint(double).await?;
-                if let Some(how) = earlier.zip(later).and_then(describe_difference) {
-                    tracing::warn!(%first, %double, how, "two decisions of one request id differ");
-                    let text = format!(
-                        "the decisions {first} and {double} have one request id, and only the first \
-                         counts, but {how}: check both in your application"
-                    );
-                    self.differing = self.differing.take().max(Some((double, text)));
                 }
             }
-            self.uncompared.remove(&(double, first));
+        }
+
+        for (journal, mut doubles) in orphans {
+            doubles.truncate(SEARCHED_MAX);
+            let undecided = cluster.choose_stand_ins(runtime, journal, &doubles).await?;
+
+            doubles.retain(|double| !undecided.contains(double));
+            self.uncompared.retain(|(double, _), _| doubles.binary_search(double).is_err());
         }
         Ok(())
+    }
+
+    fn note_difference(
+        &mut self,
+        (first, earlier): (DecisionId, Fingerprint),
+        (double, later): (DecisionId, Option<Fingerprint>),
+    ) {
+        let Some(how) = later.and_then(|later| describe_difference((earlier, later))) else {
+            return;
+        };
+
+        tracing::warn!(%first, %double, how, "two decisions of one request id differ");
+        let text = format!(
+            "the decisions {first} and {double} have one request id, and only the first \
+             counts, but {how}: check both in your application"
+        );
+        self.differing = self.differing.take().max(Some((double, text)));
     }
 }
 

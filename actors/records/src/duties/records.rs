@@ -10,10 +10,25 @@ use verdict_alerts::{Alert, AlertSeverity};
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_cluster::journals::listings;
 use verdict_consensus::Log;
+use verdict_supervision::clock;
 
 use crate::handle::{Agent, Leader};
 
+/// Older removals have left the list of losses, or are from before that list.
+const RECENT_MS: i64 = 600_000;
+
 pub(crate) struct WatchRecords(Handle);
+
+/// Returns the members that have sent this node a batch of windows, and were removed in the last minutes.
+fn recently_removed(runtime: &Handle) -> Vec<u64> {
+    let windows = runtime.windows();
+    let has_sent = |node_id| windows.window_journal().windows().cursor(node_id).epoch() != 0;
+    let since_ms = clock::now().0 - RECENT_MS;
+
+    let departures = windows.window_peers().departures();
+    let recent = departures.iter().filter(|gone| gone.removed_at.0 > since_ms);
+    recent.map(|gone| gone.node_id).filter(|node_id| has_sent(*node_id)).collect()
+}
 
 impl LeaderDuty for WatchRecords {
     type Feature = crate::Records;
@@ -32,7 +47,7 @@ impl LeaderDuty for WatchRecords {
         }
         let (known, mut firing) = (cluster.firing_alerts(Self::NAME), Vec::new());
         let listings = listings(Some(cluster), &self.0).await;
-        let watched = cluster.watch_losses(&listings).await;
+        let watched = cluster.watch_losses(&listings, &recently_removed(&self.0)).await;
         for (member, listing) in listings {
             let subject = format!("node/{member}");
             let below = format!("{subject}/");

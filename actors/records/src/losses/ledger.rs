@@ -200,6 +200,26 @@ impl Ledger {
         }
     }
 
+    /// Names the records of a removed member that left before any member had listed its journal.
+    pub fn name_unlisted(&mut self, node: u64, now: TimestampMs) {
+        let is_known = self.journals.iter().any(|id| u64::from(id.node()) == node)
+            || self.entries.iter().any(|entry| entry.loss.node == node);
+        if is_known {
+            return;
+        }
+
+        let loss = Loss {
+            node,
+            journal: None,
+            part: "all records".to_owned(),
+            cause: "the node left before any member had a copy of its journal".to_owned(),
+            is_certain: false,
+            since: None,
+            until: Some(now),
+        };
+        self.add(loss, now);
+    }
+
     /// Names what a new cluster lacks of the members of the old one.
     pub fn note_new_cluster(
         checkpoints: &mut Checkpoints,

@@ -11,7 +11,7 @@ use verdict_cluster::reading::{AskPart, Part};
 use verdict_cluster::topic::{OlderForm, Senders, Topic};
 use verdict_config::{Code, Fault, Faults};
 use verdict_consensus::Log;
-use verdict_journal::{DecisionId, JournalRole};
+use verdict_journal::{DecisionId, JournalId, JournalRole};
 
 use crate::Records;
 use crate::handle::Incoming;
@@ -147,6 +147,40 @@ fn refuse(faults: Faults) -> Result<(), ClusterError> {
 }
 
 impl Records {
+    /// Makes stand-ins of those doubles of a journal that are the earliest surviving records of their
+    /// requests. Returns the doubles that a journal which is away may still outrank.
+    pub(crate) async fn choose_stand_ins(
+        &self,
+        runtime: &Handle,
+        journal: JournalId,
+        doubles: &[DecisionId],
+    ) -> Result<Vec<DecisionId>, ClusterError> {
+        let opened = runtime.journals().open(journal).await?;
+        let queries = opened.outcomes().queries_of_doubles(doubles.to_vec()).await?;
+        if queries.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let mut found = self.find_ids(runtime, &queries, &[]).await?;
+        found.matches.extend(runtime.outcomes().find_ids(queries.clone(), Vec::new()).await?);
+
+        let mut undecided = Vec::new();
+        for IdQuery { position, .. } in queries {
+            let double = doubles[position];
+            let mut matches = found.matches.iter().filter(|other| other.position == position);
+            if matches.any(|other| other.precedes(double)) {
+                continue;
+            }
+
+            if found.gaps.contains_key(&position) || found.lags.contains_key(&position) {
+                undecided.push(double);
+            } else {
+                opened.outcomes().make_stand_in(double).await?;
+            }
+        }
+        Ok(undecided)
+    }
+
     /// Searches all journals but this node's own. An id goes only to members that serve a flow which may have it.
     async fn find_ids(
         &self,

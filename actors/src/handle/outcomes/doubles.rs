@@ -12,6 +12,7 @@ use verdict_consensus::APPLICATIONS_SINCE;
 use verdict_journal::{DecisionId, OutcomeTarget, StoredOutcome};
 
 use super::NewOutcomeInput;
+use super::own_ids::IdQuery;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Outcomes;
@@ -80,6 +81,52 @@ impl Outcomes<'_> {
         Ok(self.core.journals.own.sync_all_written().await?)
     }
 
+    /// Returns the searches for the other records of doubles, each with the position of its double.
+    /// Stand-ins need none, and a record that is gone or corrupted cannot become one.
+    ///
+    /// # Errors
+    /// An error of the journal.
+    pub async fn queries_of_doubles(
+        self,
+        doubles: Vec<DecisionId>,
+    ) -> Result<Vec<IdQuery>, RuntimeError> {
+        let read = move |core: &RuntimeCore| {
+            let mut queries = Vec::new();
+            for (position, double) in doubles.into_iter().enumerate() {
+                let Ok((stored, record)) = core.recording.read(&double.to_string()) else {
+                    continue;
+                };
+                let Some(request) = record.open.request else { continue };
+
+                if core.recording.journal.stands_in_for(double)?.is_none() {
+                    queries.push(IdQuery::of_request(position, stored.flow, &request.request_id));
+                }
+            }
+            Ok(queries)
+        };
+        self.handle.blocking("outcomes", read).await
+    }
+
+    /// Makes a double stand in for its lost first decision, and counts its label.
+    ///
+    /// # Errors
+    /// An error of the journal.
+    pub async fn make_stand_in(self, double: DecisionId) -> Result<(), RuntimeError> {
+        let mark = move |core: &RuntimeCore| {
+            let erasures = core.journals.own.delay_erasures();
+            let (stored, record) = core.recording.read(&double.to_string())?;
+
+            let readers = core.filling.plan().readers_of(&stored.flow);
+            let events: Vec<_> =
+                readers.iter().flat_map(|reader| reader.window_events(&record)).collect();
+            core.recording.journal.mark_stand_in(&stored, &events)?;
+            drop(erasures);
+
+            read_forwarded(core, double).map(drop)
+        };
+        self.handle.blocking("outcomes", mark).await
+    }
+
     /// Returns what two decisions of one request should share; `None` for a record that is absent,
     /// erased or unreadable.
     ///
@@ -133,6 +180,10 @@ fn read_forwarded(
     let stored = core.recording.journal.outcomes_of(OutcomeTarget::Decision(id))?;
     if !stored.is_empty() {
         take_out_label(&core.journals.own, id, &stored_outcomes(&core.recording.journal, id)?)?;
+    }
+    if core.recording.journal.stands_in_for(id)?.is_some() {
+        super::labels::count_for_lost(core, id, first)?;
+        return Ok(Vec::new());
     }
     Ok(stored.into_iter().filter_map(forward).collect())
 }

@@ -145,6 +145,7 @@ fn count_label(core: &RuntimeCore, id: DecisionId, cause: Cause) -> Result<(), R
         // The window key must not change between the naming of the series and their frame.
         let _plan = core.filling.plan();
         label.append(&core.journals.own, flow, stored.written_at())?;
+        label.announce(&core.journals.own, flow);
     }
     Ok(())
 }

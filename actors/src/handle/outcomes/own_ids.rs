@@ -90,6 +90,11 @@ impl OwnId {
 }
 
 impl IdQuery {
+    /// Returns the search for all records of a request.
+    pub(super) fn of_request(position: usize, flow: String, request_id: &str) -> Self {
+        Self { position, flow: Some(flow), request_id: request_id.to_owned(), outcome: 0 }
+    }
+
     /// Returns the one record that the id names. `at` is the time of the outcome. `gap` says why
     /// some matches may be missing, and `flows` is the number of flows that were searched.
     ///
@@ -165,6 +170,13 @@ impl IdMatch {
     #[must_use]
     pub const fn counts(&self) -> bool {
         !self.is_double && !self.is_test
+    }
+
+    /// Returns whether the record counts instead of a double with its id, or has the better claim to.
+    #[must_use]
+    pub fn precedes(&self, double: DecisionId) -> bool {
+        let is_near = (DecisionId(self.id).at().0 - double.at().0).abs() <= DAY_MS;
+        is_near && !self.is_test && !self.is_import && (!self.is_double || self.id < double.0)
     }
 
     /// Returns whether two nodes decided one request, because its retry went to the second one.

@@ -315,7 +315,16 @@ impl<'a> Scan<'a> {
     ) -> Result<Option<DecisionRecord>, RuntimeError> {
         let record = Recording { journal: self.journal.clone() }.decode(stored)?;
         let is_repeat = is_decided_again(&record.open) || self.journal.is_taken_out(stored.id)?;
-        Ok((!is_repeat).then_some(record))
+        let counts = !is_repeat || self.stands_in_for(stored.id)?.is_some();
+        Ok(counts.then_some(record))
+    }
+
+    /// Returns the lost decision in whose place a double counts. Batches have brought its event.
+    fn stands_in_for(&self, id: DecisionId) -> Result<Option<DecisionId>, RuntimeError> {
+        if self.sent.is_some() {
+            return Ok(None);
+        }
+        Ok(self.journal.stands_in_for(id)?)
     }
 
     fn add_import(
@@ -364,12 +373,14 @@ impl<'a> Scan<'a> {
                 }
                 return Ok(());
             };
-            if counted_flow(&stored) != self.job.flow
-                || stored.test
-                || self.journal.is_taken_out(id)?
-            {
+            if counted_flow(&stored) != self.job.flow || stored.test {
                 return Ok(());
             }
+
+            let is_double = self.journal.is_taken_out(id)?;
+            let Some(id) = (if is_double { self.stands_in_for(id)? } else { Some(id) }) else {
+                return Ok(());
+            };
             let labels = if stored.is_import() {
                 let Some(row) = ImportedRow::read(&stored, self.journal, self.sources.state) else {
                     self.lose_all(received_ms, &Cause::Unreadable);

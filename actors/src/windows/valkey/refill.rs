@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use verdict_journal::{JournalError, JournalId, Place, ValkeyErasures};
+use verdict_config::TimestampMs;
+use verdict_journal::{Journal, JournalError, JournalId, Place, ValkeyErasures, ValkeyPage};
 use verdict_supervision::{clock, spawn};
 use verdict_windows::valkey::{LANES, Placed};
 
@@ -48,11 +49,20 @@ impl Need {
         let gap = self.cursor.gap.filter(|_| self.cursor.place >= self.floor);
         gap.map_or(self.cursor.place, |gap| gap.stage_place)
     }
+
+    /// Returns whether the lane's counts are from before a time, and so lack what any node sent then.
+    fn is_older_than(&self, journal: &Journal, at: TimestampMs) -> bool {
+        match self.cursor.gap {
+            Some(gap) => Place(gap.start) <= journal.place_before(at.0).max(journal.valkey_from()),
+            None => self.cursor.complete_ms < at.0,
+        }
+    }
 }
 
 struct Page {
     range: Range<u64>,
     entries: Vec<Placed>,
+    stand_ins: Vec<(Place, TimestampMs)>,
 }
 
 async fn pause_after(error: &str) {
@@ -245,13 +255,16 @@ impl Valkey {
 
         let read = move || {
             let start = range.start;
-            let (mut entries, next, has_loss) = match journal.valkey_page(&range) {
-                Ok(page) => (page.entries, page.next, page.has_loss),
+            let page = match journal.valkey_page(&range) {
+                Ok(page) => page,
                 Err(JournalError::Corrupted { .. }) => {
-                    (Vec::new(), range.end.min(Place::new(start.segment() + 1, 0)), true)
+                    let next = range.end.min(Place::new(start.segment() + 1, 0));
+                    ValkeyPage { next, has_loss: true, ..ValkeyPage::default() }
                 }
                 Err(error) => return Err(error.to_string()),
             };
+
+            let ValkeyPage { mut entries, stand_ins, next, has_loss } = page;
             if has_loss && !is_owner {
                 return Err("a replica has a corrupted frame, which waits for its owner".to_owned());
             }
@@ -262,7 +275,7 @@ impl Valkey {
 
             let now = clock::now();
             entries.retain(|placed| placed.entry.lifetime_ms(now) != Some(0));
-            Ok(Page { range: start.0..next.0, entries })
+            Ok(Page { range: start.0..next.0, entries, stand_ins })
         };
 
         match spawn::blocking("valkey", read).await.ok()? {
@@ -323,6 +336,14 @@ impl Valkey {
 
         let is_needed = |placed: &&Placed| placed.key.lane() == lane && placed.place >= start;
         let mut entries: Vec<Placed> = page.entries.iter().filter(is_needed).cloned().collect();
+
+        // A lane that has kept a lost decision must not count its stand-in too.
+        for (place, lost_at) in &page.stand_ins {
+            if !need.is_older_than(&feed.journal, *lost_at) {
+                entries.retain(|placed| placed.place != place.0);
+            }
+        }
+
         let mut next = need.cursor;
         if next.place < need.floor {
             next.advance(&mut entries, page.range.end);

@@ -178,7 +178,9 @@ impl WindowStore {
                 }
             }
             Item::Request(request, scope) => {
-                if page.admits(scope) {
+                // A receiver lacks no counts without these, so its cursor does not list them.
+                let is_refused = scope == Scope::REQUESTS && !(page.allows)(scope);
+                if !is_refused && page.admits(scope) {
                     page.bytes += REQUEST_BYTES;
                     page.batch.requests.push(request);
                 }

@@ -1,6 +1,6 @@
 //! The counts of a lost cluster, as the own parts of a new cluster's first node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use verdict_config::TimestampMs;
@@ -9,8 +9,9 @@ use verdict_rules::window::WindowSeries;
 use super::WindowStore;
 use super::own::part_of;
 use super::replicas::away_member;
+use crate::requests::RESTORED_ORIGIN;
 use crate::series::{OWN, Series};
-use crate::{NodeId, Scope};
+use crate::{NodeId, Request, Scope};
 
 /// The parts that several stores have, each origin's once.
 ///
@@ -21,6 +22,8 @@ pub struct RestoredParts {
     parts: BTreeMap<(u128, NodeId), (u64, Scope, WindowSeries)>,
     /// What each origin had counted. A backfill must not count that again.
     coverages: BTreeMap<NodeId, Arc<[u8]>>,
+    /// Decision and hash of each request. The parts may count one whose record no backup has.
+    requests: BTreeSet<(u128, u128)>,
 }
 
 impl RestoredParts {
@@ -34,6 +37,7 @@ impl RestoredParts {
         }
         let own = state.progress.coverage.clone().unwrap_or_default();
         self.coverages.insert(node, own.1);
+        self.requests.extend(state.requests.all().map(|request| (request.decision, request.hash)));
 
         let others = state.progress.peers.iter().map(|(origin, peer)| (*origin, peer.part));
         let others = others.filter(|(origin, _)| away_member(*origin).is_none());
@@ -62,6 +66,12 @@ impl RestoredParts {
         }
     }
 
+    /// Returns whether the stores had request ids, which only a shared store looks up.
+    #[must_use]
+    pub fn has_requests(&self) -> bool {
+        !self.requests.is_empty()
+    }
+
     /// Keeps the parts that `is_kept` accepts, by their flow and their origin.
     pub fn retain(&mut self, is_kept: impl Fn(Scope, NodeId) -> bool) {
         self.parts.retain(|(_, origin), (_, scope, _)| is_kept(*scope, *origin));
@@ -81,7 +91,12 @@ impl RestoredParts {
             store.merge_own(name, scope, &events, now);
         }
 
-        let progress = &mut store.state.lock().progress;
+        let state = &mut *store.state.lock();
+        for (decision, hash) in self.requests {
+            state.requests.add_relayed(Request { hash, decision }, RESTORED_ORIGIN, &store.options);
+        }
+
+        let progress = &mut state.progress;
         let used: Vec<NodeId> = progress.peers.keys().copied().collect();
         let free = (0..NodeId::MAX).rev().filter(|origin| !used.contains(origin));
         for (origin, coverage) in free.zip(self.coverages.into_values()) {

@@ -17,8 +17,12 @@ windows:
 const LABEL: &str =
     "label: fraud\nmature_after: 2d\noutcomes: [{ outcome: chargeback, means: positive }]\n";
 
-fn start_alone() -> Regions {
-    let cluster = Regions::start(Layout::near(&[Place::voter("eu", "a")]));
+fn alone() -> Layout {
+    Layout::near(&[Place::voter("eu", "a")])
+}
+
+fn start(layout: Layout) -> Regions {
+    let cluster = Regions::start(layout);
     cluster.apply(&[("flows/pay.yaml", PAY), ("labels/fraud.yaml", LABEL)]);
     cluster
 }
@@ -41,93 +45,162 @@ fn wait_for_count(cluster: &Regions, node: u64, card: &str, window: &str, count:
     });
 }
 
-/// Retries the payments of the cards `older` and `newer` at a node.
-fn assert_retries_count_once(cluster: &Regions, node: u64, older: &Json) {
-    // This retry may overtake the announcements, and is then taken out again.
-    pay(cluster, node, "newer");
-    wait_for_count(cluster, node, "newer", "windows.payments", 1);
-    wait_for_count(cluster, 1, "newer", "windows.payments", 1);
+fn charge_back(cluster: &Regions, node: u64, card: &str, id: &str) {
+    let outcome = json!({ "id": id, "request_id": card, "metric": "chargeback", "value": true });
+    let response = cluster.post(node, "/v1/outcomes", &json!({ "outcomes": [outcome] }));
+    assert_eq!(response.status, 200, "{}", response.body);
+}
 
-    let retry = pay(cluster, node, "older");
-    assert_eq!(retry["decision_id"], older["decision_id"], "{retry}");
-    wait_for_count(cluster, node, "older", "windows.payments", 1);
+/// Pays once with each of some cards, and returns the responses.
+fn pay_with_many(cluster: &Regions, node: u64) -> Vec<Json> {
+    (0..100).map(|card| pay(cluster, node, &format!("card-{card}"))).collect()
+}
+
+/// Retries payments at a node until one gets its first decision. The earlier retries have overtaken the
+/// announcements, and must count once too.
+fn assert_retries_count_once(cluster: &Regions, node: u64, firsts: &[Json]) {
+    let mut firsts = firsts.iter();
+    let retry_next = || {
+        let first = firsts.next().expect("no retry got its first decision");
+        let card = first["request_id"].as_str().unwrap();
+        let retry = pay(cluster, node, card);
+
+        wait_for_count(cluster, node, card, "windows.payments", 1);
+        wait_for_count(cluster, 1, card, "windows.payments", 1);
+        retry["decision_id"] == first["decision_id"]
+    };
+    eventually(retry_next, |is_first| *is_first);
 }
 
 #[test]
 fn a_new_node_knows_the_requests_of_a_node_that_was_alone() {
-    let cluster = start_alone();
-    let older = pay(&cluster, 1, "older");
-    pay(&cluster, 1, "newer");
+    let cluster = start(alone());
+    let firsts = pay_with_many(&cluster, 1);
 
     let joined = cluster.add(Place::learner("eu", "b"));
-    assert_retries_count_once(&cluster, joined, &older);
+    assert_retries_count_once(&cluster, joined, &firsts);
 }
 
 #[test]
 fn a_new_node_knows_the_requests_of_a_removed_member() {
-    let cluster = start_alone();
+    let cluster = start(alone());
     let removed = cluster.add(Place::learner("eu", "b"));
-    let older = pay(&cluster, removed, "older");
-    pay(&cluster, removed, "newer");
+    let firsts = pay_with_many(&cluster, removed);
 
     wait_safe_to_stop(&cluster, removed);
     cluster.stop(removed);
     cluster.runtime.block_on(cluster.change_member(removed, "remove")).unwrap();
 
     let joined = cluster.add(Place::learner("eu", "b"));
-    assert_retries_count_once(&cluster, joined, &older);
+    assert_retries_count_once(&cluster, joined, &firsts);
 }
 
-/// Starts a cluster whose first node counts a payment of `card`, although its record is lost.
-fn start_with_lost_record() -> Regions {
-    let cluster = start_alone();
+fn accept_until_complete(cluster: &Regions) {
+    let accept_and_probe = || {
+        accept_losses(cluster);
+        cluster.decide(1, "pay", &json!({ "input": { "card": "card" }, "test": true }))
+    };
+    eventually(accept_and_probe, |probe| probe["degraded"] == json!([]));
+}
+
+/// Starts a cluster whose first node counts the payments of `card` and `stolen`, and the chargeback of
+/// `stolen`, although their records are lost.
+fn start_with_lost_records(layout: Layout) -> Regions {
+    let cluster = start(layout);
     let lost = cluster.add(Place::learner("eu", "b"));
     pay(&cluster, lost, "card");
-    wait_for_count(&cluster, 1, "card", "windows.payments", 1);
+    pay(&cluster, lost, "stolen");
+    charge_back(&cluster, lost, "stolen", "before");
+
+    wait_for_count(&cluster, 1, "stolen", "windows.frauds", 1);
     wait_safe_to_stop(&cluster, lost);
 
-    // Only the batch with the request id survives.
+    // Only the batches survive.
     cluster.kill(lost);
     cluster.stop(1);
     std::fs::remove_dir_all(cluster.dir(1).join("data/copies")).unwrap();
     cluster.start_again(1);
     cluster.runtime.block_on(cluster.change_member(lost, "remove")).unwrap();
 
-    // The leader names the loss only if it has listed the journal before.
-    let accept_and_probe = || {
-        if cluster.get(1, "/v1/admin/losses").body["losses"] != json!([]) {
-            accept_losses(&cluster);
-        }
-        cluster.decide(1, "pay", &json!({ "input": { "card": "card" }, "test": true }))
-    };
-    eventually(accept_and_probe, |probe| probe["degraded"] == json!([]));
+    accept_until_complete(&cluster);
     cluster
 }
 
+/// Resends both lost payments at a node, each with a chargeback, and requires that all count once.
+fn assert_resends_count_once(cluster: &Regions, node: u64) {
+    for (card, chargeback) in [("stolen", "before"), ("card", "after")] {
+        pay(cluster, node, card);
+        wait_for_count(cluster, node, card, "windows.payments", 1);
+        charge_back(cluster, node, card, chargeback);
+    }
+
+    // The labels are counted in their order, so a double of the first one would show by now.
+    for card in ["card", "stolen"] {
+        wait_for_count(cluster, node, card, "windows.frauds", 1);
+        wait_for_count(cluster, node, card, "windows.payments", 1);
+    }
+}
+
 #[test]
-fn a_new_node_knows_a_request_whose_record_is_lost() {
-    let cluster = start_with_lost_record();
+fn resends_of_lost_records_count_once_at_a_new_node_and_in_a_backfill() {
+    let cluster = start_with_lost_records(alone());
     let joined = cluster.add(Place::learner("eu", "b"));
     wait_for_count(&cluster, joined, "card", "windows.payments", 1);
 
-    let retry = pay(&cluster, joined, "card");
-    assert_eq!(retry["degraded"], json!(["decided_again"]));
-    wait_for_count(&cluster, joined, "card", "windows.payments", 1);
+    assert_resends_count_once(&cluster, joined);
+    for node in [joined, 1] {
+        wait_for_count(&cluster, node, "card", "windows.payments", 1);
+
+        let retry = pay(&cluster, node, "card");
+        assert!(retry["degraded"].as_array().unwrap().contains(&json!("decided_again")), "{retry}");
+    }
+
+    // A stand-in is chosen within seconds, and each new length makes a backfill.
+    let mut days = 1;
+    let backfill = || {
+        days += 1;
+        cluster.apply(&[("flows/pay.yaml", &PAY.replace("1d", &format!("{days}d")))]);
+
+        let probe = json!({ "input": { "card": "card" }, "test": true });
+        let record = cluster.record(1, &cluster.decide(1, "pay", &probe));
+        record["windows"].as_array().unwrap().iter().map(|it| it["value"].clone()).collect()
+    };
+    eventually(backfill, |values: &Vec<Json>| *values == [1, 1]);
+
+    wait_for_count(&cluster, 1, "stolen", "windows.frauds", 1);
+    wait_for_count(&cluster, 1, "stolen", "windows.payments", 1);
+}
+
+#[test]
+fn resends_of_lost_records_count_once_after_a_restore() {
+    let store = tempfile::tempdir().unwrap();
+    let layout = || super::backups::layout(store.path(), 1);
+
+    let old = start_with_lost_records(layout());
+    old.run(1, &["backup"]);
+    drop(old);
+
+    for is_at_new_node in [false, true] {
+        let cluster = Regions::restore_from_store(layout());
+        accept_until_complete(&cluster);
+
+        // The lost node had the number 2.
+        std::fs::create_dir(cluster.dir(2)).unwrap();
+        let node = if is_at_new_node { cluster.add(Place::learner("eu", "b")) } else { 1 };
+        assert_resends_count_once(&cluster, node);
+    }
 }
 
 #[test]
 fn the_chargeback_of_a_retry_counts_if_its_first_decision_is_lost() {
-    let cluster = start_with_lost_record();
+    let cluster = start_with_lost_records(alone());
 
     let retry = pay(&cluster, 1, "card");
     assert_eq!(retry["degraded"], json!(["decided_again"]));
 
     // The second outcome forwards the first one again.
     for id in ["first", "second"] {
-        let outcome =
-            json!({ "id": id, "request_id": "card", "metric": "chargeback", "value": true });
-        let response = cluster.post(1, "/v1/outcomes", &json!({ "outcomes": [outcome] }));
-        assert_eq!(response.status, 200, "{}", response.body);
+        charge_back(&cluster, 1, "card", id);
         wait_for_count(&cluster, 1, "card", "windows.frauds", 1);
     }
 }

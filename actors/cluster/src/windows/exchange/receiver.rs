@@ -77,7 +77,9 @@ impl Duty for ExchangeWindows {
             let unknown = Duration::from_millis(lag::LAG_UNKNOWN_MS);
             set_lag_metric(*node_id, peers.lag_of(*node_id).unwrap_or(unknown));
         }
-        if self.pulling.is_empty() {
+
+        // A node that is left alone, or restored, still has doubles and the others' request ids.
+        if self.pulling.is_empty() && !agent.runtime.windows().window_journal().shares_windows() {
             return Ok(Next::Change);
         }
 

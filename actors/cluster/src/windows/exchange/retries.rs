@@ -28,6 +28,7 @@ pub(crate) enum RetryResponse {
     Found { decision_id: String, revision: u64, outcome: Outcome, json: Vec<u8> },
     Conflict,
     Unknown,
+    Lost,
 }
 
 impl Topic for RetryRequest {
@@ -65,6 +66,7 @@ impl Topic for RetryRequest {
                 },
                 FirstResponse::Conflict => RetryResponse::Conflict,
                 FirstResponse::Unknown => RetryResponse::Unknown,
+                FirstResponse::Lost => RetryResponse::Lost,
             },
         )
     }
@@ -88,6 +90,7 @@ impl FirstDecisions for Cluster {
                     }))
                 }
                 RetryResponse::Conflict => FirstResponse::Conflict,
+                RetryResponse::Lost => FirstResponse::Lost,
                 RetryResponse::Unknown => FirstResponse::Unknown,
             })
         })
