@@ -77,7 +77,10 @@ impl Client {
     }
 
     async fn merge(&mut self, folder: &Path) -> Result<()> {
-        let release = self.new_name(RELEASE);
+        // A fault may keep the first merge from storing a base. Only the same folder can then repeat it.
+        let has_base = folder.with_extension("merged");
+        let release =
+            if has_base.exists() { self.new_name(RELEASE) } else { format!("{RELEASE}_first") };
         team::write_folder(folder, &release)?;
 
         let node = self.choose_node();
@@ -88,6 +91,8 @@ impl Client {
 
         let printed = [output.stdout, output.stderr].concat();
         ensure!(output.status.success(), "the merge fails: {}", String::from_utf8_lossy(&printed));
+
+        std::fs::write(has_base, "")?;
         self.shared.recorder.add(Record::Merged { release });
         Ok(())
     }
