@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use verdict_disk::state_files::ARCHIVE_FOLDER;
 use verdict_disk::{Access, PendingFile, parse_text, sync_folder};
 
@@ -117,6 +118,10 @@ impl Folder {
 }
 
 fn write_note(note: &Path, root: &Path) -> io::Result<()> {
+    // Each duty opens the folder at the start, and their writes would share one temporary file.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock();
+
     ARCHIVE_FOLDER.write_at(note, root.as_os_str().as_encoded_bytes()).map_err(io::Error::other)
 }
 

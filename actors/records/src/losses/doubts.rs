@@ -45,8 +45,8 @@ impl ValkeyDoubt {
         let Some(resends_until) = lost.resends_until_ms.map(TimestampMs) else { return Ok(()) };
 
         let cause = format!(
-            "events that were resent after a restore may count twice. Accept this once all resends are \
-             done. For exact counts, first empty Valkey and import the lost events. New traffic can reopen it until \
+            "resends after a restore may count twice. Accept this once all are done. For exact \
+             counts, first empty Valkey and import the lost events. New traffic can reopen it until \
              {resends_until}: if so, accept it after that time"
         );
         let loss = possible_loss(agent, format!("{COUNTS} in Valkey since {opened}"), &cause);
