@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::{Value as Json, json};
 
-use crate::process::{KEY, Node, VERDICT, write_files};
+use crate::process::{KEY, Node, VERDICT, eventually, write_files};
 
 const FLOW: &str = "flow: pay\nfields:\n  amount: { type: int }\n";
 const CONFLICT: i32 = 3;
@@ -146,6 +146,9 @@ fn a_promotion_merges_with_the_changes_of_its_target() {
     let promote = format!("apply --from {} --merge --yes", staging.address);
     put(&staging, "rule_set/pay", &rules(100, 1), "first");
     put(&staging, "flag/f", &flag(), "flag");
+
+    // The node writes the flag to a new file, and then stores its layout. That must not overtake a promotion.
+    eventually(|| read(&staging, "setting/flag-file.flags"), Json::is_object);
     run(&production, &promote, 0);
 
     let mut killed = flag();
