@@ -33,6 +33,8 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "restored-node-replaced": restores.check_restored_node_replaced,
     "retry-at-new-node": restores.check_retry_at_new_node,
     "refill-after-lost-records": restores.check_refill_after_lost_records,
+    "resend-after-refill": restores.check_resend_after_refill,
+    "resend-after-backfill": restores.check_resend_after_backfill,
     "second-restore": restores.check_second_restore,
     "backfill-after-restore": restores.check_backfill_after_restore,
     "zone-with-replica": losses.check_zone_with_replica,

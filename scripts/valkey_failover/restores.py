@@ -13,6 +13,8 @@ from deploy_checks.common import Json, require, wait
 from .labels import charge_back, put_label_flow
 from .processes import KEY, Node, Server
 
+LOST_PAYMENTS = [{"request_id": f"pay-{number}", "input": {"card": "card"}} for number in range(20)]
+
 
 def attempt_command(node: Node, *words: str) -> subprocess.CompletedProcess[str]:
     variables = {"VERDICT_API_KEY": KEY, "VERDICT_URL": f"http://127.0.0.1:{node.port}"}
@@ -269,41 +271,86 @@ def check_retry_at_new_node(stack: ExitStack, program: Path) -> None:
     wait("each payment counts once", accept_and_peek)
 
 
-def check_refill_after_lost_records(stack: ExitStack, program: Path) -> None:
-    """A refill counts the resent payments whose first records are lost, and nothing else counts them again."""
-    server = Server(stack)
+def start_with_lost_records(stack: ExitStack, program: Path, server: Server) -> Node:
+    """Returns a node whose Valkey counts the `LOST_PAYMENTS` of a removed member, although their records are lost."""
     survivor = Node(stack, program, [server.url])
     token = survivor.call("/v1/admin/tokens", {"voter": False})["token"]
     lost = Node(stack, program, [server.url], {"cluster.join": token, "journal.copy": False})
     survivor.put_flow("pay", "30d")
     lost.expect("pay", "card", 0)
 
-    payments = [{"request_id": f"pay-{number}", "input": {"card": "card"}} for number in range(20)]
-    for payment in payments:
+    for payment in LOST_PAYMENTS:
         lost.call("/v1/decisions/pay", payment)
-    survivor.expect("pay", "card", 20)
+    survivor.expect("pay", "card", len(LOST_PAYMENTS))
 
     lost.stop()
     command(survivor, "admin", "members", "remove", "2")
     accept_losses(survivor)
-    for payment in payments:
-        degraded = survivor.call("/v1/decisions/pay", payment)["degraded"]
+    return survivor
+
+
+def resend_lost_payments(node: Node) -> None:
+    for payment in LOST_PAYMENTS:
+        degraded = node.call("/v1/decisions/pay", payment)["degraded"]
         require("decided_again" in degraded, f"a resend is marked {degraded}")
 
+
+def accept_until_complete(node: Node) -> int:
+    """Returns the card's count once it has no mark."""
+
     def accept_and_peek() -> bool:
-        if list_open_losses(survivor):
-            accept_losses(survivor)
-        return not survivor.peek("pay", "card")[1]
+        if list_open_losses(node):
+            accept_losses(node)
+        return not node.peek("pay", "card")[1]
+
+    wait("the marks end", accept_and_peek)
+    return node.peek("pay", "card")[0]
+
+
+def check_refill_after_lost_records(stack: ExitStack, program: Path) -> None:
+    """A refill counts the resent payments whose first records are lost, and nothing else counts them again."""
+    server = Server(stack)
+    survivor = start_with_lost_records(stack, program, server)
+    resend_lost_payments(survivor)
 
     def refill_and_peek() -> bool:
         server.ask("flushall")
-        wait("the refill ends", accept_and_peek)
-        return survivor.peek("pay", "card") == (20, [])
+        return accept_until_complete(survivor) == 20
 
     wait("a refill counts each payment", refill_and_peek)
     survivor.start()
     survivor.pay("pay", ["card"])
     survivor.expect("pay", "card", 21)
+
+
+def check_resend_after_refill(stack: ExitStack, program: Path) -> None:
+    """Payments whose first records are lost count once, if they are resent after a refill that lacked them."""
+    server = Server(stack)
+    survivor = start_with_lost_records(stack, program, server)
+    survivor.pay("pay", ["card"])
+    accept_until_complete(survivor)
+
+    for count_before in (1, 21):
+        server.ask("flushall")
+        survivor.expect("pay", "card", count_before)
+
+        resend_lost_payments(survivor)
+        wait("the resends count", lambda: survivor.peek("pay", "card") == (21, []))
+
+
+def check_resend_after_backfill(stack: ExitStack, program: Path) -> None:
+    """The same for a window that began after the loss, and for the earlier window when it returns."""
+    server = Server(stack)
+    survivor = start_with_lost_records(stack, program, server)
+    survivor.put_flow("pay", "31d")
+    wait("the backfill ends", lambda: accept_until_complete(survivor) == 0)
+
+    resend_lost_payments(survivor)
+    wait("the resends count", lambda: survivor.peek("pay", "card") == (20, []))
+
+    for length in ("30d", "32d", "31d"):
+        survivor.put_flow("pay", length)
+        survivor.expect("pay", "card", 20)
 
 
 def check_restored_node_replaced(stack: ExitStack, program: Path) -> None:

@@ -20,6 +20,7 @@ use super::stand_ins::lost_decision;
 use super::windows::{ERASURE_FLOW, MARK_FLOW};
 use super::{
     Appended, DecisionId, Journal, JournalError, NewWindowEvent, Place, SeriesId, StoredRecord,
+    content_hash,
 };
 
 /// Maximum doubles that one call takes out.
@@ -138,16 +139,58 @@ impl Journal {
             .map(drop)
     }
 
-    /// Takes the events of own decisions that another node made first out of their windows, up to
-    /// 4,096 decisions a call. Returns how many had events. The removal survives a process crash, and
-    /// happens once. A compacted record lacks its events, so `events_of` computes them. Blocking.
+    /// Returns up to 4,096 own decisions that another node made first, and that still count.
+    #[must_use]
+    pub fn counted_doubles(&self) -> Vec<DecisionId> {
+        self.windows().doubles(DOUBLES_MAX).into_iter().map(DecisionId).collect()
+    }
+
+    /// Takes the events that backfills have added of a double out of their windows, once. Blocking.
+    ///
+    /// # Errors
+    /// The errors of [`Self::append`], or an unreadable index.
+    pub fn take_out_backfilled(
+        &self,
+        double: &StoredRecord,
+        events: &[WindowEvent],
+    ) -> Result<(), JournalError> {
+        let core = self.core();
+        let id = content_hash(&[b"backfilled", &double.id.0.to_le_bytes()[..]].concat());
+        let recorded = double.written_at();
+
+        let _turn = core.windows.frame_turn.lock();
+        if core.has_window_events(id, true)? {
+            return Ok(());
+        }
+
+        let events = core.window_events_of(&self.name_events(double, events));
+        let times = repeat_n(recorded, events.len());
+        let head = WindowEventsHead {
+            id,
+            takes_out: true,
+            received_ms: core.now().0,
+            flow: double.flow.clone(),
+            windows: events::encode_later(&core.keys, id, &events, times),
+        };
+
+        let take_out = || core.windows.store.take_out(id, &events);
+        core.write_window_events(&head, &removal_note(None, recorded.0), take_out).map(drop)
+    }
+
+    /// Takes the events of doubles out of the windows that counted them on arrival. Returns how many
+    /// had events. The removal survives a process crash, and happens once. A compacted record lacks its
+    /// events, so `events_of` computes them. Blocking.
     ///
     /// # Errors
     /// The errors of [`Self::append`], or an unreadable index. The next call tries again.
-    pub fn take_out_doubles(&self, events_of: EventsOf<'_>) -> Result<u64, JournalError> {
+    pub fn take_out_doubles(
+        &self,
+        doubles: &[DecisionId],
+        events_of: EventsOf<'_>,
+    ) -> Result<u64, JournalError> {
         let mut count = 0;
-        for decision in self.windows().doubles(DOUBLES_MAX) {
-            match self.core().take_out(DecisionId(decision), events_of) {
+        for &double in doubles {
+            match self.core().take_out(double, events_of) {
                 Ok(had_events) => count += u64::from(had_events),
                 Err(error) if count == 0 => return Err(error),
                 // The caller counts the removals so far, and meets the error at its next call.

@@ -16,6 +16,7 @@ use verdict_experiments::event::OutcomeEvent;
 use verdict_experiments::label::Label;
 use verdict_experiments::reopenings::is_reopening;
 use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget, NewWindowEvent};
+use verdict_rules::WindowRead;
 use verdict_supervision::clock;
 use verdict_windows::{Request, Scope};
 
@@ -33,21 +34,30 @@ pub struct LabelEvents {
 }
 
 impl LabelEvents {
-    /// Writes and counts the events, unless the journal has a frame with their id. Blocking.
+    /// Writes and counts the events, unless the journal has a frame with their id. If another node has
+    /// counted the label, only the `lacking` windows get it. Blocking.
     pub(crate) fn append(
         &self,
         journal: &Journal,
         flow: &str,
         recorded: TimestampMs,
+        lacking: &[Arc<WindowRead>],
     ) -> Result<(), JournalError> {
         let mut events = self.name_events(journal, flow, recorded);
 
         // A lost node's counts may have outlived its frame. Valkey recognises such a repeat itself.
-        let first_count = |hash| journal.windows().first_decision(hash, clock::now());
-        if self.shared_id(journal, flow).and_then(first_count).is_some() {
-            events.retain(|event| event.read.storage.in_valkey);
+        if self.counted_by(journal, flow).is_some() {
+            events.retain(|event| {
+                event.read.storage.in_valkey || lacking.iter().any(|read| **read == *event.read)
+            });
         }
         journal.append_window_events(self.once, flow, recorded, &events).map(drop)
+    }
+
+    /// Returns the other node that has announced the label.
+    pub(crate) fn counted_by(&self, journal: &Journal, flow: &str) -> Option<u64> {
+        let hash = self.shared_id(journal, flow)?;
+        Some(journal.windows().first_decision(hash, clock::now())?.origin)
     }
 
     /// Makes batches announce the label as they announce a request, so that no other node counts it.

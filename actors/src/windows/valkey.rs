@@ -35,8 +35,8 @@ use std::time::{Duration, Instant};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
-use verdict_config::Fault;
 use verdict_config::settings::WindowsSettings;
+use verdict_config::{Fault, TimestampMs};
 use verdict_journal::Journal;
 use verdict_windows::valkey::{Key, LANES, Layout};
 
@@ -142,6 +142,11 @@ impl Valkey {
     /// Returns the time before which this Valkey has received nothing.
     pub fn born_ms(&self) -> i64 {
         self.lanes.iter().map(|lane| lane.born_ms.load(Ordering::Relaxed)).min().unwrap_or(0)
+    }
+
+    /// Returns whether the server of a series has lost all that it had at a time.
+    pub fn is_emptied_since(&self, series: u128, at: TimestampMs) -> bool {
+        self.lanes[Key::of(series).lane()].born_ms.load(Ordering::Relaxed) > at.0
     }
 
     /// Returns why some keys cannot be read.

@@ -44,7 +44,7 @@ mod shard;
 mod store;
 pub mod valkey;
 
-pub use batch::{Applied, Batch, BatchError, Cursor};
+pub use batch::{Applied, Batch, BatchError, Cursor, REQUEST_BYTES};
 pub use bounds::{COVERAGE_BYTES_MAX, StoreOptions};
 pub use event::{
     Change, Event, EventValue, NodeId, Origin, Query, Request, Scope, ValueBytes, canonical_bytes,

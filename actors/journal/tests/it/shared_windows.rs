@@ -162,8 +162,8 @@ fn a_double_is_taken_out_once_and_stays_out() {
     assert!(two.is_double(late).unwrap() && !one.is_double(early).unwrap());
     assert_eq!(
         (
-            one.take_out_doubles(&|_| Vec::new()).unwrap(),
-            two.take_out_doubles(&|_| Vec::new()).unwrap()
+            one.take_out_doubles(&one.counted_doubles(), &|_| Vec::new()).unwrap(),
+            two.take_out_doubles(&two.counted_doubles(), &|_| Vec::new()).unwrap()
         ),
         (0, 1)
     );
@@ -171,7 +171,7 @@ fn a_double_is_taken_out_once_and_stays_out() {
     // The crash loses the cursor, so the first node's request arrives again.
     let (second, two) = crash(&second);
     pull(&two, 1, &one);
-    assert_eq!(two.take_out_doubles(&|_| Vec::new()).unwrap(), 0);
+    assert_eq!(two.take_out_doubles(&two.counted_doubles(), &|_| Vec::new()).unwrap(), 0);
     assert!(two.is_taken_out(late).unwrap() && !one.is_taken_out(early).unwrap());
     let (mut scanned, limits) = (Vec::new(), (u64::MAX, Instant::now() + Duration::from_secs(60)));
     two.scan(
@@ -438,7 +438,7 @@ fn an_erased_double_and_its_label_subtract_nothing_from_new_events() {
     assert_counts(&bench, &journal, &read, [2, 4]);
 
     pull(&journal, 1, &peer);
-    assert_eq!(journal.take_out_doubles(&|_| Vec::new()).unwrap(), 1);
+    assert_eq!(journal.take_out_doubles(&journal.counted_doubles(), &|_| Vec::new()).unwrap(), 1);
     assert_counts(&bench, &journal, &read, [2, 3]);
 
     let (bench, journal) = crash(&bench);

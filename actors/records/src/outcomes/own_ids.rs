@@ -164,11 +164,12 @@ impl Records {
         let mut found = self.find_ids(runtime, &queries, &[]).await?;
         found.matches.extend(runtime.outcomes().find_ids(queries.clone(), Vec::new()).await?);
 
+        let request_known_ms = opened.journals().current().request_known_ms();
         let mut undecided = Vec::new();
         for IdQuery { position, .. } in queries {
             let double = doubles[position];
             let mut matches = found.matches.iter().filter(|other| other.position == position);
-            if matches.any(|other| other.precedes(double)) {
+            if matches.any(|other| other.precedes(double, request_known_ms)) {
                 continue;
             }
 

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::Code;
 use verdict_config::definition::Outcome;
 use verdict_consensus::APPLICATIONS_SINCE;
+use verdict_decisions::WindowEvent;
 use verdict_journal::{DecisionId, OutcomeTarget, StoredOutcome};
 
 use super::NewOutcomeInput;
@@ -16,6 +17,7 @@ use super::own_ids::IdQuery;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Outcomes;
+use crate::windows::filling::window_id;
 use crate::windows::labels::{stored_outcomes, take_out_label};
 
 /// What two decisions of one request share, unless the client has used its id for two requests, or
@@ -93,8 +95,9 @@ impl Outcomes<'_> {
         let read = move |core: &RuntimeCore| {
             let mut queries = Vec::new();
             for (position, double) in doubles.into_iter().enumerate() {
-                let Ok((stored, record)) = core.recording.read(&double.to_string()) else {
-                    continue;
+                let (stored, record) = match core.recording.read(&double.to_string()) {
+                    Err(error) if !error.is_retryable() => continue,
+                    found => found?,
                 };
                 let Some(request) = record.open.request else { continue };
 
@@ -107,21 +110,13 @@ impl Outcomes<'_> {
         self.handle.blocking("outcomes", read).await
     }
 
-    /// Makes a double stand in for its lost first decision, and counts its label.
+    /// Makes a double stand in for its lost first decision, and counts what the windows lack of it.
     ///
     /// # Errors
     /// An error of the journal.
     pub async fn make_stand_in(self, double: DecisionId) -> Result<(), RuntimeError> {
         let mark = move |core: &RuntimeCore| {
-            let erasures = core.journals.own.delay_erasures();
-            let (stored, record) = core.recording.read(&double.to_string())?;
-
-            let readers = core.filling.plan().readers_of(&stored.flow);
-            let events: Vec<_> =
-                readers.iter().flat_map(|reader| reader.window_events(&record)).collect();
-            core.recording.journal.mark_stand_in(&stored, &events)?;
-            drop(erasures);
-
+            mark_stand_in(core, double)?;
             read_forwarded(core, double).map(drop)
         };
         self.handle.blocking("outcomes", mark).await
@@ -135,6 +130,43 @@ impl Outcomes<'_> {
     pub async fn fingerprint(self, id: DecisionId) -> Result<Option<Fingerprint>, RuntimeError> {
         self.handle.blocking("outcomes", move |core| Ok(read_fingerprint(core, id))).await
     }
+}
+
+fn mark_stand_in(core: &RuntimeCore, double: DecisionId) -> Result<(), RuntimeError> {
+    let own = &core.journals.own;
+    let journal = &core.recording.journal;
+    let _erasures = own.delay_erasures();
+
+    let Some(lost) = journal.first_of_double(double)? else { return Ok(()) };
+    let (stored, record) = core.recording.read(&double.to_string())?;
+    if record.is_erased() {
+        own.renew_erasure_marks(journal, stored.written_at())?;
+    }
+
+    // A window that starts later must find the mark, so the plan stays until that is written.
+    let plan = core.filling.plan();
+    let lacking = core.filling.windows_without(&plan, &stored.flow, lost.node().into());
+    let is_emptied = |event: &WindowEvent| {
+        let series = own.series(&stored.flow, &event.read, &event.key);
+        let valkey = core.valkey.as_ref().filter(|_| event.read.storage.in_valkey);
+        valkey.is_some_and(|valkey| valkey.is_emptied_since(series.name(), lost.at()))
+    };
+
+    let mut missing = Vec::new();
+    let mut kept = Vec::new();
+    for reader in plan.readers_of(&stored.flow) {
+        for event in reader.window_events(&record) {
+            let window = window_id(&reader, &event.read);
+            if lacking.contains_key(&window) || is_emptied(&event) {
+                missing.push(event);
+            } else {
+                kept.push(event);
+            }
+        }
+    }
+
+    own.count_stand_in(&stored, &missing)?;
+    Ok(journal.mark_stand_in(&stored, &kept)?)
 }
 
 fn read_fingerprint(core: &RuntimeCore, id: DecisionId) -> Option<Fingerprint> {

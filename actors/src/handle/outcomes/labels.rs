@@ -143,8 +143,12 @@ fn count_label(core: &RuntimeCore, id: DecisionId, cause: Cause) -> Result<(), R
         core.filling.mark_replay_blocking(flow, event);
 
         // The window key must not change between the naming of the series and their frame.
-        let _plan = core.filling.plan();
-        label.append(&core.journals.own, flow, stored.written_at())?;
+        let plan = core.filling.plan();
+        let lacking: Vec<_> = (label.counted_by(&core.journals.own, flow).into_iter())
+            .flat_map(|node| core.filling.windows_without(&plan, flow, node).into_values())
+            .collect();
+
+        label.append(&core.journals.own, flow, stored.written_at(), &lacking)?;
         label.announce(&core.journals.own, flow);
     }
     Ok(())

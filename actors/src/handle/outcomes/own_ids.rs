@@ -174,8 +174,8 @@ impl IdMatch {
 
     /// Returns whether the record counts instead of a double with its id, or has the better claim to.
     #[must_use]
-    pub fn precedes(&self, double: DecisionId) -> bool {
-        let is_near = (DecisionId(self.id).at().0 - double.at().0).abs() <= DAY_MS;
+    pub fn precedes(&self, double: DecisionId, request_known_ms: i64) -> bool {
+        let is_near = (DecisionId(self.id).at().0 - double.at().0).abs() <= request_known_ms;
         is_near && !self.is_test && !self.is_import && (!self.is_double || self.id < double.0)
     }
 

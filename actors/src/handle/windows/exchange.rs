@@ -34,7 +34,11 @@ impl<'a> Windows<'a> {
             let readers = self.core.filling.plan().readers_of(&stored.flow);
             readers.iter().flat_map(|reader| reader.window_events(&record)).collect()
         };
-        Ok(self.core.recording.journal.take_out_doubles(&events_of)?)
+
+        let recording = &self.core.recording;
+        let doubles = recording.journal.counted_doubles();
+        let take_out = || recording.journal.take_out_doubles(&doubles, &events_of);
+        Ok(self.core.filling.take_out_doubles(recording, &doubles, take_out)??)
     }
 
     /// Returns this node's response to a request that a client has repeated at another member.

@@ -327,11 +327,13 @@ impl Book {
         }
 
         let mut all = self.offsets(own);
-        all.insert(Note::Writes.id(0, 0), Part::note(own.id().0.cast_signed()));
         all.extend(&parts);
 
-        let mut with_restored = forwarded(own, &all);
+        // Members must tell the restored windows from later ones, although this node has both.
+        let is_superseded = |id: &WindowId| all.contains_key(id) && !self.measures.contains_key(id);
+        let mut with_restored = forwarded(own, is_superseded);
         with_restored.extend(all);
+        with_restored.insert(Note::Writes.id(0, 0), Part::note(own.id().0.cast_signed()));
 
         // Without the offsets, an heir treats the journals like those of an earlier release.
         let bytes = coverage::encode(&with_restored);

@@ -51,7 +51,7 @@ pub(super) enum Cause {
     NotCarried,
     /// The state folder is from a backup or an old copy, or a start has skipped corrupted frames.
     Restored,
-    /// An imported event was corrected while the window did not count.
+    /// An imported event was corrected, or a double was detected, while the window did not count.
     Corrected,
     /// Valkey has lost events, and the journals cannot send them again.
     Valkey,

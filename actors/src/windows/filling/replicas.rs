@@ -151,6 +151,7 @@ impl Filling {
             carries: false,
             pass: Some(Pass { journal, selection: Selection::Uncounted, closed_ms: i64::MAX }),
             first_event_ms: None,
+            departures: self.peers.departures(),
         };
         let mut scanned = Scan::new(sources, &job).run()?;
 

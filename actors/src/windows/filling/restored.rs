@@ -8,7 +8,7 @@ use verdict_journal::Journal;
 use super::book::Book;
 use super::coverage::{Coverage, Note, Part, coverage_of, forwarded_id};
 use super::inherited::{Announced, Pass, Selection, in_doubt};
-use super::ledger::{Cursor, RestoredCounts};
+use super::ledger::{Cursor, RestoredCounts, WindowId};
 
 /// The id of a restored cluster's first node.
 pub(super) const FIRST_NODE: u16 = 1;
@@ -19,13 +19,13 @@ const fn is_restored(origin: u64) -> bool {
     origin >= FIRST_RESTORED_ORIGIN
 }
 
-/// Returns the restored entries that this node's `notes` lack. Ids are hashes, so it cannot pick the offsets.
-pub(super) fn forwarded(own: &Journal, notes: &Coverage) -> Coverage {
+/// Returns the restored entries that no own note supersedes. Ids are hashes, so it cannot pick the offsets.
+pub(super) fn forwarded(own: &Journal, is_superseded: impl Fn(&WindowId) -> bool) -> Coverage {
     let origins = own.windows().origins().into_iter().filter(|origin| is_restored(*origin));
     let entries = origins.flat_map(|origin| coverage_of(own, Some(origin)));
 
     let mut found = Coverage::new();
-    for (id, part) in entries.filter(|(id, _)| !notes.contains_key(id)) {
+    for (id, part) in entries.filter(|(id, _)| !is_superseded(id)) {
         let value = part.missing_until_ms;
         let known = found.entry(forwarded_id(id)).or_insert(Part::note(value));
         if value.cast_unsigned() > known.missing_until_ms.cast_unsigned() {

@@ -12,14 +12,17 @@ use verdict_config::{Code, Schema, TimestampMs};
 use verdict_decisions::decision::DECIDED_AGAIN;
 use verdict_decisions::{CompiledFlow, DecisionRecord, OpenRecord, WindowEvent};
 use verdict_journal::{Counted, DecisionId, Journal, LabelTarget, PastEvents, Place, StoredRecord};
+use verdict_rules::WindowRead;
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 use verdict_supervision::pace::Pace;
+use verdict_windows::lag::Departure;
 
 use super::coverage::{Note, coverage_of};
 use super::imported::{ImportedRow, counted_flow, import_flow, imported_label_events};
 use super::inherited::{Pass, Selection, Sent, WHOLE};
 use super::ledger::{Cause, Loss, WindowId, oldest_needed_ms};
+use super::lost_counts::LostCounts;
 use super::plan::Counter;
 use super::published::BackfillClaims;
 use super::removals::Removals;
@@ -65,6 +68,7 @@ pub(super) struct Job {
     pub pass: Option<Pass>,
     /// The time before which an inherited journal has no record of the flow.
     pub first_event_ms: Option<i64>,
+    pub departures: Arc<Vec<Departure>>,
 }
 
 impl Job {
@@ -298,9 +302,13 @@ impl<'a> Scan<'a> {
         if stored.flow != self.job.flow {
             return self.add_import(place, &stored, &counted);
         }
-        let Some(record) = self.counted_record(&stored)? else { return Ok(()) };
+        let Some((record, is_repeat)) = self.counted_record(&stored)? else { return Ok(()) };
         if self.journal.counts_event(record.open.as_of, stored.at) {
             self.check_fields(&stored, &record, record.open.as_of)?;
+
+            if is_repeat && let Some(lost) = self.stands_in_for(id)? {
+                return self.add_stand_in(place, &stored, &record, lost);
+            }
             self.add_events(place, stored.written_at(), &counted, |reader| {
                 reader.window_events(&record)
             });
@@ -308,15 +316,49 @@ impl<'a> Scan<'a> {
         Ok(())
     }
 
-    /// Decodes a record; `None` if windows do not count it, because another decision came first.
+    /// Adds a stand-in to the windows that have neither it nor its lost decision.
+    fn add_stand_in(
+        &mut self,
+        place: Place,
+        stored: &StoredRecord,
+        record: &DecisionRecord,
+        lost: DecisionId,
+    ) -> Result<(), RuntimeError> {
+        let mut counted = self.own.series_of_stand_in(stored.id)?;
+        if self.job.selection() != Selection::All {
+            counted.extend(self.journal.series_of_stand_in(stored.id)?);
+        }
+
+        let own = self.own;
+        let with_lost = self.windows_with(lost.node().into());
+        self.add_events(place, stored.written_at(), &Vec::new().into(), |reader| {
+            let mut events = reader.window_events(record);
+            events.retain(|event| {
+                !with_lost.contains(&event.read)
+                    && !counted.contains(&own.series(reader.name(), &event.read, &event.key))
+            });
+            events
+        });
+        Ok(())
+    }
+
+    /// Returns the job's windows that have what a lost node has counted, such as one that was rolled back to.
+    fn windows_with(&self, node: u64) -> Vec<Arc<WindowRead>> {
+        let lost = LostCounts::read(self.own, &self.job.departures, node);
+        let has = |counter: &&Counter| lost.are_in(counter.id, &counter.read) == Some(true);
+
+        self.job.counters.iter().filter(has).map(|counter| Arc::clone(&counter.read)).collect()
+    }
+
+    /// Decodes a record, and says whether it is a stand-in; `None` for any other double.
     fn counted_record(
         &self,
         stored: &StoredRecord,
-    ) -> Result<Option<DecisionRecord>, RuntimeError> {
+    ) -> Result<Option<(DecisionRecord, bool)>, RuntimeError> {
         let record = Recording { journal: self.journal.clone() }.decode(stored)?;
         let is_repeat = is_decided_again(&record.open) || self.journal.is_taken_out(stored.id)?;
         let counts = !is_repeat || self.stands_in_for(stored.id)?.is_some();
-        Ok(counts.then_some(record))
+        Ok(counts.then_some((record, is_repeat)))
     }
 
     /// Returns the lost decision in whose place a double counts. Batches have brought its event.
@@ -388,7 +430,7 @@ impl<'a> Scan<'a> {
                 };
                 imported_label_events(&self.job.readers, id, &self.job.flow, &row, &timed)
             } else {
-                let Some(record) = self.counted_record(&stored)? else { return Ok(()) };
+                let Some((record, _)) = self.counted_record(&stored)? else { return Ok(()) };
                 self.check_fields(&stored, &record, TimestampMs(received_ms))?;
                 label_events(&self.job.readers, id, &record, &timed)
             };
@@ -408,8 +450,19 @@ impl<'a> Scan<'a> {
         recorded: TimestampMs,
     ) -> Result<(), RuntimeError> {
         let mut events = label.events.clone();
+
+        // The outcome was resent, after another node had counted its label and lost it.
+        let writer = u64::from(self.journal.id().node());
+        if let Some(node) = label.counted_by(self.own, &self.job.flow)
+            && node != writer
+            && self.job.selection() == Selection::Uncounted
+        {
+            let with_lost = self.windows_with(node);
+            events.retain(|event| !with_lost.contains(&event.read));
+        }
+
         if self.job.pass.is_none() {
-            label.append(self.own, &self.job.flow, recorded)?;
+            label.append(self.own, &self.job.flow, recorded, &[])?;
         } else {
             // The frames of labels that arrived after the inheritance are in this node's journal.
             let counted_here = self.own.window_events_once(label.once)?.unwrap_or_default();

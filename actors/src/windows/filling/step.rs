@@ -128,6 +128,7 @@ impl Filling {
                 corrupted: if is_own { book.ledger.corrupted.clone() } else { Vec::new() },
                 carries: is_own && book.ledger.carries,
                 pass: unread.pass.cloned(),
+                departures: self.peers.departures(),
                 range: unread.range.clone(),
             })
         });

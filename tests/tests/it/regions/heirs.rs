@@ -95,6 +95,49 @@ fn a_new_node_knows_the_requests_of_a_removed_member() {
     assert_retries_count_once(&cluster, joined, &firsts);
 }
 
+#[test]
+fn a_double_leaves_the_windows_that_were_backfilled_before_its_detection() {
+    let cluster = start(alone());
+    let away = cluster.add(Place::learner("eu", "b"));
+    wait_for_count(&cluster, away, "card", "windows.payments", 0);
+
+    cluster.cut_off(&[away]);
+    for node in [away, 1] {
+        let id = &pay(&cluster, node, "card")["decision_id"];
+        let outcome =
+            json!({ "id": "c", "decision_id": id, "metric": "chargeback", "value": true });
+        let response = cluster.post(node, "/v1/outcomes", &json!({ "outcomes": [outcome] }));
+        assert_eq!(response.status, 200, "{}", response.body);
+    }
+
+    let mut flow = cluster.get(1, "/v1/objects/flow/pay").body["body"].clone();
+    for window in ["frauds", "payments"] {
+        flow["windows"][window]["over"] = json!("2d");
+    }
+    let revision = cluster.put(1, "flow", "pay", &flow).body["revision"].as_u64().unwrap();
+
+    // Only the node of the double has the change, and backfills it.
+    let probe = json!({ "input": { "card": "card" }, "test": true });
+    let read = || cluster.record(1, &cluster.decide(1, "pay", &probe));
+    eventually(read, |record| {
+        record["decision"]["revision"] == revision
+            && record["windows"].as_array().unwrap().iter().all(|window| window["value"] == 1)
+    });
+
+    cluster.links.heal();
+    cluster.wait_served(revision);
+    eventually(|| cluster.metric(1, "verdict_window_doubles_total"), |doubles| *doubles > 0.0);
+
+    for is_restarted in [false, true] {
+        if is_restarted {
+            cluster.kill(1);
+            cluster.start_again(1);
+        }
+        wait_for_count(&cluster, 1, "card", "windows.payments", 1);
+        wait_for_count(&cluster, 1, "card", "windows.frauds", 1);
+    }
+}
+
 fn accept_until_complete(cluster: &Regions) {
     let accept_and_probe = || {
         accept_losses(cluster);
@@ -171,6 +214,34 @@ fn resends_of_lost_records_count_once_at_a_new_node_and_in_a_backfill() {
     wait_for_count(&cluster, 1, "stolen", "windows.payments", 1);
 }
 
+/// Gives both windows another length, and requires that their backfill lacks the lost records.
+fn lengthen_windows(cluster: &Regions, node: u64) {
+    cluster.apply(&[("flows/pay.yaml", &PAY.replace("1d", "2d"))]);
+    wait_for_count(cluster, node, "stolen", "windows.payments", 0);
+    wait_for_count(cluster, node, "stolen", "windows.frauds", 0);
+}
+
+/// Requires the counts of [`assert_resends_count_once`] in windows of a length.
+fn assert_counts_over(cluster: &Regions, length: &str) {
+    cluster.apply(&[("flows/pay.yaml", &PAY.replace("1d", length))]);
+
+    for card in ["card", "stolen"] {
+        wait_for_count(cluster, 1, card, "windows.payments", 1);
+        wait_for_count(cluster, 1, card, "windows.frauds", 1);
+    }
+}
+
+#[test]
+fn resends_of_lost_records_count_once_in_a_newer_window_and_after_its_rollback() {
+    let cluster = start_with_lost_records(alone());
+    lengthen_windows(&cluster, 1);
+
+    assert_resends_count_once(&cluster, 1);
+    for length in ["1d", "3d", "2d"] {
+        assert_counts_over(&cluster, length);
+    }
+}
+
 #[test]
 fn resends_of_lost_records_count_once_after_a_restore() {
     let store = tempfile::tempdir().unwrap();
@@ -180,14 +251,19 @@ fn resends_of_lost_records_count_once_after_a_restore() {
     old.run(1, &["backup"]);
     drop(old);
 
-    for is_at_new_node in [false, true] {
+    for (is_at_new_node, has_new_windows) in [(false, false), (true, false), (true, true)] {
         let cluster = Regions::restore_from_store(layout());
         accept_until_complete(&cluster);
 
         // The lost node had the number 2.
         std::fs::create_dir(cluster.dir(2)).unwrap();
         let node = if is_at_new_node { cluster.add(Place::learner("eu", "b")) } else { 1 };
+        if has_new_windows {
+            lengthen_windows(&cluster, node);
+        }
+
         assert_resends_count_once(&cluster, node);
+        assert_counts_over(&cluster, "1d");
     }
 }
 

@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use verdict_actors::Handle;
 use verdict_journal::{Journal, JournalId, JournalRole};
+use verdict_windows::REQUEST_BYTES;
 
 use super::key::{self, Fingerprint};
 use crate::duty::{Agent, Duty, DutyResult, Next};
 use crate::{Cluster, ClusterError};
 
 const PAGE_DECISIONS: usize = 1_024;
-/// Four times the size of a request in a batch. The rest of a link stays free, so no lag grows.
-const PACED_REQUEST_BYTES: u64 = 136;
+/// Announcements take a quarter of a link, and leave the rest to new events.
+const PACED_REQUEST_BYTES: u64 = 4 * REQUEST_BYTES as u64;
 
 #[derive(Default)]
 pub(crate) struct AnnounceRequests {
