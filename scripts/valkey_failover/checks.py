@@ -16,6 +16,7 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "hidden-policy": primaries.check_hidden_policy,
     "hung-primary": primaries.check_hung_primary,
     "refill": losses.check_refill,
+    "double-in-backfill": losses.check_double_in_backfill,
     "pending-label": labels.check_pending_label,
     "erased-label": labels.check_erased_label,
     "erased-pair": labels.check_erased_pair,

@@ -261,6 +261,7 @@ def check_retry_at_new_node(stack: ExitStack, program: Path) -> None:
     joined = Node(stack, program, [server.url], {"cluster.join": restored.call("/v1/admin/tokens", {})["token"]})
     for payment in payments:
         joined.call("/v1/decisions/pay", payment)
+        require("use the same one" not in restored.warnings(), "a new member seems to have another Valkey")
     restored.pay("pay", ["card"] * 20)
 
     def accept_and_peek() -> bool:
@@ -304,7 +305,7 @@ def accept_until_complete(node: Node) -> int:
         return not node.peek("pay", "card")[1]
 
     wait("the marks end", accept_and_peek)
-    return node.peek("pay", "card")[0]
+    return int(node.peek("pay", "card")[0])
 
 
 def check_refill_after_lost_records(stack: ExitStack, program: Path) -> None:

@@ -15,6 +15,8 @@ use crate::limits::{Limit, LimitUse};
 const EVICTION_ALERT_TIME: Duration = Duration::from_hours(1);
 /// The age up to which a retry should find its first decision at any node.
 const RETRY_MS: i64 = 600_000;
+/// The time that a new member has for its first write to Valkey.
+const FIRST_WRITE_TIME: Duration = Duration::from_secs(5);
 const MEASURING_INTERVAL: Duration = Duration::from_secs(5);
 
 const DEGRADED_ALERT: &str = "decisions_degraded";
@@ -95,7 +97,9 @@ fn valkey_trouble(core: &RuntimeCore) -> Option<String> {
             && peers.lag_of(node).is_some_and(|lag| lag < peers.last_counts_wait() / 2)
     };
     let absent = flows.find_map(|flow| {
-        roster.iter().find(|it| allows_region(&flow.regions, &it.region) && is_absent(it.node_id))
+        let mut settled =
+            roster.iter().filter(|it| it.known_since + FIRST_WRITE_TIME < peers.now());
+        settled.find(|it| allows_region(&flow.regions, &it.region) && is_absent(it.node_id))
     });
     let describe = |node| {
         format!(

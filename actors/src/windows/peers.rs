@@ -52,6 +52,8 @@ pub struct WindowPeer {
     complete_us: Arc<AtomicU64>,
     /// The time for which it decides nothing.
     pub quiet: Arc<Quiet>,
+    /// The time from which this process knows it as a member.
+    pub known_since: Duration,
 }
 
 impl WindowPeer {
@@ -192,6 +194,7 @@ impl WindowPeers {
                 node_id: member.node_id,
                 region: member.region.clone(),
                 complete_us: known.map(|peer| Arc::clone(&peer.complete_us)).unwrap_or_default(),
+                known_since: known.map_or_else(|| self.now(), |peer| peer.known_since),
             }
         };
         let roster: Vec<WindowPeer> = others.map(peer).collect();

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use verdict_actors::Handle;
 use verdict_actors::serving::ServingState;
-use verdict_actors::{Handle, RuntimeError};
 use verdict_config::Code;
 use verdict_config::definition::allows_region;
 use verdict_supervision::spawn::{self, TaskError};
@@ -56,7 +56,7 @@ pub(crate) struct Exchange {
     pub(crate) proposed_key: Mutex<Option<[u8; 32]>>,
     /// Whether the journal keeps track of its changes for other members.
     pub(crate) is_sharing: AtomicBool,
-    /// Whether the journal has begun to share since this start, and so has unannounced requests.
+    /// Whether the journal had unannounced requests when this process began to share it.
     pub(crate) was_alone: AtomicBool,
     pub(crate) links: Mutex<BTreeMap<u64, Link>>,
     /// Ends the pause of this node's links after a failure, when a member is back.
@@ -108,11 +108,7 @@ impl Exchange {
     /// Makes the journal keep track of its changes. A node that was always alone saves that work.
     pub(crate) async fn start_sharing(&self, runtime: &Handle) -> Result<(), ClusterError> {
         if !self.is_sharing.load(Ordering::Acquire) {
-            let journal = runtime.windows().window_journal().clone();
-            self.was_alone.fetch_or(!journal.shares_windows(), Ordering::AcqRel);
-
-            let shared = self.run_blocking(move || journal.share_windows(true)).await?;
-            shared.map_err(RuntimeError::from)?;
+            self.was_alone.fetch_or(runtime.windows().start_sharing().await?, Ordering::AcqRel);
             self.is_sharing.store(true, Ordering::Release);
         }
         Ok(())

@@ -16,6 +16,36 @@ use crate::handle::parts::Windows;
 use crate::recording::Recording;
 
 impl Windows<'_> {
+    /// Makes the journal keep track of its changes for other members. Returns whether they may lack its
+    /// earlier request ids, also from before a restart.
+    ///
+    /// # Errors
+    /// An error of the journal.
+    pub async fn start_sharing(self) -> Result<bool, RuntimeError> {
+        let share = |core: &RuntimeCore| {
+            if !core.journals.own.shares_windows() {
+                core.filling.set_owes_requests(true);
+            }
+
+            core.journals.own.share_windows(true)?;
+            Ok(core.filling.owes_requests())
+        };
+        self.handle.blocking("announcements", share).await
+    }
+
+    /// Records durably that the earlier request ids of the own journal are announced.
+    ///
+    /// # Errors
+    /// An error of the journal.
+    pub async fn finish_own_announcements(self) -> Result<(), RuntimeError> {
+        let finish = |core: &RuntimeCore| {
+            core.journals.own.checkpoint_windows()?;
+            core.filling.set_owes_requests(false);
+            Ok(())
+        };
+        self.handle.blocking("announcements", finish).await
+    }
+
     /// Returns the newest decisions of a journal that a client may still retry, oldest first.
     ///
     /// # Errors

@@ -242,6 +242,9 @@ pub(super) struct Ledger {
     /// Whether the cluster has reached the version from which backfills read inherited journals.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub follows_records: bool,
+    /// Whether the members may lack request ids from the time in which the node was alone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub owes_requests: bool,
     /// Whether the node has announced its stop.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_stopped: bool,

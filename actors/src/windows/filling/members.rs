@@ -25,6 +25,19 @@ fn is_filled(coverage: &Coverage, window: WindowId) -> bool {
 }
 
 impl Filling {
+    /// Returns whether the members may lack request ids from the time in which this node was alone.
+    pub(crate) fn owes_requests(&self) -> bool {
+        self.known.lock().book.as_ref().is_some_and(|book| book.ledger.owes_requests)
+    }
+
+    /// Stores the result of [`Self::owes_requests`]. Blocking.
+    pub(crate) fn set_owes_requests(&self, owes_requests: bool) {
+        if let Some(book) = &mut self.known.lock().book {
+            book.ledger.owes_requests = owes_requests;
+            book.store(&self.journal);
+        }
+    }
+
     /// Ends this node's decisions, and waits for the records that are being written. Blocking.
     pub(crate) fn stop_deciding(&self) {
         let _plan = self.plan.write();

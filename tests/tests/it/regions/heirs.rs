@@ -82,6 +82,23 @@ fn a_new_node_knows_the_requests_of_a_node_that_was_alone() {
 }
 
 #[test]
+fn a_node_that_was_alone_announces_its_requests_after_a_crash() {
+    let cluster = start(alone());
+    let firsts = pay_with_many(&cluster, 1);
+
+    // A clean restart keeps the records out of the replay, which would announce them too.
+    cluster.stop(1);
+    cluster.start_again(1);
+    let joined = cluster.add(Place::learner("eu", "b"));
+    wait_for_count(&cluster, joined, "card-0", "windows.payments", 1);
+
+    cluster.kill(1);
+    cluster.start_again(1);
+    let later = cluster.add(Place::learner("eu", "b"));
+    assert_retries_count_once(&cluster, later, &firsts);
+}
+
+#[test]
 fn a_new_node_knows_the_requests_of_a_removed_member() {
     let cluster = start(alone());
     let removed = cluster.add(Place::learner("eu", "b"));

@@ -52,6 +52,9 @@ impl Duty for AnnounceRequests {
             let is_missing = was_alone || journal.role() != JournalRole::Own;
             if is_missing && !self.announced.contains(&journal.id()) {
                 announce_journal(runtime, &journal).await?;
+                if journal.role() == JournalRole::Own {
+                    runtime.windows().finish_own_announcements().await?;
+                }
                 self.announced.insert(journal.id());
             }
         }
