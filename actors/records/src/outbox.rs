@@ -19,9 +19,7 @@ use verdict_supervision::spawn;
 use crate::Records;
 use crate::erasure::Erasure;
 use crate::erasures::{ErasureRequest, ErasureResponse};
-use crate::outcomes::{
-    Arrival, OutcomeReceipt, OutcomeRequest, ReceiptState, count_at_doubles, is_refusal,
-};
+use crate::outcomes::{Arrival, OutcomeReceipt, OutcomeRequest, ReceiptState, is_refusal};
 
 /// Maximum number of entries, and of their bytes, in one batch.
 const BATCH_MAX: usize = 500;
@@ -193,7 +191,7 @@ pub(crate) async fn deliver_to(
         for outcome in outcomes.chunks(1) {
             if !deliver_outcomes(cluster, runtime, node_id, member, outcome).await? {
                 if outcome.iter().all(|outcome| outcome.is_forwarded) {
-                    count_at_doubles(runtime, outcome).await?;
+                    cluster.count_at_doubles(runtime, outcome).await?;
                 }
 
                 metrics::counter!("verdict_outbox_refused_total").increment(1);

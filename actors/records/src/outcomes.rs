@@ -21,7 +21,7 @@ use verdict_cluster::topic::{Senders, TOPICS_VERSION, Topic};
 use verdict_config::{Code, Faults};
 use verdict_journal::{JournalRole, OutcomeState};
 
-pub(crate) use doubles::count_at_doubles;
+pub(crate) use doubles::SEARCHED_MAX;
 pub(crate) use own_ids::IdRequest;
 pub use own_ids::resolve_ids;
 pub use partial::{ItemResult, record_each};

@@ -149,6 +149,11 @@ impl Valkey {
         self.lanes[Key::of(series).lane()].born_ms.load(Ordering::Relaxed) > at.0
     }
 
+    /// Returns the same for any server.
+    pub fn is_partly_emptied_since(&self, at: TimestampMs) -> bool {
+        self.lanes.iter().any(|lane| lane.born_ms.load(Ordering::Relaxed) > at.0)
+    }
+
     /// Returns why some keys cannot be read.
     pub fn failure(&self) -> Option<String> {
         self.failure.lock().clone().filter(|_| self.lanes_down() > 0)

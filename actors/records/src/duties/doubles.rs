@@ -21,11 +21,10 @@ use verdict_supervision::clock;
 use crate::Records;
 use crate::copies::blocking;
 use crate::handle::{Agent, Incoming};
+use crate::outcomes::SEARCHED_MAX;
 
 /// The most doubles that wait for their comparison. The oldest give way.
 const UNCOMPARED_MAX: usize = 4_096;
-/// The most doubles whose other records one run searches.
-const SEARCHED_MAX: usize = 256;
 
 /// The request for the fingerprint of a decision.
 #[derive(Serialize, Deserialize)]

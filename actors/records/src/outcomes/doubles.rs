@@ -11,6 +11,9 @@ use verdict_journal::DecisionId;
 
 use crate::Records;
 
+/// The most doubles whose other records one request searches.
+pub(crate) const SEARCHED_MAX: usize = 256;
+
 impl Records {
     /// Puts the outcomes of those decisions that are doubles into the outbox. Repeats count once.
     pub(crate) async fn forward_outcomes(
@@ -52,22 +55,30 @@ impl Records {
             outcome.is_forwarded && outcome.decision().is_some_and(|first| lost.contains(&first))
         };
         let kept: Vec<NewOutcomeInput> = outcomes.extract_if(.., is_lost).collect();
-        count_at_doubles(runtime, &kept).await
-    }
-}
-
-/// Counts the labels of forwarded outcomes whose first decisions are lost.
-pub(crate) async fn count_at_doubles(
-    runtime: &Handle,
-    forwarded: &[NewOutcomeInput],
-) -> Result<(), ClusterError> {
-    if forwarded.is_empty() {
-        return Ok(());
+        self.count_at_doubles(runtime, &kept).await
     }
 
-    for journal in runtime.journals().owned() {
-        let opened = runtime.journals().open(journal.id()).await?;
-        opened.outcomes().count_at_doubles(forwarded.to_vec()).await?;
+    /// Counts the labels of forwarded outcomes whose first decisions are lost.
+    pub(crate) async fn count_at_doubles(
+        &self,
+        runtime: &Handle,
+        forwarded: &[NewOutcomeInput],
+    ) -> Result<(), ClusterError> {
+        if forwarded.is_empty() {
+            return Ok(());
+        }
+
+        for journal in runtime.journals().owned() {
+            let opened = runtime.journals().open(journal.id()).await?;
+
+            // A backfill between a label and the choice of its stand-in would leave the label out.
+            let doubles = opened.outcomes().doubles_of(forwarded.to_vec()).await?;
+            for page in doubles.chunks(SEARCHED_MAX) {
+                self.choose_stand_ins(runtime, journal.id(), page).await?;
+            }
+
+            opened.outcomes().count_at_doubles(forwarded.to_vec()).await?;
+        }
+        Ok(())
     }
-    Ok(())
 }

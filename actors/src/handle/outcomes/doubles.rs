@@ -9,15 +9,12 @@ use serde::{Deserialize, Serialize};
 use verdict_config::Code;
 use verdict_config::definition::Outcome;
 use verdict_consensus::APPLICATIONS_SINCE;
-use verdict_decisions::WindowEvent;
 use verdict_journal::{DecisionId, OutcomeTarget, StoredOutcome};
 
 use super::NewOutcomeInput;
-use super::own_ids::IdQuery;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Outcomes;
-use crate::windows::filling::window_id;
 use crate::windows::labels::{stored_outcomes, take_out_label};
 
 /// What two decisions of one request share, unless the client has used its id for two requests, or
@@ -61,6 +58,24 @@ impl Outcomes<'_> {
         self.handle.blocking("outcomes", read).await
     }
 
+    /// Returns the doubles from which outcomes were forwarded.
+    ///
+    /// # Errors
+    /// An error of the journal.
+    pub async fn doubles_of(
+        self,
+        forwarded: Vec<NewOutcomeInput>,
+    ) -> Result<Vec<DecisionId>, RuntimeError> {
+        let find = move |core: &RuntimeCore| {
+            let mut doubles = Vec::new();
+            for outcome in &forwarded {
+                doubles.extend(core.recording.journal.decision_of_outcome(&outcome.id)?);
+            }
+            Ok(doubles)
+        };
+        self.handle.blocking("outcomes", find).await
+    }
+
     /// Counts the labels of forwarded outcomes at their doubles, because the first decisions are lost.
     ///
     /// # Errors
@@ -83,45 +98,6 @@ impl Outcomes<'_> {
         Ok(self.core.journals.own.sync_all_written().await?)
     }
 
-    /// Returns the searches for the other records of doubles, each with the position of its double.
-    /// Stand-ins need none, and a record that is gone or corrupted cannot become one.
-    ///
-    /// # Errors
-    /// An error of the journal.
-    pub async fn queries_of_doubles(
-        self,
-        doubles: Vec<DecisionId>,
-    ) -> Result<Vec<IdQuery>, RuntimeError> {
-        let read = move |core: &RuntimeCore| {
-            let mut queries = Vec::new();
-            for (position, double) in doubles.into_iter().enumerate() {
-                let (stored, record) = match core.recording.read(&double.to_string()) {
-                    Err(error) if !error.is_retryable() => continue,
-                    found => found?,
-                };
-                let Some(request) = record.open.request else { continue };
-
-                if core.recording.journal.stands_in_for(double)?.is_none() {
-                    queries.push(IdQuery::of_request(position, stored.flow, &request.request_id));
-                }
-            }
-            Ok(queries)
-        };
-        self.handle.blocking("outcomes", read).await
-    }
-
-    /// Makes a double stand in for its lost first decision, and counts what the windows lack of it.
-    ///
-    /// # Errors
-    /// An error of the journal.
-    pub async fn make_stand_in(self, double: DecisionId) -> Result<(), RuntimeError> {
-        let mark = move |core: &RuntimeCore| {
-            mark_stand_in(core, double)?;
-            read_forwarded(core, double).map(drop)
-        };
-        self.handle.blocking("outcomes", mark).await
-    }
-
     /// Returns what two decisions of one request should share; `None` for a record that is absent,
     /// erased or unreadable.
     ///
@@ -130,43 +106,6 @@ impl Outcomes<'_> {
     pub async fn fingerprint(self, id: DecisionId) -> Result<Option<Fingerprint>, RuntimeError> {
         self.handle.blocking("outcomes", move |core| Ok(read_fingerprint(core, id))).await
     }
-}
-
-fn mark_stand_in(core: &RuntimeCore, double: DecisionId) -> Result<(), RuntimeError> {
-    let own = &core.journals.own;
-    let journal = &core.recording.journal;
-    let _erasures = own.delay_erasures();
-
-    let Some(lost) = journal.first_of_double(double)? else { return Ok(()) };
-    let (stored, record) = core.recording.read(&double.to_string())?;
-    if record.is_erased() {
-        own.renew_erasure_marks(journal, stored.written_at())?;
-    }
-
-    // A window that starts later must find the mark, so the plan stays until that is written.
-    let plan = core.filling.plan();
-    let lacking = core.filling.windows_without(&plan, &stored.flow, lost.node().into());
-    let is_emptied = |event: &WindowEvent| {
-        let series = own.series(&stored.flow, &event.read, &event.key);
-        let valkey = core.valkey.as_ref().filter(|_| event.read.storage.in_valkey);
-        valkey.is_some_and(|valkey| valkey.is_emptied_since(series.name(), lost.at()))
-    };
-
-    let mut missing = Vec::new();
-    let mut kept = Vec::new();
-    for reader in plan.readers_of(&stored.flow) {
-        for event in reader.window_events(&record) {
-            let window = window_id(&reader, &event.read);
-            if lacking.contains_key(&window) || is_emptied(&event) {
-                missing.push(event);
-            } else {
-                kept.push(event);
-            }
-        }
-    }
-
-    own.count_stand_in(&stored, &missing)?;
-    Ok(journal.mark_stand_in(&stored, &kept)?)
 }
 
 fn read_fingerprint(core: &RuntimeCore, id: DecisionId) -> Option<Fingerprint> {
@@ -189,7 +128,7 @@ pub(super) fn first_decision(
     Ok(core.recording.journal.first_of_double(id)?)
 }
 
-fn read_forwarded(
+pub(super) fn read_forwarded(
     core: &RuntimeCore,
     id: DecisionId,
 ) -> Result<Vec<NewOutcomeInput>, RuntimeError> {

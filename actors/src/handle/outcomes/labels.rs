@@ -85,9 +85,9 @@ fn count_label(core: &RuntimeCore, id: DecisionId, cause: Cause) -> Result<(), R
     if !counts_labels || stored.test || stored.is_exposure() {
         return Ok(());
     }
-    // The first decision of the request gets the same outcomes, and counts them.
+    // The first decision of the request gets the same outcomes, and counts them, unless it is lost.
     let lost = match cause {
-        Cause::NewOutcomes(_) => None,
+        Cause::NewOutcomes(_) => journal.stands_in_for(id)?,
         Cause::FirstIsLost(first) => Some(first),
     };
     if super::doubles::first_decision(core, id)? != lost {
@@ -101,8 +101,9 @@ fn count_label(core: &RuntimeCore, id: DecisionId, cause: Cause) -> Result<(), R
     }
 
     let mut outcomes = stored_outcomes(journal, id)?;
-    let first_new = if lost.is_some() { 0 } else { outcomes.len() };
+    let mut first_new = 0;
     if let Cause::NewOutcomes(new) = cause {
+        first_new = outcomes.len();
         outcomes.extend(new);
     }
 

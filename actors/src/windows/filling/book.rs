@@ -228,6 +228,7 @@ impl Book {
             }
             entry.flow = Some(counter.flow().to_owned());
             entry.in_valkey = counter.read.storage.in_valkey;
+            entry.counts_labels = counter.read.counts_labels();
             entry.start(end);
             self.measures.insert(*id, WindowMeasure::of(counter.read.function));
         }

@@ -4,7 +4,6 @@
 
 use std::ops::Range;
 
-use verdict_config::Code;
 use verdict_decisions::{DecisionRecord, WindowEvent};
 use verdict_journal::{Counted, DecisionId, LabelTarget, Place, StoredRecord};
 use verdict_supervision::clock;
@@ -56,8 +55,10 @@ impl Filling {
         let mut backfilled = Vec::new();
         for &double in doubles {
             match self.find_backfilled(recording, double) {
-                // No backfill has read it either.
-                Err(error) if matches!(error.code(), Code::StateDamaged | Code::StateVersion) => {}
+                // An unreadable record would otherwise block all later doubles.
+                Err(error) if !error.is_retryable() => {
+                    tracing::warn!(%error, %double, "a backfill may count a request twice: check the disk");
+                }
                 found => backfilled.extend(found?),
             }
         }

@@ -51,7 +51,7 @@ pub(super) enum Cause {
     NotCarried,
     /// The state folder is from a backup or an old copy, or a start has skipped corrupted frames.
     Restored,
-    /// An imported event was corrected, or a double was detected, while the window did not count.
+    /// An imported event was corrected, or a double was settled, while the window did not count.
     Corrected,
     /// Valkey has lost events, and the journals cannot send them again.
     Valkey,
@@ -131,12 +131,14 @@ pub(super) struct Entry {
     /// The counted flow. Ledgers of earlier releases lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flow: Option<String>,
-    /// Time of the last correction whose earlier event the window may still have.
+    /// Time of the last correction that the window has missed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub corrected_ms: Option<i64>,
     /// Whether the window is in Valkey.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_valkey: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub counts_labels: bool,
     /// Time until which Valkey has lost events for good.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub valkey_lost_ms: Option<i64>,

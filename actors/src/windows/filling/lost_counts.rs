@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use verdict_journal::Journal;
+use verdict_journal::{DecisionId, Journal, JournalError};
 use verdict_rules::WindowRead;
+use verdict_supervision::clock;
 use verdict_windows::lag::Departure;
 
 use super::Filling;
@@ -44,12 +45,10 @@ impl LostCounts {
     }
 
     /// Returns whether a window has the counts; `None` if that is unknown.
-    pub fn are_in(&self, window: WindowId, read: &WindowRead) -> Option<bool> {
+    pub fn are_in(&self, window: WindowId, in_valkey: bool) -> Option<bool> {
         let part = match self {
             Self::OfMember(coverage) => coverage.get(&window),
-            Self::Restored(coverage) if !read.storage.in_valkey => {
-                coverage.get(&forwarded_id(window))
-            }
+            Self::Restored(coverage) if !in_valkey => coverage.get(&forwarded_id(window)),
             // Valkey may be newer than the backup, and has its own doubts after a restore.
             Self::Restored(_) | Self::Unknown => return None,
         };
@@ -61,7 +60,43 @@ impl LostCounts {
     }
 }
 
+/// A double that begins to count in place of its lost first decision.
+pub(crate) struct StandIn<'a> {
+    pub flow: &'a str,
+    pub lost: DecisionId,
+    pub recorded_ms: i64,
+    /// The arrival of its first outcome.
+    pub labelled_ms: Option<i64>,
+    /// Whether a part of Valkey was emptied after the lost decision.
+    pub is_valkey_emptied: bool,
+}
+
 impl Filling {
+    /// Marks the stopped windows that would lack a stand-in at their return, because their backfill
+    /// begins after its record or its outcome. Blocking.
+    pub(crate) fn mark_stopped_without(&self, stand_in: &StandIn<'_>) -> Result<(), JournalError> {
+        let Some(book) = &mut self.known.lock().book else { return Ok(()) };
+        let node = stand_in.lost.node().into();
+        let lost = LostCounts::read(&self.journal, &self.peers.departures(), node);
+
+        for (&window, entry) in &mut book.ledger.windows {
+            let is_of_flow = entry.flow.as_deref() == Some(stand_in.flow);
+            let Some((_, stopped_ms)) = entry.stopped.filter(|_| is_of_flow) else { continue };
+
+            let would_lack = if entry.counts_labels {
+                stand_in.labelled_ms.is_some_and(|at_ms| at_ms <= stopped_ms)
+            } else if lost.are_in(window, entry.in_valkey) == Some(true) {
+                entry.in_valkey && stand_in.is_valkey_emptied
+            } else {
+                stand_in.recorded_ms <= stopped_ms
+            };
+            if would_lack {
+                entry.corrected_ms = Some(clock::now().0);
+            }
+        }
+        book.try_store(&self.journal)
+    }
+
     /// Returns the windows over a flow that certainly lack what a lost node has counted.
     pub(crate) fn windows_without(
         &self,
@@ -71,7 +106,8 @@ impl Filling {
     ) -> BTreeMap<WindowId, Arc<WindowRead>> {
         let lost = LostCounts::read(&self.journal, &self.peers.departures(), node);
         let lacks = |counter: &&Counter| {
-            counter.flow() == flow && lost.are_in(counter.id, &counter.read) == Some(false)
+            counter.flow() == flow
+                && lost.are_in(counter.id, counter.read.storage.in_valkey) == Some(false)
         };
 
         let lacking = plan.counters.values().filter(lacks);

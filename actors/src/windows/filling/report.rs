@@ -34,7 +34,7 @@ fn describe_cause(cause: &Cause) -> String {
         Cause::Erased => "it needs sensitive fields of erased units".to_owned(),
         Cause::Field(name) => format!("the field {name} did not exist, or had another type"),
         Cause::RemovedMember => "a removed member had a part of the records".to_owned(),
-        Cause::Corrected => "an imported event was corrected, or a duplicate was detected, while the window was removed, so it may count both".into(),
+        Cause::Corrected => "an imported event or a duplicate request was corrected while the window was removed".into(),
         Cause::Restored => "the state folder is from a backup or an old copy, or a start has met frames that cannot be read".to_owned(),
         Cause::NotCarried => {
             "the records of some counts from before the window key have expired or are erased"

@@ -345,7 +345,9 @@ impl<'a> Scan<'a> {
     /// Returns the job's windows that have what a lost node has counted, such as one that was rolled back to.
     fn windows_with(&self, node: u64) -> Vec<Arc<WindowRead>> {
         let lost = LostCounts::read(self.own, &self.job.departures, node);
-        let has = |counter: &&Counter| lost.are_in(counter.id, &counter.read) == Some(true);
+        let has = |counter: &&Counter| {
+            lost.are_in(counter.id, counter.read.storage.in_valkey) == Some(true)
+        };
 
         self.job.counters.iter().filter(has).map(|counter| Arc::clone(&counter.read)).collect()
     }

@@ -13,7 +13,10 @@ fields:
 windows:
   frauds: { of: count, over: 1d, key: card, where: 'label == "positive"' }
   payments: { of: count, over: 1d, key: card }
+rules: [pay]
 "#;
+/// Only a window that a rule reads marks the response.
+const RULES: &str = "rule_set: pay\nflow: pay\nrules: [{ id: many, when: windows.payments + windows.frauds > 99 }]\n";
 const LABEL: &str =
     "label: fraud\nmature_after: 2d\noutcomes: [{ outcome: chargeback, means: positive }]\n";
 
@@ -23,7 +26,11 @@ fn alone() -> Layout {
 
 fn start(layout: Layout) -> Regions {
     let cluster = Regions::start(layout);
-    cluster.apply(&[("flows/pay.yaml", PAY), ("labels/fraud.yaml", LABEL)]);
+    cluster.apply(&[
+        ("flows/pay.yaml", PAY),
+        ("rules/pay.yaml", RULES),
+        ("labels/fraud.yaml", LABEL),
+    ]);
     cluster
 }
 
@@ -167,23 +174,29 @@ fn accept_until_complete(cluster: &Regions) {
 /// `stolen`, although their records are lost.
 fn start_with_lost_records(layout: Layout) -> Regions {
     let cluster = start(layout);
-    let lost = cluster.add(Place::learner("eu", "b"));
-    pay(&cluster, lost, "card");
-    pay(&cluster, lost, "stolen");
-    charge_back(&cluster, lost, "stolen", "before");
+    let lost = lose_records(&cluster);
+    cluster.runtime.block_on(cluster.change_member(lost, "remove")).unwrap();
 
-    wait_for_count(&cluster, 1, "stolen", "windows.frauds", 1);
-    wait_safe_to_stop(&cluster, lost);
+    accept_until_complete(&cluster);
+    cluster
+}
+
+/// Returns the member that has lost these records.
+fn lose_records(cluster: &Regions) -> u64 {
+    let lost = cluster.add(Place::learner("eu", "b"));
+    pay(cluster, lost, "card");
+    pay(cluster, lost, "stolen");
+    charge_back(cluster, lost, "stolen", "before");
+
+    wait_for_count(cluster, 1, "stolen", "windows.frauds", 1);
+    wait_safe_to_stop(cluster, lost);
 
     // Only the batches survive.
     cluster.kill(lost);
     cluster.stop(1);
     std::fs::remove_dir_all(cluster.dir(1).join("data/copies")).unwrap();
     cluster.start_again(1);
-    cluster.runtime.block_on(cluster.change_member(lost, "remove")).unwrap();
-
-    accept_until_complete(&cluster);
-    cluster
+    lost
 }
 
 /// Resends both lost payments at a node, each with a chargeback, and requires that all count once.
@@ -257,6 +270,34 @@ fn resends_of_lost_records_count_once_in_a_newer_window_and_after_its_rollback()
     for length in ["1d", "3d", "2d"] {
         assert_counts_over(&cluster, length);
     }
+}
+
+#[test]
+fn a_window_that_was_removed_at_the_choice_of_a_stand_in_returns_with_a_mark() {
+    let cluster = start(alone());
+    let lost = lose_records(&cluster);
+
+    let set_length = |length: &str| {
+        let mut flow = cluster.get(1, "/v1/objects/flow/pay").body["body"].clone();
+        flow["windows"]["payments"]["over"] = json!(length);
+        cluster
+            .wait_served(cluster.put(1, "flow", "pay", &flow).body["revision"].as_u64().unwrap());
+    };
+    set_length("2d");
+    pay(&cluster, 1, "card");
+    set_length("3d");
+
+    cluster.runtime.block_on(cluster.change_member(lost, "remove")).unwrap();
+    accept_until_complete(&cluster);
+    wait_for_count(&cluster, 1, "card", "windows.payments", 1);
+
+    set_length("2d");
+    let warnings = || cluster.get(1, "/v1/status").body["runtime"]["warnings"].to_string();
+    eventually(warnings, |text| text.contains("while the window was removed"));
+    assert_eq!(pay(&cluster, 1, "other")["degraded"], json!(["windows_partial"]));
+
+    set_length("1d");
+    wait_for_count(&cluster, 1, "card", "windows.payments", 1);
 }
 
 #[test]

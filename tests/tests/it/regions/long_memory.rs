@@ -158,7 +158,7 @@ fn a_correction_reaches_filled_windows_and_marks_a_removed_one() {
     cluster.apply(&[("flows/pay.yaml", &wider)]);
     eventually(
         || cluster.get(1, "/v1/status").body.to_string(),
-        |text| text.contains("both versions"),
+        |text| text.contains("while the window was removed"),
     );
     cluster.run(
         1,
