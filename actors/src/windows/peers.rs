@@ -170,8 +170,9 @@ impl WindowPeers {
         self.roster.load_full()
     }
 
-    /// Returns a number that changes after the roster does.
-    pub(crate) fn roster_version(&self) -> u64 {
+    /// Returns a number that changes after the roster does. It is 0 before the first roster.
+    #[must_use]
+    pub fn roster_version(&self) -> u64 {
         self.roster_version.load(Ordering::Acquire)
     }
 

@@ -155,6 +155,13 @@ impl Records {
         journal: JournalId,
         doubles: &[DecisionId],
     ) -> Result<Vec<DecisionId>, ClusterError> {
+        // Only a recorded removal tells which windows have the counts of a lost decision.
+        let peers = runtime.windows().window_peers();
+        let has_removed = peers.roster().iter().any(|peer| self.log().is_removed(peer.node_id));
+        if has_removed || peers.roster_version() == 0 {
+            return Ok(doubles.to_vec());
+        }
+
         let opened = runtime.journals().open(journal).await?;
         let queries = opened.outcomes().queries_of_doubles(doubles.to_vec()).await?;
         if queries.is_empty() {

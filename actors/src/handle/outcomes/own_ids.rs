@@ -285,6 +285,14 @@ mod tests {
     }
 
     #[test]
+    fn a_first_record_precedes_its_double_for_as_long_as_ids_are_known() {
+        let double = DecisionId(decision(2 * DAY_MS, 2).id);
+
+        assert!(decision(0, 1).precedes(double, 3 * DAY_MS));
+        assert!(!decision(0, 1).precedes(double, DAY_MS));
+    }
+
+    #[test]
     fn an_id_names_one_request() {
         let with_first = |other: IdMatch| choose(&[other, decision(5, 1)], None, None);
         assert_eq!(choose(&[], None, None), Err(Code::DecisionNotFound));
