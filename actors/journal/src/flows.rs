@@ -254,7 +254,13 @@ impl FlowStore {
         // The lock keeps the file's name from changing.
         let inventory = self.inventory.lock();
         let last_segment = inventory.flows.get(&hash).and_then(|entry| entry.last_segment);
-        Manifest::read(&self.folder.join(file_name(hash, last_segment)), hash)
+        let path = self.folder.join(file_name(hash, last_segment));
+
+        // A replica can lack the flow of its last records. No retry brings it, as one might after an IO error.
+        if matches!(path.try_exists(), Ok(false)) {
+            return Err(JournalError::corrupted(&path, 0, "the flow of a record is missing"));
+        }
+        Manifest::read(&path, hash)
     }
 
     /// Finds a stored flow by the hash of the compiled flow, for a record that is not compact.

@@ -288,6 +288,7 @@ impl CopyLink {
             Some(number) => (2, u64::MAX - number),
         });
         let mut unfinished = BTreeSet::new();
+        let mut has_renamed_flow = false;
         for file in missing {
             let number = segment_of(&file.name);
             if number.is_some_and(|number| number < tail) {
@@ -295,7 +296,9 @@ impl CopyLink {
             }
             // An index must not arrive before its blocks, and new frames must leave no hole.
             let before = number.map(|number| Some(number.min(tail))..=Some(number));
-            let is_blocked = before.is_some_and(|before| unfinished.range(before).next().is_some());
+            let is_blocked = before.is_some_and(|before| {
+                has_renamed_flow || unfinished.range(before).next().is_some()
+            });
             let is_due = !is_blocked && load.left > 0;
             if is_due && !self.may_send(core, &file)? {
                 // The end of the repair lists it again.
@@ -303,6 +306,9 @@ impl CopyLink {
                 continue;
             }
             if is_blocked || !self.load_file(core, &file, load) {
+                // Records must not overtake their flow. The next listing has its new name.
+                has_renamed_flow |= number.is_none() && !core.folder.join(&file.name).exists();
+
                 unfinished.insert(number);
                 self.missing.push(file);
             }

@@ -132,6 +132,14 @@ fn corruption_is_survived_or_reported_and_a_served_flow_is_repaired() {
 }
 
 #[test]
+fn a_missing_flow_is_damage_and_no_failure_of_the_disk() {
+    let folder = tempfile::tempdir().unwrap();
+    let (flows, _) = open(folder.path(), 1);
+
+    assert_eq!(flows.template(ContentHash([7; 32])).unwrap_err().code(), Code::StateDamaged);
+}
+
+#[test]
 fn a_manifest_of_a_newer_program_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let (flows, _) = open(folder.path(), 1);
