@@ -1,6 +1,7 @@
 """Labels and erasures in Valkey, while the node of a decision is away."""
 
 import signal
+import uuid
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -33,7 +34,7 @@ def put_label_flow(node: Node, over: str = "30d", key: Json = "card", has_rule: 
         rules = {"rule_set": "pay", "flow": "pay", "rules": [rule]}
         changes.append({"kind": "rule_set", "name": "pay", "op": "put", "body": rules})
 
-    change = {"request_id": "label-flow", "why": "a check", "changes": changes}
+    change = {"request_id": str(uuid.uuid4()), "why": "a check", "changes": changes}
     wait("the flow is applied", lambda: node.call("/v1/changes", change))
 
 

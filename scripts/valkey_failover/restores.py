@@ -272,11 +272,16 @@ def check_retry_at_new_node(stack: ExitStack, program: Path) -> None:
     wait("each payment counts once", accept_and_peek)
 
 
+def start_without_replica(stack: ExitStack, program: Path, server: Server) -> tuple[Node, Node]:
+    """Returns a voter, and a second member whose records have no replica."""
+    voter = Node(stack, program, [server.url])
+    token = voter.call("/v1/admin/tokens", {"voter": False})["token"]
+    return voter, Node(stack, program, [server.url], {"cluster.join": token, "journal.copy": False})
+
+
 def start_with_lost_records(stack: ExitStack, program: Path, server: Server) -> Node:
     """Returns a node whose Valkey counts the `LOST_PAYMENTS` of a removed member, although their records are lost."""
-    survivor = Node(stack, program, [server.url])
-    token = survivor.call("/v1/admin/tokens", {"voter": False})["token"]
-    lost = Node(stack, program, [server.url], {"cluster.join": token, "journal.copy": False})
+    survivor, lost = start_without_replica(stack, program, server)
     survivor.put_flow("pay", "30d")
     lost.expect("pay", "card", 0)
 
@@ -352,6 +357,85 @@ def check_resend_after_backfill(stack: ExitStack, program: Path) -> None:
     for length in ("30d", "32d", "31d"):
         survivor.put_flow("pay", length)
         survivor.expect("pay", "card", 20)
+
+    server.ask("flushall")
+    for length in ("31d", "30d"):
+        survivor.put_flow("pay", length)
+        survivor.expect("pay", "card", 20)
+
+
+def check_resend_of_unsent(stack: ExitStack, program: Path) -> None:
+    """Resends count if their lost node had announced their ids, but had sent only some to Valkey."""
+    server = Server(stack)
+    survivor, lost = start_without_replica(stack, program, server)
+    survivor.put_flow("pay", "30d")
+    lost.expect("pay", "card", 0)
+
+    for payment in LOST_PAYMENTS[:5]:
+        lost.call("/v1/decisions/pay", payment)
+
+    # A clean shutdown sends all ids to the members, and all events to a Valkey that takes them.
+    lost.stop()
+    lost.start()
+    server.ask("config set maxmemory 1")
+    for payment in LOST_PAYMENTS[5:]:
+        lost.call("/v1/decisions/pay", payment)
+    lost.stop()
+    server.ask("config set maxmemory 0")
+
+    command(survivor, "admin", "members", "remove", "2")
+    wait("the reservations expire", lambda: accept_until_complete(survivor) == 5)
+
+    resend_lost_payments(survivor)
+    wait("the resends count", lambda: survivor.peek("pay", "card") == (20, []))
+
+    server.ask("flushall")
+    survivor.expect("pay", "card", 20)
+
+
+def check_rollback_after_refill(stack: ExitStack, program: Path) -> None:
+    """A window gets the resends at its return, if Valkey lost their first counts while it was removed."""
+    server = Server(stack)
+    survivor = start_with_lost_records(stack, program, server)
+    survivor.put_flow("pay", "31d")
+    wait("the backfill ends", lambda: accept_until_complete(survivor) == 0)
+
+    resend_lost_payments(survivor)
+    wait("the resends count", lambda: survivor.peek("pay", "card") == (20, []))
+
+    for _ in range(2):
+        server.ask("flushall")
+        survivor.expect("pay", "card", 20)
+
+        survivor.put_flow("pay", "30d")
+        survivor.expect("pay", "card", 20)
+
+
+def check_resent_label_after_backfill(stack: ExitStack, program: Path) -> None:
+    """Chargebacks that a lost node counted survive a resend, the return of their window and a refill."""
+    server = Server(stack)
+    survivor, lost = start_without_replica(stack, program, server)
+    put_label_flow(survivor, "30d", has_rule=True)
+    lost.expect("pay", "card", 0)
+
+    for payment in LOST_PAYMENTS:
+        charge_back(lost, lost.call("/v1/decisions/pay", payment))
+    wait("the chargebacks count", lambda: survivor.peek("pay", "card") == (20, []))
+
+    lost.stop()
+    command(survivor, "admin", "members", "remove", "2")
+    accept_losses(survivor)
+    put_label_flow(survivor, "31d", has_rule=True)
+    wait("the backfill ends", lambda: accept_until_complete(survivor) == 0)
+
+    for payment in LOST_PAYMENTS:
+        charge_back(survivor, survivor.call("/v1/decisions/pay", payment))
+    wait("the resends count", lambda: survivor.peek("pay", "card") == (20, []))
+
+    put_label_flow(survivor, "30d", has_rule=True)
+    survivor.expect("pay", "card", 20)
+    server.ask("flushall")
+    survivor.expect("pay", "card", 20)
 
 
 def check_restored_node_replaced(stack: ExitStack, program: Path) -> None:

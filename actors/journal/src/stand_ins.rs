@@ -6,13 +6,14 @@
 
 use std::iter::repeat_n;
 
+use verdict_config::TimestampMs;
 use verdict_decisions::WindowEvent;
 
 use super::head::WindowEventsHead;
 use super::{DecisionId, Journal, JournalError, NewWindowEvent, SeriesId, StoredRecord};
 use super::{content_hash, events};
 
-/// The start of the bytes after the head of such a frame. The id of the lost decision follows.
+/// The start of the bytes after the head of such a frame. An id with the lost frame's time follows.
 const NOTE_TAG: &[u8] = b"stand-in";
 
 fn frame_id(double: DecisionId) -> u128 {
@@ -40,32 +41,48 @@ impl Journal {
         events: &[WindowEvent],
     ) -> Result<(), JournalError> {
         let Some(lost) = self.first_of_double(double.id)? else { return Ok(()) };
-        let core = self.core();
-        let id = frame_id(double.id);
-        let recorded = double.written_at();
 
+        let named = self.name_events(&double.flow, double.written_at(), events);
+        self.append_for_refill(
+            frame_id(double.id),
+            &double.flow,
+            double.written_at(),
+            lost.at(),
+            &named,
+        )
+    }
+
+    /// Stores events that Valkey has from a lost frame, once for an id. Only a refill that reaches back
+    /// to `lost_at` sends them. Blocking.
+    ///
+    /// # Errors
+    /// The errors of [`Self::append`], or an unreadable index.
+    pub fn append_for_refill(
+        &self,
+        id: u128,
+        flow: &str,
+        recorded: TimestampMs,
+        lost_at: TimestampMs,
+        events: &[NewWindowEvent<'_>],
+    ) -> Result<(), JournalError> {
+        let core = self.core();
         let _turn = core.windows.frame_turn.lock();
         if core.has_window_events(id, false)? {
             return Ok(());
         }
 
-        let mut named = self.name_events(double, events);
-        named.retain(|event| event.read.storage.in_valkey);
-        let events = core.window_events_of(&named);
+        let mut events = core.window_events_of(events);
+        events.retain(|event| event.in_valkey);
 
+        let times = repeat_n(recorded, events.len());
         let head = WindowEventsHead {
             id,
             takes_out: false,
             received_ms: core.now().0,
-            flow: double.flow.clone(),
-            windows: events::encode_later(
-                &core.keys,
-                id,
-                &events,
-                repeat_n(recorded, events.len()),
-            ),
+            flow: flow.to_owned(),
+            windows: events::encode_later(&core.keys, id, &events, times),
         };
-        let note = [NOTE_TAG, &lost.0.to_le_bytes()].concat();
+        let note = [NOTE_TAG, &DecisionId::new(lost_at, 0, 0).0.to_le_bytes()].concat();
         core.write_window_events(&head, &note, || {}).map(drop)
     }
 
@@ -83,7 +100,7 @@ impl Journal {
         }
 
         let id = count_id(double.id);
-        let named = self.name_events(double, events);
+        let named = self.name_events(&double.flow, double.written_at(), events);
         self.append_window_events(id, &double.flow, double.written_at(), &named).map(drop)
     }
 
@@ -95,17 +112,12 @@ impl Journal {
         Ok(self.window_events_once(count_id(id))?.unwrap_or_default())
     }
 
-    pub(super) fn name_events<'a>(
-        &self,
-        double: &StoredRecord,
-        events: &'a [WindowEvent],
-    ) -> Vec<NewWindowEvent<'a>> {
-        let series = |event: &WindowEvent| self.series(&double.flow, &event.read, &event.key);
-
-        (events.iter())
-            .filter(|event| !self.is_event_erased(event, double.written_at()))
-            .map(|event| NewWindowEvent::of(series(event), event))
-            .collect()
+    /// Returns the series that [`Self::mark_stand_in`] has stored for a refill. Blocking.
+    ///
+    /// # Errors
+    /// An index or the frame cannot be read.
+    pub fn refill_series_of_stand_in(&self, id: DecisionId) -> Result<Vec<SeriesId>, JournalError> {
+        Ok(self.window_events_once(frame_id(id))?.unwrap_or_default())
     }
 
     /// Returns the lost decision for which a record stands in. Blocking.

@@ -81,6 +81,20 @@ impl Journal {
         core.write_window_events(&head, &[], || core.count_events_of(flow, &events)).map(Some)
     }
 
+    /// Names the series of events whose record was written at a time, and leaves out erased ones.
+    #[must_use]
+    pub fn name_events<'a>(
+        &self,
+        flow: &str,
+        recorded: TimestampMs,
+        events: &'a [WindowEvent],
+    ) -> Vec<NewWindowEvent<'a>> {
+        (events.iter())
+            .filter(|event| !self.is_event_erased(event, recorded))
+            .map(|event| NewWindowEvent::of(self.series(flow, &event.read, &event.key), event))
+            .collect()
+    }
+
     /// Returns the series that the frame with the id `once` counted; `None` without one. Blocking.
     ///
     /// # Errors
@@ -163,7 +177,7 @@ impl Journal {
             return Ok(());
         }
 
-        let events = core.window_events_of(&self.name_events(double, events));
+        let events = core.window_events_of(&self.name_events(&double.flow, recorded, events));
         let times = repeat_n(recorded, events.len());
         let head = WindowEventsHead {
             id,

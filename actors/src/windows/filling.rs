@@ -63,7 +63,7 @@ pub(crate) use doubts::{FlowMarks, RepeatRisk, UncheckedEvent, UncheckedKind};
 use first_events::FirstEvents;
 use imported::FirstDecisions;
 use ledger::Statement;
-pub(crate) use lost_counts::StandIn;
+pub(crate) use lost_counts::{LostEvidence, LostFrame, StandIn};
 pub(crate) use plan::{Plan, window_id};
 pub(crate) use published::{BackfillClaim, BackfillClaims};
 pub use recovered::{has_counts_of, note_recovered};

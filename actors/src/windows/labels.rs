@@ -15,10 +15,10 @@ use verdict_experiments::arrivals::Arrival;
 use verdict_experiments::event::OutcomeEvent;
 use verdict_experiments::label::Label;
 use verdict_experiments::reopenings::is_reopening;
-use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget, NewWindowEvent};
+use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget};
 use verdict_rules::WindowRead;
 use verdict_supervision::clock;
-use verdict_windows::{Request, Scope};
+use verdict_windows::{FirstDecision, Request, Scope};
 
 /// The events that one value of a decision's label adds to windows.
 #[derive(Debug)]
@@ -43,10 +43,10 @@ impl LabelEvents {
         recorded: TimestampMs,
         lacking: &[Arc<WindowRead>],
     ) -> Result<(), JournalError> {
-        let mut events = self.name_events(journal, flow, recorded);
+        let mut events = journal.name_events(flow, recorded, &self.events);
 
         // A lost node's counts may have outlived its frame. Valkey recognises such a repeat itself.
-        if self.counted_by(journal, flow).is_some() {
+        if self.announcement(journal, flow).is_some() {
             events.retain(|event| {
                 event.read.storage.in_valkey || lacking.iter().any(|read| **read == *event.read)
             });
@@ -54,10 +54,10 @@ impl LabelEvents {
         journal.append_window_events(self.once, flow, recorded, &events).map(drop)
     }
 
-    /// Returns the other node that has announced the label.
-    pub(crate) fn counted_by(&self, journal: &Journal, flow: &str) -> Option<u64> {
+    /// Returns another node's announcement of the label.
+    pub(crate) fn announcement(&self, journal: &Journal, flow: &str) -> Option<FirstDecision> {
         let hash = self.shared_id(journal, flow)?;
-        Some(journal.windows().first_decision(hash, clock::now())?.origin)
+        journal.windows().first_decision(hash, clock::now())
     }
 
     /// Makes batches announce the label as they announce a request, so that no other node counts it.
@@ -67,7 +67,7 @@ impl LabelEvents {
             return;
         }
 
-        // No record has this id. It only says when the announcement expires.
+        // No record has this id. It only dates the announcement.
         let decision = DecisionId::new(clock::now(), 0, 0).0;
         journal.windows().announce_missed(Scope::of_flow(flow), Request { hash, decision }, false);
     }
@@ -85,21 +85,9 @@ impl LabelEvents {
     ) -> Result<(), JournalError> {
         let Some(framed) = journal.window_events_once(self.once)? else { return Ok(()) };
 
-        let mut backfilled = self.name_events(journal, flow, recorded);
+        let mut backfilled = journal.name_events(flow, recorded, &self.events);
         backfilled.retain(|event| !framed.contains(&event.series));
         journal.take_out_with_backfilled(self.once, &backfilled)
-    }
-
-    fn name_events(
-        &self,
-        journal: &Journal,
-        flow: &str,
-        recorded: TimestampMs,
-    ) -> Vec<NewWindowEvent<'_>> {
-        (self.events.iter())
-            .filter(|event| !journal.is_event_erased(event, recorded))
-            .map(|event| NewWindowEvent::of(journal.series(flow, &event.read, &event.key), event))
-            .collect()
     }
 }
 

@@ -35,8 +35,8 @@ use std::time::{Duration, Instant};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
+use verdict_config::Fault;
 use verdict_config::settings::WindowsSettings;
-use verdict_config::{Fault, TimestampMs};
 use verdict_journal::Journal;
 use verdict_windows::valkey::{Key, LANES, Layout};
 
@@ -46,7 +46,7 @@ use client::Client;
 use connecting::{Credentials, read_addresses};
 pub(crate) use reading::{Lookup, RequestTrace};
 use server_state::ServerState;
-use view::View;
+use view::{Times, View};
 use writing::Storage;
 
 /// The longest wait of a start for Valkey.
@@ -61,10 +61,26 @@ struct Lane {
     has_failed_batch: AtomicBool,
     /// The time since which the server has it; 0 while that is unknown.
     born_ms: AtomicI64,
+    /// The same by the server's clock.
+    server_born_ms: AtomicI64,
     /// Reservations that no record has.
     cancelled: Mutex<Vec<(Key, u64)>>,
     /// Held while a batch is on its way, so that views keep their order.
     turn: tokio::sync::Mutex<()>,
+}
+
+impl Lane {
+    /// Notes its age from a response. A slow response dates the birth too late, so the fastest counts.
+    fn note_age(&self, age_ms: i64, times: Times) {
+        let server_born_ms = times.server_ms - age_ms;
+        let born_ms = times.node_ms - age_ms;
+
+        if self.server_born_ms.swap(server_born_ms, Ordering::Relaxed) == server_born_ms {
+            self.born_ms.fetch_min(born_ms, Ordering::Relaxed);
+        } else {
+            self.born_ms.store(born_ms, Ordering::Relaxed);
+        }
+    }
 }
 
 /// This node's access to Valkey.
@@ -144,16 +160,6 @@ impl Valkey {
         self.lanes.iter().map(|lane| lane.born_ms.load(Ordering::Relaxed)).min().unwrap_or(0)
     }
 
-    /// Returns whether the server of a series has lost all that it had at a time.
-    pub fn is_emptied_since(&self, series: u128, at: TimestampMs) -> bool {
-        self.lanes[Key::of(series).lane()].born_ms.load(Ordering::Relaxed) > at.0
-    }
-
-    /// Returns the same for any server.
-    pub fn is_partly_emptied_since(&self, at: TimestampMs) -> bool {
-        self.lanes.iter().any(|lane| lane.born_ms.load(Ordering::Relaxed) > at.0)
-    }
-
     /// Returns why some keys cannot be read.
     pub fn failure(&self) -> Option<String> {
         self.failure.lock().clone().filter(|_| self.lanes_down() > 0)
@@ -204,5 +210,24 @@ impl Valkey {
         {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_response_does_not_make_a_lane_younger() {
+        let lane = Lane::default();
+        let born_after = |age_ms, server_ms, node_ms| {
+            lane.note_age(age_ms, Times { server_ms, node_ms, asked: Duration::ZERO });
+            lane.born_ms.load(Ordering::Relaxed)
+        };
+
+        assert_eq!(born_after(0, 1_000, 5_300), 5_300);
+        assert_eq!(born_after(1_000, 2_000, 6_001), 5_001);
+        assert_eq!(born_after(2_000, 3_000, 7_800), 5_001);
+        assert_eq!(born_after(0, 4_000, 8_001), 8_001);
     }
 }

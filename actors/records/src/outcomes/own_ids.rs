@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
-use verdict_actors::{Handle, IdMatch, IdQuery, NewOutcomeInput, OwnId};
+use verdict_actors::{Handle, IdMatch, IdQuery, NewOutcomeInput, OwnId, RuntimeError};
 use verdict_cluster::ClusterError;
 use verdict_cluster::reading::{AskPart, Part};
 use verdict_cluster::topic::{OlderForm, Senders, Topic};
@@ -148,7 +148,7 @@ fn refuse(faults: Faults) -> Result<(), ClusterError> {
 
 impl Records {
     /// Makes stand-ins of those doubles of a journal that are the earliest surviving records of their
-    /// requests. Returns the doubles that a journal which is away may still outrank.
+    /// requests. Returns the doubles that must wait for Valkey, or for a journal which is away.
     pub(crate) async fn choose_stand_ins(
         &self,
         runtime: &Handle,
@@ -182,8 +182,12 @@ impl Records {
 
             if found.gaps.contains_key(&position) || found.lags.contains_key(&position) {
                 undecided.push(double);
-            } else {
-                opened.outcomes().make_stand_in(double).await?;
+                continue;
+            }
+
+            match opened.outcomes().make_stand_in(double).await {
+                Err(RuntimeError::WindowsUnavailable) => undecided.push(double),
+                result => result?,
             }
         }
         Ok(undecided)

@@ -145,8 +145,8 @@ fn count_label(core: &RuntimeCore, id: DecisionId, cause: Cause) -> Result<(), R
 
         // The window key must not change between the naming of the series and their frame.
         let plan = core.filling.plan();
-        let lacking: Vec<_> = (label.counted_by(&core.journals.own, flow).into_iter())
-            .flat_map(|node| core.filling.windows_without(&plan, flow, node).into_values())
+        let lacking: Vec<_> = (label.announcement(&core.journals.own, flow).into_iter())
+            .flat_map(|first| core.filling.windows_without(&plan, flow, first.origin).into_values())
             .collect();
 
         label.append(&core.journals.own, flow, stored.written_at(), &lacking)?;

@@ -8,7 +8,7 @@ use super::own_ids::IdQuery;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Outcomes;
-use crate::windows::filling::{StandIn, window_id};
+use crate::windows::filling::{BackfillClaims, LostFrame, StandIn, window_id};
 use crate::windows::labels::stored_outcomes;
 
 impl Outcomes<'_> {
@@ -42,7 +42,7 @@ impl Outcomes<'_> {
     /// Makes a double stand in for its lost first decision, and counts what the windows lack of it.
     ///
     /// # Errors
-    /// An error of the journal.
+    /// An error of the journal, or `WindowsUnavailable` while Valkey does not respond.
     pub async fn make_stand_in(self, double: DecisionId) -> Result<(), RuntimeError> {
         self.handle.blocking("outcomes", move |core| make_stand_in(core, double)).await
     }
@@ -59,17 +59,15 @@ fn make_stand_in(core: &RuntimeCore, double: DecisionId) -> Result<(), RuntimeEr
     }
 
     let outcomes = stored_outcomes(journal, double)?;
-    let valkey = core.valkey.as_ref();
     let stand_in = StandIn {
         flow: &stored.flow,
         lost,
         recorded_ms: stored.written_at().0,
         labelled_ms: outcomes.first().map(|(_, outcome)| outcome.received_ms),
-        is_valkey_emptied: valkey.is_some_and(|valkey| valkey.is_partly_emptied_since(lost.at())),
     };
 
     core.filling.mark_stopped_without(&stand_in)?;
-    write_frames(core, &stored, &record, lost)?;
+    write_frames(core, &stored, &record, LostFrame::of_decision(lost))?;
     drop(erasures);
     read_forwarded(core, double)?;
 
@@ -82,25 +80,34 @@ fn write_frames(
     core: &RuntimeCore,
     stored: &StoredRecord,
     record: &DecisionRecord,
-    lost: DecisionId,
+    lost: LostFrame,
 ) -> Result<(), RuntimeError> {
     let own = &core.journals.own;
 
     // A window that starts later must find the mark, so the plan stays until that is written.
     let plan = core.filling.plan();
-    let lacking = core.filling.windows_without(&plan, &stored.flow, lost.node().into());
-    let is_emptied = |event: &WindowEvent| {
+    let lacking = core.filling.windows_without(&plan, &stored.flow, lost.node);
+
+    // A crash may have come between the two frames.
+    let counted = own.series_of_stand_in(stored.id)?;
+    let is_missing = |window: u64, event: &WindowEvent| -> Result<bool, RuntimeError> {
         let series = own.series(&stored.flow, &event.read, &event.key);
-        let valkey = core.valkey.as_ref().filter(|_| event.read.storage.in_valkey);
-        valkey.is_some_and(|valkey| valkey.is_emptied_since(series.name(), lost.at()))
+        if lacking.contains_key(&window) || counted.contains(&series) {
+            return Ok(true);
+        }
+
+        let Some(valkey) = core.valkey.as_ref().filter(|_| event.read.storage.in_valkey) else {
+            return Ok(false);
+        };
+        let evidence = valkey.find_lost(series, lost).ok_or(RuntimeError::WindowsUnavailable)?;
+        Ok(evidence.is_missing(core.filling.has_counted_on_arrival(window, lost)))
     };
 
     let mut missing = Vec::new();
     let mut kept = Vec::new();
     for reader in plan.readers_of(&stored.flow) {
         for event in reader.window_events(record) {
-            let window = window_id(&reader, &event.read);
-            if lacking.contains_key(&window) || is_emptied(&event) {
+            if is_missing(window_id(&reader, &event.read), &event)? {
                 missing.push(event);
             } else {
                 kept.push(event);

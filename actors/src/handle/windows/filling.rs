@@ -138,7 +138,7 @@ async fn blocking<T: Send + 'static>(
     });
     let logged = |error: &RuntimeError| {
         let code = error.code();
-        tracing::warn!(%code, %error, "windows cannot be filled and stay partial: check the disk");
+        tracing::warn!(%code, %error, "windows cannot be filled and stay partial: check the disk, or Valkey");
     };
     running.await.ok()?.inspect_err(logged).ok()
 }
@@ -155,5 +155,11 @@ pub(super) fn with_sources<T>(core: &RuntimeCore, scan: impl FnOnce(Sources<'_>)
     };
     let state = core.serving.state();
     let claims = core.valkey.as_deref().map(|valkey| valkey as &dyn BackfillClaims);
-    scan(Sources { recording: &core.recording, state: &state, flow_of: &compile, claims })
+    scan(Sources {
+        filling: &core.filling,
+        recording: &core.recording,
+        state: &state,
+        flow_of: &compile,
+        claims,
+    })
 }

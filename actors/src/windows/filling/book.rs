@@ -216,6 +216,7 @@ impl Book {
             };
             let entry = self.ledger.windows.entry(*id).or_insert_with(|| Entry {
                 inherited_ms: inherited_ms(),
+                began_ms: Some(clock::now().0),
                 window_ms: counter.read.window_ms,
                 stopped: Some((Place::default(), flow.at_ms)),
                 ..Entry::default()

@@ -116,6 +116,9 @@ pub(super) struct Entry {
     pub window_ms: u64,
     /// The parts of the journal that were written while the window did not count, ascending.
     pub gaps: Vec<Range<Place>>,
+    /// Time of the window's first start, unless it is older than the ledger.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub began_ms: Option<i64>,
     /// Place and time since which the window does not count.
     pub stopped: Option<(Place, i64)>,
     /// Whether the window had series under the node's own names.

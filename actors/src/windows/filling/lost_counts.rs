@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use verdict_config::TimestampMs;
 use verdict_journal::{DecisionId, Journal, JournalError};
 use verdict_rules::WindowRead;
 use verdict_supervision::clock;
@@ -60,6 +61,41 @@ impl LostCounts {
     }
 }
 
+/// A decision or a label that a node has counted and lost.
+#[derive(Clone, Copy)]
+pub(crate) struct LostFrame {
+    pub id: u128,
+    pub node: u64,
+    pub at: TimestampMs,
+    pub is_label: bool,
+}
+
+impl LostFrame {
+    pub(crate) fn of_decision(id: DecisionId) -> Self {
+        Self { id: id.0, node: id.node().into(), at: id.at(), is_label: false }
+    }
+}
+
+/// What Valkey shows of a lost frame.
+pub(crate) struct LostEvidence {
+    /// Whether its key has its id; `None` if the key has forgotten the ids of that time.
+    pub is_in_key: Option<bool>,
+    /// Whether the key's server has lost all its data since.
+    pub is_emptied: bool,
+}
+
+impl LostEvidence {
+    /// Returns whether a window lacks the frame. Its node can die after announcing an id and before
+    /// writing to Valkey. Only events that were counted on arrival have an id, and a backfill's have none.
+    pub(crate) fn is_missing(&self, was_counted_on_arrival: bool) -> bool {
+        match self.is_in_key {
+            Some(true) => false,
+            Some(false) if was_counted_on_arrival => true,
+            _ => self.is_emptied,
+        }
+    }
+}
+
 /// A double that begins to count in place of its lost first decision.
 pub(crate) struct StandIn<'a> {
     pub flow: &'a str,
@@ -67,8 +103,6 @@ pub(crate) struct StandIn<'a> {
     pub recorded_ms: i64,
     /// The arrival of its first outcome.
     pub labelled_ms: Option<i64>,
-    /// Whether a part of Valkey was emptied after the lost decision.
-    pub is_valkey_emptied: bool,
 }
 
 impl Filling {
@@ -85,16 +119,26 @@ impl Filling {
 
             let would_lack = if entry.counts_labels {
                 stand_in.labelled_ms.is_some_and(|at_ms| at_ms <= stopped_ms)
-            } else if lost.are_in(window, entry.in_valkey) == Some(true) {
-                entry.in_valkey && stand_in.is_valkey_emptied
             } else {
-                stand_in.recorded_ms <= stopped_ms
+                // Valkey can lose the count, and no frame has this window's event for a refill.
+                let keeps_lost = !entry.in_valkey && lost.are_in(window, false) == Some(true);
+                !keeps_lost && stand_in.recorded_ms <= stopped_ms
             };
             if would_lack {
                 entry.corrected_ms = Some(clock::now().0);
             }
         }
         book.try_store(&self.journal)
+    }
+
+    /// Returns whether a window had begun when a member, which is now removed, wrote a frame. After a
+    /// restore, Valkey may have an earlier stand-in instead of that frame.
+    pub(crate) fn has_counted_on_arrival(&self, window: WindowId, lost: LostFrame) -> bool {
+        let is_removed = self.peers.departures().iter().any(|gone| gone.node_id == lost.node);
+
+        let known = self.known.lock();
+        let entry = known.book.as_ref().and_then(|book| book.ledger.windows.get(&window));
+        is_removed && entry.is_some_and(|entry| entry.began_ms <= Some(lost.at.0))
     }
 
     /// Returns the windows over a flow that certainly lack what a lost node has counted.

@@ -5,11 +5,12 @@
 
 use std::ops::Range;
 
-use verdict_journal::{Journal, JournalError, PastEvents, Place};
+use verdict_journal::{Journal, JournalError, PastEvents, Place, SeriesId};
 use verdict_supervision::clock;
 
 use super::inherited::WHOLE;
 use super::ledger::{Cause, Cursor, Loss, WindowId, oldest_needed_ms};
+use super::lost_counts::{LostEvidence, LostFrame};
 use super::plan::Counter;
 use super::scan::Job;
 use super::{Filling, coverage};
@@ -23,9 +24,12 @@ pub(crate) struct BackfillClaim {
     pub lifetime_ms: i64,
 }
 
-/// The store of claims.
+/// Valkey, as a backfill sees it.
 pub(crate) trait BackfillClaims {
     fn is_up(&self) -> bool;
+
+    /// Looks for a lost frame in the key of a series; `None` without a response. Blocking.
+    fn find_lost(&self, series: SeriesId, lost: LostFrame) -> Option<LostEvidence>;
 
     /// Returns whether no other node has claimed a part of the range; `None` without a response. Blocking.
     fn claim(&self, claim: &BackfillClaim) -> Option<bool>;

@@ -1,5 +1,7 @@
 //! One step of a fill: the events that a part of the journal adds to some windows.
 
+mod resends;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,17 +14,16 @@ use verdict_config::{Code, Schema, TimestampMs};
 use verdict_decisions::decision::DECIDED_AGAIN;
 use verdict_decisions::{CompiledFlow, DecisionRecord, OpenRecord, WindowEvent};
 use verdict_journal::{Counted, DecisionId, Journal, LabelTarget, PastEvents, Place, StoredRecord};
-use verdict_rules::WindowRead;
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 use verdict_supervision::pace::Pace;
 use verdict_windows::lag::Departure;
 
+use super::Filling;
 use super::coverage::{Note, coverage_of};
 use super::imported::{ImportedRow, counted_flow, import_flow, imported_label_events};
 use super::inherited::{Pass, Selection, Sent, WHOLE};
 use super::ledger::{Cause, Loss, WindowId, oldest_needed_ms};
-use super::lost_counts::LostCounts;
 use super::plan::Counter;
 use super::published::BackfillClaims;
 use super::removals::Removals;
@@ -41,6 +42,7 @@ type FlowOf<'a> = &'a dyn Fn(&Journal, &OpenRecord, Option<[u8; 32]>) -> Option<
 /// The parts of the node that a scan reads.
 #[derive(Clone, Copy)]
 pub(crate) struct Sources<'a> {
+    pub filling: &'a Filling,
     pub recording: &'a Recording,
     pub state: &'a ServingState,
     pub flow_of: FlowOf<'a>,
@@ -316,42 +318,6 @@ impl<'a> Scan<'a> {
         Ok(())
     }
 
-    /// Adds a stand-in to the windows that have neither it nor its lost decision.
-    fn add_stand_in(
-        &mut self,
-        place: Place,
-        stored: &StoredRecord,
-        record: &DecisionRecord,
-        lost: DecisionId,
-    ) -> Result<(), RuntimeError> {
-        let mut counted = self.own.series_of_stand_in(stored.id)?;
-        if self.job.selection() != Selection::All {
-            counted.extend(self.journal.series_of_stand_in(stored.id)?);
-        }
-
-        let own = self.own;
-        let with_lost = self.windows_with(lost.node().into());
-        self.add_events(place, stored.written_at(), &Vec::new().into(), |reader| {
-            let mut events = reader.window_events(record);
-            events.retain(|event| {
-                !with_lost.contains(&event.read)
-                    && !counted.contains(&own.series(reader.name(), &event.read, &event.key))
-            });
-            events
-        });
-        Ok(())
-    }
-
-    /// Returns the job's windows that have what a lost node has counted, such as one that was rolled back to.
-    fn windows_with(&self, node: u64) -> Vec<Arc<WindowRead>> {
-        let lost = LostCounts::read(self.own, &self.job.departures, node);
-        let has = |counter: &&Counter| {
-            lost.are_in(counter.id, counter.read.storage.in_valkey) == Some(true)
-        };
-
-        self.job.counters.iter().filter(has).map(|counter| Arc::clone(&counter.read)).collect()
-    }
-
     /// Decodes a record, and says whether it is a stand-in; `None` for any other double.
     fn counted_record(
         &self,
@@ -421,10 +387,13 @@ impl<'a> Scan<'a> {
                 return Ok(());
             }
 
-            let is_double = self.journal.is_taken_out(id)?;
-            let Some(id) = (if is_double { self.stands_in_for(id)? } else { Some(id) }) else {
+            // A retry that added no event can become a stand-in before it is taken out.
+            let lost = self.stands_in_for(id)?;
+            if lost.is_none() && self.journal.is_taken_out(id)? {
                 return Ok(());
-            };
+            }
+
+            let id = lost.unwrap_or(id);
             let labels = if stored.is_import() {
                 let Some(row) = ImportedRow::read(&stored, self.journal, self.sources.state) else {
                     self.lose_all(received_ms, &Cause::Unreadable);
@@ -451,21 +420,12 @@ impl<'a> Scan<'a> {
         label: &LabelEvents,
         recorded: TimestampMs,
     ) -> Result<(), RuntimeError> {
-        let mut events = label.events.clone();
-
-        // The outcome was resent, after another node had counted its label and lost it.
-        let writer = u64::from(self.journal.id().node());
-        if let Some(node) = label.counted_by(self.own, &self.job.flow)
-            && node != writer
-            && self.job.selection() == Selection::Uncounted
-        {
-            let with_lost = self.windows_with(node);
-            events.retain(|event| !with_lost.contains(&event.read));
-        }
-
         if self.job.pass.is_none() {
             label.append(self.own, &self.job.flow, recorded, &[])?;
-        } else {
+        }
+
+        let mut events = self.label_without_lost(label, recorded)?;
+        if self.job.pass.is_some() {
             // The frames of labels that arrived after the inheritance are in this node's journal.
             let counted_here = self.own.window_events_once(label.once)?.unwrap_or_default();
             events.retain(|event| {

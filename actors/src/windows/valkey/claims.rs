@@ -1,21 +1,48 @@
 //! The claims of backfills. Each lane stores a claim before its counts, so it shows who may have sent any.
 
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use futures::future::try_join_all;
 use redis::Cmd;
-use verdict_journal::JournalId;
+use tokio::runtime::Handle;
+use verdict_journal::{JournalId, SeriesId};
 use verdict_rules::window::WindowSeries;
-use verdict_windows::valkey::{Key, LANES};
+use verdict_windows::valkey::{Key, LANES, Source};
 
 use super::Valkey;
 use super::client::Client;
+use super::key_read::KeyRequest;
 use super::scripts::{CLAIM, SENDERS};
-use crate::windows::filling::{BackfillClaim, BackfillClaims};
+use crate::windows::filling::{BackfillClaim, BackfillClaims, LostEvidence, LostFrame};
 
 impl BackfillClaims for Valkey {
     fn is_up(&self) -> bool {
         self.lanes_down() == 0
+    }
+
+    fn find_lost(&self, series: SeriesId, lost: LostFrame) -> Option<LostEvidence> {
+        let key = Key::of(series.name());
+        let client = self.client.load_full().filter(|_| self.is_up(key.lane()))?;
+        let source = Source::new(lost.id, None, lost.at.0);
+
+        let request = KeyRequest {
+            key,
+            journal: self.journal.id(),
+            reader: &source,
+            reserved: None,
+            waiting: &[],
+            layout: self.layout(),
+        };
+        let stored = Handle::current().block_on(self.storage.read(&client, request))?;
+
+        let is_in_key = if lost.is_label {
+            stored.has_label(&source, series.name())
+        } else {
+            stored.has_decision(&source)
+        };
+        let is_emptied = self.lanes[key.lane()].born_ms.load(Ordering::Relaxed) > lost.at.0;
+        Some(LostEvidence { is_in_key, is_emptied })
     }
 
     fn claim(&self, claim: &BackfillClaim) -> Option<bool> {
@@ -33,7 +60,7 @@ impl BackfillClaims for Valkey {
         let claims =
             (0..LANES).map(|lane| client.run::<bool>(&CLAIM, lane, &keys[lane], add_arguments));
 
-        match tokio::runtime::Handle::current().block_on(try_join_all(claims)) {
+        match Handle::current().block_on(try_join_all(claims)) {
             Ok(granted) => Some(!granted.contains(&false)),
             Err(error) => {
                 tracing::debug!(%error, "a backfill waits for its claim in Valkey");

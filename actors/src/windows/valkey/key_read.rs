@@ -142,6 +142,16 @@ fn split_part(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 }
 
 impl StoredKey {
+    /// Returns whether it counts a decision for good, which a reservation does not; `None` if unknown.
+    pub fn has_decision(&self, decision: &Source) -> Option<bool> {
+        self.folded.has_decision(&self.tail, decision)
+    }
+
+    /// Returns the same for a label in a series.
+    pub fn has_label(&self, label: &Source, series: u128) -> Option<bool> {
+        self.folded.has_label(&self.tail, label, series)
+    }
+
     /// Adds the reservations, and the entries of this node that the cursor does not cover.
     pub fn into_content(self, waiting: Vec<Placed>, reader: &Source) -> Content {
         let Self { mut folded, tail: mut entries, mut reservations, mut erased_ms, .. } = self;

@@ -193,10 +193,11 @@ impl Valkey {
             }
         };
 
-        let node_ms = clock::now().0;
-        lane.born_ms.store(node_ms - age_ms, Ordering::Relaxed);
+        let times = Times { server_ms, node_ms: clock::now().0, asked };
+        lane.note_age(age_ms, times);
+
         let cursors = cursors.iter().filter_map(read_cursor).collect();
-        let view = view.next(cursors, Times { server_ms, node_ms, asked });
+        let view = view.next(cursors, times);
         let cursor = view.cursor(journal.id());
         if feed.replica_end.is_none() && expected.run == feed.run && cursor.run > feed.run {
             let cause = "another node sends this node's journal: this node was removed or cloned";

@@ -55,6 +55,11 @@ impl Attempts {
         self.kept.binary_search_by_key(&request, |it| it.request).is_ok()
     }
 
+    /// Returns whether the buckets have the entry with this id.
+    pub fn has_entry(&self, id: u64) -> bool {
+        self.kept.iter().any(|it| it.id == id)
+    }
+
     /// Returns the earliest time at which another attempt of the same request may have arrived.
     pub fn earlier_ms(&self, source: &Source) -> Option<i64> {
         let index = self.kept.binary_search_by_key(&source.request?, |it| it.request).ok()?;

@@ -20,6 +20,7 @@ use crate::{EventValue, Query};
 /// The age and the number of entries that a fold leaves in the tail, where a retry finds them.
 const YOUNG_MS: i64 = 1_000;
 const YOUNG_MAX: usize = 8;
+const CLOCK_SKEW_MS: i64 = 1_000;
 /// The first byte of compact buckets. Those of the first layout begin with 0 or 1.
 const COMPACT: u8 = 2;
 
@@ -117,6 +118,32 @@ impl Folded {
     #[must_use]
     pub const fn begins_after(&self, received_ms: i64) -> bool {
         self.receipts.oldest_ms > received_ms
+    }
+
+    /// Returns whether the buckets or their tail have a decision with a request id; `None` if the key
+    /// has forgotten the requests of its time.
+    #[must_use]
+    pub fn has_decision(&self, tail: &[Entry], decision: &Source) -> Option<bool> {
+        let is_in_tail = tail.iter().any(|entry| entry.source.id == decision.id);
+        if is_in_tail || self.attempts.has_entry(decision.id) {
+            return Some(true);
+        }
+
+        // A fold dates a request by its own node's clock, which may be behind.
+        let earliest_ms = decision.received_ms.saturating_sub(CLOCK_SKEW_MS);
+        (self.attempts.forgotten_ms < Some(earliest_ms)).then_some(false)
+    }
+
+    /// Returns the same for a label in a series.
+    #[must_use]
+    pub fn has_label(&self, tail: &[Entry], label: &Source, series: u128) -> Option<bool> {
+        let series = series as u64;
+        let mut of_label = tail.iter().filter(|entry| entry.source.id == label.id);
+
+        if of_label.any(|entry| entry.events.iter().any(|event| event.series == series)) {
+            return Some(true);
+        }
+        self.labels.has(label.id, series)
     }
 
     fn encode(&self, layout: Layout) -> Vec<u8> {

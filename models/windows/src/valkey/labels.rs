@@ -39,6 +39,12 @@ impl Labels {
         added
     }
 
+    /// Returns whether a series has a label; `None` if that may be forgotten.
+    pub fn has(&self, id: u64, series: u64) -> Option<bool> {
+        let is_known = self.hashes.contains(&(id ^ series));
+        (is_known || self.hashes.len() < KEPT_MAX).then_some(is_known)
+    }
+
     pub fn append(&mut self, newer: Self) {
         self.hashes.extend(newer.hashes);
         self.hashes.drain(..self.hashes.len().saturating_sub(KEPT_MAX));

@@ -273,6 +273,26 @@ fn a_key_keeps_its_newest_requests_for_a_day() {
 }
 
 #[test]
+fn a_key_rules_a_decision_out_until_it_forgets_requests_of_that_time() {
+    let has = |bytes: &[u8], id, ms| {
+        let parts = Parts::split(bytes).unwrap();
+        let tail = Entry::decode_all(parts.tail).unwrap();
+        Folded::decode(parts.folded)
+            .unwrap()
+            .has_decision(&tail, &Source::new(id, None, after(ms).0))
+    };
+
+    let mut bytes = vec![0; 10];
+    fold_requests(&mut bytes, 1..13, 0);
+    assert_eq!([1, 12, 77].map(|id| has(&bytes, id, 0)), [Some(true), Some(true), Some(false)]);
+
+    fold_requests(&mut bytes, 13..41, 10_000);
+    fold_requests(&mut bytes, 0..0, 20_000);
+    assert_eq!([1, 77].map(|id| has(&bytes, id, 0)), [None, None]);
+    assert_eq!(has(&bytes, 77, 30_000), Some(false));
+}
+
+#[test]
 fn the_events_of_a_replica_add_to_those_in_valkey() {
     let [reader, whole] = [1, 2].map(store);
     let mut bytes = vec![0; 10];
@@ -326,6 +346,27 @@ fn a_repeated_label_counts_once_and_a_backfill_counts_each_record() {
 
         let read = content(&bytes, None).unwrap().read(query(1, Count, NOW), None, false);
         assert_eq!(read.value, Ok(Value::Int(1 + round)));
+    }
+}
+
+#[test]
+fn a_key_shows_which_series_have_a_label() {
+    let label = |id| Source::new(id, None, NOW.0).of_record(after(-5));
+    let [counted, ..] = events(1, NOW, 1);
+    let has = |bytes: &[u8], id, series| {
+        let parts = Parts::split(bytes).unwrap();
+        let tail = Entry::decode_all(parts.tail).unwrap();
+        Folded::decode(parts.folded).unwrap().has_label(&tail, &label(id), series)
+    };
+
+    let mut bytes = vec![0; 10];
+    append(&mut bytes, label(1), events(1, NOW, 1));
+    let folded = Parts::split(&bytes).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+
+    for bytes in [&bytes, &folded] {
+        assert_eq!(has(bytes, 1, counted.series), Some(true));
+        assert_eq!(has(bytes, 1, counted.series ^ 0xff00), Some(false));
+        assert_eq!(has(bytes, 0xabc_0000, counted.series), Some(false));
     }
 }
 
