@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-from . import labels, losses, primaries, restores
+from . import labels, losses, lost_disks, primaries, restores
 
 CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "sentinel": primaries.check_sentinel,
@@ -33,12 +33,14 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "import-after-acceptance": restores.check_import_after_acceptance,
     "restored-node-replaced": restores.check_restored_node_replaced,
     "retry-at-new-node": restores.check_retry_at_new_node,
-    "refill-after-lost-records": restores.check_refill_after_lost_records,
-    "resend-after-refill": restores.check_resend_after_refill,
-    "resend-after-backfill": restores.check_resend_after_backfill,
-    "resend-of-unsent": restores.check_resend_of_unsent,
-    "rollback-after-refill": restores.check_rollback_after_refill,
-    "resent-label-after-backfill": restores.check_resent_label_after_backfill,
+    "refill-after-lost-records": lost_disks.check_refill_after_lost_records,
+    "resend-after-refill": lost_disks.check_resend_after_refill,
+    "resend-after-backfill": lost_disks.check_resend_after_backfill,
+    "resend-of-unsent": lost_disks.check_resend_of_unsent,
+    "resend-to-busy-key": lost_disks.check_resend_to_busy_key,
+    "resend-of-unannounced": lost_disks.check_resend_of_unannounced,
+    "rollback-after-refill": lost_disks.check_rollback_after_refill,
+    "resent-label-after-backfill": lost_disks.check_resent_label_after_backfill,
     "second-restore": restores.check_second_restore,
     "backfill-after-restore": restores.check_backfill_after_restore,
     "zone-with-replica": losses.check_zone_with_replica,

@@ -8,7 +8,7 @@ use verdict_decisions::{Session, WindowEvent};
 use verdict_journal::{DecisionId, NewWindowEvent, RequestGuard};
 use verdict_rules::window::EVER_MS;
 use verdict_rules::{Scratch, WindowFunction};
-use verdict_supervision::clock;
+use verdict_supervision::{clock, spawn};
 use verdict_windows::valkey::{Entry, Key, Source};
 
 use super::Decision;
@@ -112,7 +112,7 @@ impl Decision<'_> {
         self.shared_request.or_else(|| Some(journal.valkey_request(guard?)))
     }
 
-    /// Marks the flow's windows in Valkey if the request may repeat one that a restore has lost.
+    /// Marks the flow's windows in Valkey if the request may repeat one whose record and id are lost.
     /// Returns whether it has marked them.
     pub(super) async fn mark_resend(
         &self,
@@ -122,11 +122,22 @@ impl Decision<'_> {
     ) -> bool {
         let core = self.core;
         let flow = self.served.flow.name();
-        if session.is_test() || !core.filling.has_counts_of_lost_records() {
+        if session.is_test() {
             return false;
         }
 
         let received_ms = self.timing.received_at.0;
+        if request.is_some_and(|request| self.repeats_removed_member(request, trace)) {
+            let filling = Arc::clone(&core.filling);
+            let flow = flow.to_owned();
+            let mark = move || filling.mark_unchecked_resend(&flow, received_ms);
+            _ = spawn::blocking("valkey", mark).await;
+            return true;
+        }
+        if !core.filling.has_counts_of_lost_records() {
+            return false;
+        }
+
         for of_labels in [false, true] {
             let Some(window_ms) = self.state.longest_valkey_window_ms(flow, of_labels) else {
                 continue;
@@ -152,6 +163,22 @@ impl Decision<'_> {
             }
         }
         false
+    }
+
+    /// Returns whether a key has an attempt that no node knows, from before the removal of a member. That
+    /// member wrote it to Valkey, and died before announcing it.
+    fn repeats_removed_member(&self, request: u128, trace: RequestTrace) -> bool {
+        let Some(first_ms) = trace.first_ms else { return false };
+
+        // After this time, a client may use the id for another request.
+        let known_ms = self.core.recording.journal.request_known_ms();
+        if first_ms < self.timing.received_at.0 - known_ms {
+            return false;
+        }
+
+        let departures = self.core.filling.peers.departures();
+        departures.iter().any(|gone| first_ms <= gone.removed_at.0)
+            && self.core.first_attempt(request, None).is_none()
     }
 
     /// Returns the earliest time of a request with the same id that Valkey may have counted; `None` if a

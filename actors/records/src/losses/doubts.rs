@@ -30,7 +30,7 @@ pub(super) async fn follow_inherited_doubt(
     agent.cluster.report_loss(loss).await
 }
 
-/// The doubt about the counts that Valkey has kept through a restore.
+/// The doubt about the counts that Valkey has kept of lost records.
 #[derive(Default)]
 pub(super) struct ValkeyDoubt {
     /// The last time at which its loss was not accepted yet. A later event may have followed the acceptance.
@@ -42,13 +42,20 @@ impl ValkeyDoubt {
     pub async fn follow(&mut self, agent: &Agent, lost: LostEvents) -> Result<(), ClusterError> {
         let Agent { cluster, runtime, .. } = agent;
         let Some(opened) = lost.valkey_doubt_opened_ms.map(TimestampMs) else { return Ok(()) };
-        let Some(resends_until) = lost.resends_until_ms.map(TimestampMs) else { return Ok(()) };
 
-        let cause = format!(
-            "resends after a restore may count twice. Accept this once all are done. For exact \
-             counts, first empty Valkey and import the lost events. New traffic can reopen it until \
-             {resends_until}: if so, accept it after that time"
-        );
+        let cause = match lost.resends_until_ms.map(TimestampMs) {
+            Some(until) => format!(
+                "resends after a restore may count twice. Accept this once all are done. For exact \
+                 counts, first empty Valkey and import the lost events. New traffic can reopen it \
+                 until {until}: if so, accept it after that time"
+            ),
+            None => {
+                "busy keys may count resends of a removed node's lost requests twice, or not at \
+                     all. Accept this once all are done. For exact counts, first empty Valkey, if \
+                     the records reach back as far as the windows"
+                    .to_owned()
+            }
+        };
         let loss = possible_loss(agent, format!("{COUNTS} in Valkey since {opened}"), &cause);
 
         // This node's list of losses is as old as its last contact with the leader.

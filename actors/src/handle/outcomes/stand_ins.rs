@@ -1,7 +1,7 @@
 //! The start of a stand-in: a double that counts in place of its lost first decision.
 
-use verdict_decisions::{DecisionRecord, WindowEvent};
-use verdict_journal::{DecisionId, StoredRecord};
+use verdict_decisions::DecisionRecord;
+use verdict_journal::{DecisionId, SeriesId, StoredRecord};
 
 use super::doubles::read_forwarded;
 use super::own_ids::IdQuery;
@@ -42,7 +42,7 @@ impl Outcomes<'_> {
     /// Makes a double stand in for its lost first decision, and counts what the windows lack of it.
     ///
     /// # Errors
-    /// An error of the journal, or `WindowsUnavailable` while Valkey does not respond.
+    /// An error of the journal, or `WindowsUnavailable` if Valkey does not respond or a window begins.
     pub async fn make_stand_in(self, double: DecisionId) -> Result<(), RuntimeError> {
         self.handle.blocking("outcomes", move |core| make_stand_in(core, double)).await
     }
@@ -84,30 +84,28 @@ fn write_frames(
 ) -> Result<(), RuntimeError> {
     let own = &core.journals.own;
 
-    // A window that starts later must find the mark, so the plan stays until that is written.
-    let plan = core.filling.plan();
-    let lacking = core.filling.windows_without(&plan, &stored.flow, lost.node);
+    // This locks the ledger, which must not happen under the plan's lock.
+    let version = core.filling.plan_version();
+    let mut lacking_series = find_lacking_in_valkey(core, stored, record, lost)?;
 
     // A crash may have come between the two frames.
-    let counted = own.series_of_stand_in(stored.id)?;
-    let is_missing = |window: u64, event: &WindowEvent| -> Result<bool, RuntimeError> {
-        let series = own.series(&stored.flow, &event.read, &event.key);
-        if lacking.contains_key(&window) || counted.contains(&series) {
-            return Ok(true);
-        }
+    lacking_series.extend(own.series_of_stand_in(stored.id)?);
 
-        let Some(valkey) = core.valkey.as_ref().filter(|_| event.read.storage.in_valkey) else {
-            return Ok(false);
-        };
-        let evidence = valkey.find_lost(series, lost).ok_or(RuntimeError::WindowsUnavailable)?;
-        Ok(evidence.is_missing(core.filling.has_counted_on_arrival(window, lost)))
-    };
+    // A window that starts later must find the mark, so the plan stays until that is written.
+    let plan = core.filling.plan();
+    if core.filling.plan_version() != version {
+        return Err(RuntimeError::WindowsUnavailable);
+    }
+    let lacking = core.filling.windows_without(&plan, &stored.flow, lost.node);
 
     let mut missing = Vec::new();
     let mut kept = Vec::new();
     for reader in plan.readers_of(&stored.flow) {
         for event in reader.window_events(record) {
-            if is_missing(window_id(&reader, &event.read), &event)? {
+            let window = window_id(&reader, &event.read);
+            let series = own.series(&stored.flow, &event.read, &event.key);
+
+            if lacking.contains_key(&window) || lacking_series.contains(&series) {
                 missing.push(event);
             } else {
                 kept.push(event);
@@ -117,4 +115,38 @@ fn write_frames(
 
     own.count_stand_in(stored, &missing)?;
     Ok(core.recording.journal.mark_stand_in(stored, &kept)?)
+}
+
+/// Returns the series in Valkey that lack a lost decision, although its node had their windows.
+fn find_lacking_in_valkey(
+    core: &RuntimeCore,
+    stored: &StoredRecord,
+    record: &DecisionRecord,
+    lost: LostFrame,
+) -> Result<Vec<SeriesId>, RuntimeError> {
+    let Some(valkey) = &core.valkey else { return Ok(Vec::new()) };
+    let flow = &stored.flow;
+
+    let plan = core.filling.plan();
+    let readers = plan.readers_of(flow);
+    let later_windows = core.filling.windows_without(&plan, flow, lost.node);
+    drop(plan);
+
+    let mut lacking = Vec::new();
+    for reader in readers {
+        for event in reader.window_events(record) {
+            let window = window_id(&reader, &event.read);
+            if !event.read.storage.in_valkey || later_windows.contains_key(&window) {
+                continue;
+            }
+
+            let series = core.journals.own.series(flow, &event.read, &event.key);
+            let evidence =
+                valkey.find_lost(series, lost).ok_or(RuntimeError::WindowsUnavailable)?;
+            if core.filling.lacks_in_valkey(flow, window, lost, &evidence) {
+                lacking.push(series);
+            }
+        }
+    }
+    Ok(lacking)
 }

@@ -22,7 +22,7 @@ pub struct LostEvents {
     pub recounted_ms: Option<i64>,
     /// The time until which a window has an unknown share of an inherited journal.
     pub doubted_ms: Option<i64>,
-    /// The start of the doubt about counts that Valkey has kept through a restore, if it marks a window.
+    /// The start of the doubt about counts of lost records in Valkey, if it marks a window.
     pub valkey_doubt_opened_ms: Option<i64>,
     /// The time until which new requests can look like those that only Valkey has counted.
     pub resends_until_ms: Option<i64>,

@@ -1,4 +1,5 @@
-//! The rules for events that Valkey may count twice after a restore. They are pure.
+//! The rules for events that Valkey may count twice after a restore, or after the loss of a member's
+//! records. They are pure.
 //!
 //! Each such event opens a doubt, or extends the open one. An operator's acceptance covers only the events
 //! that arrived before it.
@@ -103,6 +104,9 @@ pub(super) struct Doubts {
     opened_ms: Option<i64>,
     /// The time until which events are accepted.
     accepted_ms: Option<i64>,
+    /// The time of the last doubt about a resend of a removed member's lost request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    resent_ms: Option<i64>,
 }
 
 impl Doubts {
@@ -138,9 +142,34 @@ impl Doubts {
     }
 
     fn forget_without_loss(&mut self) {
-        if self.newest_loss_ms().is_none() {
-            *self = Self::default();
+        if self.newest_loss_ms().is_some() {
+            return;
         }
+
+        match self.resent_ms {
+            Some(_) => self.risk = RepeatRisk::default(),
+            None => *self = Self::default(),
+        }
+    }
+
+    pub const fn has_resends(&self) -> bool {
+        self.resent_ms.is_some()
+    }
+
+    /// Returns whether [`Self::add_resend`] is not needed for an event.
+    pub fn covers_resend(&self, flow: &str, at_ms: i64) -> bool {
+        self.has_resends() && Some(at_ms) <= self.doubted_ms(flow)
+    }
+
+    /// Notes a resend of a removed member's lost request, which a key may count twice or not at all.
+    pub fn add_resend(&mut self, flow: &str, at_ms: i64, now_ms: i64) {
+        self.raise(flow, at_ms + MARGIN_MS, now_ms);
+        self.resent_ms = Some(now_ms);
+    }
+
+    /// Ends those doubts if Valkey has been emptied since, because a refill counts each request once.
+    pub fn end_resends_before(&mut self, born_ms: i64) {
+        self.resent_ms.take_if(|resent_ms| *resent_ms < born_ms);
     }
 
     /// Forgets the losses of removed members, which never announce their end. Valkey has their times.
@@ -218,6 +247,7 @@ impl Doubts {
         self.accepted_ms = self.accepted_ms.max(Some(covered_ms));
         self.doubted_ms.retain(|flow, _| newest_causes.get(flow) > Some(&covered_ms));
         self.opened_ms = (!self.doubted_ms.is_empty()).then_some(now_ms);
+        self.resent_ms.take_if(|_| self.doubted_ms.is_empty());
     }
 }
 
@@ -263,6 +293,24 @@ mod tests {
         accept(&mut doubts, 20 * HOUR_MS + 1);
         assert!(send(&mut doubts, 20 * HOUR_MS + 2, REQUEST));
         assert_eq!(doubts.opened_ms(), Some(20 * HOUR_MS + 2));
+    }
+
+    #[test]
+    fn a_doubted_resend_lasts_without_a_restore_until_it_is_accepted_or_valkey_is_emptied() {
+        let is_doubted_after = |doubts: &mut Doubts, born_ms| {
+            doubts.end_resends_before(born_ms);
+            doubts.exchange_risk(1, &RepeatRisk::default());
+            doubts.doubted_ms("pay").is_some()
+        };
+
+        let mut doubts = Doubts::default();
+        doubts.add_resend("pay", 10, 20);
+        assert!(is_doubted_after(&mut doubts, 5));
+        assert!(!is_doubted_after(&mut doubts.clone(), 21));
+
+        accept(&mut doubts, 30);
+        assert!(!is_doubted_after(&mut doubts, 5));
+        assert!(doubts.is_empty());
     }
 
     #[test]

@@ -84,18 +84,6 @@ pub(crate) struct LostEvidence {
     pub is_emptied: bool,
 }
 
-impl LostEvidence {
-    /// Returns whether a window lacks the frame. Its node can die after announcing an id and before
-    /// writing to Valkey. Only events that were counted on arrival have an id, and a backfill's have none.
-    pub(crate) fn is_missing(&self, was_counted_on_arrival: bool) -> bool {
-        match self.is_in_key {
-            Some(true) => false,
-            Some(false) if was_counted_on_arrival => true,
-            _ => self.is_emptied,
-        }
-    }
-}
-
 /// A double that begins to count in place of its lost first decision.
 pub(crate) struct StandIn<'a> {
     pub flow: &'a str,
@@ -131,14 +119,35 @@ impl Filling {
         book.try_store(&self.journal)
     }
 
-    /// Returns whether a window had begun when a member, which is now removed, wrote a frame. After a
-    /// restore, Valkey may have an earlier stand-in instead of that frame.
-    pub(crate) fn has_counted_on_arrival(&self, window: WindowId, lost: LostFrame) -> bool {
-        let is_removed = self.peers.departures().iter().any(|gone| gone.node_id == lost.node);
+    /// Returns whether a window in Valkey lacks a lost frame, and marks the flow if that is unknown. A
+    /// node can die after announcing an id, and before writing to Valkey. The caller must not hold the
+    /// plan. Blocking.
+    pub(crate) fn lacks_in_valkey(
+        &self,
+        flow: &str,
+        window: WindowId,
+        lost: LostFrame,
+        evidence: &LostEvidence,
+    ) -> bool {
+        // After a restore, Valkey may have an earlier stand-in instead of the frame, and has its own doubts.
+        let is_of_member = self.is_removed(lost.node);
 
+        match evidence.is_in_key {
+            Some(true) => false,
+            Some(false) if is_of_member && self.has_begun(window, lost.at) => true,
+            _ if evidence.is_emptied || !is_of_member => evidence.is_emptied,
+            _ => {
+                self.mark_unchecked_resend(flow, lost.at.0);
+                false
+            }
+        }
+    }
+
+    /// Returns whether a window had begun at a time. Otherwise a backfill has counted, which leaves no ids.
+    fn has_begun(&self, window: WindowId, at: TimestampMs) -> bool {
         let known = self.known.lock();
         let entry = known.book.as_ref().and_then(|book| book.ledger.windows.get(&window));
-        is_removed && entry.is_some_and(|entry| entry.began_ms <= Some(lost.at.0))
+        entry.is_some_and(|entry| entry.began_ms <= Some(at.0))
     }
 
     /// Returns the windows over a flow that certainly lack what a lost node has counted.

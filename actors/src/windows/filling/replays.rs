@@ -51,6 +51,24 @@ impl Filling {
         }
     }
 
+    /// Returns whether this node has a doubt about resends of a removed member's lost requests.
+    pub(crate) fn has_doubted_resends(&self) -> bool {
+        self.doubts.read().has_resends()
+    }
+
+    /// Marks the windows in Valkey that count a flow, because a busy key cannot show whether it has the
+    /// lost first count of a resend. Blocking.
+    pub(crate) fn mark_unchecked_resend(&self, flow: &str, at_ms: i64) {
+        let now_ms = clock::now().0;
+        self.note_cause(flow, now_ms);
+
+        let Some(book) = &mut self.known.lock().book else { return };
+        if !book.ledger.doubts.covers_resend(flow, at_ms) {
+            book.ledger.doubts.add_resend(flow, at_ms, now_ms);
+            self.announce(book);
+        }
+    }
+
     /// Notes the arrival of an event that may be a repeat. Returns whether it may.
     fn note_arrival(&self, flow: &str, event: UncheckedEvent) -> bool {
         let may_repeat =
@@ -130,6 +148,7 @@ impl Filling {
             book.ledger.lose_kept_counts(lost_ms, emptied_ms, now_ms);
         }
 
+        book.ledger.doubts.end_resends_before(born_ms);
         book.ledger.doubts.retain_nodes(|node| !self.is_removed(node));
         let own = book.ledger.doubts.exchange_risk(own_node, stored);
         if !book.is_stored() {
@@ -138,7 +157,7 @@ impl Filling {
         own
     }
 
-    fn is_removed(&self, node: u64) -> bool {
+    pub(super) fn is_removed(&self, node: u64) -> bool {
         self.peers.departures().iter().any(|gone| gone.node_id == node)
     }
 

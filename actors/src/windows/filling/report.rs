@@ -26,8 +26,8 @@ fn describe_cause(cause: &Cause) -> String {
         Cause::Doubled => "Valkey has the counts of lost records, and may have got the same events \
             again. To count them anew, empty Valkey and import them"
             .to_owned(),
-        Cause::Replayed => "Valkey has the counts of lost records, and requests, labels or a \
-            backfill may repeat them, or the counts had a mark before the restore. `verdict admin \
+        Cause::Replayed => "Valkey may have the counts of lost records, and requests, labels or a \
+            backfill may repeat them, or the counts had a mark before a restore. `verdict admin \
             losses` lists the remedies"
             .to_owned(),
         Cause::Unreadable => "records cannot be read".to_owned(),

@@ -47,7 +47,9 @@ impl Valkey {
         let key = client.lane_keys(LANE).repeat_risk();
         let own_id = self.journal.id().0;
         let fields: BTreeMap<u64, Vec<u8>> = client.query(LANE, cmd("HGETALL").arg(&key)).await?;
-        if fields.is_empty() && !self.filling.has_counts_of_lost_records() {
+        let has_doubts =
+            self.filling.has_counts_of_lost_records() || self.filling.has_doubted_resends();
+        if fields.is_empty() && !has_doubts {
             return Ok(());
         }
 

@@ -499,11 +499,14 @@ fn is_revocation(entry: &HistoryEntry) -> bool {
     entry.kind == ObjectKind::Key && entry.op == Operation::Delete && is_undoable(entry)
 }
 
-/// A comment on a draft, a sign-out or a freeze must not hide the change that a person wants to undo.
+/// A comment on a draft, a sign-out, a freeze or a change of members must not hide the change that a
+/// person wants to undo.
 fn is_undoable(entry: &HistoryEntry) -> bool {
     let is_sign_out = entry.kind == ObjectKind::Key && entry.name.starts_with(SESSION_PREFIX);
     let is_freeze = entry.kind == ObjectKind::Automation && entry.name == AUTOMATION_FREEZE_NAME;
-    entry.kind != ObjectKind::ChangeDraft && !is_sign_out && !is_freeze
+    !matches!(entry.kind, ObjectKind::ChangeDraft | ObjectKind::Member)
+        && !is_sign_out
+        && !is_freeze
 }
 
 #[cfg(test)]
@@ -551,6 +554,9 @@ mod tests {
 
         let frozen = [entry(8, "bob", "automation", "freeze"), entry(7, "alice", "flag", "a")];
         assert_eq!(choose_last_change(&frozen, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
+
+        let removed = [entry(8, "bob", "member", "standing-2"), entry(7, "alice", "flag", "a")];
+        assert_eq!(choose_last_change(&removed, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
 
         let copied = [entry(8, "bob", "setting", "draft.pay"), entry(7, "alice", "flag", "a")];
         assert_eq!(choose_last_change(&copied, &[]).ok().unwrap(), (6, vec![name("flag/a")]));

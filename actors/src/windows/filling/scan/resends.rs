@@ -133,7 +133,7 @@ impl Scan<'_> {
 
         let evidence =
             valkey.find_lost(series, resend.lost).ok_or(RuntimeError::WindowsUnavailable)?;
-        if evidence.is_missing(self.sources.filling.has_counted_on_arrival(window, resend.lost)) {
+        if self.sources.filling.lacks_in_valkey(flow, window, resend.lost, &evidence) {
             return Ok(false);
         }
 
