@@ -39,6 +39,7 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "resend-of-unsent": lost_disks.check_resend_of_unsent,
     "resend-to-busy-key": lost_disks.check_resend_to_busy_key,
     "resend-of-unannounced": lost_disks.check_resend_of_unannounced,
+    "advice-of-loss": lost_disks.check_advice_of_loss,
     "rollback-after-refill": lost_disks.check_rollback_after_refill,
     "resent-label-after-backfill": lost_disks.check_resent_label_after_backfill,
     "second-restore": restores.check_second_restore,

@@ -2,13 +2,14 @@
 
 import time
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 from deploy_checks.common import require, wait
 
 from .labels import charge_back, put_label_flow
 from .processes import Node, Server
-from .restores import accept_losses, command, list_open_losses, pay_with_id
+from .restores import accept_losses, attempt_command, command, list_open_losses, pay_with_id
 
 # A key keeps this many request ids.
 LOST_COUNT = 16
@@ -149,7 +150,7 @@ def pay_until_forgotten(node: Node) -> int:
 
 
 def require_doubt(node: Node) -> None:
-    wait("a loss names the resends", lambda: "busy keys" in str(list_open_losses(node)))
+    wait("a loss names the resends", lambda: "busy keys may count resends" in str(list_open_losses(node)))
     require("windows_partial" in node.peek("pay", "card")[1], "the doubt has no mark")
 
 
@@ -190,6 +191,36 @@ def check_resend_of_unannounced(stack: ExitStack, program: Path) -> None:
     require(resent["degraded"] == ["windows_partial"], f"the resend is marked {resent['degraded']}")
     require_doubt(survivor)
     accept_until_complete(survivor)
+
+
+def check_advice_of_loss(stack: ExitStack, program: Path) -> None:
+    """The loss of a member's records advises to empty Valkey, after which an undetected resend counts once."""
+    server = Server(stack)
+    survivor, lost = start_without_replica(stack, program, server)
+    survivor.put_flow("pay", "30d")
+    lost.expect("pay", "card", 0)
+
+    survivor.kill()
+    for payment in LOST_PAYMENTS:
+        lost.call("/v1/decisions/pay", payment)
+    lost.stop()
+    survivor.start()
+    count = pay_until_forgotten(survivor)
+
+    command(survivor, "admin", "members", "remove", "2")
+    for words in (["losses"], ["alerts", "list"]):
+        wait(f"{words} has the advice", partial(has_advice, survivor, words))
+
+    server.ask("flushall")
+    wait("the refill lacks the lost payments", lambda: accept_until_complete(survivor) == count)
+
+    for payment in LOST_PAYMENTS:
+        survivor.call("/v1/decisions/pay", payment)
+    survivor.expect("pay", "card", count + LOST_COUNT)
+
+
+def has_advice(node: Node, words: list[str]) -> bool:
+    return "empty Valkey before you accept" in attempt_command(node, "admin", *words).stdout
 
 
 def check_rollback_after_refill(stack: ExitStack, program: Path) -> None:

@@ -26,6 +26,7 @@ pub struct Records {
     pub(crate) lags: Arc<Lags>,
     /// Held while the leader changes the list of losses.
     pub(crate) ledger_turn: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) has_valkey: bool,
 }
 
 impl Records {
@@ -42,6 +43,7 @@ impl Records {
             erasures: Arc::default(),
             lags: Arc::default(),
             ledger_turn: Arc::default(),
+            has_valkey: !settings.windows.valkey.is_empty(),
         })
     }
 

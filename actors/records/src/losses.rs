@@ -32,6 +32,10 @@ use ledger::{CHECKPOINT, COUNTS, Ledger};
 pub use windows::mark_windows_at_start;
 
 const ALERT_SCOPE: &str = "losses";
+/// No node can detect such a resend if all its keys are busy, so the acceptance must cover it.
+const VALKEY_ADVICE: &str = "Valkey may still count these decisions, and then counts their resends \
+    twice on busy keys. To rule that out, empty Valkey before you accept, if the records reach back as \
+    far as the windows";
 
 /// The changes of the list, which the leader makes. The response is the list after the change.
 #[derive(Serialize, Deserialize)]
@@ -89,7 +93,7 @@ impl LossRequest {
                 ClusterError::new(Code::ObjectNotFound, detail, false)
             }),
         };
-        cluster.change_ledger(change).await.map(|ledger| ledger.list())
+        cluster.change_ledger(change).await.map(|ledger| cluster.describe_losses(&ledger))
     }
 }
 
@@ -133,7 +137,19 @@ impl Records {
     /// Returns the losses of records and of window counts.
     #[must_use]
     pub fn list_all_losses(&self) -> LossList {
-        self.ledger().list()
+        self.describe_losses(&self.ledger())
+    }
+
+    fn describe_losses(&self, ledger: &Ledger) -> LossList {
+        let mut list = ledger.list();
+
+        for loss in list.losses.iter_mut().filter(|loss| loss.accepted_by.is_none()) {
+            let is_of_records = !loss.part.starts_with(COUNTS);
+            if self.has_valkey && is_of_records && self.log().is_removed(loss.node_id) {
+                loss.cause = format!("{}. {VALKEY_ADVICE}", loss.cause);
+            }
+        }
+        list
     }
 
     /// Accepts losses for an operator, and enters each in the audit.
@@ -199,7 +215,7 @@ impl Records {
             }
             Ok(())
         };
-        let losses = self.change_ledger(change).await?.list().losses;
+        let losses = self.describe_losses(&self.change_ledger(change).await?).losses;
         let open = losses.iter().filter(|loss| loss.accepted_by.is_none());
         let firing: Vec<Alert> = open.map(alert_of).collect();
         if firing != self.firing_alerts(ALERT_SCOPE) {

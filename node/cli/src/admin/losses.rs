@@ -74,7 +74,13 @@ fn show_loss(loss: &LossReport, output: &Output) {
     let since = loss.since.map(|at| format!(", from {at}")).unwrap_or_default();
     let until = loss.until.map(|at| format!(", until {at}")).unwrap_or_default();
     output.print(format!("{}  {state}: {} of node {}{journal}", loss.id, loss.part, loss.node_id));
-    output.print(format!("  because {}{since}{until}", loss.cause));
+
+    // The times belong to the cause, and not to the advice that may follow it.
+    let (cause, advice) = loss.cause.split_once(". ").unwrap_or((&loss.cause, ""));
+    output.print(format!("  because {cause}{since}{until}"));
+    if !advice.is_empty() {
+        output.print(format!("  {advice}"));
+    }
 }
 
 /// Shows whether a member can stop. The exit status is 3 if something depends on it alone.
