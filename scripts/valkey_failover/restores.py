@@ -337,7 +337,7 @@ def check_second_restore(stack: ExitStack, program: Path) -> None:
 
     # This backup knows neither the first restore nor the mark.
     restore(node)
-    wait("the status names the doubt", lambda: "had a mark before the restore" in node.warnings())
+    wait("the status names the doubt", lambda: "had a mark before a restore" in node.warnings())
     wait("the count has a mark", lambda: node.peek("pay", "card") == (2, ["windows_partial"]))
 
     accept_losses(node)
