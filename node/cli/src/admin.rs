@@ -61,7 +61,7 @@ enum AdminCommand {
     /// Write a support bundle for a bug report, without secrets or inputs.
     #[command(after_help = debug::HELP)]
     Debug(debug::DebugArgs),
-    /// Show the audit log, newest first: who changed what, when, why and from which address.
+    /// Show the end of the audit log: who changed what, when, why and from which address.
     #[command(after_help = history::LOG_HELP)]
     Log(history::LogArgs),
     /// Show the history of one object or of a kind.

@@ -68,7 +68,7 @@ pub(super) fn report(report: QueueReport, output: &Output) {
 
 pub(super) fn cases(cases: &[Case], output: &Output) {
     if cases.is_empty() {
-        return output.print("There is no such case.");
+        return output.print("No case matches.");
     }
     let row = |it: &Case| {
         let holder = it
