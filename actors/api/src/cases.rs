@@ -206,6 +206,9 @@ pub struct CaseContext {
     /// The allow rules that hit the decision. While one hits, it overrides a block by a list.
     #[serde(default)]
     pub allowed_by: Vec<String>,
+    /// For each list of the queue, the fields that the flow looks up in it.
+    #[serde(default)]
+    pub lookups: BTreeMap<String, Vec<String>>,
 }
 
 /// A note on a case.

@@ -215,15 +215,15 @@ pub fn run(arguments: &CasesArgs, client: &mut HttpClient, output: &Output) -> C
             });
         }
         C::Resolve { number, reason, list, duration, fields, dismiss, code } => {
-            if list.is_some() {
-                warn_of_allow_rules(client, number, output);
-            }
-
             let list = list.clone().zip(*duration).map(|(name, duration)| Listing {
                 name,
                 duration,
                 fields: fields.clone(),
             });
+            if let Some(listing) = &list {
+                warn_of_idle_listing(client, number, listing, output);
+            }
+
             let request = ResolveRequest {
                 reason: reason.clone(),
                 list,
@@ -244,8 +244,15 @@ pub fn run(arguments: &CasesArgs, client: &mut HttpClient, output: &Output) -> C
     call_route(client, step)?.show(output, |case| tables::cases(&[case], output))
 }
 
+/// Warns if a listing would not stop the customer's next request.
+///
 /// A case that cannot be read from this node can still be resolved, so a failure is no error.
-fn warn_of_allow_rules(client: &mut HttpClient, number: &CaseNumber, output: &Output) {
+fn warn_of_idle_listing(
+    client: &mut HttpClient,
+    number: &CaseNumber,
+    listing: &Listing,
+    output: &Output,
+) {
     let response = call_route(client, api::CASE_CONTEXT.call(&number.parameters()));
     let Ok(context) = response.and_then(|response| response.read()) else { return };
 
@@ -253,6 +260,17 @@ fn warn_of_allow_rules(client: &mut HttpClient, number: &CaseNumber, output: &Ou
         output.warn(format!(
             "the allow rule {rule} hit this case, and overrides a block: remove the customer from \
              its list, or change the rule"
+        ));
+    }
+
+    // No refusal, because two fields can have the same values, such as two email addresses.
+    let list = &listing.name;
+    let Some(looked_up) = context.lookups.get(list) else { return };
+    for field in listing.fields.iter().filter(|field| !looked_up.contains(field)) {
+        output.warn(format!(
+            "the flow looks up {} in {list}, so a listed {field} may stop nothing: use a list in \
+             which it looks up {field}",
+            looked_up.join(" and ")
         ));
     }
 }

@@ -152,7 +152,7 @@ function testCases({ prepare, queue, ruleSet, list, currency, countryField, toIn
     assert.deepEqual(chargebacks, ["0: ", "1: 10.4"]);
   });
 
-  test("a reviewer who lists an allowed card is warned", async () => {
+  test("a reviewer who lists an allowed card, or the wrong field, is warned", async () => {
     const set = await stored(`rule_set/${ruleSet}`);
     const [cardField] = Object.entries(toInput("friend", 20)).find(([, value]) => value === "friend");
     const rule = { id: "friend", when: `${cardField} == "friend"`, then: { allow: true } };
@@ -167,5 +167,8 @@ function testCases({ prepare, queue, ruleSet, list, currency, countryField, toIn
     await page.getByRole("button", { name: "Resolve as fraud" }).click();
     await field(page, "Add to a list").selectOption(list);
     await page.getByText("hit this case, and overrides a block").waitFor();
+
+    await field(page, "Fields to list; the unit if empty").fill(countryField);
+    await page.getByText(`a listed ${countryField} may stop nothing`).waitFor();
   });
 }

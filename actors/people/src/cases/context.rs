@@ -3,7 +3,7 @@
 //!
 //! A note is an outcome of the case's unit. So it is encrypted, copied, backed up and erased with it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
 
 use futures::future::join_all;
@@ -65,6 +65,20 @@ fn allow_rules_hit(catalogue: &Catalogue, flow: &str, decision: &ExplainedDecisi
         let set = set.and_then(|object| object.parse::<RuleSetDefinition>().ok());
         let allows = set.into_iter().flat_map(|set| set.rules).filter(|rule| rule.then.allow);
         found.extend(allows.map(|rule| rule.id).filter(|id| ids.contains(id.as_str())));
+    }
+    found
+}
+
+/// Returns the fields that a flow looks up in each of some lists.
+fn find_lookups(runtime: &Handle, flow: &str, lists: &[String]) -> BTreeMap<String, Vec<String>> {
+    let state = runtime.serving();
+    let Some(served) = state.flows.get(flow) else { return BTreeMap::new() };
+
+    let mut found = BTreeMap::<String, Vec<String>>::new();
+    for (list, field) in BTreeSet::from_iter(served.flow.list_lookups()) {
+        if lists.iter().any(|name| name == list) {
+            found.entry(list.to_owned()).or_default().push(field.to_owned());
+        }
     }
     found
 }
@@ -152,6 +166,7 @@ impl People {
         let catalogue = self.log().catalogue();
         let allowed_by = decision.iter().flat_map(|it| allow_rules_hit(&catalogue, &case.flow, it));
         let allowed_by = allowed_by.collect();
+        let lookups = find_lookups(runtime, &case.flow, &queue.lists);
         Ok(CaseContext {
             case,
             queue,
@@ -162,6 +177,7 @@ impl People {
             similar,
             missing,
             allowed_by,
+            lookups,
         })
     }
 

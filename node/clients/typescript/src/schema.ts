@@ -486,6 +486,13 @@ export interface components {
              * @default []
              */
             allowed_by: string[];
+            /**
+             * @description For each list of the queue, the fields that the flow looks up in it.
+             * @default {}
+             */
+            lookups: {
+                [key: string]: string[];
+            };
         };
         /** @description The data of `case.opened` and `case.resolved`: the case as it is when the webhook is sent. */
         CaseEvent: {

@@ -1,11 +1,11 @@
 // What a reviewer does with a case. Each verb has a key, and Enter confirms those that are final.
 import type { VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, get, newId, objects, post } from "../api";
+import { useState } from "preact/hooks";
+import { type Api, type Failure, failureOf, get, newId, post } from "../api";
 import { type Case, caseLink, describeReview, goWithNotice, hasMoved, isMine, takeNext, useLease } from "../cases";
 import { plural, words } from "../format";
 import { useLoad } from "../load";
-import { flowOf, type RuleSet } from "../objects";
+import { flowOf } from "../objects";
 import { link, route } from "../router";
 import { setTyped, typed } from "../typed";
 import { Form, Opens } from "../ui/action";
@@ -42,18 +42,17 @@ function ResolveForm({
   const [fields, setFields] = useState("");
   const [code, setCode] = useState("");
   const listing = { name: list, for: time, fields: fields.match(/\w+/g) ?? undefined };
-  const sets = useLoad(() => objects<RuleSet>("rule_set"), [], { isFixed: true });
   // An account in a list of cards would block nothing, so the form begins with the fields that rules look up.
-  useEffect(() => {
-    const conditions = (sets.value ?? [])
-      .filter((it) => it.body.flow === context.case.flow)
-      .flatMap((it) => it.body.rules.map((rule) => rule.when));
-    const calls = [...conditions.join("\n").matchAll(/listed\(\s*["']([\w.-]+)["']\s*,\s*(\w+)/g)];
-    const read = [...new Set(calls.filter((it) => it[1] === list).map((it) => it[2] ?? ""))]
+  const lookedUp = (name: string): string[] => context.lookups?.[name] ?? [];
+  const chooseList = (name: string): void => {
+    const read = lookedUp(name)
       .filter((it) => context.decision?.input[it] != null)
       .join(", ");
+
+    setList(name);
     setFields(read === flowOf(context.case.flow)?.unit ? "" : read);
-  }, [list, sets.value]);
+  };
+  const unread = listing.fields?.filter((it) => lookedUp(list).length > 0 && !lookedUp(list).includes(it)) ?? [];
   const lists = (context.case.unit_hash && context.queue.lists) || [];
   const needsCode = !!context.case.sampled && context.queue.reasons?.[reason] !== "unknown";
   const subject = `case ${context.case.id}`;
@@ -61,7 +60,7 @@ function ResolveForm({
   return (
     <Form
       verb="Resolve"
-      disabled={(!!list && !sets.isCurrent) || (needsNote && !typed(subject).trim())}
+      disabled={needsNote && !typed(subject).trim()}
       autofocus
       close={close}
       onSubmit={() => resolve({ list: list ? listing : undefined, code: code.trim() || undefined })}
@@ -88,10 +87,16 @@ function ResolveForm({
       )}
       {lists.length > 0 && (
         <div class="row fields">
-          <Select label="Add to a list" value={list} onChange={setList} options={[["", "no"], ...lists]} />
+          <Select label="Add to a list" value={list} onChange={chooseList} options={[["", "no"], ...lists]} />
           {list && <Input label="Fields to list; the unit if empty" value={fields} onChange={setFields} />}
           {list && <Input label="Time, such as 12h or 30d" value={time} onChange={setTime} required />}
         </div>
+      )}
+      {unread.length > 0 && (
+        <Note tone="warn">
+          The flow looks up {lookedUp(list).join(" and ")} in this list, so a listed {unread.join(" or ")} may stop
+          nothing.
+        </Note>
       )}
       {list &&
         context.allowed_by?.map((rule) => (

@@ -272,7 +272,12 @@ fn a_resolution_lists_only_what_rules_look_up() {
     let refused = team.run("ann", &Vec::from_iter(resolve.split(' ')));
     assert!(refused.stderr.contains("but rules look up country"), "{}", refused.stderr);
 
-    team.text("ann", &format!("{resolve} --fields country"));
+    let both = format!("{resolve} --fields card,country");
+    let resolved = team.run("ann", &Vec::from_iter(both.split(' ')));
+    assert_eq!(resolved.code, Some(0), "{}", resolved.stderr);
+    assert!(resolved.stderr.contains("a listed card may stop nothing"), "{}", resolved.stderr);
+    assert!(!resolved.stderr.contains("a listed country"), "{}", resolved.stderr);
+
     eventually(
         || team.ok("decider", "POST /v1/decisions/pay", &payment),
         |it| it["outcome"] == "block",

@@ -1160,6 +1160,7 @@ class CaseContext(TypedDict):
     similar: list[Case]
     missing: list[str]
     allowed_by: list[str]
+    lookups: dict[str, list[str]]
 
 
 class Decision(TypedDict):
