@@ -136,7 +136,11 @@ pub fn is_exact_in_float(text: &str, number: f64) -> bool {
         let is_zero = significant.is_empty();
         Some((significant, if is_zero { 0 } else { exponent }))
     };
-    normal(text).is_some_and(|written| normal(&format!("{number:e}")) == Some(written))
+    let Some(written) = normal(text) else { return false };
+    let is_written = |shortest: String| normal(&shortest).as_ref() == Some(&written);
+
+    // A float can lie halfway between two shortest texts. Rust prints the upper one, and JSON the even one.
+    is_written(format!("{number:e}")) || is_written(serde_json::Value::from(number).to_string())
 }
 
 /// Returns whether a JSON number loses digits when it is parsed.
@@ -247,6 +251,21 @@ mod tests {
         check("12345678901234567.89", false);
         check("9007199254740993", false);
         check("1e-400", false);
+    }
+
+    #[test]
+    fn a_float_keeps_the_digits_that_programs_print() {
+        // Python and JavaScript print the first for 0.99228668212890625, and Rust the second.
+        assert!(!is_rounded_in_json("0.9922866821289062"));
+        assert!(!is_rounded_in_json("0.9922866821289063"));
+        assert!(is_rounded_in_json("0.9922866821289061"));
+
+        // Models give single floats, of which many lie halfway.
+        for step in 0..1 << 17 {
+            let number = f64::from(step) / f64::from(1 << 17);
+            let json = serde_json::to_string(&number).unwrap();
+            assert!(!is_rounded_in_json(&json), "{json}");
+        }
     }
 
     #[test]
