@@ -258,7 +258,7 @@ mod tests {
         // Python and JavaScript print the first for 0.99228668212890625, and Rust the second.
         assert!(!is_rounded_in_json("0.9922866821289062"));
         assert!(!is_rounded_in_json("0.9922866821289063"));
-        assert!(is_rounded_in_json("0.9922866821289061"));
+        assert!(is_rounded_in_json("0.99228668212890624"));
 
         // Models give single floats, of which many lie halfway.
         for step in 0..1 << 17 {
