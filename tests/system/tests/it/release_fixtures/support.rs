@@ -1,0 +1,204 @@
+//! The fixtures of one release, and nodes that start from them.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::{Value as Json, json};
+use verdict_tests::chaos::cluster::CLOCK_FILE;
+
+use crate::process::{KEY, Node, VERDICT, eventually};
+
+pub const DAY_MS: i64 = 86_400_000;
+/// Processors round the sums of a model differently.
+const TOLERANCE: f64 = 1e-4;
+
+/// Makes a test of each function for each release after the first. These have the same fixtures.
+macro_rules! test_later_releases {
+    ($($test:ident),* $(,)?) => {
+        test_later_releases!(of_39e9d03b = RELEASE_39E9D03B: $($test)*);
+        test_later_releases!(of_c3f7ba82 = RELEASE_C3F7BA82: $($test)*);
+        test_later_releases!(of_38e8aa1b = RELEASE_38E8AA1B: $($test)*);
+    };
+    ($module:ident = $release:ident: $($test:ident)*) => {
+        mod $module {$(
+            #[test]
+            fn $test() {
+                super::$test(&crate::release_fixtures::$release);
+            }
+        )*}
+    };
+}
+pub(super) use test_later_releases;
+
+/// A release that has a folder in `tests/fixtures`.
+pub struct Release {
+    pub commit: &'static str,
+    /// The evaluation version of its decisions.
+    pub evaluation: u64,
+}
+
+impl Release {
+    pub fn fixture(&self, name: &str) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../fixtures").join(self.commit).join(name)
+    }
+
+    /// Returns a time just after the last decision in the fixtures.
+    pub fn made_ms(&self) -> i64 {
+        std::fs::read_to_string(self.fixture("made_ms.txt")).unwrap().trim().parse().unwrap()
+    }
+
+    /// Returns the size of the files in the release's folder.
+    pub fn count_bytes(&self) -> u64 {
+        std::fs::read_dir(self.fixture(""))
+            .unwrap()
+            .map(|entry| entry.unwrap().metadata().unwrap())
+            .filter(std::fs::Metadata::is_file)
+            .map(|file| file.len())
+            .sum()
+    }
+
+    pub fn unpack(&self, archive: &str, folder: &Path) {
+        let mut tar = Command::new("tar");
+        tar.arg("-xzf").arg(self.fixture(archive)).arg("-C").arg(folder);
+        assert!(tar.status().unwrap().success(), "{archive}");
+    }
+
+    /// Unpacks the archive of one folder, and returns that folder.
+    pub fn unpack_folder(&self, name: &str, parent: &Path) -> PathBuf {
+        self.unpack(&format!("{name}.tar.gz"), parent);
+        parent.join(name)
+    }
+
+    /// Writes the file that sets a program's clock to this many days after the fixtures were made.
+    /// So the fixtures have the same age whenever the tests run.
+    pub fn clock_after(&self, folder: &Path, days: i64) -> PathBuf {
+        let ahead_ms = self.made_ms() + days * DAY_MS - verdict_supervision::clock::now().0;
+        let file = folder.join("clock");
+        std::fs::write(&file, ahead_ms.to_string()).unwrap();
+        file
+    }
+
+    /// Starts a node in a folder with a copy of the release's state folder.
+    pub fn start(&self, folder: &Path) -> Node {
+        self.unpack("state.tar.gz", folder);
+        self.start_unpacked(folder, "")
+    }
+
+    /// Starts a node on `folder/state`, with further settings.
+    pub fn start_unpacked(&self, folder: &Path, settings: &str) -> Node {
+        let address = write_settings(folder, settings);
+        Node::spawn_with(folder, address, &[(CLOCK_FILE, &self.clock_after(folder, 0))])
+    }
+
+    /// Restores the release's backup this many days after it was made, and starts a node.
+    pub fn restore(&self, folder: &Path, days: i64) -> Node {
+        self.unpack("backup.tar.gz", folder);
+        self.restore_unpacked(folder, days, "", Some("backup.tar"))
+    }
+
+    /// Restores a file of the folder, or else the newest backup in the store of the settings.
+    pub fn restore_unpacked(
+        &self,
+        folder: &Path,
+        days: i64,
+        settings: &str,
+        file: Option<&str>,
+    ) -> Node {
+        let address = write_settings(folder, settings);
+        let clock = self.clock_after(folder, days);
+        let restored = Command::new(VERDICT)
+            .args(["restore", "--config"])
+            .arg(folder.join("node.toml"))
+            .args(file.map(|file| folder.join(file)))
+            .env(CLOCK_FILE, &clock)
+            .output()
+            .unwrap();
+        assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
+        Node::spawn_with(folder, address, &[(CLOCK_FILE, &clock)])
+    }
+}
+
+/// Writes the settings of a node with its state in `folder/state`. Returns its HTTP address.
+/// The further settings begin in the section `cluster`.
+pub fn write_settings(folder: &Path, further: &str) -> String {
+    let [http, peer, admin] = crate::process::reserve_addresses();
+    let key = verdict_config::model::sha256_hex(KEY.as_bytes());
+    // Other tests use the same cores, and a model that times out would change a decision.
+    let settings = format!(
+        "[node]\ndata_dir = {state:?}\n[http]\naddress = \"{http}\"\n\
+         [admin]\naddress = \"{admin}\"\n\
+         [inference]\ntimeout_ms = 5000\n\
+         [[keys]]\nname = \"tests\"\nsha256 = \"{key}\"\nrole = \"operator\"\n\
+         [cluster]\npeer_address = \"{peer}\"\n{further}",
+        state = folder.join("state"),
+    );
+    std::fs::write(folder.join("node.toml"), settings).unwrap();
+    http
+}
+
+/// Checks that the replay of a decision is equal, in the evaluation version that recorded it.
+pub fn check_replay(node: &Node, id: &str, evaluation: u64) {
+    let replayed = node.post(&format!("/v1/decisions/{id}:replay"), &json!({}));
+    assert_eq!(replayed.status, 200, "{replayed:?}");
+    let replayed = replayed.json();
+    assert_eq!(replayed["equal"], json!(true), "{id}: {}", replayed["differences"]);
+    assert_eq!(replayed["evaluation_changed"], json!(false));
+    assert_eq!(replayed["evaluation"], json!({"recorded": evaluation, "replayed": evaluation}));
+}
+
+fn is_close(recorded: f64, found: f64) -> bool {
+    (recorded - found).abs() <= TOLERANCE * recorded.abs().max(1.0)
+}
+
+/// Lists the recorded values that are absent or different. Added fields are no difference.
+pub fn differences(path: &str, recorded: &Json, found: &Json) -> Vec<String> {
+    match (recorded, found) {
+        (Json::Object(fields), Json::Object(_)) => fields
+            .iter()
+            .flat_map(|(name, value)| differences(&format!("{path}.{name}"), value, &found[name]))
+            .collect(),
+        (Json::Array(items), Json::Array(others)) if items.len() == others.len() => (0..items
+            .len())
+            .flat_map(|at| differences(&format!("{path}[{at}]"), &items[at], &others[at]))
+            .collect(),
+        (Json::Number(one), Json::Number(other))
+            if one.is_f64() && is_close(one.as_f64().unwrap(), other.as_f64().unwrap()) =>
+        {
+            Vec::new()
+        }
+        _ if recorded == found => Vec::new(),
+        _ => vec![format!("{path}: {recorded} has become {found}")],
+    }
+}
+
+/// Waits until a response has every recorded value.
+pub fn wait_for_response(node: &Node, path: &str, recorded: &Json) {
+    eventually(|| differences(path, recorded, &node.get(path).json()), Vec::is_empty);
+}
+
+/// Waits for each response of an object whose fields are paths.
+pub fn wait_for_responses(node: &Node, recorded: &Json) {
+    let responses = recorded.as_object().unwrap();
+    assert!(!responses.is_empty());
+
+    for (path, response) in responses {
+        wait_for_response(node, path, response);
+    }
+}
+
+pub fn decide(node: &Node, flow: &str, input: &Json) -> Json {
+    let response = node.post(&format!("/v1/decisions/{flow}"), &json!({ "input": input }));
+    assert_eq!(response.status, 200, "{response:?}");
+    response.json()
+}
+
+/// Runs a command that must succeed in a folder, and returns its output.
+pub fn run(folder: &Path, arguments: &[&str]) -> String {
+    let output = Command::new(VERDICT).args(arguments).current_dir(folder).output().unwrap();
+    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+pub fn read_json(path: &Path) -> Json {
+    serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
+}
