@@ -10,7 +10,7 @@ use verdict_consensus::Log;
 use verdict_journal::{JournalId, JournalRole};
 
 use crate::journals::{Source, Sources, listings};
-use crate::topic::{Incoming, OlderForm};
+use crate::topic::{Incoming, Topic};
 use crate::{Cluster, ClusterError, Feature};
 
 /// A part of the cluster's records.
@@ -136,7 +136,7 @@ impl Cluster {
 /// The reading of a part of the records, for the topics of any feature.
 pub trait AskPart: Feature {
     /// Has a request handled with a part of the records, on this node or on another.
-    fn ask_part<'a, T: OlderForm<Feature = Self>>(
+    fn ask_part<'a, T: Topic<Feature = Self>>(
         &'a self,
         runtime: &'a Handle,
         part: Part,

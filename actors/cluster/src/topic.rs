@@ -27,9 +27,9 @@ pub trait Topic: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Name in messages and in metrics.
     const NAME: &'static str;
     /// Version of the requests and responses. Another version is another type with the same name.
-    const VERSION: u16;
+    const VERSION: u16 = 1;
     /// The first cluster version in which every member knows this version of the topic.
-    const SINCE: u16;
+    const SINCE: u16 = 0;
     /// The connection for the requests. Urgent topics have their own, which no blob delays.
     const CHANNEL: PeerChannel = PeerChannel::Blob;
     /// Whether a member handles the requests also for a copy or an inherited journal.
@@ -197,20 +197,13 @@ fn encode_again<T: Topic>(bytes: &[u8]) -> Result<Vec<u8>, ClusterError> {
 }
 
 impl Cluster {
-    /// Sends a request to another member, in the form that the cluster's version allows.
-    pub async fn request<T: OlderForm>(
+    /// Sends a request to another member.
+    pub async fn request<T: Topic>(
         &self,
         node_id: u64,
         request: &T,
     ) -> Result<T::Response, ClusterError> {
-        let older = self.log().command_version() < T::SINCE;
-        let labels = [("topic", T::NAME), ("form", if older { "older" } else { "topic" })];
-        metrics::counter!("verdict_peer_requests_total", &labels).increment(1);
-        if older {
-            return T::decode_older(
-                &self.exchange(node_id, PeerChannel::Blob, request.encode_older()?).await?,
-            );
-        }
+        metrics::counter!("verdict_peer_requests_total", "topic" => T::NAME).increment(1);
         let bytes = wire::encode_request(T::NAME, T::VERSION, request)?;
         let response = self.exchange(node_id, request.channel(), bytes).await?;
 
