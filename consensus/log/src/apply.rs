@@ -16,14 +16,13 @@ use crate::command::{AppliedChange, Author, Change, ChangeSet, Command, Op, Prop
 use crate::error::{ChangeRejected, Conflict, ShortHash, short_hash};
 use crate::experiments::Replaced;
 use crate::json::compacted;
+use crate::migrations::EntryRules;
 use crate::references;
 use crate::rollouts::is_withdrawal;
 use crate::validate::Validator;
 
 mod patches;
 mod time;
-
-pub(crate) use time::TIME_RESET_SINCE;
 
 /// The response to a change set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -130,6 +129,38 @@ pub(crate) fn apply_in_place(
     let command = AppliedCommand { propose, written, place, at, trims: reset.is_none() };
     record_history(before.objects, next, command, &objects);
     Ok(response(next.revision, set, &objects))
+}
+
+/// Applies puts and deletes as the next revision. Nothing is checked or trimmed, so a migration
+/// cannot fail or lose history.
+pub(crate) fn apply_unchecked(next: &mut Catalogue, propose: &Propose, place: LogPosition) {
+    let mut propose = propose.clone();
+    propose.change_set.changes.retain(|change| change.object().is_ok());
+    let changes = &propose.change_set.changes;
+    let objects: Vec<_> = changes.iter().filter_map(|change| change.object().ok()).collect();
+    let before = objects.iter().map(|id| next.get(id).cloned()).collect();
+
+    next.revision = next.next_revision();
+    replace_objects(next, changes);
+
+    let written = objects.iter().map(|id| (next.get(id).cloned(), None)).collect();
+    let command = AppliedCommand { propose: &propose, written, place, at: next.at, trims: false };
+    record_history(before, next, command, &objects);
+}
+
+/// Puts and deletes objects within the present revision, without history.
+pub(crate) fn replace_objects(catalogue: &mut Catalogue, changes: &[Change]) {
+    let mut objects = Vec::new();
+    let mut written = Vec::new();
+    for change in changes {
+        let Ok(id) = change.object() else { continue };
+        let body = change.body.as_deref();
+        let object = body.map(|body| Object::copied(id.clone(), body, catalogue.revision));
+        written.push((object.map(Arc::new), None));
+        objects.push(id);
+    }
+
+    put_objects(catalogue, &written, &objects);
 }
 
 /// The parts of the catalogue that a rejected command must restore. It holds only what the command
@@ -393,7 +424,7 @@ fn record_history(
         next.history.record(position, entry);
     }
     if trims {
-        let (limits, bound) = (next.limits, next.trims_at_once());
+        let (limits, bound) = (next.limits, EntryRules::after(next).trims_at_once);
         next.history.trim(&limits, at, bound);
     }
     let id = short_hash(&set.request_id);
@@ -407,8 +438,9 @@ fn record_history(
 /// is rejected.
 fn drop_expired_requests(next: &mut Catalogue) -> Result<(), ChangeRejected> {
     let limits = next.limits;
+    let dropped_max = EntryRules::after(next).trims_at_once;
     let mut dropped = 0;
-    while next.requests.len() as u64 >= limits.requests_kept && dropped < next.trims_at_once() {
+    while next.requests.len() as u64 >= limits.requests_kept && dropped < dropped_max {
         let Some((&revision, &id)) = next.requests_by_revision.first() else { break };
         let at = next.requests.get(&id).map_or(TimestampMs(i64::MIN), |request| request.at);
         if next.at.0.saturating_sub(at.0) <= limits.request_age_ms_max {

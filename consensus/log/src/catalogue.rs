@@ -33,18 +33,10 @@ pub use patch_history::AppliedPatch;
 pub(crate) use snapshot::Bytes;
 pub use snapshot::{SNAPSHOT_BYTES_MAX, decode_snapshot, encode_snapshot};
 
-use crate::command::{
-    APPLICATIONS_SINCE, COMMAND_VERSION, EVALUATION_V2_SINCE, EVALUATION_V3_SINCE, FATES_SINCE,
-    INLINE_BYTES_MAX,
-};
+use crate::command::INLINE_BYTES_MAX;
 use crate::digest::{ContentHash, PartsHasher};
 use crate::error::ShortHash;
-
-/// The most history entries, and the most request ids, that one change drops because of their age.
-const TRIMMED_BY_AGE_MAX: usize = 64;
-/// The first cluster version with that bound. Older programs drop all of them at once, and every
-/// node of a cluster must drop the same ones.
-const TRIMS_BOUNDED_SINCE: u16 = 3;
+use crate::migrations::CLUSTER_VERSION;
 
 /// The retention limits of a catalogue. They are replicated state, equal on every node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -133,7 +125,7 @@ pub(crate) struct AppliedRequest {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Catalogue {
     pub(crate) revision: u64,
-    /// The cluster version. Snapshots store it beside the catalogue.
+    /// The cluster version, which only `migrations` compares. Snapshots store it beside the catalogue.
     pub(crate) version: u16,
     pub(crate) at: TimestampMs,
     pub(crate) objects: OrderedMap<ObjectId, Arc<Object>>,
@@ -149,17 +141,6 @@ pub struct Catalogue {
     pub(crate) former_fields: FormerFields,
 }
 
-/// Returns the version of rule evaluation for a cluster version.
-const fn evaluation_of(version: u16) -> EvaluationVersion {
-    match version {
-        ..EVALUATION_V2_SINCE => EvaluationVersion::V1,
-        EVALUATION_V2_SINCE..EVALUATION_V3_SINCE => EvaluationVersion::V2,
-        EVALUATION_V3_SINCE..APPLICATIONS_SINCE => EvaluationVersion::V3,
-        APPLICATIONS_SINCE..FATES_SINCE => EvaluationVersion::V4,
-        FATES_SINCE.. => EvaluationVersion::V5,
-    }
-}
-
 impl Default for Catalogue {
     fn default() -> Self {
         Self::new(Limits::default())
@@ -172,7 +153,7 @@ impl Catalogue {
     pub fn new(limits: Limits) -> Self {
         Self {
             revision: 0,
-            version: COMMAND_VERSION,
+            version: CLUSTER_VERSION,
             at: TimestampMs(0),
             objects: OrderedMap::default(),
             referrers: OrderedMap::default(),
@@ -196,27 +177,13 @@ impl Catalogue {
     /// Returns the version of rule evaluation at this revision. It is equal on every node.
     #[must_use]
     pub const fn evaluation(&self) -> EvaluationVersion {
-        evaluation_of(self.version)
+        EvaluationVersion::CURRENT
     }
 
     /// Replaces the cluster version that was read from a snapshot.
     #[must_use]
     pub(crate) fn at_version(self, version: u16) -> Self {
         Self { version, ..self }
-    }
-
-    /// Raises the cluster version. If rule evaluation changes with it, the raise makes a revision.
-    /// Nodes at the same revision then evaluate alike, and the leader repeats checks made under the
-    /// old version.
-    pub(crate) fn raise_version(&mut self, version: u16) {
-        if evaluation_of(version) != self.evaluation() {
-            self.revision = self.next_revision();
-        }
-        if self.version < APPLICATIONS_SINCE && version >= APPLICATIONS_SINCE {
-            // No snapshot has stored the names so far. All nodes must go on from the same ones.
-            self.former_fields = FormerFields::of_history(self);
-        }
-        self.version = version;
     }
 
     /// Returns the fields that flows had in other revisions.
@@ -229,11 +196,6 @@ impl Catalogue {
     #[must_use]
     pub const fn version(&self) -> u16 {
         self.version
-    }
-
-    /// Returns the most history entries and request ids that one change drops because of their age.
-    pub(crate) const fn trims_at_once(&self) -> usize {
-        if self.version < TRIMS_BOUNDED_SINCE { usize::MAX } else { TRIMMED_BY_AGE_MAX }
     }
 
     /// Returns the last time reset and the revision that it made.

@@ -35,6 +35,7 @@ pub mod lists;
 mod log;
 mod members;
 mod memory_log;
+pub mod migrations;
 pub mod peers;
 pub mod permissions;
 mod proof;
@@ -76,14 +77,15 @@ pub use fault_paths::split_fault_path;
 pub use log::{Log, LogFuture, NO_CONTACT};
 pub use members::{Member, MemberCommand, Members, NodeAttributes, NodeId};
 pub use memory_log::MemoryLog;
+pub use migrations::{CLUSTER_VERSION, MIGRATION_AUTHOR};
 pub use proof::{Denied, PROOF_FROM_VERSION, Proof, ProofV1};
 pub use proof_check::{Forwarded, ProofCheck};
 pub use raft::{
-    BackupInfo, BlobLoader, CLUSTER_VERSION, FolderIdentity, FolderStart, InProcessNetwork,
-    LinkStatus, MemberPlan, MemberResponse, MembersWatch, MembershipError, PEER_FRAME_BYTES_MAX,
-    PeerHandler, PlannedMember, Probe, RaftLog, RaftLogOptions, RaftLogRecovery, Seed, Step,
-    SurvivorReport, TRUST_VERSION, WritePause, check_backup, create_raft_folder, read_backup,
-    recover_survivor, restore_backup, trust_leader, write_last_time,
+    BackupInfo, BlobLoader, FolderIdentity, FolderStart, InProcessNetwork, LinkStatus, MemberPlan,
+    MemberResponse, MembersWatch, MembershipError, PEER_FRAME_BYTES_MAX, PeerHandler,
+    PlannedMember, Probe, RaftLog, RaftLogOptions, RaftLogRecovery, Seed, Step, SurvivorReport,
+    TRUST_VERSION, WritePause, check_backup, create_raft_folder, read_backup, recover_survivor,
+    restore_backup, trust_leader, write_last_time,
 };
 pub use references::interface_hash;
 pub use rollback::{plan_rollback, plan_rollback_with_notes};

@@ -91,8 +91,8 @@ pub trait Log: Send + Sync {
         1
     }
 
-    /// Returns the cluster's secret key for hashes of units, without a lock. It never changes, and
-    /// is present before any catalogue of version [`EXPERIMENTS_SINCE`](crate::EXPERIMENTS_SINCE).
+    /// Returns the cluster's secret key for hashes of units, without a lock. It never changes.
+    /// Only a joining node, and a state of e23b5c5 before its migration entry, lack it.
     fn unit_key(&self) -> Option<[u8; 16]>;
 
     /// Returns a checkpoint as this node has applied it.

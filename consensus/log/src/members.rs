@@ -104,11 +104,6 @@ pub enum MemberCommand {
         /// The new attributes.
         attributes: NodeAttributes,
     },
-    /// Raises the cluster version. Every member's program must support it.
-    RaiseVersion {
-        /// The version.
-        version: u16,
-    },
     /// Replaces a voter by a learner that has caught up, in one change. The number of voters stays
     /// the same, so that a dead voter never counts beside its replacement.
     Replace {

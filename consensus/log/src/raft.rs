@@ -57,6 +57,6 @@ pub use handler::PeerHandler;
 pub use in_process::InProcessNetwork;
 pub use members::{MemberPlan, MemberResponse, MembersWatch, MembershipError, PlannedMember};
 pub use messages::PEER_FRAME_BYTES_MAX;
-pub use options::{CLUSTER_VERSION, RaftLogOptions};
+pub use options::RaftLogOptions;
 pub use probe::{Probe, Step};
 pub use raft_log::{LinkStatus, RaftLog, RaftLogRecovery, WritePause};

@@ -6,7 +6,7 @@ use verdict_config::kinds::Restoration;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectType};
 
 use crate::catalogue::Catalogue;
-use crate::command::{CHANGES_MAX, Change, ChangeSet, FATES_SINCE, Op, Restores};
+use crate::command::{CHANGES_MAX, Change, ChangeSet, Op, Restores};
 use crate::error::ChangeRejected;
 use crate::experiments::restored_value;
 use crate::lists::{ListNote, restore_list};
@@ -62,10 +62,8 @@ pub fn plan_rollback_with_notes(
         candidates = later.map(|entry| &entry.object).collect();
         candidates.retain(|id| restoration(id) == Restoration::Always);
 
-        // A working copy is unpublished work. A leader of an earlier version still restores it.
-        if catalogue.version() >= FATES_SINCE {
-            candidates.retain(|id| id.object_type() != ObjectType::Draft);
-        }
+        // A working copy is unpublished work.
+        candidates.retain(|id| id.object_type() != ObjectType::Draft);
     }
     let mut changes = Vec::new();
     let mut faults = Vec::new();
@@ -77,8 +75,7 @@ pub fn plan_rollback_with_notes(
             continue;
         }
         let now = catalogue.get(id);
-        // A leader of an earlier version plans a signed rollback again, and must get the same.
-        let then = if id.kind == ObjectKind::List && catalogue.version() >= FATES_SINCE {
+        let then = if id.kind == ObjectKind::List {
             restore_list(catalogue, id, &restores, &why, &mut notes)?
         } else {
             catalogue.object_at(id, to_revision)?

@@ -57,7 +57,7 @@ pub struct ClusterStatus {
     pub leader: Option<NodeId>,
     /// The term.
     pub term: u64,
-    /// The cluster version, which is the newest permitted command version.
+    /// The version of the stored state. It is below the program's until the migration entry.
     pub version: u16,
     /// The version beyond which operators do not let the cluster go, if there is one.
     pub held_version: Option<u16>,

@@ -1,8 +1,6 @@
 //! The cluster's secret key for hashes of units.
 //!
-//! A new cluster has the key in its first state. An older one gets it in the entry that raises its
-//! version to [`EXPERIMENTS_SINCE`](crate::EXPERIMENTS_SINCE). So no node applies an experiment
-//! before it has the key.
+//! A new cluster has the key in its first state. A cluster of e23b5c5 gets it in the migration entry.
 
 use tokio_rustls::rustls::crypto::ring;
 

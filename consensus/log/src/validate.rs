@@ -3,19 +3,11 @@
 //! Checks are pure and equal on every node. The proposer does deeper checks, such as compiling
 //! rules and flows. Their assumptions are part of the change set as its requirements.
 
-mod detection_limits;
-mod duration_spellings;
-mod flow_keys;
 pub mod holds;
-mod learning_features;
 mod learning_steps;
 mod lists;
-mod model_features;
-mod newer_syntax;
-mod people;
 mod regions;
 mod rollout_steps;
-mod window_features;
 
 use std::collections::BTreeSet;
 
@@ -23,7 +15,7 @@ use verdict_config::definition::{
     Category, RuleSetDefinition, SNOOZE_SALTS_MAX, SNOOZES_MAX, SnoozeDefinition,
 };
 use verdict_config::error_messages::parse_typed;
-use verdict_config::kinds::{Kind, Ownership, OwnershipPlace};
+use verdict_config::kinds::Kind;
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName, ObjectType};
 
 use crate::catalogue::{Catalogue, Object};
@@ -120,15 +112,7 @@ impl Validator for DefinitionValidator {
     }
 
     fn check_catalogue(&self, next: &Catalogue, touched: &[ObjectId]) -> Faults {
-        let mut faults = check_ownership(next, touched);
-        faults.extend(model_features::check(next, touched));
-        faults.extend(learning_features::check(next, touched));
-        faults.extend(window_features::check(next, touched));
-        faults.extend(flow_keys::check(next, touched));
-        faults.extend(newer_syntax::check(next, touched));
-        faults.extend(duration_spellings::check(next, touched));
-        faults.extend(people::check(next, touched));
-        faults.extend(detection_limits::check(next, touched));
+        let mut faults = Faults::new();
         for (position, snooze) in snoozes_of(next, touched) {
             let path = format!("changes[{position}].body");
             let found = check_snooze(next, &snooze).into_iter();
@@ -153,28 +137,6 @@ impl Validator for DefinitionValidator {
         })
         .collect()
     }
-}
-
-/// The first cluster version in which typed values may say who answers for them. Older programs
-/// refuse these keys, and could no longer compile the catalogue.
-const OWNERSHIP_SINCE: u16 = 4;
-
-/// Refuses the keys of an ownership until every node can read them.
-fn check_ownership(next: &Catalogue, touched: &[ObjectId]) -> Faults {
-    if next.version() >= OWNERSHIP_SINCE {
-        return Faults::new();
-    }
-    let fault = |(position, id): (usize, &ObjectId)| {
-        let object_type = id.object_type();
-        let is_typed = object_type.properties().ownership == OwnershipPlace::Keys;
-        let object = next.get(id).filter(|_| is_typed)?;
-        let message = "a node's program is older and cannot read `owner`, `purpose` and \
-                       `review_by` here: upgrade every node first";
-        let path = format!("changes[{position}].body");
-        (!Ownership::keys_in_text(object_type, &object.body).is_empty())
-            .then(|| Fault::new(Code::UnknownKey, path, message))
-    };
-    touched.iter().enumerate().filter_map(fault).collect()
 }
 
 fn is_snooze(id: &ObjectId) -> bool {
@@ -232,27 +194,4 @@ fn check_salts(next: &Catalogue, snooze: &SnoozeDefinition) -> Option<Fault> {
         );
         Fault::new(Code::LimitExceeded, "salt", message)
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::command::{Author, Change, ChangeSet, Command, Propose};
-
-    #[test]
-    fn an_ownership_waits_for_the_upgrade_of_all_nodes() {
-        let put = |version: u16, kind: ObjectKind, value: &str| {
-            let catalogue = Catalogue::default().at_version(version);
-            let set = ChangeSet::new("r", "w", vec![Change::put(kind, "x", value)]);
-            let at = verdict_config::TimestampMs(1);
-            let propose = Propose { change_set: set, author: Author::named("ann"), at };
-            crate::apply(&catalogue, &Command::Propose(propose), 1, &DefinitionValidator).is_ok()
-        };
-        let owned = r#"{"entries":[],"owner":"fraud"}"#;
-        assert!(put(OWNERSHIP_SINCE, ObjectKind::List, owned));
-        assert!(!put(OWNERSHIP_SINCE - 1, ObjectKind::List, owned));
-        assert!(put(OWNERSHIP_SINCE - 1, ObjectKind::List, r#"{"entries":[]}"#));
-        // Older programs read any key of a setting.
-        assert!(put(OWNERSHIP_SINCE - 1, ObjectKind::Setting, r#"{"owner":"fraud"}"#));
-    }
 }

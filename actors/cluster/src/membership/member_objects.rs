@@ -24,8 +24,7 @@ pub(crate) fn required_entries(command: &MemberCommand, cluster_id: &str) -> Vec
         // change no role.
         MemberCommand::Allocate { .. }
         | MemberCommand::AddLearner { .. }
-        | MemberCommand::SetAttributes { .. }
-        | MemberCommand::RaiseVersion { .. } => Vec::new(),
+        | MemberCommand::SetAttributes { .. } => Vec::new(),
     }
 }
 

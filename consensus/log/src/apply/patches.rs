@@ -3,16 +3,15 @@
 use std::sync::Arc;
 
 use verdict_config::definition::{ListDefinition, ListEntry, ListPatch, Signature};
-use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
+use verdict_config::{Faults, ObjectId, ObjectKind};
 
 use super::Difference;
-use crate::catalogue::{AppliedPatch, Catalogue, Object, PATCHES_SINCE};
-use crate::command::{Change, ChangeSet, FATES_SINCE, Op, Propose};
+use crate::catalogue::{AppliedPatch, Catalogue, Object};
+use crate::command::{Change, ChangeSet, Op, Propose};
 use crate::error::ChangeRejected;
 use crate::lists::is_edition;
+use crate::migrations::EntryRules;
 
-/// The most entries of a list that programs without patches can compile.
-const EARLIER_ENTRIES_MAX: usize = 1_000_000;
 /// The length of a list from which the history keeps every put as a difference, and not only editions.
 const WHOLE_BYTES_MAX: usize = 128 << 10;
 
@@ -47,7 +46,7 @@ pub(super) fn write_all(
 
 /// Returns the history's record of a put that imports a list.
 fn record_put(catalogue: &Catalogue, set: &ChangeSet, after: &Object) -> Option<AppliedPatch> {
-    if catalogue.version() < FATES_SINCE {
+    if !EntryRules::after(catalogue).records_imports {
         return None;
     }
 
@@ -65,27 +64,9 @@ fn write(
 ) -> Result<Written, Faults> {
     let Some(body) = &change.body else { return Ok((None, None)) };
     let revision = catalogue.next_revision();
-    let version = catalogue.version();
-    let too_early = |code, what: &str| {
-        let message = format!(
-            "{what} needs version {PATCHES_SINCE} of the cluster, which has version {version}: \
-             upgrade every node first, and release the version if it is held"
-        );
-        Err(vec![Fault::new(code, "", message)])
-    };
     if change.op == Op::Put {
         let object = Object::copied(id.clone(), body, revision);
-        if version < PATCHES_SINCE
-            && id.kind == ObjectKind::List
-            && object.list().is_ok_and(|list| list.entries.len() > EARLIER_ENTRIES_MAX)
-        {
-            let what = format!("a list of more than {EARLIER_ENTRIES_MAX} entries");
-            return too_early(Code::LimitExceeded, &what);
-        }
         return Ok((Some(Arc::new(object)), None));
-    }
-    if version < PATCHES_SINCE {
-        return too_early(Code::UnknownKey, "a patch");
     }
     let before = catalogue.get(id);
     let (object, undo) = Object::patched(before, body, revision, signature)?;
@@ -104,23 +85,4 @@ pub(super) fn narrow(difference: &mut Difference, before: &Object, patch: &[u8])
     difference.before.as_mut()?.body = text_of(delta.removed.into_values().collect());
     difference.after.as_mut()?.body = text_of(delta.added.into_values().collect());
     Some(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_patch_waits_for_the_upgrade_of_all_nodes() {
-        let change = Change::patch("l", r#"{"add":[{"value":"a"}]}"#);
-        let id = change.object().unwrap();
-        let mut catalogue = Catalogue::default();
-        let list = Object::copied(id.clone(), br#"{"entries":[]}"#, 1);
-        catalogue.objects.insert(id.clone(), Arc::new(list));
-        assert!(write(&catalogue, &change, &id, Signature::default()).is_ok());
-        let faults =
-            write(&catalogue.at_version(PATCHES_SINCE - 1), &change, &id, Signature::default())
-                .unwrap_err();
-        assert!(faults[0].message.contains("needs version 12"), "{faults:?}");
-    }
 }

@@ -11,10 +11,7 @@ use verdict_config::{Code, Fault, FromText, ObjectType, TimestampMs};
 use crate::catalogue::Catalogue;
 use crate::command::{ChangeSet, Op};
 use crate::error::ChangeRejected;
-
-/// The first cluster version in which an operator can reset the time. Older programs would store
-/// the object and keep the time.
-pub(crate) const TIME_RESET_SINCE: u16 = 3;
+use crate::migrations::EntryRules;
 
 /// Returns the time reset of a change set, if it has one.
 ///
@@ -24,7 +21,7 @@ pub(super) fn reset_by(
     catalogue: &Catalogue,
     set: &ChangeSet,
 ) -> Result<Option<TimeReset>, ChangeRejected> {
-    if catalogue.version < TIME_RESET_SINCE
+    if !EntryRules::after(catalogue).resets_time
         || !set.changes.iter().any(|change| change.object_type() == ObjectType::TimeReset)
     {
         return Ok(None);
@@ -153,7 +150,7 @@ mod tests {
 
     #[test]
     fn an_older_cluster_version_ignores_a_time_reset() {
-        let before = ahead().at_version(TIME_RESET_SINCE - 1);
+        let before = ahead().at_version(2);
         let next = propose(&before, "r", NOW, reset(AHEAD, NOW)).unwrap();
         assert_eq!(next.at().0, AHEAD);
     }
@@ -169,8 +166,8 @@ mod tests {
         assert_eq!(next(&many).requests.len(), 200 - 64 + 1);
         let rest = propose(&next(&many), "y", AHEAD, setting("b")).unwrap();
         assert_eq!(rest.requests.len(), 200 - 2 * 64 + 2);
-        // Older programs drop all of them at once, and still take part at that cluster version.
-        let before = many.at_version(TIME_RESET_SINCE - 1);
+        // Stored entries of version 2 drop all of them at once.
+        let before = many.at_version(2);
         assert_eq!(next(&before).requests.len(), 2);
     }
 }

@@ -36,7 +36,7 @@ impl FormerFields {
     }
 
     /// Collects the names that the retained history and the rollouts show.
-    pub(super) fn of_history(catalogue: &Catalogue) -> Self {
+    pub(crate) fn of_history(catalogue: &Catalogue) -> Self {
         let mut former = Self::default();
         for (_, entry) in catalogue.history.entries.iter() {
             former.add_change(entry);
@@ -126,7 +126,7 @@ mod tests {
 
     use super::*;
     use crate::catalogue::{Limits, decode_snapshot, encode_snapshot};
-    use crate::command::{APPLICATIONS_SINCE, Author, Change, ChangeSet, Command, Propose};
+    use crate::command::{Author, Change, ChangeSet, Command, Propose};
     use crate::validate::NoValidation;
 
     fn flow(field: &str) -> Json {
@@ -175,13 +175,10 @@ mod tests {
     }
 
     #[test]
-    fn an_older_cluster_keeps_its_snapshots_and_finds_the_fields_in_its_history() {
-        let older = Catalogue::default().at_version(APPLICATIONS_SINCE - 1);
-        let mut catalogue = with_flows(older, &["device", "card"]);
-        assert_eq!(encode_snapshot(&catalogue).unwrap()[4], 2);
-        assert!(through_snapshot(&catalogue).former_fields().contains("pay", "device"));
-        catalogue.raise_version(APPLICATIONS_SINCE);
-        assert_eq!(encode_snapshot(&catalogue).unwrap()[4], 6);
+    fn a_migration_finds_the_fields_in_the_history() {
+        let mut catalogue = with_flows(Catalogue::default().at_version(11), &["device", "card"]);
+        catalogue.former_fields = FormerFields::default();
+        crate::migrations::raise(&mut catalogue, crate::CLUSTER_VERSION, 2);
         assert!(catalogue.former_fields().contains("pay", "device"));
     }
 

@@ -463,8 +463,7 @@ impl Catalogue {
         if let Some((_, entry)) = self.history.entries.range_before(&(revision + 1, 0)).next() {
             at = entry.head.at;
         }
-        let mut older = Catalogue { revision, at, objects, ..Catalogue::new(self.limits) }
-            .at_version(self.version);
+        let mut older = Catalogue { revision, at, objects, ..Catalogue::new(self.limits) };
         older.history.restorable_from = revision;
         reference_index::rebuild(&mut older);
         Ok(older)

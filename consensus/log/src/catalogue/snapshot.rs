@@ -18,8 +18,7 @@ use super::{
     Version,
 };
 use crate::command::{
-    APPLICATIONS_SINCE, Author, EnvelopeError, EvidenceV2, ObjectIdV1, Op, Restores, decode, open,
-    seal,
+    Author, EnvelopeError, EvidenceV2, ObjectIdV1, Op, Restores, decode, open, seal,
 };
 use crate::digest::ContentHash;
 
@@ -42,22 +41,6 @@ struct Payload<Head> {
     requests: Vec<([u8; 16], u64, i64, [u8; 32])>,
 }
 
-impl<Head> Payload<Head> {
-    fn with_heads<Other>(self, other: impl Fn(Head) -> Other) -> Payload<Other> {
-        Payload {
-            limits: self.limits,
-            revision: self.revision,
-            at_ms: self.at_ms,
-            bodies: self.bodies,
-            objects: self.objects,
-            heads: self.heads.into_iter().map(other).collect(),
-            entries: self.entries,
-            restorable_from: self.restorable_from,
-            requests: self.requests,
-        }
-    }
-}
-
 /// Version 4 adds the revision gaps of restored clusters.
 #[derive(Serialize, Deserialize)]
 struct PayloadV4 {
@@ -67,7 +50,7 @@ struct PayloadV4 {
 }
 
 /// Version 5 adds the audit.
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 struct PayloadV5 {
     payload: PayloadV4,
     audit: ChainV1,
@@ -233,32 +216,16 @@ pub fn encode_snapshot(catalogue: &Catalogue) -> Result<Vec<u8>, EnvelopeError> 
         restorable_from: catalogue.history.restorable_from,
         requests,
     };
-    // Uses the oldest version that can hold the catalogue, because a node with an older program may
-    // receive it.
     let gaps = catalogue.gaps.iter().map(|gap| (gap.after, gap.from)).collect();
     let former_fields = catalogue.former_fields.stored();
     let history = catalogue.history.entries.iter();
     let patches: Patches =
         history.filter_map(|(key, it)| Some((*key, it.patch.clone()?))).collect();
-    let has_former_fields = catalogue.version >= APPLICATIONS_SINCE && !former_fields.is_empty();
-    let bytes = if has_former_fields || !patches.is_empty() {
-        let payload = PayloadV4 { payload: snapshot, gaps };
-        let audit = catalogue.audit.as_ref().map(ChainV1::from);
-        let payload = PayloadV6 { payload, audit, former_fields };
-        match patches.is_empty() {
-            true => seal(SNAPSHOT_MAGIC, 6, &payload)?,
-            false => seal(SNAPSHOT_MAGIC, 7, &PayloadV7 { payload, patches })?,
-        }
-    } else if let Some(chain) = &catalogue.audit {
-        let payload = PayloadV4 { payload: snapshot, gaps };
-        seal(SNAPSHOT_MAGIC, 5, &PayloadV5 { payload, audit: chain.into() })?
-    } else if !catalogue.gaps.is_empty() {
-        seal(SNAPSHOT_MAGIC, 4, &PayloadV4 { payload: snapshot, gaps })?
-    } else if snapshot.heads.iter().all(|head| head.evidence.is_empty()) {
-        seal(SNAPSHOT_MAGIC, 2, &snapshot.with_heads(|head| head.head))?
-    } else {
-        seal(SNAPSHOT_MAGIC, 3, &snapshot)?
-    };
+    let audit = catalogue.audit.as_ref().map(ChainV1::from);
+
+    let payload = PayloadV4 { payload: snapshot, gaps };
+    let payload = PayloadV6 { payload, audit, former_fields };
+    let bytes = seal(SNAPSHOT_MAGIC, SNAPSHOT_VERSION, &PayloadV7 { payload, patches })?;
     if bytes.len() > SNAPSHOT_BYTES_MAX {
         return Err(EnvelopeError::TooLong { bytes: bytes.len(), limit: SNAPSHOT_BYTES_MAX });
     }

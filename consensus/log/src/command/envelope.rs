@@ -48,8 +48,7 @@ pub const EXPERIMENTS_SINCE: u16 = 7;
 pub const EVALUATION_V2_SINCE: u16 = 3;
 /// The first cluster version that evaluates rules by [`verdict_config::EvaluationVersion::V3`].
 pub const EVALUATION_V3_SINCE: u16 = 11;
-/// The newest binary format of a command. A command is written in the oldest format that can hold
-/// it. Format 2 is used only if the cluster version allows it.
+/// The newest binary format of a command.
 const COMMAND_FORM: u16 = 2;
 /// The longest envelope of a command in bytes, with its values and names.
 pub const COMMAND_BYTES_MAX: usize = 10 << 20;
@@ -144,7 +143,7 @@ pub fn decode_within<T: DeserializeOwned, const LIMIT: usize>(
     Ok(value)
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 enum CommandV1 {
     Propose(ProposeV1),
 }
@@ -261,13 +260,7 @@ impl Command {
     /// [`EnvelopeError::TooLong`] beyond the limit of a change set.
     pub fn encode(&self) -> Result<Vec<u8>, EnvelopeError> {
         let Command::Propose(propose) = self;
-        let set = &propose.change_set;
-        let second = !set.evidence.is_empty() || set.changes.iter().any(|c| c.blob.is_some());
-        let bytes = if second {
-            seal(COMMAND_MAGIC, 2, &CommandV2::Propose(ProposeV2::from(propose)))?
-        } else {
-            seal(COMMAND_MAGIC, 1, &CommandV1::Propose(ProposeV1::of(propose, &set.changes)))?
-        };
+        let bytes = seal(COMMAND_MAGIC, COMMAND_FORM, &CommandV2::Propose(propose.into()))?;
         if bytes.len() > COMMAND_BYTES_MAX {
             return Err(EnvelopeError::TooLong { bytes: bytes.len(), limit: COMMAND_BYTES_MAX });
         }
@@ -296,7 +289,7 @@ impl From<&Propose> for ProposeV2 {
     fn from(propose: &Propose) -> Self {
         let set = &propose.change_set;
         Self {
-            propose: ProposeV1::of(propose, &[]),
+            propose: ProposeV1::without_changes(propose),
             changes: set.changes.iter().map(Into::into).collect(),
             evidence: set.evidence.iter().map(Into::into).collect(),
         }
@@ -338,15 +331,8 @@ impl From<ChangeV2> for Change {
 }
 
 impl ProposeV1 {
-    fn of(propose: &Propose, changes: &[Change]) -> Self {
+    fn without_changes(propose: &Propose) -> Self {
         let set = &propose.change_set;
-        let change = |change: &Change| ChangeV1 {
-            kind: change.kind,
-            name: change.name.clone(),
-            op: change.op,
-            expected_revision: change.expected_revision,
-            body: change.body.clone(),
-        };
         let requirement = |requirement: &Requirement| RequirementV1 {
             object: (&requirement.object).into(),
             interface: requirement.interface.map(|hash| hash.0),
@@ -357,7 +343,7 @@ impl ProposeV1 {
             author: propose.author.name.clone(),
             address: propose.author.address.clone(),
             at_ms: propose.at.0,
-            changes: changes.iter().map(change).collect(),
+            changes: Vec::new(),
             requires: set.requires.iter().map(requirement).collect(),
             restores: set.restores.as_ref().map(|restores| RestoresV1 {
                 to_revision: restores.to_revision,

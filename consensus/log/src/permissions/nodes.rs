@@ -139,7 +139,7 @@ pub fn check_node_member_change(
         MemberCommand::Replace { node_id, by } => {
             check_token_permits(forwarded.catalogue, by, Some(node_id))
         }
-        MemberCommand::Remove { .. } | MemberCommand::RaiseVersion { .. } => {
+        MemberCommand::Remove { .. } => {
             denied(format!("node {from} may not do this by itself: it needs a person's proof"))
         }
     }
@@ -263,6 +263,5 @@ mod tests {
         // A used token, and a token that does not exist.
         assert!(!is_permitted(1, allocate("a")) && !is_permitted(1, allocate("r")));
         assert!(!is_permitted(1, MemberCommand::Remove { node_id: 4 }));
-        assert!(!is_permitted(1, MemberCommand::RaiseVersion { version: 9 }));
     }
 }

@@ -60,8 +60,6 @@ impl Claim {
 pub struct AdmissionFacts {
     /// The id of this node.
     pub own: NodeId,
-    /// Whether the cluster version requires more than a certificate.
-    pub strict: bool,
     /// Sets of voters: one, or two during a membership change. Empty while the log is empty.
     pub voters: Vec<BTreeSet<NodeId>>,
     /// The voters of the last committed membership.
@@ -149,9 +147,8 @@ pub fn decide(facts: &AdmissionFacts, sender: NodeId, candidate: NodeId) -> Admi
         };
     let voters_to_ask = facts.voters_to_ask();
     let knows_no_voter = voters_to_ask.iter().all(BTreeSet::is_empty);
-    if known || knows_no_voter || !(facts.strict || facts.is_joining()) {
-        // In the last two cases the log has no membership, because an older program wrote it, or
-        // the older rules apply.
+    if known || knows_no_voter {
+        // A node knows no voter if an older program joined it and its log is still empty.
         return Admission::Admit;
     }
     let others = voters_to_ask.iter().flatten().any(|id| *id != facts.own);
@@ -174,11 +171,6 @@ pub struct MembershipView {
 }
 
 impl MembershipView {
-    /// Returns whether the cluster version requires more than a certificate.
-    pub fn is_strict(&self) -> bool {
-        self.shared.version() >= TRUST_VERSION
-    }
-
     /// Returns the current data for a decision.
     pub fn facts(&self) -> AdmissionFacts {
         let (voters, is_member) = {
@@ -189,7 +181,6 @@ impl MembershipView {
         let root = self.root.read();
         AdmissionFacts {
             own: self.own,
-            strict: self.is_strict(),
             voters,
             committed: self.shared.committed_voters(),
             is_member,
@@ -200,8 +191,8 @@ impl MembershipView {
 
     /// Returns whether a higher vote from a node may depose a leader. A learner's vote may not.
     pub fn may_depose(&self, node_id: NodeId) -> bool {
-        let AdmissionFacts { strict, voters, committed, .. } = self.facts();
-        !strict || committed.contains(&node_id) || voters.iter().any(|set| set.contains(&node_id))
+        let AdmissionFacts { voters, committed, .. } = self.facts();
+        committed.contains(&node_id) || voters.iter().any(|set| set.contains(&node_id))
     }
 
     /// Returns whether a node is a voter in this node's membership.
@@ -221,7 +212,6 @@ mod tests {
     fn facts(voters: &[&[NodeId]]) -> AdmissionFacts {
         AdmissionFacts {
             own: 3,
-            strict: true,
             voters: voters.iter().map(|ids| set(ids)).collect(),
             is_member: true,
             ..AdmissionFacts::default()
@@ -235,10 +225,6 @@ mod tests {
         assert!(matches!(decide(&known, 1, 2), Admission::Refuse(_)), "another node's vote");
         assert!(matches!(decide(&known, 4, 1), Admission::Refuse(_)), "a learner for a voter");
         assert_eq!(decide(&known, 4, 4), Admission::Confirm(vec![set(&[1, 2, 3])]));
-        // The older rules require only a certificate. Both versions check the name.
-        let before = AdmissionFacts { strict: false, ..known };
-        assert_eq!(decide(&before, 4, 4), Admission::Admit);
-        assert!(matches!(decide(&before, 4, 1), Admission::Refuse(_)));
     }
 
     #[test]
@@ -251,8 +237,7 @@ mod tests {
 
     #[test]
     fn a_joining_node_follows_the_voters_of_the_join_response() {
-        let empty =
-            AdmissionFacts { strict: false, is_member: false, root: set(&[1, 2]), ..facts(&[]) };
+        let empty = AdmissionFacts { is_member: false, root: set(&[1, 2]), ..facts(&[]) };
         assert_eq!(decide(&empty, 1, 1), Admission::Admit);
         assert_eq!(decide(&empty, 9, 9), Admission::Confirm(vec![set(&[1, 2])]));
         // The beginning of the log names old voters.

@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::blobs::{self, ApplyError, Blobs};
 use super::folder::{FolderIdentity, FolderStart, Seed, create_raft_folder, open_folder};
 use super::log_store::opening;
-use super::options::{CLUSTER_VERSION, RaftLogOptions};
+use super::options::RaftLogOptions;
 use super::replicated_state::ReplicatedState;
 use super::snapshot_file;
 use super::state_machine;
@@ -22,6 +22,7 @@ use crate::catalogue::Catalogue;
 use crate::checkpoints::Checkpoints;
 use crate::digest::ContentHash;
 use crate::error::{LogError, Unreadable};
+use crate::migrations;
 use crate::state_folder::{corruption, io_error, write_private};
 
 /// The number of entries read at once.
@@ -76,22 +77,11 @@ pub fn write_backup(state: &ReplicatedState, path: &Path) -> Result<BackupInfo, 
     Ok(info(state, &bytes))
 }
 
-/// Rejects a state whose cluster version this program does not know. It would otherwise be read as
-/// an older one.
-fn check_version(state: &ReplicatedState, path: &Path, known: u16) -> Result<(), LogError> {
-    let found = state.cluster.version;
-    if found <= known {
-        return Ok(());
-    }
-    Err(Unreadable::Newer { found, known }.into_log_error(path))
-}
-
 fn read_backup_file(path: &Path) -> Result<(ReplicatedState, BackupInfo), LogError> {
     let file = snapshot_file::SnapshotFile::open(path).map_err(|source| io_error(path, source))?;
     let bytes = file.read().map_err(|source| io_error(path, source))?;
     let state = snapshot_file::decode_state(&bytes)
         .map_err(|unreadable| unreadable.into_log_error(path))?;
-    check_version(&state, path, CLUSTER_VERSION)?;
     let info = info(&state, &bytes);
     Ok((state, info))
 }
@@ -104,12 +94,13 @@ pub fn check_backup(path: &Path) -> Result<BackupInfo, LogError> {
     read_backup_file(path).map(|(_, info)| info)
 }
 
-/// Returns the catalogue and the checkpoints of a backup.
+/// Returns the migrated catalogue and the checkpoints of a backup.
 ///
 /// # Errors
 /// Those of [`check_backup`].
 pub fn read_backup(path: &Path) -> Result<(Arc<Catalogue>, Checkpoints), LogError> {
-    read_backup_file(path).map(|(state, _)| (state.catalogue, state.cluster.checkpoints))
+    read_backup_file(path)
+        .map(|(state, _)| (migrations::in_memory(&state.catalogue), state.cluster.checkpoints))
 }
 
 /// Creates the folder of a new cluster's first node from a backup. It keeps the catalogue, the
@@ -126,7 +117,7 @@ pub fn restore_backup(
     amend: impl FnOnce(&Catalogue, &mut Checkpoints),
 ) -> Result<BackupInfo, LogError> {
     let (mut state, info) = read_backup_file(backup)?;
-    amend(&state.catalogue, &mut state.cluster.checkpoints);
+    amend(&migrations::in_memory(&state.catalogue), &mut state.cluster.checkpoints);
     create_new_cluster(state, folder, identity, attributes)?;
     Ok(info)
 }
@@ -145,7 +136,7 @@ fn create_new_cluster(
     // The old cluster may have made further revisions after this state.
     catalogue.skip_revisions_after_restore();
     let seed = Seed {
-        version: CLUSTER_VERSION,
+        version: catalogue.version,
         attributes,
         log_index: state.last_applied.map_or(0, |id| id.index),
         next_node_id: state.cluster.next_node_id,
@@ -192,7 +183,6 @@ pub fn recover_survivor(
     let empty = Catalogue::new(options.limits);
     let (_, shared) = state_machine::open(&from.join("snapshots"), empty, store.purged())?;
     let mut state = shared.state();
-    check_version(&state, from, options.version)?;
     let committed = store.committed().map_or(0, |id| id.index);
     let mut uncertain_entries = 0;
     let last = store.last().map_or(0, |id| id.index);
@@ -223,7 +213,6 @@ pub fn recover_survivor(
             };
         }
     }
-    check_version(&state, from, options.version)?;
     let members = state.members.membership().clone();
     let node_id = identity.node_id;
     let attributes = members.get_node(&node_id).cloned().unwrap_or_default();
@@ -234,7 +223,11 @@ pub fn recover_survivor(
         left_behind: members.nodes().map(|(id, _)| *id).filter(|id| *id != node_id).collect(),
     };
     let identity = FolderIdentity { cluster_id: cluster_id.to_owned(), node_id };
-    amend(&state.catalogue, &mut state.cluster.checkpoints, &report.left_behind);
+    amend(
+        &migrations::in_memory(&state.catalogue),
+        &mut state.cluster.checkpoints,
+        &report.left_behind,
+    );
     create_new_cluster(state, to, &identity, attributes)?;
     let SurvivorReport { revision, log_index, uncertain_entries, .. } = &report;
     tracing::warn!(

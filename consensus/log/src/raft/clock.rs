@@ -28,14 +28,13 @@ use verdict_disk::parse_text;
 use verdict_disk::state_files::RAFT_CLOCK;
 use verdict_time::CalendarInstant;
 
-use super::admission::TRUST_VERSION;
 use super::core::RaftCore;
 use super::messages::{RequestBody, Response};
 use super::options::RaftLogOptions;
-use crate::apply::TIME_RESET_SINCE;
 use crate::catalogue::Catalogue;
 use crate::command::ChangeSet;
 use crate::error::{ChangeRejected, LogError};
+use crate::migrations;
 use crate::status::ClockDoubt;
 use crate::transport::{Peer, PeerChannel};
 
@@ -90,7 +89,7 @@ fn is_believable(facts: &ClockFacts) -> bool {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Trust {
     Doubted,
-    /// Trusted without evidence, by the older rules or on the first node of a cluster. The clock is
+    /// Trusted without evidence, on a joining node or on the first node of a cluster. The clock is
     /// checked again once there is evidence.
     Presumed,
     /// Trusted because of the newest time, most voters, or an operator.
@@ -137,9 +136,10 @@ pub struct LeaderClock {
 
 impl LeaderClock {
     /// Creates a clock that is not trusted yet.
-    pub fn start(options: &RaftLogOptions, folder: &Path, version: u16) -> Self {
+    pub fn start(options: &RaftLogOptions, folder: &Path, stored: &Catalogue) -> Self {
         let noted = RAFT_CLOCK.read(folder, parse_last_time).intact();
-        let last_run = options.last_run.filter(|_| version < TRUST_VERSION).map(|at| (at, 0));
+        let last_run =
+            options.last_run.filter(|_| migrations::predates_clock_file(stored)).map(|at| (at, 0));
         let noted = noted.or(last_run);
         let since = Instant::now();
         let decision = ClockDecision {
@@ -248,10 +248,6 @@ impl RaftCore {
         let refused = |path: &str, message: String| {
             Err(ChangeRejected::Invalid(vec![Fault::new(Code::InvalidValue, path, message)]))
         };
-        if catalogue.version() < TIME_RESET_SINCE {
-            let message = "a member's program is older and cannot bring the time back: update it";
-            return refused("changes[0].name", message.to_owned());
-        }
         let body = change.body.as_deref().unwrap_or_default();
         let Ok(reset) = TimeReset::from_text(body) else { return Ok(false) };
         let shown = self.clock.shown(&self.options);
@@ -333,17 +329,18 @@ impl RaftCore {
         let trust = match is_believable(&facts) {
             true if facts.newest.is_some() => Trust::Evident,
             true => Trust::Presumed,
-            false if !self.membership.is_strict() => Trust::Presumed,
+            // A joining node has no state yet.
+            false if facts.voters == 0 => Trust::Presumed,
             false => Trust::Doubted,
         };
         self.decide(&mut decision, trust);
     }
 
     /// Checks a clock that is trusted without evidence, once there is evidence: the node has caught
-    /// up, other voters were added, or the cluster version was raised.
+    /// up, or other voters were added.
     pub fn recheck_clock(&self) {
         let mut decision = self.clock.decision.lock();
-        if decision.trust != Trust::Presumed || !self.membership.is_strict() {
+        if decision.trust != Trust::Presumed {
             return;
         }
         // Later jumps are already limited. The check concerns the clock as it was when it became
@@ -355,7 +352,7 @@ impl RaftCore {
         // The newest timestamp may come from a leader whose clock jumped by the accepted deviation.
         let bound_ms = facts.bound_ms.saturating_add(CLOCK_JUMP_MS_MAX);
         let facts = ClockFacts { shown, bound_ms, ..facts };
-        if facts.newest.is_none() {
+        if facts.newest.is_none() || facts.voters == 0 {
             return;
         }
         if is_believable(&facts) {

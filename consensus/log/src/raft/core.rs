@@ -21,10 +21,9 @@ use super::proposer::Proposal;
 use super::state_machine::SharedState;
 use super::types::{NodeAttributes, NodeId, Raft};
 use crate::catalogue::Catalogue;
-use crate::command::REGIONS_SINCE;
 use crate::election::Role;
 use crate::error::ReadError;
-use crate::proof::{PROOF_FROM_VERSION, Proof};
+use crate::proof::Proof;
 use crate::transport::{Peer, PeerChannel, PeerError};
 
 /// The longest wait before the leader is looked up again.
@@ -114,7 +113,6 @@ impl RaftCore {
         if self.shared.is_removed(self.node_id) {
             return true;
         }
-        // This holds below version 3 as well: a node that was removed there never sees the raise.
         !self.has_contact()
             && is_removed_by_voters(
                 &self.membership.facts().voters,
@@ -162,11 +160,6 @@ impl RaftCore {
             }
             Ok(()) => None,
         })
-    }
-
-    /// Returns whether every member's program knows pre-votes and probes.
-    pub fn knows_regions(&self) -> bool {
-        self.shared.version() >= REGIONS_SINCE
     }
 
     /// Returns whether the leader of another node has been silent for too long. openraft keeps its
@@ -294,9 +287,15 @@ impl RaftCore {
         self.leading_term().is_some()
     }
 
+    /// Returns the term in which this node leads and may append entries: it has applied those of
+    /// earlier leaders, and the migration entry.
+    pub fn leading_term(&self) -> Option<u64> {
+        self.applied_leading_term().filter(|_| !self.shared.is_migration_pending())
+    }
+
     /// Returns the term in which this node leads, once it has applied all entries of earlier
     /// leaders.
-    pub fn leading_term(&self) -> Option<u64> {
+    pub fn applied_leading_term(&self) -> Option<u64> {
         match self.leadership() {
             Leadership::Local(term) if self.shared.applied_term() == term => Some(term),
             _ => None,
@@ -344,20 +343,6 @@ impl RaftCore {
         Err(MembershipError::NoLeader)
     }
 
-    /// Returns whether forwarded requests need a proof. Every member's program then sends it.
-    pub fn needs_proof(&self) -> bool {
-        self.shared.version() >= PROOF_FROM_VERSION
-    }
-
-    fn member_request(&self, command: &MemberCommand, proof: Option<&Proof>) -> RequestBody {
-        let command = command.clone().into();
-        if self.needs_proof() {
-            RequestBody::MemberProved { command, proof: proof.map(Into::into) }
-        } else {
-            RequestBody::Member(command)
-        }
-    }
-
     /// Changes the members, on this node or on the leader.
     pub async fn change_members(
         &self,
@@ -367,20 +352,21 @@ impl RaftCore {
         let until = Instant::now() + self.options.timeout;
         while Instant::now() < until {
             match self.leadership() {
-                Leadership::Local(term) if self.shared.applied_term() == term => {
+                Leadership::Local(_) if self.leads() => {
                     let done = members::execute(self, command);
                     let done = tokio::time::timeout_at(until, done).await;
                     return done.unwrap_or(Err(MembershipError::OutcomeUnknown));
                 }
                 Leadership::Remote(peer) => {
                     let left = until.saturating_duration_since(Instant::now());
-                    let body = self.member_request(&command, proof.as_ref());
+                    let proof = proof.as_ref().map(Into::into);
+                    let body = RequestBody::Member { command: command.clone().into(), proof };
                     let sending =
                         self.network.send_request(&peer, PeerChannel::Forward, body, left);
                     let repeatable = matches!(command, MemberCommand::Allocate { .. });
                     match sending.await {
                         Ok(Response::Member(result)) => return result.into(),
-                        Ok(Response::Failed(FailureV1::NotLeader | FailureV1::NeedsProof)) => {}
+                        Ok(Response::Failed(FailureV1::NotLeader)) => {}
                         Err(PeerError::Unreachable(_)) => {}
                         // The leader recognizes a repeated allocation by its request id.
                         Err(PeerError::NoAnswer(_)) if repeatable => {}

@@ -46,7 +46,7 @@ pub async fn run(core: Arc<RaftCore>) {
             continue;
         }
         core.network.forget_longer_log();
-        if core.knows_regions() && !wins_pre_vote(&core, &state).await {
+        if !wins_pre_vote(&core, &state).await {
             tracing::debug!("no election: a majority hears a leader, or cannot be reached");
             continue;
         }

@@ -17,7 +17,6 @@ use crate::digest::ContentHash;
 use crate::unit_key::UnitKey;
 
 const MAGIC: [u8; 4] = *b"VDEC";
-/// Versions 2 and 3 add variants. Only these have them, so that older programs read all others.
 const VERSION: u16 = 3;
 
 /// A command in a log entry.
@@ -35,14 +34,9 @@ pub enum EntryCommand {
         /// Identifies the request, so that a retry gets the same id.
         request_id: String,
     },
-    /// Raises the cluster version. Later entries may use commands of that version. A version that
-    /// needs the key of units waits for [`Self::RaiseVersionWithKey`].
-    RaiseVersion {
-        /// The version.
-        version: u16,
-    },
-    /// Raises the cluster version, and sets the key for hashes of units unless there is one.
-    RaiseVersionWithKey { version: u16, unit_key: UnitKey },
+    /// Migrates the state to a cluster version, and sets the key for hashes of units unless there
+    /// is one. Only stored entries of older programs lack the key.
+    Migrate { version: u16, unit_key: Option<UnitKey> },
     /// Sets or deletes checkpoints together, if the entry was appended in `term` and the current
     /// value of the first one has the hash `before`.
     Checkpoints { term: u64, before: Option<ContentHash>, writes: CheckpointWrites },
@@ -63,33 +57,24 @@ enum CommandV1 {
 
 impl EntryCommand {
     pub fn encode(self) -> Result<EntryPayload, EnvelopeError> {
-        let envelope = match &self {
-            Self::Changes { .. } | Self::AllocateNode { .. } | Self::RaiseVersion { .. } => 1,
-            Self::RaiseVersionWithKey { .. } => 2,
-            Self::Checkpoints { writes, .. } if writes.len() == 1 => 2,
-            Self::Checkpoints { .. } | Self::Audit(_) => 3,
-        };
         let wire = match self {
             Self::Changes { base_revision, commands } => {
                 let commands = commands.into_iter().map(|bytes| Bytes(bytes.into())).collect();
                 CommandV1::Changes { base_revision, commands }
             }
             Self::AllocateNode { request_id } => CommandV1::AllocateNode { request_id },
-            Self::RaiseVersion { version } => CommandV1::RaiseVersion { version },
-            Self::RaiseVersionWithKey { version, unit_key } => {
+            Self::Migrate { version, unit_key: None } => CommandV1::RaiseVersion { version },
+            Self::Migrate { version, unit_key: Some(unit_key) } => {
                 CommandV1::RaiseVersionWithKey { version, unit_key: unit_key.0 }
             }
             Self::Checkpoints { term, before, writes } => {
                 let before = before.map(|hash| hash.0);
                 let writes = writes.into_iter().map(|(name, value)| (name, value.map(Bytes)));
-                match <[_; 1]>::try_from(writes.collect::<Vec<_>>()) {
-                    Ok([(name, value)]) => CommandV1::Checkpoint { term, name, before, value },
-                    Err(writes) => CommandV1::Checkpoints { term, before, writes },
-                }
+                CommandV1::Checkpoints { term, before, writes: writes.collect() }
             }
             Self::Audit(command) => CommandV1::Audit(command),
         };
-        seal(MAGIC, envelope, &wire).map(|bytes| EntryPayload(bytes.into()))
+        seal(MAGIC, VERSION, &wire).map(|bytes| EntryPayload(bytes.into()))
     }
 
     pub fn decode(payload: &EntryPayload) -> Result<Self, EnvelopeError> {
@@ -100,9 +85,9 @@ impl EntryCommand {
                 Self::Changes { base_revision, commands }
             }
             CommandV1::AllocateNode { request_id } => Self::AllocateNode { request_id },
-            CommandV1::RaiseVersion { version } => Self::RaiseVersion { version },
+            CommandV1::RaiseVersion { version } => Self::Migrate { version, unit_key: None },
             CommandV1::RaiseVersionWithKey { version, unit_key } => {
-                Self::RaiseVersionWithKey { version, unit_key: UnitKey(unit_key) }
+                Self::Migrate { version, unit_key: Some(UnitKey(unit_key)) }
             }
             CommandV1::Checkpoint { term, name, before, value } => {
                 Self::of_writes(term, before, vec![(name, value)])
@@ -125,14 +110,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn golden_bytes() {
+    fn stored_entries_stay_readable() {
         let changes = EntryCommand::Changes {
             base_revision: 300,
             commands: vec![b"ab".to_vec(), b"c".to_vec()],
         };
         let allocate = EntryCommand::AllocateNode { request_id: "r".to_owned() };
-        let raise = EntryCommand::RaiseVersion { version: 2 };
-        let keyed = EntryCommand::RaiseVersionWithKey { version: 7, unit_key: UnitKey([0xab; 16]) };
+        let raise = EntryCommand::Migrate { version: 2, unit_key: None };
+        let keyed = EntryCommand::Migrate { version: 7, unit_key: Some(UnitKey([0xab; 16])) };
         let write = |writes| EntryCommand::Checkpoints { term: 3, before: None, writes };
         let (put, delete) = (("a".to_owned(), Some([9].into())), ("b".to_owned(), None));
         let golden = [
@@ -146,7 +131,7 @@ mod tests {
         ];
         for (command, text) in golden {
             let bytes: String = text.split_whitespace().collect();
-            assert_eq!(hex::encode(&command.clone().encode().unwrap().0), bytes);
+            assert_eq!(EntryCommand::decode(&command.clone().encode().unwrap()).unwrap(), command);
             let payload = EntryPayload(hex::decode(bytes).unwrap().into());
             assert_eq!(EntryCommand::decode(&payload).unwrap(), command);
         }

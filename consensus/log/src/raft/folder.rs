@@ -26,15 +26,14 @@ use verdict_disk::state_files::{RAFT_FORMAT, RAFT_IDENTITY};
 
 use super::admission::TrustRoot;
 use super::log_store::opening::create_marks;
-use super::options::CLUSTER_VERSION;
 use super::replicated_state::{ClusterState, ReplicatedState};
 use super::snapshot_file;
 use super::types::{LogId, NodeAttributes, NodeId, StoredMembership};
 use super::wire::LogIdV1;
 use crate::catalogue::Catalogue;
 use crate::checkpoints::Checkpoints;
-use crate::command::EXPERIMENTS_SINCE;
 use crate::error::LogError;
+use crate::migrations::CLUSTER_VERSION;
 use crate::state_folder::{Folder, Layout, corruption, io_error, sync_folder};
 use crate::unit_key::UnitKey;
 
@@ -79,7 +78,7 @@ pub struct Seed {
     pub log_index: u64,
     /// The id of the next node. It is at least one more than the first node's id.
     pub next_node_id: NodeId,
-    /// The version of the new cluster.
+    /// The cluster version of the catalogue. The first start migrates an older one.
     pub version: u16,
     /// The key of an earlier cluster. Without it, the new cluster draws its own.
     pub unit_key: Option<UnitKey>,
@@ -144,7 +143,7 @@ pub fn create_raft_folder(
         TrustRoot { voters: voters.clone(), named: None }.save(&unfinished)?;
     }
     if let FolderStart::Bootstrap(mut seed) = start {
-        if seed.version >= EXPERIMENTS_SINCE && seed.unit_key.is_none() {
+        if seed.unit_key.is_none() {
             seed.unit_key = Some(UnitKey::generate().map_err(|source| io_error(folder, source))?);
         }
         let state = initial_state(identity, *seed);
@@ -168,16 +167,12 @@ fn initial_state(identity: &FolderIdentity, seed: Seed) -> ReplicatedState {
     let place = LogId::from(place);
     let nodes = BTreeMap::from([(node_id, seed.attributes)]);
     let members = Membership::new(vec![std::collections::BTreeSet::from([node_id])], nodes);
-    let mut catalogue = seed.catalogue;
-    // An older cluster may have evaluated rules differently, so the raise may make a new revision.
-    catalogue.raise_version(seed.version);
     ReplicatedState {
         last_applied: Some(place),
         members: StoredMembership::new(Some(place), members),
-        catalogue: std::sync::Arc::new(catalogue),
+        catalogue: std::sync::Arc::new(seed.catalogue.at_version(seed.version)),
         cluster: ClusterState {
             cluster_id: identity.cluster_id.clone(),
-            version: seed.version,
             next_node_id: seed.next_node_id.max(node_id.saturating_add(1)),
             unit_key: seed.unit_key,
             checkpoints: seed.checkpoints,

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::admission::{self, Admission, Claim};
 use super::blobs;
-use super::core::{Leadership, RaftCore};
+use super::core::RaftCore;
 use super::elector;
 use super::members::{self, MembershipError};
 use super::messages::{
@@ -88,13 +88,10 @@ impl PeerHandler {
             RequestBody::PreVote { .. } | RequestBody::Probe => false,
             RequestBody::Propose { .. }
             | RequestBody::ReadIndex
-            | RequestBody::Member(_)
+            | RequestBody::Member { .. }
             | RequestBody::PlanMembers(_)
-            | RequestBody::Version
             | RequestBody::Confirm { .. }
-            | RequestBody::Clock
-            | RequestBody::ProposeProved { .. }
-            | RequestBody::MemberProved { .. } => true,
+            | RequestBody::Clock => true,
         };
         if asks_to_change && self.core.members().get(from).is_none() {
             return failure_response(FailureV1::Misdirected(format!("node {from} is no member")));
@@ -113,31 +110,19 @@ impl PeerHandler {
             }
             RequestBody::Vote { vote, last } => self.vote(vote, last).await,
             RequestBody::Snapshot(chunk) => self.snapshot(chunk).await,
-            RequestBody::Propose { .. } | RequestBody::Member(_) if self.checks_proof() => {
-                // A leader knows the cluster version only after it has applied all committed
-                // entries.
-                let leads = self.core.leads();
-                failure_response(if leads { FailureV1::NeedsProof } else { FailureV1::NotLeader })
-            }
             RequestBody::Propose { proposals, wait_ms } => {
-                let without_proof = |command| ProvedV1 { command, proof: None };
-                let proposals = proposals.into_iter().map(without_proof).collect();
-                self.propose(from, false, proposals, wait_ms).await
-            }
-            RequestBody::ProposeProved { proposals, wait_ms } => {
-                self.propose(from, true, proposals, wait_ms).await
+                self.propose(from, proposals, wait_ms).await
             }
             RequestBody::ReadIndex => match self.core.read_index().await {
                 Ok(index) => Response::ReadIndex { index },
                 Err(failure) => failure_response(failure),
             },
-            RequestBody::Member(command) => self.member(command.into()).await,
             // Before it has applied all committed entries, a node may not know the person's key or
             // the join token.
-            RequestBody::MemberProved { .. } if !self.core.leads() => {
+            RequestBody::Member { .. } if !self.core.leads() => {
                 failure_response(FailureV1::NotLeader)
             }
-            RequestBody::MemberProved { command, proof } => {
+            RequestBody::Member { command, proof } => {
                 let (command, proof) = (command.into(), proof.map(Proof::from));
                 match self.check_member_proof(from, proof.as_ref(), &command) {
                     Ok(()) => self.member(command).await,
@@ -148,7 +133,6 @@ impl PeerHandler {
                 true => Response::Planned(members::plan_change(&self.core, &command.into()).into()),
                 false => failure_response(FailureV1::NotLeader),
             },
-            RequestBody::Version => Response::Version { version: self.core.options.version },
             RequestBody::Confirm { node_id, term } => {
                 Response::Confirmed { confirmed: self.core.confirms_claim(node_id, term) }
             }
@@ -363,12 +347,6 @@ impl PeerHandler {
         }
     }
 
-    /// Returns whether requests without a proof are rejected. That is so if every member's program
-    /// sends proofs, or if this node does not lead.
-    fn checks_proof(&self) -> bool {
-        self.core.options.proofs.is_some() && (!self.core.leads() || self.core.needs_proof())
-    }
-
     /// Checks the proof of a forwarded change set, and sets the author that it establishes.
     fn set_proved_author(
         &self,
@@ -406,17 +384,9 @@ impl PeerHandler {
         checks.member(&forwarded, command)
     }
 
-    /// Proposes change sets that another node forwarded. If `proved` is set, it checks their
-    /// proofs.
-    async fn propose(
-        &self,
-        from: NodeId,
-        proved: bool,
-        proposals: Vec<ProvedV1>,
-        wait_ms: u32,
-    ) -> Response {
-        let leads = matches!(self.core.leadership(), Leadership::Local(_));
-        if !leads || (proved && !self.core.leads()) {
+    /// Proposes change sets that another node forwarded, after a check of their proofs.
+    async fn propose(&self, from: NodeId, proposals: Vec<ProvedV1>, wait_ms: u32) -> Response {
+        if !self.core.leads() {
             return failure_response(FailureV1::NotLeader);
         }
         if proposals.len() > FORWARD_MAX {
@@ -431,8 +401,7 @@ impl PeerHandler {
                 Err(error) => return misdirected(&error),
             };
             let proof = proof.map(Proof::from);
-            if proved
-                && blobs::missing(&command.change_set).next().is_some()
+            if blobs::missing(&command.change_set).next().is_some()
                 && let Err(denied) = self.admits(from, proof.as_ref(), &command)
             {
                 tracing::warn!(from, code = %denied.code, "a forwarded change is refused");
@@ -445,9 +414,7 @@ impl PeerHandler {
                 waiting.push(Err(ProposeError::NoLeader));
                 continue;
             };
-            if proved
-                && let Err(denied) = self.set_proved_author(from, proof.as_ref(), &mut command)
-            {
+            if let Err(denied) = self.set_proved_author(from, proof.as_ref(), &mut command) {
                 tracing::warn!(
                     from,
                     code = %denied.code,

@@ -8,21 +8,17 @@ use openraft::{ChangeMembers, Membership};
 use tokio::sync::watch;
 use verdict_config::Code;
 
-use super::core::RaftCore;
+use super::core::{Leadership, RaftCore};
 use super::entry::EntryCommand;
 use super::messages::MemberCommandV1;
 use super::types::{EntryReply, NodeAttributes, NodeId, plain_fatal};
 use super::wire::NodeV1;
-use crate::command::{EXPERIMENTS_SINCE, REQUEST_ID_BYTES_MAX};
+use crate::command::REQUEST_ID_BYTES_MAX;
 pub use crate::members::{Member, MemberCommand, Members};
 use crate::proof::Denied;
-use crate::unit_key::UnitKey;
 
-mod maintenance;
 mod plan;
 
-use maintenance::check_version_support;
-pub(super) use maintenance::{held_version, maintain};
 pub use plan::{MemberPlan, PlannedMember};
 use plan::{PlanInput, plan};
 
@@ -137,7 +133,6 @@ impl From<MemberCommand> for MemberCommandV1 {
             MemberCommand::SetAttributes { node_id, attributes } => {
                 Self::SetAttributes(NodeV1::new(node_id, &attributes))
             }
-            MemberCommand::RaiseVersion { version } => Self::RaiseVersion { version },
             MemberCommand::Replace { node_id, by } => Self::Replace { node_id, by },
         }
     }
@@ -157,7 +152,6 @@ impl From<MemberCommandV1> for MemberCommand {
                 let (node_id, attributes) = node.into_parts();
                 Self::SetAttributes { node_id, attributes }
             }
-            MemberCommandV1::RaiseVersion { version } => Self::RaiseVersion { version },
             MemberCommandV1::Replace { node_id, by } => Self::Replace { node_id, by },
         }
     }
@@ -202,22 +196,17 @@ pub(super) async fn execute(
             }
             change(core, ChangeMembers::SetNodes(BTreeMap::from([(node_id, attributes)]))).await
         }
-        MemberCommand::RaiseVersion { version } => {
-            check_version_support(core, version).await?;
-            raise_version(core, version).await
-        }
     }
 }
 
-/// Raises the version. A cluster that needs its key of units gets both in a second entry. Older
-/// programs cannot read that one, so they stop at the first, and report the version that they lack.
-async fn raise_version(core: &RaftCore, version: u16) -> Result<MemberResponse, MembershipError> {
-    write(core, EntryCommand::RaiseVersion { version }).await?;
-    if version >= EXPERIMENTS_SINCE && core.shared.unit_key().is_none() {
-        let unit_key = UnitKey::generate().or_else(|error| reject(error.to_string()))?;
-        write(core, EntryCommand::RaiseVersionWithKey { version, unit_key }).await?;
+/// Completes a membership change that an earlier leader left unfinished.
+pub(super) async fn finish_change(core: &RaftCore) {
+    if matches!(core.leadership(), Leadership::Local(_)) && core.members().changing {
+        // An empty change makes openraft complete the second step of the unfinished one.
+        let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
+        let ended = tokio::time::timeout(core.options.timeout, change(core, nothing)).await;
+        tracing::debug!(?ended, "a change of members was half done");
     }
-    Ok(MemberResponse::Done)
 }
 
 /// Computes the members after a change, as the leader sees them, without changing them.
@@ -255,8 +244,7 @@ fn raft_change(
         }
         MemberCommand::Allocate { .. }
         | MemberCommand::AddLearner { .. }
-        | MemberCommand::SetAttributes { .. }
-        | MemberCommand::RaiseVersion { .. } => return None,
+        | MemberCommand::SetAttributes { .. } => return None,
     };
     Some(change)
 }

@@ -41,7 +41,7 @@ pub struct Request {
     pub body: RequestBody,
 }
 
-/// The content of a request. New variants go at the end.
+/// The content of a request.
 #[derive(Serialize, Deserialize)]
 pub enum RequestBody {
     Append {
@@ -55,15 +55,17 @@ pub enum RequestBody {
         last: Option<LogIdV1>,
     },
     Snapshot(SnapshotChunkV1),
-    /// Proposes commands without a time. The leader stamps it.
+    /// Proposes commands without a time, each with the proof of its author. The leader stamps the time.
     Propose {
-        proposals: Vec<Bytes>,
+        proposals: Vec<ProvedV1>,
         wait_ms: u32,
     },
     ReadIndex,
-    Member(MemberCommandV1),
-    /// Returns the newest command version that the called node supports.
-    Version,
+    /// Changes the members, with the proof of the author.
+    Member {
+        command: MemberCommandV1,
+        proof: Option<ProofV1>,
+    },
     /// Plans a membership change.
     PlanMembers(MemberCommandV1),
     /// Asks whether a node is a voter. With a term, the called node must also follow it in that
@@ -74,24 +76,13 @@ pub enum RequestBody {
     },
     /// Returns the time of the called node's clock.
     Clock,
-    /// Proposes commands without a time, each with the proof of its author.
-    ProposeProved {
-        proposals: Vec<ProvedV1>,
-        wait_ms: u32,
-    },
-    /// Changes the members, with the proof of the author.
-    MemberProved {
-        command: MemberCommandV1,
-        proof: Option<ProofV1>,
-    },
-    /// Asks whether the called node would vote for the caller, whose log ends with this entry. From
-    /// cluster version 10.
+    /// Asks whether the called node would vote for the caller, whose log ends with this entry.
     PreVote {
         last: Option<LogIdV1>,
         /// Whether the caller was asked to take over the leadership.
         is_nominee: bool,
     },
-    /// Measures the round trip. From cluster version 10.
+    /// Measures the round trip.
     Probe,
 }
 
@@ -120,11 +111,10 @@ pub enum MemberCommandV1 {
     Promote { node_id: u64 },
     Remove { node_id: u64 },
     SetAttributes(NodeV1),
-    RaiseVersion { version: u16 },
     Replace { node_id: u64, by: u64 },
 }
 
-/// A response. New variants go at the end.
+/// A response.
 #[derive(Serialize, Deserialize)]
 pub enum Response {
     /// This node cannot process the request.
@@ -146,9 +136,6 @@ pub enum Response {
         index: u64,
     },
     Member(MemberResultV1),
-    Version {
-        version: u16,
-    },
     Planned(PlanResultV1),
     Confirmed {
         confirmed: bool,
@@ -182,9 +169,6 @@ pub enum FailureV1 {
     /// The request is for voters only, and the calling node is not a known voter.
     #[error("the asking node is no voter: {0}")]
     NotAVoter(String),
-    /// The request has the old form without a proof, but the cluster requires proofs.
-    #[error("the request needs a person's proof")]
-    NeedsProof,
 }
 
 /// The result of appending entries.

@@ -288,11 +288,7 @@ impl PeerNetwork {
         // counted.
         let is_awaited_by_person = matches!(
             body,
-            RequestBody::Propose { .. }
-                | RequestBody::ProposeProved { .. }
-                | RequestBody::Member(_)
-                | RequestBody::MemberProved { .. }
-                | RequestBody::ReadIndex
+            RequestBody::Propose { .. } | RequestBody::Member { .. } | RequestBody::ReadIndex
         );
         let request = Request {
             from: self.node_id,

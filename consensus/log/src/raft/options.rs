@@ -7,18 +7,14 @@ use verdict_config::TimestampMs;
 
 use super::blobs::BlobLoader;
 use crate::catalogue::Limits;
-use crate::command::COMMAND_VERSION;
 use crate::durable::{EngineOpener, open_sled};
 use crate::election::{APPEND_TIMEOUT_MAX, Timeouts};
 use crate::error::LogError;
+use crate::migrations::CLUSTER_VERSION;
 use crate::proof_check::ProofCheck;
 use crate::validate::{DefinitionValidator, Validator};
 
 use super::probe::{Probe, no_probe};
-
-/// The newest command version that this program supports. A command that older programs cannot read
-/// gets a later version, which is used once every member supports it.
-pub const CLUSTER_VERSION: u16 = COMMAND_VERSION;
 
 /// The shortest heartbeat interval. Shorter ones cost more than they gain.
 const HEARTBEAT_MIN: Duration = Duration::from_millis(150);
@@ -79,9 +75,8 @@ pub struct RaftLogOptions {
     /// The newest command version that this node supports. Tests lower it to simulate older
     /// programs.
     pub version: u16,
-    /// Checks requests that other nodes forward, from cluster version
-    /// [`PROOF_FROM_VERSION`](crate::PROOF_FROM_VERSION) on. Without it, nodes trust each other.
-    /// Only tests of the log itself omit it.
+    /// Checks requests that other nodes forward. Without it, nodes trust each other. Only tests of
+    /// the log itself omit it.
     pub proofs: Option<Arc<dyn ProofCheck>>,
     /// A function that is called before each step. Tests use it to interrupt steps.
     pub probe: Probe,

@@ -164,7 +164,7 @@ impl Proposer {
                     let core = Arc::clone(&self.core);
                     self.wait_and_queue(core.wait_for_leader_change(until)).await;
                 }
-                Leadership::Local(term) if self.core.shared.applied_term() == term => {
+                Leadership::Local(_) if self.core.leads() => {
                     let core = Arc::clone(&self.core);
                     match core.write_gate.try_read() {
                         Ok(_open) => self.propose_here().await,
@@ -381,12 +381,7 @@ impl Proposer {
         let Some(until) = batch.iter().map(|proposal| proposal.until).max() else { return };
         let left = until.saturating_duration_since(Instant::now());
         let wait_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX);
-        let body = if self.core.needs_proof() {
-            RequestBody::ProposeProved { proposals, wait_ms }
-        } else {
-            let proposals = proposals.into_iter().map(|proved| proved.command).collect();
-            RequestBody::Propose { proposals, wait_ms }
-        };
+        let body = RequestBody::Propose { proposals, wait_ms };
         let core = Arc::clone(&self.core);
         let forwarding = async {
             tokio::select! {
@@ -404,9 +399,7 @@ impl Proposer {
                 }
                 return self.wait_and_queue(core.wait_for_leader_change(until)).await;
             }
-            Ok(Response::Failed(
-                FailureV1::NotLeader | FailureV1::Busy | FailureV1::NeedsProof,
-            ))
+            Ok(Response::Failed(FailureV1::NotLeader | FailureV1::Busy))
             | Err(PeerError::Unreachable(_) | PeerError::Removed(_) | PeerError::Distrusted(_)) => {
                 false
             }
@@ -440,8 +433,7 @@ impl Proposer {
                 Err(error) => {
                     tracing::warn!(
                         %error,
-                        "the response of the leader cannot be read: run programs of \
-                         neighbouring versions"
+                        "the response of the leader cannot be read"
                     );
                     proposal.respond(Err(ProposeError::OutcomeUnknown));
                 }

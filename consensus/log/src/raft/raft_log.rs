@@ -12,6 +12,7 @@ mod audit;
 mod checkpoints;
 mod distance;
 mod lifecycle;
+mod migration;
 mod tasks;
 mod transfer;
 mod trust_cleanup;
@@ -63,7 +64,7 @@ impl RaftLog {
     /// Returns whether forwarded requests need a proof. Every member's program then sends it.
     #[must_use]
     pub fn needs_proof(&self) -> bool {
-        self.core.needs_proof()
+        true
     }
 
     /// Returns the id of this node.
@@ -254,8 +255,7 @@ impl RaftLog {
             if let Some(reason) = self.core.reason_not_to_lead() {
                 return Err(LogError::Start(reason.to_owned()));
             }
-            // Without a pre-vote, repeated attempts would only raise the term.
-            self.core.network.set_nominated(self.core.knows_regions());
+            self.core.network.set_nominated(true);
             let triggered = self.core.raft.trigger().elect().await;
             triggered.map_err(|fatal| LogError::Start(plain_fatal(&fatal).to_owned()))
         })
@@ -348,7 +348,7 @@ impl Log for RaftLog {
     }
 
     fn command_version(&self) -> u16 {
-        self.core.shared.version()
+        crate::CLUSTER_VERSION
     }
 
     fn unit_key(&self) -> Option<[u8; 16]> {
@@ -356,7 +356,7 @@ impl Log for RaftLog {
     }
 
     fn supports_blobs(&self) -> bool {
-        self.core.options.blobs.is_some() && self.core.shared.version() >= 2
+        self.core.options.blobs.is_some()
     }
 
     fn time_since_contact(&self) -> Duration {

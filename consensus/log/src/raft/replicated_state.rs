@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use openraft::EntryPayload as Content;
 
-use super::admission::TRUST_VERSION;
 use super::blobs::{self, ApplyError, Blobs};
 use super::entry::EntryCommand;
 use super::types::{Entry, EntryReply, LogId, NodeId, StoredMembership};
 use crate::apply::{LogPosition, apply_in_place};
 use crate::catalogue::Catalogue;
 use crate::checkpoints::{CheckpointWrites, Checkpoints};
-use crate::command::{Command, EXPERIMENTS_SINCE};
+use crate::command::Command;
 use crate::digest::ContentHash;
+use crate::migrations::{self, EntryRules};
 use crate::permissions::can_still_join;
 use crate::unit_key::UnitKey;
 use crate::validate::NoValidation;
@@ -21,17 +21,12 @@ use crate::validate::NoValidation;
 /// The most allocated node ids that have not joined yet. Further requests are rejected, which
 /// bounds the state.
 const PENDING_NODES_MAX: usize = 1_000;
-/// The first cluster version that drops allocated ids which can no longer join, once the limit is
-/// reached.
-const PENDING_NODES_END_SINCE: u16 = 3;
 
 /// The replicated state outside the catalogue and the membership.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct ClusterState {
     /// The id of the cluster. Peers of other clusters are rejected.
     pub cluster_id: String,
-    /// The cluster version. Commands of later versions are not used yet.
-    pub version: u16,
     /// The id of the next node. It only grows, so that no id is allocated twice.
     pub next_node_id: NodeId,
     /// Allocated ids of nodes that have not joined yet, with the request id of each.
@@ -53,20 +48,18 @@ pub struct ReplicatedState {
 impl ReplicatedState {
     /// Creates the state before the first entry.
     pub fn empty(catalogue: Catalogue) -> Self {
-        let cluster = ClusterState::default();
         Self {
             last_applied: None,
             members: StoredMembership::default(),
-            catalogue: Arc::new(catalogue.at_version(cluster.version)),
-            cluster,
+            catalogue: Arc::new(catalogue.at_version(0)),
+            cluster: ClusterState::default(),
         }
     }
 
     /// Returns whether a node was a member of this cluster and was removed. Ids are allocated once
     /// and in order, so no list of removed nodes is needed.
     pub fn is_removed(&self, node_id: NodeId) -> bool {
-        self.cluster.version >= TRUST_VERSION
-            && (1..self.cluster.next_node_id).contains(&node_id)
+        (1..self.cluster.next_node_id).contains(&node_id)
             && !self.cluster.pending.contains_key(&node_id)
             && self.members.membership().get_node(&node_id).is_none()
     }
@@ -89,13 +82,9 @@ impl ReplicatedState {
                     self.change(entry.log_id.index, base_revision, &commands, blobs)?
                 }
                 EntryCommand::AllocateNode { request_id } => self.allocate(request_id),
-                EntryCommand::RaiseVersion { version } => {
-                    self.raise_version(version);
-                    EntryReply::Nothing
-                }
-                EntryCommand::RaiseVersionWithKey { version, unit_key } => {
-                    self.cluster.unit_key.get_or_insert(unit_key);
-                    self.raise_version(version);
+                EntryCommand::Migrate { version, unit_key } => {
+                    migrations::check_known(version)?;
+                    self.migrate(version, unit_key, entry.log_id.index);
                     EntryReply::Nothing
                 }
                 EntryCommand::Checkpoints { term, .. } if term != entry.log_id.leader_id.term => {
@@ -134,15 +123,11 @@ impl ReplicatedState {
         }
     }
 
-    fn raise_version(&mut self, version: u16) {
-        let lacks_key = version >= EXPERIMENTS_SINCE && self.cluster.unit_key.is_none();
-        if version <= self.cluster.version || lacks_key {
-            return;
+    fn migrate(&mut self, version: u16, unit_key: Option<UnitKey>, index: u64) {
+        self.cluster.unit_key = self.cluster.unit_key.or(unit_key);
+        if migrations::raises(&self.catalogue, version, self.cluster.unit_key.is_some()) {
+            migrations::raise(Arc::make_mut(&mut self.catalogue), version, index);
         }
-        self.cluster.version = version;
-        let mut catalogue = Catalogue::clone(&self.catalogue);
-        catalogue.raise_version(version);
-        self.catalogue = Arc::new(catalogue);
     }
 
     /// Applies the next entry by taking over its known result.
@@ -189,7 +174,9 @@ impl ReplicatedState {
         if let Some((id, _)) = pending.iter().find(|(_, request)| **request == request_id) {
             return EntryReply::Allocated { node_id: *id };
         }
-        if pending.len() >= PENDING_NODES_MAX && self.cluster.version >= PENDING_NODES_END_SINCE {
+        if pending.len() >= PENDING_NODES_MAX
+            && EntryRules::after(&self.catalogue).drops_unusable_node_ids
+        {
             let catalogue = &self.catalogue;
             pending.retain(|id, request| can_still_join(catalogue, *id, request));
         }

@@ -20,6 +20,7 @@ use crate::checkpoints::{CHECKPOINTS_BYTES_MAX, Checkpoints};
 use crate::command::{EnvelopeError, decode, open, seal};
 use crate::digest::ContentHash;
 use crate::error::{LogError, Unreadable};
+use crate::migrations;
 use crate::state_folder::{io_error, write_whole};
 use crate::unit_key::UnitKey;
 
@@ -108,7 +109,7 @@ pub fn encode(state: &ReplicatedState) -> Result<Vec<u8>, EnvelopeError> {
         last: state.last_applied.as_ref().map(LogIdV1::from),
         members: (&state.members).into(),
         cluster_id: cluster.cluster_id.clone(),
-        version: cluster.version,
+        version: state.catalogue.version,
         next_node_id: cluster.next_node_id,
         pending: cluster.pending.iter().map(|(id, request)| (*id, request.clone())).collect(),
     };
@@ -117,12 +118,7 @@ pub fn encode(state: &ReplicatedState) -> Result<Vec<u8>, EnvelopeError> {
     let checkpoints: Vec<_> = (cluster.checkpoints.iter().chain(cases))
         .map(|(name, value)| (name.to_owned(), Bytes(Arc::clone(value))))
         .collect();
-    // A cluster without either may have members with older programs.
-    let meta = if unit_key.is_none() && checkpoints.is_empty() {
-        seal(META_MAGIC, 1, &meta)?
-    } else {
-        seal(META_MAGIC, 2, &MetaV2 { meta, unit_key, checkpoints })?
-    };
+    let meta = seal(META_MAGIC, META_VERSION, &MetaV2 { meta, unit_key, checkpoints })?;
     let length = u32::try_from(meta.len()).unwrap_or(u32::MAX);
     let catalogue = encode_snapshot(&state.catalogue)?;
     let mut body = Vec::with_capacity(4 + meta.len() + catalogue.len());
@@ -161,10 +157,9 @@ pub fn decode_state(bytes: &[u8]) -> Result<ReplicatedState, Unreadable> {
     for (name, value) in stored {
         checkpoints.set(&name, Some(value.0)).map_err(EnvelopeError::Payload)?;
     }
-    let meta_version = meta.version;
+    migrations::check_known(meta.version)?;
     let cluster = ClusterState {
         cluster_id: meta.cluster_id,
-        version: meta.version,
         next_node_id: meta.next_node_id,
         pending: meta.pending.into_iter().collect(),
         unit_key: unit_key.map(UnitKey),
@@ -174,7 +169,7 @@ pub fn decode_state(bytes: &[u8]) -> Result<ReplicatedState, Unreadable> {
         last_applied: meta.last.map(LogId::from),
         members: StoredMembership::try_from(meta.members)?,
         cluster,
-        catalogue: Arc::new(decode_snapshot(catalogue)?.at_version(meta_version)),
+        catalogue: Arc::new(decode_snapshot(catalogue)?.at_version(meta.version)),
     })
 }
 

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -38,6 +38,7 @@ use crate::catalogue::Catalogue;
 use crate::checkpoints::Checkpoints;
 use crate::command::BlobRef;
 use crate::error::LogError;
+use crate::migrations;
 use crate::state_folder::{corruption, io_error, numbered};
 use crate::unit_key::UnitKey;
 
@@ -60,6 +61,7 @@ pub struct SharedState {
     /// The speculative apply of the entry that this node proposed as leader.
     speculative: Mutex<Option<SpeculativeApply>>,
     current: Mutex<Option<(Meta, SnapshotFile)>>,
+    /// The served catalogue, which is always migrated.
     catalogues: watch::Sender<Arc<Catalogue>>,
     /// The index of the last applied entry.
     applied: watch::Sender<u64>,
@@ -77,10 +79,7 @@ pub struct SharedState {
     older_snapshot: AtomicU64,
     /// The number of corrupted snapshots that were found when the log was opened.
     corrupted: u64,
-    /// An unsupported command version that this node encountered, or 0.
-    unsupported_version: AtomicU16,
-    /// The probe, and the newest command version that this program supports.
-    program: OnceLock<(Probe, u16)>,
+    probe: OnceLock<Probe>,
     /// A copy of the state's key, which decisions read without a lock.
     unit_key: OnceLock<UnitKey>,
 }
@@ -121,14 +120,6 @@ impl StateMachine {
             tokio::time::sleep(pauses.next_pause()).await;
         }
     }
-}
-
-/// Returns the message for a program that does not support the cluster's commands.
-fn newer_commands(version: u16, known: u16) -> String {
-    format!(
-        "the cluster uses commands of version {version}; this program knows versions up to {known}: \
-         start the newer program"
-    )
 }
 
 /// Converts a panic to an error. openraft would not notice the panic and would wait for ever.
@@ -174,26 +165,15 @@ fn snapshot_error(error: &(impl std::error::Error + 'static)) -> StorageError {
 }
 
 impl SharedState {
-    /// Sets the probe and the newest command version that this program supports. Without it, all
-    /// versions are supported.
-    pub fn set_program(&self, probe: Probe, version: u16) {
-        // The values are set once, before Raft starts.
-        let _ = self.program.set((probe, version));
+    /// Sets the probe, once and before Raft starts.
+    pub fn set_probe(&self, probe: Probe) {
+        let _ = self.probe.set(probe);
     }
 
     fn call_probe(&self, step: Step) {
-        if let Some((probe, _)) = self.program.get() {
+        if let Some(probe) = self.probe.get() {
             probe(step);
         }
-    }
-
-    /// Returns an unsupported command version that this node encountered.
-    pub fn unsupported_version(&self) -> Option<u16> {
-        Some(self.unsupported_version.load(Ordering::SeqCst)).filter(|version| *version > 0)
-    }
-
-    fn known_version(&self) -> u16 {
-        self.program.get().map_or(u16::MAX, |(_, version)| *version)
     }
 
     /// Returns a watch of the applied catalogue.
@@ -247,9 +227,9 @@ impl SharedState {
         self.state.lock().last_applied.map_or(0, |id| id.leader_id.term)
     }
 
-    /// Returns the cluster version.
-    pub fn version(&self) -> u16 {
-        self.state.lock().cluster.version
+    /// Returns whether the stored state still needs the migration entry.
+    pub fn is_migration_pending(&self) -> bool {
+        migrations::is_pending(&self.state.lock().catalogue)
     }
 
     /// Returns the applied checkpoints.
@@ -283,10 +263,11 @@ impl SharedState {
         if let Some(key) = state.cluster.unit_key {
             self.unit_key.get_or_init(|| key);
         }
+        let served = migrations::in_memory(&state.catalogue);
         self.catalogues.send_if_modified(|shown| {
-            let (before, now) = (std::mem::replace(shown, Arc::clone(&state.catalogue)), &**shown);
+            let before = std::mem::replace(shown, served);
             // An entry that only extends the audit wakes no watcher.
-            (before.revision(), before.version()) != (now.revision(), now.version())
+            before.revision() != shown.revision()
         });
         self.applied.send_replace(state.last_applied.map_or(0, |id| id.index));
         let members = state.members.log_id().map_or(0, |id| id.index);
@@ -393,7 +374,7 @@ pub fn open(
     let shared = Arc::new(SharedState {
         folder: folder.to_owned(),
         writing: Mutex::new(()),
-        catalogues: watch::channel(Arc::clone(&state.catalogue)).0,
+        catalogues: watch::channel(migrations::in_memory(&state.catalogue)).0,
         applied: watch::channel(index.unwrap_or(0)).0,
         memberships: watch::channel(state.members.log_id().map_or(0, |id| id.index)).0,
         unit_key: state.cluster.unit_key.map(OnceLock::from).unwrap_or_default(),
@@ -407,8 +388,7 @@ pub fn open(
         snapshot_bytes: AtomicU64::new(snapshot_bytes),
         older_snapshot: AtomicU64::new(older),
         corrupted,
-        unsupported_version: AtomicU16::new(0),
-        program: OnceLock::new(),
+        probe: OnceLock::new(),
     });
     Ok((StateMachine { shared: Arc::clone(&shared), blobs: None }, shared))
 }
@@ -454,11 +434,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                     Err(error) => return Err(apply_error(last, error)),
                 }
             };
-            let (version, known) = (state.cluster.version, shared.known_version());
-            if version > known {
-                shared.unsupported_version.store(version, Ordering::SeqCst);
-                return Err(apply_error(last, newer_commands(version, known)));
-            }
             replies.push(reply);
         }
         let changes = state.catalogue.revision().saturating_sub(revision);
@@ -499,11 +474,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 .map_err(|unreadable| unreadable.into_log_error(&file.path))?;
             if state.last_applied != last {
                 return Err(corruption(&file.path, 0, "it is of another place in the log"));
-            }
-            let (version, known) = (state.cluster.version, shared.known_version());
-            if version > known {
-                shared.unsupported_version.store(version, Ordering::SeqCst);
-                return Err(LogError::Start(newer_commands(version, known)));
             }
             shared.write_snapshot(&state, &bytes)?;
             // The log before the snapshot is purged, so no older snapshot could replace it.

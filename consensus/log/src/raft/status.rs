@@ -1,7 +1,7 @@
 //! The status of a cluster as one of its nodes sees it.
 
 use super::core::RaftCore;
-use super::members::{Member, held_version};
+use super::members::Member;
 use crate::members::NodeId;
 use crate::status::{ClusterStatus, LogStatus, PeerStatus};
 
@@ -30,8 +30,8 @@ pub(super) fn cluster_status(core: &RaftCore) -> ClusterStatus {
         },
         leader: core.leader(),
         term: metrics.current_term,
-        version: core.shared.state().cluster.version,
-        held_version: held_version(&core.shared.state().catalogue),
+        version: core.shared.state().catalogue.version,
+        held_version: None,
         last_index: metrics.last_log_index.unwrap_or(0),
         applied_index: *core.shared.applied().borrow(),
         committed_durable_index: core.store.committed_durable(),

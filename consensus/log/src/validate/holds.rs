@@ -64,10 +64,10 @@ mod tests {
     }
 
     #[test]
-    fn a_hold_needs_the_version_a_hash_its_true_author_and_a_future_end() {
-        let check = |version: u16, name: &str, sender: (&str, i64), expected: Option<&str>| {
+    fn a_hold_needs_a_hash_its_true_author_and_a_future_end() {
+        let check = |name: &str, sender: (&str, i64), expected: Option<&str>| {
             let put = vec![Change::put(ObjectKind::Hold, name, EXAMPLE.1)];
-            match (apply(&Catalogue::default().at_version(version), put, sender), expected) {
+            match (apply(&Catalogue::default(), put, sender), expected) {
                 (Ok(_), None) => {}
                 (Err(ChangeRejected::Invalid(faults)), Some(text)) => {
                     assert!(faults[0].message.contains(text), "{faults:?}");
@@ -75,11 +75,10 @@ mod tests {
                 (result, _) => panic!("{expected:?}: {:?}", result.err()),
             }
         };
-        check(HOLDS_SINCE, EXAMPLE.0, ("ann", 1), None);
-        check(HOLDS_SINCE - 1, EXAMPLE.0, ("ann", 1), Some("needs version 11"));
-        check(HOLDS_SINCE, "card-1", ("ann", 1), Some("keyed hash"));
-        check(HOLDS_SINCE, EXAMPLE.0, ("bob", 1), Some("the key that sends it: bob"));
-        check(HOLDS_SINCE, EXAMPLE.0, ("ann", 2_000_000_000_000), Some("not in the future"));
+        check(EXAMPLE.0, ("ann", 1), None);
+        check("card-1", ("ann", 1), Some("keyed hash"));
+        check(EXAMPLE.0, ("bob", 1), Some("the key that sends it: bob"));
+        check(EXAMPLE.0, ("ann", 2_000_000_000_000), Some("not in the future"));
     }
 
     #[test]

@@ -1,10 +1,9 @@
-//! The checks of `regions`: the gate for older programs, and experiments against their flows.
+//! The checks of `regions`: experiments against their flows.
 
 use verdict_config::definition::{ExperimentDefinition, ExperimentState, allows_region};
 use verdict_config::{Code, Fault, Faults, ObjectKind};
 
 use crate::catalogue::{Catalogue, Object};
-use crate::command::REGIONS_SINCE;
 use crate::experiments::{Replaced, read_experiment};
 use crate::regions::{regions_in, regions_of_flow};
 
@@ -15,9 +14,6 @@ pub(super) fn check(next: &Catalogue, replaced: Replaced<'_>) -> Faults {
         // An emergency may require a rollback. Nodes then withhold what must not leave a region.
         let is_checked = !replaced.is_rollback;
         let fault = match object.id.kind {
-            ObjectKind::Flow | ObjectKind::Experiment if next.version() < REGIONS_SINCE => {
-                check_version(next, object)
-            }
             ObjectKind::Flow if is_checked => check_flow(next, replaced, position, object),
             ObjectKind::Experiment if is_checked => {
                 check_experiment(next, replaced, position, object)
@@ -31,17 +27,6 @@ pub(super) fn check(next: &Catalogue, replaced: Replaced<'_>) -> Faults {
 
 fn former<'a>(replaced: Replaced<'a>, position: usize) -> Option<&'a Object> {
     replaced.before.get(position)?.as_deref()
-}
-
-fn check_version(next: &Catalogue, object: &Object) -> Option<Fault> {
-    let key = if object.id.kind == ObjectKind::Flow { "regions" } else { "own_homes" };
-    object.json().ok()?.get(key)?;
-    let message = format!(
-        "the key `{key}` needs version {REGIONS_SINCE} of the cluster, which has version {}: \
-         upgrade every node first, and release the version if it is held",
-        next.version()
-    );
-    Some(Fault::new(Code::UnknownKey, key, message))
 }
 
 fn check_flow(
@@ -117,15 +102,8 @@ mod tests {
     }
 
     #[test]
-    fn regions_of_a_flow_wait_for_the_version_of_the_cluster() {
-        let at =
-            |version| put(&Catalogue::default().at_version(version), ObjectKind::Flow, "pay", FLOW);
-        assert!(at(REGIONS_SINCE - 1).is_none() && at(REGIONS_SINCE).is_some());
-    }
-
-    #[test]
     fn only_an_operator_moves_a_member_once_a_flow_has_regions() {
-        let open = Catalogue::default().at_version(REGIONS_SINCE);
+        let open = Catalogue::default();
         assert!(check_move(&open, 4, "us", "eu").is_ok());
         let limited = put(&open, ObjectKind::Flow, "pay", FLOW).unwrap();
         assert!(check_move(&limited, 4, "us", "eu").is_err());

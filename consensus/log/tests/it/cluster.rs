@@ -71,8 +71,7 @@ impl Cluster {
         let dir = tempfile::tempdir().unwrap();
         let network = InProcessNetwork::new();
         let mut cluster = Self { dir, network, nodes: BTreeMap::new(), options, wrap: None };
-        let mut seed = Box::new(Seed::new(attributes(1), Catalogue::default()));
-        seed.version = seed.version.min(cluster.options.version);
+        let seed = Box::new(Seed::new(attributes(1), Catalogue::default()));
         create_raft_folder(&cluster.folder(1), &identity(1), FolderStart::Bootstrap(seed)).unwrap();
         cluster.open(1).unwrap();
         cluster

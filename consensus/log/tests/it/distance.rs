@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use verdict_consensus::{
-    Log, NodeId, Peer, PeerChannel, PeerError, PeerFuture, PeerTransport, REGIONS_SINCE, RaftLog,
-    RaftLogOptions,
+    Log, NodeId, Peer, PeerChannel, PeerError, PeerFuture, PeerTransport, RaftLog, RaftLogOptions,
 };
 
 use super::cluster::{Cluster, options, propose, until};
@@ -16,8 +15,7 @@ use super::cluster::{Cluster, options, propose, until};
 /// The positions of requests in their enum.
 const APPEND: u8 = 0;
 const VOTE: u8 = 1;
-const PRE_VOTE: u8 = 12;
-const PROBE: u8 = 13;
+const PRE_VOTE: u8 = 9;
 
 /// What the nodes of a cluster have sent, and the faults that their requests meet.
 #[derive(Default)]
@@ -82,7 +80,7 @@ impl PeerTransport for Observed {
 
 /// Starts voters whose requests are observed.
 async fn observed(count: NodeId, options: RaftLogOptions) -> (Cluster, Arc<Traffic>) {
-    let (version, traffic) = (options.version, Arc::new(Traffic::default()));
+    let traffic = Arc::new(Traffic::default());
     let mut cluster = Cluster::alone(options);
     cluster.stop_all().await;
     let shared = Arc::clone(&traffic);
@@ -92,8 +90,6 @@ async fn observed(count: NodeId, options: RaftLogOptions) -> (Cluster, Arc<Traff
         let node_id = cluster.add_learner().await;
         cluster.promote(node_id).await;
     }
-    let has_version = |log: &RaftLog| log.command_version() == version;
-    until("all have the version", || cluster.nodes.values().all(has_version)).await;
     (cluster, traffic)
 }
 
@@ -126,17 +122,6 @@ async fn a_flapping_link_does_not_depose_the_leader() {
     }
     assert!(cluster.nodes.values().all(|log| term(log) == before && log.leader() == Some(leader)));
     assert!(!traffic.kinds.lock().contains(&VOTE));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_older_cluster_elects_and_measures_without_new_messages() {
-    let older = RaftLogOptions { version: REGIONS_SINCE - 1, ..options() };
-    let (mut cluster, traffic) = observed(3, older).await;
-    cluster.kill(cluster.leader().await);
-    let next = &cluster.nodes[&cluster.leader().await];
-    until("it has measured", || next.link_status().quorum_round_trip.is_some()).await;
-    let kinds = traffic.kinds.lock();
-    assert!(kinds.contains(&VOTE) && !kinds.contains(&PRE_VOTE) && !kinds.contains(&PROBE));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -32,8 +32,6 @@ fn entries(catalogue: &Catalogue) -> Vec<Entry> {
 #[test]
 fn the_chain_takes_in_the_history_and_outlasts_it() {
     let mut catalogue = change(&change(&Catalogue::default(), 1), 2);
-    // Older programs read the snapshot until the chain begins.
-    assert_eq!(encode_snapshot(&catalogue).unwrap()[4], 2);
     let limits = Limits { history_entries_max: 2, ..Limits::default() };
     catalogue.apply_audit(AuditCommand::Limits(limits), 3);
     let mut restored = decode_snapshot(&encode_snapshot(&catalogue).unwrap()).unwrap();

@@ -29,9 +29,8 @@ const GOLDEN: &str = "5644434d01000002723103776879\
     16c";
 
 #[test]
-fn golden_bytes() {
+fn version_1_stays_readable() {
     let golden: String = GOLDEN.split_whitespace().collect();
-    assert_eq!(hex::encode(example().encode().unwrap()), golden);
     assert_eq!(Command::decode(&hex::decode(golden).unwrap()).unwrap(), example());
 }
 

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use verdict_config::{Code, EvaluationVersion};
+use verdict_config::{Code, TimestampMs};
 
 use super::*;
+use crate::{CLUSTER_VERSION, Log, NoPeers, RaftLog};
 
 /// Writes a backup of a cluster with the given version.
 fn backup_of(folder: &Path, version: u16) -> std::path::PathBuf {
     let mut state = ReplicatedState::empty(Catalogue::default());
     state.cluster.cluster_id = "old".to_owned();
-    state.cluster.version = version;
     let mut catalogue = Catalogue::clone(&state.catalogue).at_version(version);
     catalogue.revision = 7;
     state.catalogue = Arc::new(catalogue);
@@ -25,11 +25,11 @@ fn restore(backup: &Path, to: &Path) -> Result<BackupInfo, LogError> {
 }
 
 fn restored(folder: &Path) -> Arc<Catalogue> {
-    let (_, shared) =
-        state_machine::open(&folder.join("snapshots"), Catalogue::default(), None).unwrap();
-    assert_eq!(shared.version(), CLUSTER_VERSION);
-    assert!(shared.unit_key().is_some());
-    shared.state().catalogue
+    let options = RaftLogOptions::new(|| TimestampMs(0));
+    let (log, _) = RaftLog::open(folder, None, options, Arc::new(NoPeers)).unwrap();
+    assert_eq!(log.cluster().unwrap().version, CLUSTER_VERSION);
+    assert!(log.unit_key().is_some());
+    log.catalogue()
 }
 
 #[test]
@@ -38,7 +38,6 @@ fn restoring_an_older_version_makes_a_new_revision() {
     let (backup, to) = (backup_of(dir.path(), 2), dir.path().join("raft"));
     assert_eq!(restore(&backup, &to).unwrap().revision, 7);
     let catalogue = restored(&to);
-    assert_eq!(catalogue.evaluation(), EvaluationVersion::CURRENT);
     assert_eq!((catalogue.revision(), catalogue.next_revision()), (1_000_000, 1_000_001));
 }
 

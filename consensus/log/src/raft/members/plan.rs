@@ -160,8 +160,7 @@ pub(super) fn plan(
         }
         MemberCommand::Allocate { .. }
         | MemberCommand::AddLearner { .. }
-        | MemberCommand::SetAttributes { .. }
-        | MemberCommand::RaiseVersion { .. } => {
+        | MemberCommand::SetAttributes { .. } => {
             return reject("a dry run shows promotions, removals and replacements alone");
         }
     }

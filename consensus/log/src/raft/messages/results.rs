@@ -19,7 +19,7 @@ pub struct AppliedV1 {
     repeated: bool,
 }
 
-/// The error of a proposal. New variants go at the end.
+/// The error of a proposal.
 #[derive(Serialize, Deserialize)]
 pub enum ProposeErrorV1 {
     Conflict(Vec<ConflictV1>),
@@ -36,7 +36,7 @@ pub enum ProposeErrorV1 {
     ForeignRevision { revision: u64, after: u64, from: u64 },
 }
 
-/// Restores a rejection for a missing or invalid proof. A newer program may send an unknown code.
+/// Restores a rejection for a missing or invalid proof.
 fn denied(code: &str, detail: String) -> Denied {
     Denied { code: Code::from_text(code).unwrap_or(Code::Forbidden), detail }
 }
@@ -74,7 +74,6 @@ impl From<Fault> for FaultV1 {
 
 impl From<FaultV1> for Fault {
     fn from(fault: FaultV1) -> Self {
-        // A newer program may send codes that this one does not know.
         let known = Code::ALL.iter().find(|code| code.as_str() == fault.code);
         Self {
             path: fault.path,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::super::entry::EntryCommand;
 use super::RaftLog;
-use crate::catalogue::audit::{AUDIT_SINCE, AuditCommand};
+use crate::catalogue::audit::AuditCommand;
 use crate::error::ProposeError;
 use crate::log::LogFuture;
 
@@ -12,14 +12,14 @@ impl RaftLog {
     /// Appends a command. On success it is committed, and this node has applied it.
     ///
     /// # Errors
-    /// [`ProposeError::NoLeader`] unless this node leads a cluster of version [`AUDIT_SINCE`], or
+    /// [`ProposeError::NoLeader`] unless this node leads, or
     /// [`ProposeError::OutcomeUnknown`].
     pub fn write_audit(&self, command: AuditCommand) -> LogFuture<'_, Result<(), ProposeError>> {
         let core = Arc::clone(&self.core);
         let writing = async move {
             // A leadership transfer closes the gate for a bounded time.
             let _open = core.write_gate.read().await;
-            if core.leading_term().is_none() || core.shared.version() < AUDIT_SINCE {
+            if core.leading_term().is_none() {
                 return Err(ProposeError::NoLeader);
             }
             let payload = EntryCommand::Audit(command).encode();

@@ -9,10 +9,8 @@ use super::super::entry::EntryCommand;
 use super::super::types::EntryReply;
 use super::RaftLog;
 use crate::checkpoints::{CheckpointWrites, Checkpoints};
-use crate::command::EXPERIMENTS_SINCE;
 use crate::digest::ContentHash;
 use crate::error::{ChangeRejected, ProposeError};
-use crate::guards::PEOPLE_SINCE;
 use crate::log::LogFuture;
 
 impl RaftLog {
@@ -29,7 +27,7 @@ impl RaftLog {
     ///
     /// # Errors
     /// [`ProposeError::NoLeader`] outside the term, [`ProposeError::OutcomeUnknown`], or a refusal
-    /// for another value, beyond a limit, or below [`EXPERIMENTS_SINCE`].
+    /// for another value or beyond a limit.
     pub fn write_checkpoint(
         &self,
         term: u64,
@@ -40,8 +38,7 @@ impl RaftLog {
         self.write_checkpoints(term, before, vec![(name, value.map(Arc::from))])
     }
 
-    /// Writes checkpoints together, if the first one still has the value `before`. More than one
-    /// need [`PEOPLE_SINCE`].
+    /// Writes checkpoints together, if the first one still has the value `before`.
     ///
     /// # Errors
     /// Those of [`Self::write_checkpoint`].
@@ -70,11 +67,6 @@ async fn write(
     let _open = core.write_gate.read().await;
     if core.leading_term() != Some(term) {
         return Err(ProposeError::NoLeader);
-    }
-    let since = if writes.len() == 1 { EXPERIMENTS_SINCE } else { PEOPLE_SINCE };
-    if core.shared.version() < since {
-        let detail = format!("checkpoints need version {since}: upgrade every node");
-        return Err(refusal(Code::StateVersion, detail));
     }
     // An entry that every node would refuse stays out of the log.
     let checked = core.shared.checkpoints().with(&writes);

@@ -97,12 +97,9 @@ pub(super) async fn probe_links(core: Arc<RaftCore>) {
 }
 
 async fn probe(core: Arc<RaftCore>, peer: Peer) {
-    // Older programs respond at once to a request for their version.
-    let body = if core.knows_regions() { RequestBody::Probe } else { RequestBody::Version };
     let (network, sent) = (&core.network, Instant::now());
-    let reported = match network.call(&peer, body, PROBE_TIMEOUT).await {
+    let reported = match network.call(&peer, RequestBody::Probe, PROBE_TIMEOUT).await {
         Ok(Response::Probed { quorum_round_trip_us }) => quorum_round_trip_us,
-        Ok(Response::Version { .. }) => None,
         // A peer without responses stops counting as reachable.
         _ => return,
     };

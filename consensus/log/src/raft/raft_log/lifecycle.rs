@@ -10,7 +10,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::super::admission::{Inquiry, MembershipView, TRUST_VERSION, TrustRoot};
+use super::super::admission::{Inquiry, MembershipView, TrustRoot};
 use super::super::clock::{self, LeaderClock};
 use super::super::core::{ProposalCounts, RaftCore};
 use super::super::folder::{FolderIdentity, open_folder};
@@ -24,6 +24,7 @@ use super::super::types::{Raft, plain_fatal};
 use super::super::{blobs, elector};
 use super::RaftLog;
 use super::distance::{announce_commits, probe_links, read_after_silence, send_heartbeats};
+use super::migration::migrate;
 use super::tasks::{
     detect_removal, fail_log_on_panic, lead_alone, maintain_log, sync_committed_periodically,
 };
@@ -89,18 +90,7 @@ impl RaftLog {
         store.set_probe(Arc::clone(&options.probe));
         let snapshots_shown = Arc::clone(&shared);
         store.set_purge_limit(move || snapshots_shown.older_snapshot());
-        shared.set_program(Arc::clone(&options.probe), options.version);
-        let known = options.version;
-        let newer_error = |found: u16| LogError::Newer {
-            folder: folder.display().to_string(),
-            found: found.into(),
-            known: known.into(),
-        };
-        let found_version = shared.state().cluster.version;
-        if found_version > known {
-            return Err(newer_error(found_version));
-        }
-        let applying = Arc::clone(&shared);
+        shared.set_probe(Arc::clone(&options.probe));
         let snapshot_index = *shared.applied().borrow();
         let state_machine = state_machine.with_blobs(options.blobs.clone());
         let applicable =
@@ -134,7 +124,7 @@ impl RaftLog {
                 // The caller may be inside another runtime, where blocking on this one is
                 // forbidden.
                 runtime.shutdown_background();
-                return Err(applying.unsupported_version().map_or(error, newer_error));
+                return Err(error);
             }
         };
         let recovery = RaftLogRecovery {
@@ -200,17 +190,9 @@ impl StartInput {
             root: Arc::new(RwLock::new(root)),
         };
         network.set_membership(membership.clone());
-        if !membership.is_strict() && shared.version() > 0 {
-            tracing::warn!(
-                version = shared.version(),
-                needed = TRUST_VERSION,
-                "the cluster's version is low: until it rises, a certificate is all that votes and \
-                 entries of a node need; upgrade every node"
-            );
-        }
         let core = Arc::new(RaftCore {
             node_id,
-            clock: LeaderClock::start(&options, &folder_path, shared.version()),
+            clock: LeaderClock::start(&options, &folder_path, &shared.applied_catalogue().0),
             folder: folder_path,
             raft,
             store,
@@ -241,6 +223,7 @@ fn start_tasks(
     let watch_task = |name, task| runtime.spawn(fail_log_on_panic(name, task, Arc::clone(core)));
     drop(watch_task("the heartbeat timer", runtime.spawn(send_heartbeats(Arc::clone(core)))));
     drop(watch_task("the freshness check", runtime.spawn(read_after_silence(Arc::clone(core)))));
+    drop(watch_task("the migration", runtime.spawn(migrate(Arc::clone(core)))));
     vec![
         watch_task("the proposer", runtime.spawn(Proposer::new(Arc::clone(core), queue).run())),
         watch_task("the maintenance", runtime.spawn(maintain_log(Arc::clone(core)))),

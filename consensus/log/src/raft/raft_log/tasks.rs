@@ -11,6 +11,7 @@ use verdict_config::Code;
 use super::super::core::{Leadership, RaftCore};
 use super::super::members;
 use super::super::messages::RequestBody;
+use super::migration;
 use super::trust_cleanup::TrustCleanup;
 use crate::transport::{Peer, PeerChannel};
 
@@ -18,7 +19,7 @@ use crate::transport::{Peer, PeerChannel};
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 /// The delay of a sync of the committed index, in which further entries share it.
 const COMMITTED_SYNC_INTERVAL: Duration = Duration::from_millis(50);
-/// The interval of the leader's maintenance of members and cluster version, in maintenance periods.
+/// The interval of the leader's maintenance of members, in maintenance periods.
 const MEMBERS_MAINTENANCE_ROUNDS: u32 = 4;
 /// The interval of the checks whether this node is still a member, while it has no contact with a
 /// leader.
@@ -41,8 +42,9 @@ pub(super) async fn lead_alone(core: &RaftCore) {
         return;
     }
     while Instant::now() < until {
+        migration::append_as_leader(core).await;
         match core.leadership() {
-            Leadership::Local(term) if core.shared.applied_term() == term => {
+            Leadership::Local(_) if core.leads() => {
                 let applied = *core.shared.applied().borrow();
                 if core.store.last().is_none_or(|last| last.index <= applied) {
                     return;
@@ -144,7 +146,7 @@ pub(super) async fn maintain_log(core: Arc<RaftCore>) {
         tokio::time::sleep(MAINTENANCE_INTERVAL).await;
         round = round.wrapping_add(1);
         if round.is_multiple_of(MEMBERS_MAINTENANCE_ROUNDS) {
-            members::maintain(&core).await;
+            members::finish_change(&core).await;
         }
         let bytes = core.shared.bytes_since_snapshot.load(Ordering::Relaxed);
         // It is not worth rewriting a snapshot that is longer than the entries after it.

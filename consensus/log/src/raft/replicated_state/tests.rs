@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::Membership;
 use proptest::prelude::*;
-use verdict_config::{EvaluationVersion, ObjectKind, TimestampMs};
+use verdict_config::{ObjectKind, TimestampMs};
 
 use super::*;
 use crate::command::{Author, BlobRef, Change, ChangeSet, Evidence, Propose};
@@ -132,7 +132,7 @@ fn unusable_node_ids_are_dropped_at_the_limit() {
     let mut state = ReplicatedState::empty(Catalogue::default());
     state.cluster.next_node_id = 2;
     // The raise changes rule evaluation, so it makes a revision.
-    apply(&mut state, EntryCommand::RaiseVersion { version: PENDING_NODES_END_SINCE });
+    apply(&mut state, EntryCommand::Migrate { version: 3, unit_key: None });
     let token = |id: &str, body: &str| Change::put(ObjectKind::Member, format!("join-{id}"), body);
     let (hash, open, expired) = ("0".repeat(64), 5_000, 900);
     let body = |expires: i64, used: &str| {
@@ -173,6 +173,9 @@ fn an_entry_of_a_newer_program_is_an_error() {
     let log_id = openraft::testing::log_id(1, 1, 0);
     let payload = Content::Normal(EntryPayload(b"VDEC\x63\x00".as_slice().into()));
     assert!(state.apply(&Entry { log_id, payload }, &Blobs::new()).is_err());
+
+    let migrate = EntryCommand::Migrate { version: crate::CLUSTER_VERSION + 1, unit_key: None };
+    assert!(state.apply(&entry(0, migrate), &Blobs::new()).is_err());
     assert_eq!(state, ReplicatedState::empty(Catalogue::default()));
 }
 
@@ -218,45 +221,41 @@ fn an_entry_with_a_missing_blob_is_not_applied() {
 fn a_new_evaluation_version_makes_a_revision() {
     let mut state = ReplicatedState::empty(Catalogue::default());
     let raise = |state: &mut ReplicatedState, version| {
-        let reply = apply(state, EntryCommand::RaiseVersion { version });
+        let reply = apply(state, EntryCommand::Migrate { version, unit_key: None });
         assert_eq!(reply, EntryReply::Nothing);
-        let catalogue = &state.catalogue;
-        (state.cluster.version, catalogue.revision(), catalogue.evaluation())
+        (state.catalogue.version, state.catalogue.revision())
     };
-    assert_eq!(raise(&mut state, 2), (2, 0, EvaluationVersion::V1));
+    assert_eq!(raise(&mut state, 2), (2, 0));
     apply(&mut state, EntryCommand::Changes { base_revision: 0, commands: vec![put(1, 1)] });
     let before = state.catalogue.clone();
-    assert_eq!(raise(&mut state, 3), (3, 2, EvaluationVersion::V2));
+    assert_eq!(raise(&mut state, 3), (3, 2));
     // A batch that was evaluated under the old version is rejected and must be evaluated again.
     let stale = EntryCommand::Changes { base_revision: 1, commands: vec![put(2, 2)] };
     assert_eq!(apply(&mut state, stale), EntryReply::Stale { revision: 2 });
-    assert_eq!(raise(&mut state, 3), (3, 2, EvaluationVersion::V2));
-    assert_eq!(raise(&mut state, 2), (3, 2, EvaluationVersion::V2));
-    assert_eq!(raise(&mut state, 4), (4, 2, EvaluationVersion::V2));
+    assert_eq!(raise(&mut state, 3), (3, 2));
+    assert_eq!(raise(&mut state, 2), (3, 2));
+    assert_eq!(raise(&mut state, 4), (4, 2));
     // The objects are unchanged, and a snapshot retains the version.
     assert_eq!(state.catalogue.objects_by_id(), before.objects_by_id());
     let bytes = snapshot_file::encode(&state).unwrap();
     let restored = snapshot_file::decode_state(&bytes).unwrap();
     assert_eq!(restored, state);
-    assert_eq!(restored.catalogue.evaluation(), EvaluationVersion::V2);
-    assert_eq!(state.catalogue.at_revision(1).unwrap().evaluation(), EvaluationVersion::V2);
-    assert_eq!(before.evaluation(), EvaluationVersion::V1);
-    apply(&mut state, EntryCommand::RaiseVersionWithKey { version: 9, unit_key: UnitKey([1; 16]) });
-    assert_eq!(raise(&mut state, 10), (10, 2, EvaluationVersion::V2));
-    assert_eq!(raise(&mut state, 11), (11, 3, EvaluationVersion::V3));
+    apply(&mut state, EntryCommand::Migrate { version: 9, unit_key: Some(UnitKey([1; 16])) });
+    assert_eq!(raise(&mut state, 10), (10, 2));
+    assert_eq!(raise(&mut state, 11), (11, 3));
 }
 
 #[test]
 fn raising_the_version_after_a_restore_ends_the_gap() {
     let mut state = ReplicatedState::empty(Catalogue::default());
-    apply(&mut state, EntryCommand::RaiseVersion { version: 2 });
+    apply(&mut state, EntryCommand::Migrate { version: 2, unit_key: None });
     apply(&mut state, EntryCommand::Changes { base_revision: 0, commands: vec![put(1, 1)] });
     let mut begun = Catalogue::clone(&state.catalogue);
     begun.skip_revisions_after_restore();
     state.catalogue = Arc::new(begun);
     let bytes = snapshot_file::encode(&state).unwrap();
     let mut state = snapshot_file::decode_state(&bytes).unwrap();
-    apply(&mut state, EntryCommand::RaiseVersion { version: 3 });
+    apply(&mut state, EntryCommand::Migrate { version: 3, unit_key: None });
     assert_eq!(state.catalogue.revision(), 1_000_000);
     let changes = EntryCommand::Changes { base_revision: 1_000_000, commands: vec![put(2, 2)] };
     assert_eq!(apply(&mut state, changes), EntryReply::Applied { revision: 1_000_001 });
@@ -270,7 +269,7 @@ fn the_cluster_version_bounds_how_much_history_a_change_drops() {
     const DAYS_91_MS: i64 = 91 * 86_400_000;
     for (version, kept) in [(2, 1), (3, 101 - 64)] {
         let mut state = ReplicatedState::empty(Catalogue::default());
-        apply(&mut state, EntryCommand::RaiseVersion { version });
+        apply(&mut state, EntryCommand::Migrate { version, unit_key: None });
         let change = |state: &mut ReplicatedState, command| {
             let base_revision = state.catalogue.revision();
             let commands = vec![command];
@@ -309,13 +308,13 @@ fn a_checkpoint_applies_in_its_own_term_and_leaves_the_catalogue_alone() {
 #[test]
 fn the_first_unit_key_stays_and_is_never_printed() {
     let mut state = ReplicatedState::empty(Catalogue::default());
-    apply(&mut state, EntryCommand::RaiseVersion { version: 7 });
-    assert_eq!(state.catalogue.version(), 0, "the version waits for the key");
+    apply(&mut state, EntryCommand::Migrate { version: 7, unit_key: None });
+    assert_eq!(state.catalogue.version, 0, "the version waits for the key");
     for byte in [171, 172] {
-        let unit_key = UnitKey([byte; 16]);
-        apply(&mut state, EntryCommand::RaiseVersionWithKey { version: 7, unit_key });
+        let unit_key = Some(UnitKey([byte; 16]));
+        apply(&mut state, EntryCommand::Migrate { version: 7, unit_key });
     }
     let state = snapshot_file::decode_state(&snapshot_file::encode(&state).unwrap()).unwrap();
-    assert_eq!((state.cluster.version, state.cluster.unit_key), (7, Some(UnitKey([171; 16]))));
+    assert_eq!((state.catalogue.version, state.cluster.unit_key), (7, Some(UnitKey([171; 16]))));
     assert!(!format!("{state:?}").contains("171"));
 }

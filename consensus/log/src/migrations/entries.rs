@@ -1,0 +1,35 @@
+//! The rules by which stored log entries apply.
+//!
+//! A log keeps thousands of entries after its snapshot. Each must have the effect that it had under
+//! the program that appended it, or nodes that replay different parts of the log would diverge.
+
+use crate::catalogue::Catalogue;
+
+/// The most history entries, and the most request ids, that one change drops because of their age.
+const TRIMMED_BY_AGE_MAX: usize = 64;
+
+/// The parts of the state machine that differ between cluster versions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct EntryRules {
+    /// The most history entries and request ids that one change drops because of their age.
+    pub trims_at_once: usize,
+    /// Whether a time reset lowers the time of the log. Otherwise it only stores its object.
+    pub resets_time: bool,
+    /// Whether node ids that can no longer join make room for new ones.
+    pub drops_unusable_node_ids: bool,
+    /// Whether the history keeps the import of a list as a diff.
+    pub records_imports: bool,
+}
+
+impl EntryRules {
+    /// Returns the rules for the next entry after a catalogue.
+    pub(crate) const fn after(catalogue: &Catalogue) -> Self {
+        let version = catalogue.version;
+        Self {
+            trims_at_once: if version < 3 { usize::MAX } else { TRIMMED_BY_AGE_MAX },
+            resets_time: version >= 3,
+            drops_unusable_node_ids: version >= 3,
+            records_imports: version >= 13,
+        }
+    }
+}
