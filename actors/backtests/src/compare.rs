@@ -7,17 +7,16 @@ use verdict_actors::RuntimeError;
 use verdict_actors::backtests::{Grant, Period};
 use verdict_actors::job_access::JobAccess;
 use verdict_compiler::{CatalogueObjects, ServingState};
-use verdict_config::definition::{Currencies, Outcome};
+use verdict_config::definition::Currencies;
 use verdict_config::{Code, Fault, ObjectKind};
 use verdict_consensus::{Change, ChangeRejected, Op};
 use verdict_decisions::CompiledFlow;
 use verdict_history::PastDecision;
 use verdict_history::backtest::{Backtest, BacktestOptions, Case, Compared};
-use verdict_labels::fate::{Facts, Reports, SilenceMeans};
 
 use crate::board::{Needs, Rows};
 use crate::gathering::Records;
-use crate::pages::{Entry, NO_REVISION, Origin};
+use crate::pages::{NO_REVISION, Origin};
 use crate::revealing::Conditions;
 use crate::version::Version;
 use crate::windows::ComputedWindows;
@@ -200,17 +199,15 @@ impl Comparison {
                 let found = values[side].as_ref()?.iter().find(|(window, _)| *window == at);
                 Some(found.map(|(_, value)| value.clone()))
             };
-            let facts = record.facts.map_or_else(|| facts_of_older(entry), |sent| sent.0);
             let case = Case {
                 control_weight: decided.control_weight,
                 // The hash of a flow does not cover its flags.
                 decided_by: Some(if is_of_base(&origin) { base_hash } else { [0; 32] }),
                 recorded: &recorded,
-                ..Case::new(&past, facts)
+                ..Case::new(&past, decided.facts)
             };
             let compared = backtest.add(case, [&models, &models]);
             remarks.imported += u64::from(origin.revision == NO_REVISION);
-            remarks.of_older_nodes += u64::from(record.facts.is_none());
             remarks.degraded += u64::from(decided.is_degraded && is_of_base(&origin));
             remarks.cold += u64::from(is_computed.get() && Some(entry.as_of) < warm_from);
             if let Some(rows) = &mut rows {
@@ -231,7 +228,6 @@ struct Remarks {
     degraded: u64,
     cold: u64,
     imported: u64,
-    of_older_nodes: u64,
 }
 
 impl Remarks {
@@ -246,26 +242,11 @@ impl Remarks {
                 "Decisions with a computed window that reaches back before the oldest record",
             ),
             (self.imported, "Imported payments, which the proof counts as made by other versions"),
-            (
-                self.of_older_nodes,
-                "Decisions from nodes of an older release, which send only the label of each",
-            ),
         ];
 
         for (count, subject) in remarks.into_iter().filter(|(count, _)| *count > 0) {
             work.note(format!("{subject}: {count}."));
         }
-    }
-}
-
-/// Returns the facts of a decision from an older program, which does not say why a label is missing.
-fn facts_of_older(entry: &Entry) -> Facts {
-    let label = entry.decided.as_ref().and_then(|decided| decided.label);
-    Facts {
-        outcome: entry.outcome.unwrap_or(Outcome::Approve),
-        waiver: None,
-        reports: Reports { label, ..Reports::default() },
-        silence: SilenceMeans::TooEarly,
     }
 }
 

@@ -13,7 +13,7 @@ use verdict_decisions::CompiledFlow;
 use verdict_history::PastDecision;
 use verdict_journal::{DecisionId, JournalId};
 
-use crate::pages::{self, Entry, Origin, Page, PageQuery, SentFacts};
+use crate::pages::{self, Entry, Origin, Page, PageQuery};
 use crate::peers::Peers;
 use crate::sorting::Sorter;
 use crate::version::{Version, reach_ms};
@@ -66,8 +66,6 @@ pub(super) struct Record {
     /// The region of its node.
     pub region: Option<Arc<str>>,
     pub entry: Entry,
-    /// Absent for an imported event, and for a decision from an older program.
-    pub facts: Option<SentFacts>,
 }
 
 impl Record {
@@ -158,8 +156,7 @@ impl Records {
         for entry in page.entries {
             let one = Extent::of(&entry);
             let flow = Arc::clone(&flow);
-            let facts = page.facts.get(&entry.id).copied();
-            let record = Record { number: self.count, flow, region: region.clone(), entry, facts };
+            let record = Record { number: self.count, flow, region: region.clone(), entry };
             if let Some(origin) = self.selected(&record) {
                 self.origins.entry(origin).and_modify(|it| *it = it.merged(one)).or_insert(one);
             }
@@ -228,13 +225,7 @@ impl Records {
             let mut from = None;
             loop {
                 let label = label.cloned().map(Box::new);
-                let query = PageQuery::Records {
-                    flow: flow.to_owned(),
-                    period,
-                    label,
-                    from,
-                    wants_facts: true,
-                };
+                let query = PageQuery::Records { flow: flow.to_owned(), period, label, from };
                 let page = work.wait(read_page(handle, peers, node, query))?;
                 erased += page.erased;
                 unreadable += page.unreadable;

@@ -23,5 +23,5 @@ mod windows;
 mod work;
 
 pub use jobs::Backtests;
-pub use pages::{Page, PageFacts, PageQuery, SentFacts};
-pub use peers::{BACKTESTS_SINCE, Peers};
+pub use pages::{Page, PageQuery};
+pub use peers::Peers;

@@ -19,7 +19,7 @@ use verdict_decisions::{DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_experiments::label::Label;
 use verdict_journal::{DecisionId, Place, Sensitive, StoredRecord};
-use verdict_labels::fate::{Facts, Reports, SilenceMeans, Waiver};
+use verdict_labels::fate::Facts;
 use verdict_supervision::clock;
 use verdict_supervision::pace::Pace;
 
@@ -46,9 +46,6 @@ pub enum PageQuery {
         label: Option<Box<LabelDefinition>>,
         /// The start of the page; absent for the first.
         from: Option<Place>,
-        /// Whether the reader can decode [`Page::facts`]. Older programs ignore this field.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        wants_facts: bool,
     },
 }
 
@@ -66,26 +63,6 @@ pub struct Page {
     /// The time before which retention has dropped records.
     pub(super) retained_since: Option<TimestampMs>,
     pub(super) next: Option<Place>,
-    /// It travels beside the page, whose encoding older programs share.
-    #[serde(skip)]
-    pub facts: PageFacts,
-}
-
-/// What determines the fate of each decision of a page, by its id. Older programs send none.
-pub type PageFacts = BTreeMap<u128, SentFacts>;
-
-/// The facts of one decision in a message between nodes.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub struct SentFacts(#[serde(with = "FactsEncoding")] pub(super) Facts);
-
-/// The released encoding. A new field of [`Facts`] fails to compile here, and changes no message.
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Facts")]
-struct FactsEncoding {
-    outcome: Outcome,
-    waiver: Option<Waiver>,
-    reports: Reports,
-    silence: SilenceMeans,
 }
 
 /// A decision or an imported event.
@@ -109,8 +86,8 @@ pub(super) struct Entry {
 pub(super) struct Decided {
     pub flow_hash: [u8; 32],
     pub revision: u64,
-    /// All that older programs send and read of the fate.
-    pub label: Option<LabelValue>,
+    /// What determines its fate.
+    pub facts: Facts,
     pub control_weight: Option<f64>,
     /// Empty if the decision read no windows.
     pub windows: Vec<Option<StoredValue>>,
@@ -176,7 +153,7 @@ fn read(access: JobAccess<'_>, query: &PageQuery) -> Result<Page, RuntimeError> 
             let entry = reader.read_decision(&stored, &access.decode(&stored)?)?;
             Ok(Page { flow: stored.flow, entries: vec![entry], ..reader.page })
         }
-        PageQuery::Records { flow, period, label, from, .. } => {
+        PageQuery::Records { flow, period, label, from } => {
             reader.period = *period;
             reader.definition = label.as_deref();
             reader.label = reader.definition.map_or_else(Label::of_resolutions, Label::new);
@@ -332,7 +309,6 @@ impl Reader<'_> {
             .filter(|_| open.windows_read)
             .map_or(0, Vec::len);
         let facts = self.read_facts(stored, record, unit)?;
-        self.page.facts.insert(stored.id.0, SentFacts(facts));
 
         let decided = Decided {
             flow_hash: open.flow_hash,
@@ -342,7 +318,7 @@ impl Reader<'_> {
             is_partial: open.windows_partial,
             is_degraded: open.rules_failure.is_some()
                 || open.calls.iter().any(|call| call.result.is_err()),
-            label: facts.fate().label(),
+            facts,
         };
         Ok(Entry {
             id: stored.id.0,

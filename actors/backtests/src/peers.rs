@@ -6,9 +6,6 @@ use verdict_config::TimestampMs;
 
 use crate::pages::{Page, PageQuery};
 
-/// The lowest version of the cluster in which every member serves records for backtests.
-pub const BACKTESTS_SINCE: u16 = 11;
-
 /// The journals besides this node's own. Each has a key whose low 16 bits are the node that decided.
 pub trait Peers: Send + Sync + 'static {
     /// Returns the keys of the journals in some regions. No region stands for all.

@@ -13,11 +13,11 @@ use verdict_cluster::keys::Caller;
 use verdict_cluster::order_format::Order;
 use verdict_cluster::orders::{invalid_proof, with_local_times};
 use verdict_cluster::reading::{AskPart, Part, has_records_of, open_journal};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_cluster::{ClusterError, Feature};
 use verdict_config::definition::{MembershipAudit, MembershipState};
 use verdict_config::{Code, ObjectKind, TimestampMs};
-use verdict_consensus::{Catalogue, EXPERIMENTS_SINCE, HistoryQuery, Log, Proof};
+use verdict_consensus::{Catalogue, HistoryQuery, Log, Proof};
 use verdict_experiments::design::Design;
 use verdict_journal::{EventCursor, JournalError, JournalId, JournalRole};
 
@@ -219,10 +219,6 @@ impl Experiments {
         key: &str,
         sees_units: bool,
     ) -> Result<Vec<u8>, ClusterError> {
-        if self.log().command_version() < EXPERIMENTS_SINCE {
-            let detail = format!("An export needs version {EXPERIMENTS_SINCE} of the cluster.");
-            return Err(ClusterError::new(Code::PeerTopicUnknown, detail, false));
-        }
         let (key, reader) = (key.to_owned(), self.node_id());
         let order = Order::ExportExperiment { key, sees_units, reader, expires_ms: 0 };
         self.request_signature(with_local_times(runtime, order), proof).await
@@ -243,13 +239,9 @@ pub enum ExportRequest {
     },
 }
 
-impl OlderForm for ExportRequest {}
-
 impl Topic for ExportRequest {
     type Feature = Experiments;
     const NAME: &'static str = "exports";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = EXPERIMENTS_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = EventPage;
 

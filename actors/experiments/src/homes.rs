@@ -26,7 +26,7 @@ use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
 use verdict_config::Code;
 use verdict_config::definition::ExperimentState;
-use verdict_consensus::{EXPERIMENTS_SINCE, Log, NodeId};
+use verdict_consensus::{Log, NodeId};
 use verdict_experiments::design::Design;
 use verdict_supervision::spawn;
 
@@ -109,10 +109,9 @@ impl Experiments {
             homes.delete_other_runs(&apart);
         }
         // Covariates need outcomes from before a start, and erasures must reach the last rows.
-        let is_needed = !kept.iter().all(is_draft)
+        let active = !kept.iter().all(is_draft)
             || !state.experiments.outcome_names.is_empty()
             || home.store.usage().rows > 0;
-        let active = is_needed && self.log().command_version() >= EXPERIMENTS_SINCE;
         home.active.send_if_modified(|known| std::mem::replace(known, active) != active);
     }
 }

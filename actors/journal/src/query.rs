@@ -50,9 +50,7 @@ pub struct SearchQuery {
     pub score_min: Option<i32>,
     /// The highest risk score.
     pub score_max: Option<i32>,
-    /// The lowest and the highest amount, times `AMOUNT_SCALE`. Older programs cannot read them, so they
-    /// travel beside the query.
-    #[serde(skip)]
+    /// The lowest and the highest amount, times `AMOUNT_SCALE`.
     pub amounts: Option<[i64; 2]>,
     /// Whether the caller reads the [`crate::Traits`] of each match.
     #[serde(skip)]

@@ -65,7 +65,8 @@ pub(crate) struct Head {
 pub(crate) struct Intake {
     pub revision: u64,
     pub since_ms: i64,
-    /// The cursors as programs below cluster version 12 read them. These drop the other fields.
+    /// The cursors of c3f7ba82, until [`Self::take_over`] has read them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub places: BTreeMap<u64, Place>,
     #[serde(default)]
     pub cursors: Cursors,
@@ -105,9 +106,9 @@ impl Intake {
 
     /// Goes on from the places of an older program, if that wrote the intake last.
     pub fn take_over(&mut self, now: TimestampMs) {
-        if self.cursors.is_empty() && !self.places.is_empty() {
-            self.cursors = self.places.iter().map(|(id, it)| (*id, Cursor::at(*it))).collect();
-            let ends = self.places.clone();
+        let ends = std::mem::take(&mut self.places);
+        if self.cursors.is_empty() && !ends.is_empty() {
+            self.cursors = ends.iter().map(|(id, it)| (*id, Cursor::at(*it))).collect();
             self.recount = Some(Recount { until_ms: now.0, ends, ..Recount::default() });
         }
     }

@@ -10,7 +10,7 @@ use verdict_cluster::ClusterError;
 use verdict_config::name::is_plain_name;
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::guards::is_open;
-use verdict_consensus::{Catalogue, CheckpointWrites, Checkpoints, FATES_SINCE, Log, ProposeError};
+use verdict_consensus::{Catalogue, CheckpointWrites, Checkpoints, Log, ProposeError};
 
 use crate::People;
 use crate::leader_calls::{Answer, Asked, parse, reply};
@@ -115,11 +115,6 @@ impl People {
 impl Asked<'_> {
     pub(crate) async fn save_folder(&self) -> Answer {
         let log = self.cluster.log();
-        if log.command_version() < FATES_SINCE {
-            let detail = format!("This needs version {FATES_SINCE} of the cluster: upgrade it.");
-            return Err(ClusterError::new(Code::RouteNotFound, detail, false));
-        }
-
         let base: FolderBase = self.body()?;
         let name = self.call.key.clone();
         if !is_plain_name(&name) || !base.draft.as_deref().is_none_or(is_plain_name) {

@@ -14,11 +14,10 @@ use verdict_actors::Handle;
 use verdict_api::{self as api, Deadline, Route};
 use verdict_cluster::keys::Caller;
 use verdict_cluster::proof::Sender;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_cluster::{ClusterError, Feature};
 use verdict_config::Code;
-use verdict_consensus::guards::PEOPLE_SINCE;
-use verdict_consensus::{FATES_SINCE, Log, PeerChannel, ProofV1, ProposeError};
+use verdict_consensus::{Log, PeerChannel, ProofV1, ProposeError};
 
 use crate::People;
 use crate::handle::Incoming;
@@ -83,15 +82,6 @@ const LONG_ROUTES: &[&Route] = &[
     &api::CASE_CONTEXT.route,
     &api::STREAM_RESOLUTIONS.route,
     &api::PUBLISH_DRAFT.route,
-];
-
-/// The routes that a leader below [`FATES_SINCE`] does not know.
-const NEWER_ROUTES: &[&Route] = &[
-    &api::UNIT_FILE.route,
-    &api::TERMINATE_UNIT.route,
-    &api::REINSTATE_UNIT.route,
-    &api::SAVE_OFFSETS.route,
-    &api::REOPEN_CASE.route,
 ];
 
 /// A call of a route.
@@ -160,15 +150,6 @@ pub(crate) fn reply(value: &impl Serialize) -> Answer {
 }
 
 impl People {
-    /// Checks that every member has the feature of a request.
-    pub(crate) fn require_version(&self, version: u16) -> Result<(), ClusterError> {
-        if self.log().command_version() >= version {
-            return Ok(());
-        }
-        let detail = format!("This needs version {version} of the cluster: upgrade it.");
-        Err(ClusterError::new(Code::RouteNotFound, detail, false))
-    }
-
     /// Has the leader handle a call, and returns its JSON. Only the end of a sign-on has no caller.
     ///
     /// # Errors
@@ -179,10 +160,6 @@ impl People {
         caller: Option<&Caller>,
         call: LeaderCall,
     ) -> Answer {
-        if NEWER_ROUTES.iter().any(|route| route.operation == call.operation) {
-            self.require_version(FATES_SINCE)?;
-        }
-
         let is_slow = call.handler().is_some_and(|it| it.0.deadline == Deadline::Activation);
         let mut timeout = if is_slow { ACTIVATION_PATIENCE } else { PATIENCE };
         let began = Instant::now();
@@ -229,7 +206,6 @@ impl People {
         call: &LeaderCall,
     ) -> Answer {
         let cluster = &self.in_term(self.log().leading_term().ok_or(ProposeError::NoLeader)?);
-        self.require_version(PEOPLE_SINCE)?;
         if call.is_sign_on() {
             return cluster.finish_sign_on(call);
         }
@@ -256,13 +232,9 @@ pub(crate) struct LeaderRequest {
     address: Option<String>,
 }
 
-impl OlderForm for LeaderRequest {}
-
 impl Topic for LeaderRequest {
     type Feature = People;
     const NAME: &'static str = "leader";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = PEOPLE_SINCE;
     type Response = String;
 
     fn senders(&self) -> Senders {

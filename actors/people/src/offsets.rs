@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use verdict_api::{OffsetList, PartitionOffset, StoredOffsets, TopicOffsets};
 use verdict_cluster::ClusterError;
 use verdict_config::Code;
-use verdict_consensus::{CheckpointWrites, Checkpoints, ContentHash, FATES_SINCE, ProposeError};
+use verdict_consensus::{CheckpointWrites, Checkpoints, ContentHash, ProposeError};
 
 use crate::People;
 use crate::leader_calls::{Answer, Asked, reply};
@@ -76,22 +76,17 @@ fn check(sent: &TopicOffsets) -> Result<(), ClusterError> {
 
 impl People {
     /// Returns the offsets of a flow as this node has them, so that a bridge starts without a leader.
-    ///
-    /// # Errors
-    /// The cluster's version is too low.
-    pub fn list_offsets(&self, flow: &str) -> Result<OffsetList, ClusterError> {
-        self.require_version(FATES_SINCE)?;
-
+    #[must_use]
+    pub fn list_offsets(&self, flow: &str) -> OffsetList {
         let checkpoints = self.log().checkpoints();
         let topics = read_topics(&checkpoints, &prefix_of(flow));
-        Ok(OffsetList { topics: topics.into_iter().map(|(_, stored)| stored).collect() })
+        OffsetList { topics: topics.into_iter().map(|(_, stored)| stored).collect() }
     }
 }
 
 impl Asked<'_> {
     pub(crate) async fn save_offsets(&self) -> Answer {
         let flow = self.call.key.as_str();
-        self.cluster.require_version(FATES_SINCE)?;
         self.caller.require_flow(flow)?;
         if !self.runtime.serving().flows.contains_key(flow) {
             return Err(ClusterError::new(Code::FlowNotFound, Code::FlowNotFound.advice(), false));

@@ -9,12 +9,12 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use verdict_actors::backtests::{BacktestOrder, Grant, refusal};
 use verdict_actors::{Handle, RuntimeError};
-use verdict_backtests::{BACKTESTS_SINCE, Backtests, Page, PageFacts, PageQuery, Peers};
+use verdict_backtests::{Backtests, Page, PageQuery, Peers};
 use verdict_cluster::keys::Caller;
 use verdict_cluster::order_format::Order;
 use verdict_cluster::orders::{invalid_proof, with_local_times};
 use verdict_cluster::reading::{AskPart, Part, has_records_of, open_journal};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_cluster::{ClusterError, Feature};
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::Log;
@@ -79,9 +79,7 @@ pub async fn call(
     let request = BacktestRequest::Job { sealed, id: id.to_owned(), call };
     match cluster.request(node, &request).await? {
         BacktestResponse::Json(json) => Ok(json),
-        BacktestResponse::Page(_) | BacktestResponse::PageWithFacts(..) => {
-            Err(ClusterError::unexpected_response())
-        }
+        BacktestResponse::Page(_) => Err(ClusterError::unexpected_response()),
     }
 }
 
@@ -112,12 +110,6 @@ impl Records {
         runtime: &Handle,
         caller: &Caller,
     ) -> Result<Vec<u8>, ClusterError> {
-        if self.log().command_version() < BACKTESTS_SINCE {
-            let detail = format!(
-                "A backtest needs version {BACKTESTS_SINCE} of the cluster: upgrade every node."
-            );
-            return Err(ClusterError::new(Code::PeerTopicUnknown, detail, false));
-        }
         let order =
             Order::ReadBacktests { grant: caller.grant(), reader: self.node_id(), expires_ms: 0 };
         self.request_signature(with_local_times(runtime, order), caller.proof()).await
@@ -142,10 +134,6 @@ impl Members {
             let request = BacktestRequest::Page { sealed: self.sealed.clone(), query };
             return match cluster.ask_part(&self.runtime, part, request).await? {
                 BacktestResponse::Page(page) => Ok(page),
-                BacktestResponse::PageWithFacts(mut page, facts) => {
-                    page.facts = facts;
-                    Ok(page)
-                }
                 BacktestResponse::Json(_) => Err(ClusterError::unexpected_response()),
             };
         }
@@ -211,17 +199,11 @@ pub(crate) enum BacktestRequest {
 pub(crate) enum BacktestResponse {
     Page(Page),
     Json(Vec<u8>),
-    /// Only for a query with `wants_facts`, so that no older program receives it.
-    PageWithFacts(Page, PageFacts),
 }
-
-impl OlderForm for BacktestRequest {}
 
 impl Topic for BacktestRequest {
     type Feature = Records;
     const NAME: &'static str = "backtests";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = BACKTESTS_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = BacktestResponse;
 
@@ -241,14 +223,8 @@ impl Topic for BacktestRequest {
         }
         Ok(match self {
             Self::Page { query, .. } => {
-                let wants_facts = matches!(query, PageQuery::Records { wants_facts: true, .. });
-                let mut page = Backtests::new(runtime).serve_page(query, &grant, from).await?;
-                let facts = std::mem::take(&mut page.facts);
-                if wants_facts {
-                    BacktestResponse::PageWithFacts(page, facts)
-                } else {
-                    BacktestResponse::Page(page)
-                }
+                let page = Backtests::new(runtime).serve_page(query, &grant, from).await?;
+                BacktestResponse::Page(page)
             }
             Self::Job { id, call, .. } => {
                 BacktestResponse::Json(call_here(runtime, &id, call, &grant, Some(from))?)

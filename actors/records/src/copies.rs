@@ -17,11 +17,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
-use verdict_actors::journals::{CopyOwner, JOURNALS_SINCE};
+use verdict_actors::journals::CopyOwner;
 use verdict_cluster::ClusterError;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
-use verdict_consensus::{Log, NAMED_LOSSES_SINCE};
+use verdict_consensus::Log;
 use verdict_journal::{CopyFolder, Holdings, Journal, JournalId, Piece, Place, Push, Witness};
 use verdict_supervision::spawn;
 
@@ -62,7 +62,7 @@ enum Action {
         name: String,
         offset: u64,
     },
-    /// The owner asks for the last frames. This and the next ones need cluster version 12.
+    /// The owner asks for the last frames.
     Witnesses,
     /// The owner asks for the files, and its link goes on.
     Files,
@@ -84,13 +84,9 @@ pub(crate) enum CopyResponse {
     Witnesses(Vec<Witness>),
 }
 
-impl OlderForm for CopyRequest {}
-
 impl Topic for CopyRequest {
     type Feature = Records;
     const NAME: &'static str = "copies";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = JOURNALS_SINCE;
     type Response = CopyResponse;
 
     fn senders(&self) -> Senders {
@@ -167,9 +163,6 @@ pub(crate) async fn tell_rest(
     holder: u64,
     rests: bool,
 ) -> Result<(), ClusterError> {
-    if !can_repair(cluster) {
-        return Ok(());
-    }
     let (journal, action) = (runtime.journals().current().id(), Action::Rest(rests));
     within(NOTICE_TIMEOUT, cluster.request(holder, &CopyRequest { journal, action }))
         .await
@@ -186,11 +179,6 @@ pub(crate) async fn blocking<T: Send + 'static>(
 /// Returns whether an owner will never return. A member that this node's log lacks so far is not gone.
 fn is_gone(cluster: &Records, owner: &CopyOwner) -> bool {
     owner.cluster != cluster.cluster_id() || cluster.log().is_removed(owner.node)
-}
-
-/// Returns whether all members serve the requests for comparisons and repairs.
-fn can_repair(cluster: &Records) -> bool {
-    cluster.log().command_version() >= NAMED_LOSSES_SINCE
 }
 
 /// Ends a request to a member that does not respond in time.

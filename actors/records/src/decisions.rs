@@ -12,9 +12,9 @@ use verdict_cluster::journals::{Source, listings};
 use verdict_cluster::order_format::{DecisionRead, Order};
 use verdict_cluster::orders::{invalid_proof, with_local_times};
 use verdict_cluster::reading::{AskPart, Part, candidates, open_journal};
-use verdict_cluster::topic::{Senders, TOPICS_VERSION, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
-use verdict_consensus::{EXPERIMENTS_SINCE, Log, Proof};
+use verdict_consensus::Proof;
 use verdict_decisions::ExplainOptions;
 use verdict_journal::{DecisionId, JournalRole};
 
@@ -108,17 +108,14 @@ impl Records {
         id: &str,
         read: DecisionRead,
     ) -> Result<Vec<u8>, ClusterError> {
-        // Older programs have no exposure records, and cannot decode a request for one.
-        let may_forward = !matches!(read, DecisionRead::Exposure { .. })
-            || self.log().command_version() >= EXPERIMENTS_SINCE;
-        let named = self.deciding_member(&self.placement(), id).filter(|_| may_forward);
+        let named = self.deciding_member(&self.placement(), id);
         let named = named.unwrap_or_else(|| self.node_id());
         let first = if self.is_known_away(named).await {
             Err(away_error(named))
         } else {
             self.read_part(runtime, proof, Part::Member(named), id, read).await
         };
-        let node = id.parse().ok().map(DecisionId::node).filter(|_| self.serves_any_journal());
+        let node = id.parse().ok().map(DecisionId::node);
         let (mut failure, node) = match (first, node) {
             (Err(error), Some(node))
                 if is_away(&error) || is_absent(&error) || is_corrupted(&error) =>
@@ -191,8 +188,7 @@ impl Records {
         read_record(&open_journal(Some(self), runtime, source.journal).await?, id, read).await
     }
 
-    /// Builds the request to the node that made a decision. Once reading needs proof, a voter signs
-    /// it.
+    /// Builds the request to the node that made a decision. A voter signs it.
     async fn request_to_read(
         &self,
         runtime: &Handle,
@@ -201,12 +197,9 @@ impl Records {
         read: DecisionRead,
     ) -> Result<DecisionRequest, ClusterError> {
         let id = id.to_owned();
-        if !self.log().needs_proof() {
-            return Ok(DecisionRequest::ReadUnsigned { id, read });
-        }
         let order = Order::ReadDecision { id, read, reader: self.node_id(), expires_ms: 0 };
         let sealed = self.request_signature(with_local_times(runtime, order), proof).await?;
-        Ok(DecisionRequest::Read { sealed })
+        Ok(DecisionRequest { sealed })
     }
 
     /// Reads a decision for another node. Until this node has fetched its pending erasures, it
@@ -260,52 +253,30 @@ fn from_deciding_node(node_id: u64, error: ClusterError) -> ClusterError {
     }
 }
 
-/// The requests for a decision of the called node. The response is the explanation or the replay,
+/// The request for a decision of the called node. The response is the explanation or the replay,
 /// as JSON.
 #[derive(Clone, Serialize, Deserialize)]
-pub enum DecisionRequest {
-    /// Reads a decision by an order that a voter signed.
-    Read {
-        /// The signed order.
-        sealed: Vec<u8>,
-    },
-    /// Reads a decision without an order.
-    ReadUnsigned {
-        /// The decision's id.
-        id: String,
-        /// The requested view.
-        read: DecisionRead,
-    },
+pub struct DecisionRequest {
+    /// The order that a voter signed.
+    pub sealed: Vec<u8>,
 }
 
 impl Topic for DecisionRequest {
     type Feature = Records;
     const NAME: &'static str = "decisions";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = TOPICS_VERSION;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = Vec<u8>;
 
     fn senders(&self) -> Senders {
-        match self {
-            Self::Read { .. } => Senders::Members,
-            Self::ReadUnsigned { .. } => Senders::MembersUntilProofsApply,
-        }
+        Senders::Members
     }
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
         let Incoming { from, cluster, runtime } = incoming;
-        let (id, read) = match self {
-            Self::Read { sealed } => match cluster.read_order(from, &sealed)? {
-                Order::ReadDecision { id, read, .. } => (id, read),
-                Order::EraseUnit { .. }
-                | Order::ExportExperiment { .. }
-                | Order::ReadBacktests { .. } => {
-                    return Err(invalid_proof("the order is not one to read"));
-                }
-            },
-            Self::ReadUnsigned { id, read } => (id, read),
+        let Order::ReadDecision { id, read, .. } = cluster.read_order(from, &self.sealed)? else {
+            return Err(invalid_proof("the order is not one to read"));
         };
+
         runtime.regions().check_record_receiver(&id, from).await?;
         cluster.read_for_peer(runtime, &id, read).await
     }

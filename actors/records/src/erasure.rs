@@ -8,8 +8,8 @@ use crate::Records;
 /// An erasure for this node to perform.
 pub(crate) struct Erasure {
     pub(crate) unit: String,
-    /// Time of the order, or `None` for orders from before they had a time.
-    pub(crate) issued_ms: Option<i64>,
+    /// Time of the order.
+    pub(crate) issued_ms: i64,
 }
 
 impl Erasure {
@@ -22,6 +22,6 @@ impl Erasure {
         cluster: &Records,
         runtime: &Handle,
     ) -> Result<bool, RuntimeError> {
-        cluster.erase_with_notes(runtime, (&self.unit, self.issued_ms.map(TimestampMs))).await
+        cluster.erase_with_notes(runtime, (&self.unit, Some(TimestampMs(self.issued_ms)))).await
     }
 }

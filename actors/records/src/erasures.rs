@@ -12,7 +12,7 @@ use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::keys::Caller;
 use verdict_cluster::order_format::Order;
 use verdict_cluster::orders::{invalid_proof, with_local_times};
-use verdict_cluster::topic::{Senders, TOPICS_VERSION, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_cluster::{ClusterError, holds};
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::Log;
@@ -45,7 +45,7 @@ impl Records {
     /// Destroys a unit's key on every reachable node. For the others, a majority in each region
     /// stores the erasure, so that the loss of one node does not lose it.
     ///
-    /// Once erasures need proof, a voter signs the order before anything is erased.
+    /// A voter signs the order before anything is erased.
     ///
     /// # Errors
     /// The person may not erase units, the unit has a hold, the journal failed, or too few members know
@@ -58,22 +58,16 @@ impl Records {
     ) -> Result<ErasureResult, ClusterError> {
         holds::check_erasure(runtime, unit).await?;
         self.check_legal_retention(runtime, unit).await?;
-        let order = if self.log().needs_proof() {
-            let order = Order::EraseUnit { unit: unit.to_owned(), issued_ms: 0 };
-            Some(self.request_signature(with_local_times(runtime, order), caller.proof()).await?)
-        } else {
-            None
-        };
+        let order = Order::EraseUnit { unit: unit.to_owned(), issued_ms: 0 };
+        let sealed =
+            self.request_signature(with_local_times(runtime, order), caller.proof()).await?;
         // The entry comes first, because an erasure that fails half-way has still destroyed keys.
         let subject = format!("unit/{}", holds::unit_hash(runtime, unit).unwrap_or_default());
         record_access(Some(self), runtime, caller, Access::Erasure { subject }).await?;
         let found_here = self.erase_with_notes(runtime, (unit, None)).await?;
         let placement = self.placement();
         let owners = placement.owners_of_unit(unit);
-        let request = match &order {
-            Some(sealed) => ErasureRequest::Erase { sealed: sealed.clone() },
-            None => ErasureRequest::EraseUnsigned { unit: unit.to_owned() },
-        };
+        let request = ErasureRequest::Erase { sealed: sealed.clone() };
         let others = owners.iter().copied().filter(|node_id| *node_id != self.node_id()).collect();
         let responses = self.erase_on_nodes(others, &request).await;
         let ErasureTally { found, reached, pending, failure, ahead } = responses;
@@ -89,7 +83,7 @@ impl Records {
         if result.pending.is_empty() {
             return Ok(result);
         }
-        let keepers = self.store_erasure(unit, order, &reached, &result.pending).await?;
+        let keepers = self.store_erasure(unit, sealed, &reached, &result.pending).await?;
         let short = placement.regions_without_majority(&keepers);
         let Some((region, count, members)) = short.first() else { return Ok(result) };
         let place =
@@ -132,21 +126,14 @@ impl Records {
     async fn store_erasure(
         &self,
         unit: &str,
-        order: Option<Vec<u8>>,
+        sealed: Vec<u8>,
         reached: &[u64],
         pending: &[u64],
     ) -> Result<Vec<u64>, ClusterError> {
-        let (entry, request) = match order {
-            Some(sealed) => (
-                OutboxEntry::order(unit.to_owned(), &sealed, self.erasure_time_ms(&sealed)),
-                ErasureRequest::Store { sealed, nodes: pending.to_vec() },
-            ),
-            None => (
-                OutboxEntry::Erasure(unit.to_owned()),
-                ErasureRequest::StoreUnsigned { unit: unit.to_owned(), nodes: pending.to_vec() },
-            ),
-        };
+        let entry = OutboxEntry::order(unit.to_owned(), &sealed, self.erasure_time_ms(&sealed));
         self.store_for(pending.to_vec(), vec![entry]).await?;
+
+        let request = ErasureRequest::Store { sealed, nodes: pending.to_vec() };
         let storing = join_all(reached.iter().map(|id| self.request(*id, &request))).await;
         let stored = reached.iter().zip(storing);
         let keepers = stored.filter(|(_, stored)| matches!(stored, Ok(ErasureResponse::Done)));
@@ -174,23 +161,6 @@ pub enum ErasureRequest {
         /// The number of the last received erasure, or 0 at first.
         after: u64,
     },
-    /// Destroys the key of a unit.
-    EraseUnsigned {
-        /// The unit.
-        unit: String,
-    },
-    /// Stores an erasure for nodes that are offline, and delivers it later.
-    StoreUnsigned {
-        /// The unit.
-        unit: String,
-        /// The offline nodes.
-        nodes: Vec<u64>,
-    },
-    /// Returns the erasures that the calling node has to perform.
-    PendingUnsigned {
-        /// The number of the last received erasure, or 0 at first.
-        after: u64,
-    },
 }
 
 /// The responses of the topic `erasures`.
@@ -205,24 +175,15 @@ pub enum ErasureResponse {
     },
     /// Signed erasures, with increasing numbers.
     Orders(Vec<(u64, Vec<u8>)>),
-    /// Units to erase, with increasing numbers.
-    Erasures(Vec<(u64, String)>),
 }
 
 impl Topic for ErasureRequest {
     type Feature = Records;
     const NAME: &'static str = "erasures";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = TOPICS_VERSION;
     type Response = ErasureResponse;
 
     fn senders(&self) -> Senders {
-        match self {
-            Self::Erase { .. } | Self::Store { .. } | Self::Pending { .. } => Senders::Members,
-            Self::EraseUnsigned { .. }
-            | Self::StoreUnsigned { .. }
-            | Self::PendingUnsigned { .. } => Senders::MembersUntilProofsApply,
-        }
+        Senders::Members
     }
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
@@ -236,7 +197,7 @@ impl Topic for ErasureRequest {
         match self {
             Self::Erase { sealed } => {
                 let (unit, issued_ms) = read_erasure(&sealed)?;
-                erase_for_peer(incoming, Erasure { unit, issued_ms: Some(issued_ms) }).await
+                erase_for_peer(incoming, Erasure { unit, issued_ms }).await
             }
             Self::Store { sealed, nodes } => {
                 let (unit, issued_ms) = read_erasure(&sealed)?;
@@ -245,15 +206,6 @@ impl Topic for ErasureRequest {
             }
             Self::Pending { after } => {
                 cluster.pending_orders(from, after).await.map(ErasureResponse::Orders)
-            }
-            Self::EraseUnsigned { unit } => {
-                erase_for_peer(incoming, Erasure { unit, issued_ms: None }).await
-            }
-            Self::StoreUnsigned { unit, nodes } => {
-                store_for_members(cluster, nodes, OutboxEntry::Erasure(unit)).await
-            }
-            Self::PendingUnsigned { after } => {
-                cluster.pending_erasures(from, after).await.map(ErasureResponse::Erasures)
             }
         }
     }
@@ -269,16 +221,14 @@ async fn erase_for_peer(
     // If this node's clock is ahead, the unit's key may only seem to be newer than the order.
     // A key that was found in another journal says nothing about this one.
     let is_trusted = was_trusted && incoming.cluster.log().trusts_clock();
-    let is_doubtful = erasure.issued_ms.is_some() && !is_trusted;
-    if is_doubtful && (!found || incoming.runtime.outcomes().has_unit(&erasure.unit).await?) {
+    if !is_trusted && (!found || incoming.runtime.outcomes().has_unit(&erasure.unit).await?) {
         let detail = "the clock of this node is in doubt: it erases the unit once it is not";
         return Err(ClusterError::new(Code::ClockDoubtful, detail, true));
     }
 
     // This node cannot tell an order from a slow clock from a replayed one, so only a new order helps.
     let outcomes = incoming.runtime.outcomes();
-    if let Some(issued_ms) = erasure.issued_ms
-        && outcomes.has_later_erasure(&erasure.unit, TimestampMs(issued_ms))
+    if outcomes.has_later_erasure(&erasure.unit, TimestampMs(erasure.issued_ms))
         && outcomes.has_unit(&erasure.unit).await?
     {
         let detail = "the order is older than the last erasure of its unit";

@@ -10,8 +10,8 @@ use futures::future::join_all;
 use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
-use verdict_cluster::journals::{Source, Sources, listings};
-use verdict_journal::{Cursor, JournalRole, Place, Progress};
+use verdict_cluster::journals::{Source, Sources, sources};
+use verdict_journal::{Cursor, JournalRole, Progress};
 
 use crate::Records;
 use crate::handle::Agent;
@@ -44,11 +44,8 @@ pub type Cursors = BTreeMap<u64, Cursor>;
 /// The journals that followers can read at one moment.
 #[derive(Default)]
 pub struct Readable {
-    /// Each source, with the end that its member has listed.
-    pub(crate) sources: Vec<(Source, Place)>,
+    pub(crate) sources: Vec<Source>,
     uncovered: Vec<u64>,
-    /// Whether all members know cursors. Otherwise followers send and keep only places.
-    pub has_cursors: bool,
     /// Whether a journal waits for a repair, which may add items behind a cursor.
     pub is_repairing: bool,
 }
@@ -76,14 +73,14 @@ impl Readable {
         F: Future<Output = Result<(T, Progress), ClusterError>>,
     {
         let mut asking = Vec::new();
-        for (source, _) in &self.sources {
+        for source in &self.sources {
             asking.push(ask(*source, cursors.get(&source.journal.0).copied()));
         }
         let responses = join_all(asking).await;
         let silent = self.uncovered.clone();
         let mut round = Round { pages: Vec::new(), more: false, has_gap: false, silent };
-        for ((source, end), response) in self.sources.iter().zip(responses) {
-            let (page, mut progress) = match response {
+        for (source, response) in self.sources.iter().zip(responses) {
+            let (page, progress) = match response {
                 Ok(response) => response,
                 Err(error) => {
                     tracing::debug!(journal = %source.journal, %error, "a follower waits");
@@ -91,14 +88,6 @@ impl Readable {
                     continue;
                 }
             };
-            if !self.has_cursors {
-                let mut place = progress.next.to_place();
-                // An older program reads a copy up to a segment that its owner has not begun.
-                if source.role == JournalRole::Copy && place > *end {
-                    (place, progress.more) = (*end, false);
-                }
-                progress.next = Cursor::at(place);
-            }
             cursors.insert(source.journal.0, progress.next);
             round.pages.push((source.journal.0, page));
             round.more |= progress.more;
@@ -111,20 +100,13 @@ impl Readable {
 impl Records {
     /// Finds the place at which followers read each journal.
     pub async fn readable_journals(&self, runtime: &Handle) -> Readable {
-        let has_cursors = self.names_losses();
-        let listings = listings(Some(self), runtime).await;
-        let Sources { found, mut uncovered, .. } = Sources::of(&listings);
-        let with_end = |source: Source| {
-            let listed = &listings.get(&source.member)?.as_ref()?.journals;
-            Some((source, listed.iter().find(|it| it.id == source.journal)?.end))
-        };
+        let Sources { found, mut uncovered, .. } = sources(Some(self), runtime).await;
         let is_owned = |source: &Source| source.role != JournalRole::Copy;
         let is_repairing = found.iter().any(|it| is_owned(it) && !it.is_complete);
         uncovered.retain(|member| !found.iter().any(|it| is_owned(it) && it.owner == *member));
         // A copy that still gets its older records would move the cursor past them.
         let whole = found.into_iter().filter(|it| it.is_complete || is_owned(it));
-        let sources = whole.filter_map(with_end).collect();
-        Readable { sources, uncovered, has_cursors, is_repairing }
+        Readable { sources: whole.collect(), uncovered, is_repairing }
     }
 
     /// Notes that a follower begins work. Its lag grows until [`Self::note_current`].
@@ -167,24 +149,5 @@ impl Duty for WatchFollowers {
             agent.runtime.journals().set_trouble(alert, is_behind.then(|| text.to_owned()));
         }
         Ok(if lags.is_empty() { Next::Change } else { Next::Period })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use verdict_journal::JournalId;
-
-    use super::*;
-
-    #[test]
-    fn the_place_from_an_older_program_ends_with_the_copy() {
-        let (journal, role, end) = (JournalId(7), JournalRole::Copy, Place::new(4, 900));
-        let source = Source { journal, member: 1, role, owner: 7, is_complete: true };
-        let readable = Readable { sources: vec![(source, end)], ..Readable::default() };
-        let beyond = Progress { next: Cursor::at(Place::new(5, 24)), ..Progress::default() };
-        let mut cursors = Cursors::new();
-        let reading = readable.read(&mut cursors, |_, _| std::future::ready(Ok(((), beyond))));
-        assert_eq!(futures::FutureExt::now_or_never(reading).unwrap().pages, [(7, ())]);
-        assert_eq!(cursors[&7], Cursor::at(end));
     }
 }

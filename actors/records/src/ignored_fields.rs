@@ -9,8 +9,7 @@ use verdict_actors::Handle;
 use verdict_alerts::{Alert, AlertSeverity};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
-use verdict_consensus::APPLICATIONS_SINCE;
+use verdict_cluster::topic::{Senders, Topic};
 
 use crate::Records;
 use crate::handle::{Agent, Incoming, Leader};
@@ -21,13 +20,9 @@ pub(crate) enum IgnoredFieldsRequest {
     Recent,
 }
 
-impl OlderForm for IgnoredFieldsRequest {}
-
 impl Topic for IgnoredFieldsRequest {
     type Feature = Records;
     const NAME: &'static str = "ignored_fields";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = APPLICATIONS_SINCE;
     type Response = Vec<(String, String)>;
 
     fn senders(&self) -> Senders {

@@ -5,11 +5,11 @@ use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
 use verdict_cluster::journals::sources;
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_cluster::topic::{Incoming, OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Incoming, Senders, Topic};
 use verdict_config::definition::FlowDefinition;
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, ObjectKind, TimestampMs};
-use verdict_consensus::{APPLICATIONS_SINCE, Log};
+use verdict_consensus::Log;
 use verdict_experiments::event::UnitId;
 use verdict_supervision::clock;
 
@@ -19,13 +19,9 @@ use crate::Records;
 #[derive(Serialize, Deserialize)]
 pub(crate) struct LastDecided(String, UnitId);
 
-impl OlderForm for LastDecided {}
-
 impl Topic for LastDecided {
     type Feature = Records;
     const NAME: &'static str = "last_decided";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = APPLICATIONS_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = Option<TimestampMs>;
 

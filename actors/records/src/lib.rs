@@ -12,9 +12,9 @@ pub mod followers;
 mod handle;
 mod ignored_fields;
 mod lags;
-mod legacy;
 mod legal_retention;
 pub mod losses;
+mod migrations;
 pub mod outbox;
 pub mod outcomes;
 mod protection;
@@ -71,11 +71,9 @@ pub const TABLES: Tables<Records> = Tables {
         row::<redelivery::RedeliveryRequest>(),
         row::<outcomes::OutcomeRequest>(),
         row::<protection::ProtectionRequest>(),
-        row::<search::FateRequest>(),
         row::<search::SearchRequest>(),
-        row::<streams::CursorRequest>(),
         row::<streams::StreamRequest>(),
         row::<units::UnitRequest>(),
     ],
-    older: Some(|incoming, request| Box::pin(legacy::serve(incoming, request))),
+    older: None,
 };

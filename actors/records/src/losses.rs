@@ -19,16 +19,16 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::journals::{Listings, Sources};
 use verdict_cluster::keys::Caller;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::{Code, TimestampMs};
-use verdict_consensus::{FATES_SINCE, Log, NAMED_LOSSES_SINCE, ProposeError};
+use verdict_consensus::{Log, ProposeError};
 use verdict_journal::JournalId;
 use verdict_supervision::clock::now;
 
 use crate::Records;
 use crate::handle::Incoming;
-pub use ledger::Loss;
-use ledger::{CHECKPOINT, COUNTS, Ledger};
+use ledger::{CHECKPOINT, Entry, Ledger};
+pub use ledger::{Loss, LossKind};
 pub use windows::mark_windows_at_start;
 
 const ALERT_SCOPE: &str = "losses";
@@ -44,13 +44,9 @@ pub(crate) enum LossRequest {
     Accept { ids: Vec<String>, by: String },
 }
 
-impl OlderForm for LossRequest {}
-
 impl Topic for LossRequest {
     type Feature = Records;
     const NAME: &'static str = "losses";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = NAMED_LOSSES_SINCE;
     type Response = LossList;
 
     fn senders(&self) -> Senders {
@@ -68,13 +64,6 @@ impl Topic for LossRequest {
 
 impl LossRequest {
     async fn send(self, cluster: &Records) -> Result<LossList, ClusterError> {
-        if !cluster.names_losses() {
-            let detail = format!(
-                "the list of losses needs version {NAMED_LOSSES_SINCE} of the cluster: upgrade every \
-                 node, and release the version if it is held"
-            );
-            return Err(ClusterError::new(Code::RouteNotFound, detail, false));
-        }
         match cluster.log().leader() {
             Some(leader) if leader == cluster.node_id() => self.serve(cluster).await,
             Some(leader) => cluster.request(leader, &self).await,
@@ -98,12 +87,6 @@ impl LossRequest {
 }
 
 impl Records {
-    /// Returns whether the cluster's version has the list of losses.
-    #[must_use]
-    pub fn names_losses(&self) -> bool {
-        self.log().command_version() >= NAMED_LOSSES_SINCE
-    }
-
     pub(crate) fn ledger(&self) -> Ledger {
         Ledger::read(&self.log().checkpoints())
     }
@@ -111,7 +94,7 @@ impl Records {
     /// Adds a loss to the list. For one that is listed, it sends nothing, so a duty may repeat the call.
     ///
     /// # Errors
-    /// There is no leader, or the cluster's version has no list. The caller tries again later.
+    /// There is no leader. The caller tries again later.
     pub async fn report_loss(&self, loss: Loss) -> Result<(), ClusterError> {
         if self.ledger().has(&loss) {
             return Ok(());
@@ -129,9 +112,9 @@ impl Records {
     /// Returns the losses of records as this node has them.
     #[must_use]
     pub fn list_losses(&self) -> LossList {
-        let mut list = self.list_all_losses();
-        list.losses.retain(|loss| !loss.part.starts_with(COUNTS));
-        list
+        let ledger = self.ledger();
+        let entries = ledger.entries.iter().filter(|entry| entry.loss.kind.is_of_records());
+        LossList { losses: entries.map(|entry| self.describe_loss(entry)).collect() }
     }
 
     /// Returns the losses of records and of window counts.
@@ -141,15 +124,18 @@ impl Records {
     }
 
     fn describe_losses(&self, ledger: &Ledger) -> LossList {
-        let mut list = ledger.list();
+        LossList { losses: ledger.entries.iter().map(|entry| self.describe_loss(entry)).collect() }
+    }
 
-        for loss in list.losses.iter_mut().filter(|loss| loss.accepted_by.is_none()) {
-            let is_of_records = !loss.part.starts_with(COUNTS);
-            if self.has_valkey && is_of_records && self.log().is_removed(loss.node_id) {
-                loss.cause = format!("{}. {VALKEY_ADVICE}", loss.cause);
-            }
+    fn describe_loss(&self, entry: &Entry) -> LossReport {
+        let mut report = entry.report();
+        let may_be_in_valkey = self.has_valkey
+            && entry.loss.kind.is_of_records()
+            && self.log().is_removed(entry.loss.node);
+        if may_be_in_valkey && entry.is_open() {
+            report.cause = format!("{}. {VALKEY_ADVICE}", report.cause);
         }
-        list
+        report
     }
 
     /// Accepts losses for an operator, and enters each in the audit.
@@ -196,18 +182,13 @@ impl Records {
         listings: &Listings,
         removed: &[u64],
     ) -> Result<(), ClusterError> {
-        if !self.names_losses() {
-            return Ok(());
-        }
         let sources = Sources::of(listings);
         let found: BTreeSet<_> = sources.found.iter().map(|source| source.journal).collect();
         let change = |ledger: &mut Ledger| {
             ledger.note_journals(&found);
-            if self.log().command_version() >= FATES_SINCE {
-                // Both owners would also backfill each later window.
-                for loss in recovered::find_second_owners(listings, now()) {
-                    ledger.keep_open(loss, now());
-                }
+            // Both owners would also backfill each later window.
+            for loss in recovered::find_second_owners(listings, now()) {
+                ledger.keep_open(loss, now());
             }
             if sources.silent.is_empty() {
                 ledger.name_absent_journals(&found, now());

@@ -53,21 +53,6 @@ impl Records {
         put.map_err(|error| storage_error(&error))?.map_err(failed)
     }
 
-    /// Returns the units that a node must erase, from entries after the given number. Nodes from
-    /// before erasures were signed use this.
-    pub(crate) async fn pending_erasures(
-        &self,
-        node_id: u64,
-        after: u64,
-    ) -> Result<Vec<(u64, String)>, ClusterError> {
-        let unit = |entry| match entry {
-            OutboxEntry::Erasure(unit) | OutboxEntry::Order { unit, .. } => Some(unit),
-            OutboxEntry::Outcome(_) => None,
-        };
-        let entries = self.stored_erasures(node_id, after).await?.into_iter();
-        Ok(entries.filter_map(|(sequence, entry)| Some((sequence, unit(entry)?))).collect())
-    }
-
     /// Returns the signed erasures for a node, from entries after the given number.
     pub(crate) async fn pending_orders(
         &self,
@@ -252,28 +237,15 @@ async fn deliver_erasure(
     sequence: u64,
     entry: OutboxEntry,
 ) -> Result<(), ClusterError> {
-    let request = if cluster.log().needs_proof() {
-        let Some(sealed) =
-            cluster.signed_order(entry, cluster.outbox().arrived_at(node_id, sequence))
-        else {
-            // The erasure is from before erasures were signed, and the target accepts nothing
-            // unsigned from a learner. Most members have also stored the erasure.
-            tracing::error!(
-                node_id,
-                "an erasure is given up: no voter signed it; ask for it again"
-            );
-            return Ok(());
-        };
-        ErasureRequest::Erase { sealed }
-    } else {
-        match entry {
-            OutboxEntry::Erasure(unit) | OutboxEntry::Order { unit, .. } => {
-                ErasureRequest::EraseUnsigned { unit }
-            }
-            OutboxEntry::Outcome(_) => return Ok(()),
-        }
+    let arrived_at = cluster.outbox().arrived_at(node_id, sequence);
+    let Some(sealed) = cluster.signed_order(entry, arrived_at) else {
+        // The erasure is from before erasures were signed, and the target accepts nothing
+        // unsigned from a learner. Most members have also stored the erasure.
+        tracing::error!(node_id, "an erasure is given up: no voter signed it; ask for it again");
+        return Ok(());
     };
-    match cluster.request(node_id, &request).await? {
+
+    match cluster.request(node_id, &ErasureRequest::Erase { sealed }).await? {
         ErasureResponse::Erased { .. } => {
             metrics::counter!("verdict_outbox_delivered_total").increment(1);
             Ok(())
@@ -307,30 +279,18 @@ pub async fn fetch_erasures(cluster: &Records, runtime: &Handle) {
     cluster.allow_reads();
 }
 
-/// Fetches the units that another node has for this node to erase. Each has a voter's signature
-/// once all members support signed orders.
+/// Fetches the units that another node has for this node to erase. Each has a voter's signature.
 async fn request_erasures(
     cluster: &Records,
     node_id: u64,
     after: u64,
 ) -> Result<Vec<(u64, Erasure)>, ClusterError> {
-    if !cluster.log().needs_proof() {
-        return match cluster.request(node_id, &ErasureRequest::PendingUnsigned { after }).await? {
-            ErasureResponse::Erasures(units) => {
-                let erasure = |(sequence, unit)| (sequence, Erasure { unit, issued_ms: None });
-                Ok(units.into_iter().map(erasure).collect())
-            }
-            _ => Err(ClusterError::unexpected_response()),
-        };
-    }
     let response = cluster.request(node_id, &ErasureRequest::Pending { after }).await?;
     let ErasureResponse::Orders(orders) = response else {
         return Err(ClusterError::unexpected_response());
     };
     let unit = |(sequence, sealed): (u64, Vec<u8>)| match cluster.read_order(node_id, &sealed)? {
-        Order::EraseUnit { unit, issued_ms } => {
-            Ok((sequence, Erasure { unit, issued_ms: Some(issued_ms) }))
-        }
+        Order::EraseUnit { unit, issued_ms } => Ok((sequence, Erasure { unit, issued_ms })),
         Order::ReadDecision { .. }
         | Order::ExportExperiment { .. }
         | Order::ReadBacktests { .. } => Err(ClusterError::unexpected_response()),

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use verdict_actors::outbox::OutboxEntry;
 use verdict_actors::{Handle, NewOutcomeInput};
 use verdict_cluster::ClusterError;
-use verdict_cluster::topic::{Senders, TOPICS_VERSION, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::{Code, Faults};
 use verdict_journal::{JournalRole, OutcomeState};
 
@@ -184,8 +184,6 @@ impl Records {
         flows: Option<&[String]>,
         outcomes: Vec<NewOutcomeInput>,
     ) -> Result<Vec<OutcomeReceipt>, ClusterError> {
-        // Below this version, a member may run a program that cannot read the limit.
-        let flows = flows.filter(|_| self.log().needs_proof());
         if !self.outbox().waits_for(node_id) && !self.is_known_away(node_id).await {
             match self.send_outcomes(node_id, flows, &outcomes).await {
                 // The node may be stopping or its disk may be full, so delivery is tried again
@@ -252,10 +250,9 @@ pub enum OutcomeRequest {
         #[serde(with = "verdict_cluster::wire::as_json")]
         outcomes: Vec<NewOutcomeInput>,
     },
-    /// Records acknowledged outcomes in spite of the limits of rows. It follows a refusal for such
-    /// a limit, so no program from before experiments receives it.
+    /// Records acknowledged outcomes in spite of the limits of rows.
     RecordAcknowledged(#[serde(with = "verdict_cluster::wire::as_json")] Vec<NewOutcomeInput>),
-    /// Compares outcomes with a copy, and stores nothing. From cluster version 11 on.
+    /// Compares outcomes with a copy, and stores nothing.
     Check {
         /// The flows that the reporter's key is limited to.
         flows: Option<Vec<String>>,
@@ -263,7 +260,7 @@ pub enum OutcomeRequest {
         #[serde(with = "verdict_cluster::wire::as_json")]
         outcomes: Vec<NewOutcomeInput>,
     },
-    /// Stores outcomes in the called node's outbox, without receipts. From cluster version 11 on.
+    /// Stores outcomes in the called node's outbox, without receipts.
     Keep {
         /// The node for which they wait.
         node_id: u64,
@@ -285,8 +282,6 @@ impl OutcomeRequest {
 impl Topic for OutcomeRequest {
     type Feature = Records;
     const NAME: &'static str = "outcomes";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = TOPICS_VERSION;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = Vec<OutcomeReceipt>;
 

@@ -17,9 +17,9 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::journals::listings;
 use verdict_cluster::membership::forming::Obstacle;
 use verdict_cluster::membership::observation::tokens;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
-use verdict_consensus::{Log, NAMED_LOSSES_SINCE};
+use verdict_consensus::Log;
 use verdict_journal::{JournalRole, files};
 use verdict_supervision::spawn;
 
@@ -50,13 +50,9 @@ pub(crate) enum ProtectionRequest {
     CheckCopies,
 }
 
-impl OlderForm for ProtectionRequest {}
-
 impl Topic for ProtectionRequest {
     type Feature = Records;
     const NAME: &'static str = "protection";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = NAMED_LOSSES_SINCE;
     type Response = Vec<u64>;
 
     fn senders(&self) -> Senders {
@@ -117,7 +113,7 @@ impl Records {
             return;
         }
         let (mut survey, mut silent_since) = (Survey::default(), BTreeMap::new());
-        while self.names_losses() && self.member(node_id).is_ok() && self.member_ids().len() > 1 {
+        while self.member(node_id).is_ok() && self.member_ids().len() > 1 {
             let cause = if self.member(old).is_ok() {
                 format!("node {old} is still a member")
             } else {
@@ -192,9 +188,6 @@ impl Records {
         runtime: &Handle,
         member: u64,
     ) -> Result<(), ClusterError> {
-        if !self.names_losses() {
-            return Ok(());
-        }
         let (mut survey, started) = (Survey::default(), Instant::now());
         let result = loop {
             survey.update(listings(Some(self), runtime).await);

@@ -13,9 +13,8 @@ use verdict_actors::windows::peers::Retry;
 use verdict_actors::{DecisionResponse, Handle};
 use verdict_cluster::ClusterError;
 use verdict_cluster::reading::AskPart;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::definition::Outcome;
-use verdict_consensus::FATES_SINCE;
 
 use crate::Records;
 use crate::handle::Incoming;
@@ -33,13 +32,9 @@ pub(crate) struct FirstDecision {
     json: Vec<u8>,
 }
 
-impl OlderForm for RedeliveryRequest {}
-
 impl Topic for RedeliveryRequest {
     type Feature = Records;
     const NAME: &'static str = "redelivery";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = FATES_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = Vec<FirstDecision>;
 

@@ -8,8 +8,7 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use verdict_actors::backtests::Grant;
-use verdict_actors::journals::JOURNALS_SINCE;
-use verdict_actors::search::{Counts, FateCounts, FateFilter, Lines, Reader, Search, View};
+use verdict_actors::search::{Counts, Lines, Reader, Search, View};
 use verdict_actors::{Handle, RuntimeError};
 use verdict_api::SearchScope;
 use verdict_cluster::journals::{Source, Sources, sources};
@@ -20,7 +19,6 @@ use verdict_cluster::reading::open_journal;
 use verdict_cluster::topic::{Senders, Topic};
 use verdict_cluster::{ClusterError, Feature};
 use verdict_config::Code;
-use verdict_consensus::{FATES_SINCE, Log};
 use verdict_journal::Rank;
 
 use crate::Records;
@@ -252,9 +250,8 @@ impl<'a> Searcher<'a> {
         question: Question,
     ) -> Result<SearchResponse, ClusterError> {
         if let Some(cluster) = self.cluster.filter(|own| own.node_id() != source.member) {
-            let question = question.within(search.query.amounts);
             let request = SearchRequest { sealed: self.sealed.clone()?, search, question };
-            return ask_member(cluster, source, request).await;
+            return cluster.request_at(source, &request).await;
         }
         let runtime =
             open_journal(self.cluster.map(Feature::cluster), self.runtime, source.journal).await?;
@@ -273,67 +270,25 @@ impl<'a> Searcher<'a> {
     }
 }
 
-/// An older member cannot apply a filter by fate. It fails, and so counts as missing.
-async fn ask_member(
-    cluster: &Records,
-    source: Source,
-    request: SearchRequest,
-) -> Result<SearchResponse, ClusterError> {
-    let filter = request.search.fate;
-    if filter == FateFilter::default() && cluster.log().command_version() < FATES_SINCE {
-        return cluster.request_at(source, &request).await;
-    }
-
-    let (mut response, fates) =
-        cluster.request_at(source, &FateRequest { request, filter }).await?;
-    response.counts.fates = fates;
-    Ok(response)
-}
-
 #[derive(Clone, Copy, Serialize, Deserialize)]
 enum Question {
     Page(View),
-    Counts {
-        interval_ms: i64,
-        end: u64,
-    },
-    /// The same within amounts. An older member fails, and so counts as missing.
-    PageWithin(View, [i64; 2]),
-    CountsWithin {
-        interval_ms: i64,
-        end: u64,
-        amounts: [i64; 2],
-    },
+    Counts { interval_ms: i64, end: u64 },
 }
 
 impl Question {
-    const fn within(self, amounts: Option<[i64; 2]>) -> Self {
-        match (self, amounts) {
-            (Self::Page(view), Some(amounts)) => Self::PageWithin(view, amounts),
-            (Self::Counts { interval_ms, end }, Some(amounts)) => {
-                Self::CountsWithin { interval_ms, end, amounts }
-            }
-            _ => self,
-        }
-    }
-
     async fn answer(
         self,
         runtime: &Handle,
-        mut search: Search,
+        search: Search,
         grant: Grant,
         region: Option<String>,
     ) -> Result<SearchResponse, ClusterError> {
         let reader = Reader { flows: grant.flows, sees_sensitive: grant.sees_sensitive, region };
         let (records, mut response) = (runtime.records(), SearchResponse::default());
-        if let Self::PageWithin(_, amounts) | Self::CountsWithin { amounts, .. } = self {
-            search.query.amounts = Some(amounts);
-        }
         match self {
-            Self::Page(view) | Self::PageWithin(view, _) => {
-                response.page = records.page(search, reader, view).await?
-            }
-            Self::Counts { interval_ms, end } | Self::CountsWithin { interval_ms, end, .. } => {
+            Self::Page(view) => response.page = records.page(search, reader, view).await?,
+            Self::Counts { interval_ms, end } => {
                 response.counts = records.count(search, reader, interval_ms, end).await?;
             }
         }
@@ -359,8 +314,6 @@ pub(crate) struct SearchResponse {
 impl Topic for SearchRequest {
     type Feature = Records;
     const NAME: &'static str = "search";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = JOURNALS_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = SearchResponse;
 
@@ -375,33 +328,5 @@ impl Topic for SearchRequest {
             runtime.regions().check_flow_receiver(flow, from)?;
         }
         self.question.answer(runtime, self.search, grant, cluster.foreign_region(from)).await
-    }
-}
-
-/// The second version of the topic. It adds the filters and the counts by fate.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct FateRequest {
-    request: SearchRequest,
-    filter: FateFilter,
-}
-
-impl Topic for FateRequest {
-    type Feature = Records;
-    const NAME: &'static str = SearchRequest::NAME;
-    const VERSION: u16 = 2;
-    const SINCE: u16 = FATES_SINCE;
-    const FOR_ANY_JOURNAL: bool = true;
-    type Response = (SearchResponse, FateCounts);
-
-    fn senders(&self) -> Senders {
-        Senders::Members
-    }
-
-    async fn handle(mut self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
-        self.request.search.fate = self.filter;
-        let mut response = self.request.handle(incoming).await?;
-
-        let fates = std::mem::take(&mut response.counts.fates);
-        Ok((response, fates))
     }
 }

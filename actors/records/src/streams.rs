@@ -15,9 +15,7 @@ use verdict_cluster::keys::Caller;
 use verdict_cluster::reading::open_journal;
 use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
-use verdict_consensus::NAMED_LOSSES_SINCE;
-use verdict_consensus::guards::PEOPLE_SINCE;
-use verdict_journal::{Cursor, Place, Progress, SearchQuery};
+use verdict_journal::{Cursor, Progress, SearchQuery};
 
 use crate::Records;
 use crate::followers::Cursors;
@@ -70,51 +68,26 @@ impl Token {
 pub(crate) struct StreamRequest {
     sealed: Vec<u8>,
     kind: StreamKind,
-    from: Place,
+    from: Cursor,
     query: SearchQuery,
 }
 
-/// The same from a cursor. The response has the next one.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct CursorRequest(StreamRequest, Cursor);
-
-impl CursorRequest {
+impl StreamRequest {
     async fn answer(
         self,
         runtime: &Handle,
         grant: Grant,
         region: Option<String>,
-    ) -> Result<(Followed, Cursor), ClusterError> {
-        let Self(StreamRequest { kind, query, .. }, from) = self;
+    ) -> Result<Followed, ClusterError> {
+        let Self { kind, from, query, .. } = self;
         let reader = Reader { flows: grant.flows, sees_sensitive: grant.sees_sensitive, region };
         Ok(runtime.records().follow((kind, from), query, reader).await?)
-    }
-}
-
-impl Topic for CursorRequest {
-    type Feature = Records;
-    const NAME: &'static str = "streams";
-    const VERSION: u16 = 2;
-    const SINCE: u16 = NAMED_LOSSES_SINCE;
-    const FOR_ANY_JOURNAL: bool = true;
-    type Response = (Followed, Cursor);
-
-    fn senders(&self) -> Senders {
-        Senders::Members
-    }
-
-    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
-        let Incoming { from, cluster, runtime } = incoming;
-        let grant = cluster.read_grant(from, &self.0.sealed)?;
-        self.answer(runtime, grant, cluster.foreign_region(from)).await
     }
 }
 
 impl Topic for StreamRequest {
     type Feature = Records;
     const NAME: &'static str = "streams";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = PEOPLE_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = Followed;
 
@@ -123,8 +96,9 @@ impl Topic for StreamRequest {
     }
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Followed, ClusterError> {
-        let from = Cursor::at(self.from);
-        Ok(CursorRequest(self, from).handle(incoming).await?.0)
+        let Incoming { from, cluster, runtime } = incoming;
+        let grant = cluster.read_grant(from, &self.sealed)?;
+        self.answer(runtime, grant, cluster.foreign_region(from)).await
     }
 }
 
@@ -154,18 +128,16 @@ impl Records {
         token.loss_ms = token.loss_ms.max(loss_ms);
 
         let journals = self.readable_journals(runtime).await;
-        let sealed = match journals.sources.iter().any(|it| it.0.member != self.node_id()) {
+        let sealed = match journals.sources.iter().any(|it| it.member != self.node_id()) {
             true => self.order_records(runtime, caller).await?,
             false => Vec::new(),
         };
         let limit = (limit.unwrap_or(100) as usize).div_ceil(journals.sources.len().max(1));
-        let has_cursors = journals.has_cursors;
         let ask = |source: Source, from: Option<Cursor>| {
             let from = from.unwrap_or(if is_now { Cursor::END } else { Cursor::default() });
             let query = SearchQuery { flow: flow.clone(), limit, ..SearchQuery::default() };
-            let older =
-                StreamRequest { sealed: sealed.clone(), kind, from: from.to_place(), query };
-            self.read_page(runtime, caller, (source, has_cursors), CursorRequest(older, from))
+            let request = StreamRequest { sealed: sealed.clone(), kind, from, query };
+            self.read_page(runtime, caller, source, request)
         };
         let round = journals.read(&mut token.cursors, ask).await;
         if let Some(node) = round.silent.first().filter(|_| is_now || token.cursors.is_empty()) {
@@ -190,26 +162,24 @@ impl Records {
         &self,
         runtime: &Handle,
         caller: &Caller,
-        (source, has_cursors): (Source, bool),
-        request: CursorRequest,
+        source: Source,
+        request: StreamRequest,
     ) -> Result<(Followed, Progress), ClusterError> {
-        let (page, next) = if source.member == self.node_id() {
+        let page = if source.member == self.node_id() {
             let opened = open_journal(Some(self), runtime, source.journal).await?;
             request.answer(&opened, caller.grant(), None).await?
-        } else if has_cursors {
-            self.request_at(source, &request).await?
         } else {
-            let page = self.request_at(source, &request.0).await?;
-            let next = Cursor::at(page.next);
-            (page, next)
+            self.request_at(source, &request).await?
         };
-        let progress = Progress { next, more: page.more, has_gap: page.has_gap };
+        let progress = Progress { next: page.next, more: page.more, has_gap: page.has_gap };
         Ok((page, progress))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use verdict_journal::Place;
+
     use super::*;
 
     #[test]

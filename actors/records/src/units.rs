@@ -10,7 +10,6 @@ use std::collections::BTreeSet;
 use futures::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use verdict_actors::backtests::Grant;
-use verdict_actors::journals::JOURNALS_SINCE;
 use verdict_actors::{Handle, RuntimeError};
 use verdict_api::{SharedValue, UNIT_RECORDS_MAX, UnitView};
 use verdict_cluster::journals::{Source, Sources, sources};
@@ -60,8 +59,6 @@ pub(crate) struct UnitResponse {
 impl Topic for UnitRequest {
     type Feature = Records;
     const NAME: &'static str = "units";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = JOURNALS_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = UnitResponse;
 

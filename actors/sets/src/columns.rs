@@ -121,8 +121,7 @@ impl Columns {
             matches!(read.result, FieldType::Int | FieldType::Decimal | FieldType::Float);
         if !is_number || read.counts_labels() || read.counted_flow(flow.name()) != &**flow.name() {
             return Err(SetError::invalid(format!(
-                "{name} is no number, or counts labels or another flow: upgrade every node, and \
-                 start a new job"
+                "{name} is no number, or counts labels or another flow: start a new job"
             )));
         }
         self.revealed.extend(flow.window_fields(read).into_iter().map(str::to_owned));

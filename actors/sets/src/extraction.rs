@@ -13,7 +13,6 @@ use verdict_actors::job_access::{ImportedRow, JobAccess, import_flow, record_err
 use verdict_actors::labels::{OutcomeReader, Outcomes, Reading, Standing, Subject, Truth};
 use verdict_config::definition::{LabelValue, Outcome, Quarantine, SetLabel, SetQuery};
 use verdict_config::{Code, TimestampMs};
-use verdict_consensus::FATES_SINCE;
 use verdict_decisions::accuracy::AccuracyReport;
 use verdict_decisions::{DecideRequest, DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
@@ -77,7 +76,9 @@ pub(super) fn read_page(
         query,
         naming,
         label: Label::new(&naming.definition),
-        unit_key: unit_key.ok_or_else(|| SetError::invalid("upgrade every node first"))?,
+        unit_key: unit_key.ok_or_else(|| {
+            SetError::invalid("the cluster has no key for units yet: wait for a leader")
+        })?,
         money: MoneyField::of(columns.flow.definition()),
         cutoffs: Cutoffs::by_time(None),
         columns,
@@ -104,7 +105,7 @@ pub(super) fn read_page(
         }
     };
 
-    if reader.unenforced > 0 && access.log().catalogue().version() >= FATES_SINCE {
+    if reader.unenforced > 0 {
         page.left_out.insert(LeftOut::UnenforcedDecline, reader.unenforced);
     }
     Ok(page)

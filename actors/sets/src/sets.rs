@@ -91,7 +91,7 @@ impl<'a> TrainingSets<'a> {
         self.access.journal().derive_key("learning checkpoint", job_id)
     }
 
-    /// Returns the hash of a unit as rows have it; `None` below version 7 of the cluster.
+    /// Returns the hash of a unit as rows have it; `None` until the cluster has its key for units.
     #[must_use]
     pub fn unit_hash(self, unit: &str) -> Option<u128> {
         self.handle.experiments().unit_id(unit).map(|id| u128::from_le_bytes(id.0))

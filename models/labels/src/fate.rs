@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::definition::{LabelValue, Outcome};
 
 /// Everything that determines the fate of one decision.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
     /// The outcome in the response. For an imported payment, the outcome in its file.
     pub outcome: Outcome,

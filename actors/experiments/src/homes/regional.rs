@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
-use verdict_consensus::{NodeId, REGIONS_SINCE};
+use verdict_consensus::NodeId;
 
 use super::requests::{RowRequest, RowResponse};
 use crate::Experiments;
@@ -25,13 +25,9 @@ pub(crate) struct RegionalRequest {
     pub(super) request: RowRequest,
 }
 
-impl OlderForm for RegionalRequest {}
-
 impl Topic for RegionalRequest {
     type Feature = Experiments;
     const NAME: &'static str = "regional_rows";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = REGIONS_SINCE;
     type Response = RowResponse;
 
     fn senders(&self) -> Senders {

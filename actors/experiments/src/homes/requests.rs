@@ -6,9 +6,9 @@ use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
-use verdict_consensus::{EXPERIMENTS_SINCE, NodeId};
+use verdict_consensus::NodeId;
 use verdict_experiments::event::{self, Event, EventKind};
 use verdict_experiments::summary::Summary;
 use verdict_experiments::table::Admission;
@@ -72,13 +72,9 @@ pub(crate) enum RowResponse {
     AtRisk(Option<String>),
 }
 
-impl OlderForm for RowRequest {}
-
 impl Topic for RowRequest {
     type Feature = Experiments;
     const NAME: &'static str = "rows";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = EXPERIMENTS_SINCE;
     type Response = RowResponse;
 
     fn senders(&self) -> Senders {

@@ -13,8 +13,7 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_cluster::journals::Source;
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
-use verdict_consensus::FATES_SINCE;
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_decisions::accuracy::{CheckedRow, FlowAccuracy};
 use verdict_journal::DecisionId;
 
@@ -35,13 +34,9 @@ type CheckedRows = BTreeMap<u128, Option<CheckedRow>>;
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SampleRequest(SampleQuery);
 
-impl OlderForm for SampleRequest {}
-
 impl Topic for SampleRequest {
     type Feature = People;
     const NAME: &'static str = "accuracy";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = FATES_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = Vec<(u128, Option<CheckedRow>)>;
 

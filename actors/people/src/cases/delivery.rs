@@ -21,7 +21,7 @@ use verdict_config::definition::{
 use verdict_config::settings::WebhookEvent;
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, ObjectKind, TimestampMs};
-use verdict_consensus::{Author, Change, ChangeSet, ContentHash, FATES_SINCE, Log, PATCHES_SINCE};
+use verdict_consensus::{Author, Change, ChangeSet, ContentHash, Log};
 use verdict_journal::DecisionId;
 use verdict_outbound::RetryPauses;
 use verdict_records::outcomes::is_refusal;
@@ -463,8 +463,7 @@ async fn extend_list(
         let question = |id| Question::ListEntries(id, fields.to_vec(), key.clone());
         let entries: Vec<Vec<String>> = ask_about(cluster, runtime, ids, question).await?;
         // Units can share these values, so each entry names its own.
-        let unit = case.unit_hash.as_deref().filter(|_| catalogue.version() >= FATES_SINCE);
-        let unit = unit.map(|unit| (case.flow.as_str(), unit));
+        let unit = case.unit_hash.as_deref().map(|unit| (case.flow.as_str(), unit));
         values.extend(entries.into_iter().flatten().map(|value| (value, case, until, unit)));
     }
     let present = list.entries.with_values(&values.iter().map(|it| it.0.as_str()).collect());
@@ -495,12 +494,7 @@ async fn extend_list(
     }
     patch.remove = find_expired(&list.entries, hashed().map(|(_, entry)| entry));
     let mut change = Change::patch(name, serde_json::to_vec(&patch).unwrap_or_default());
-    if catalogue.version() < PATCHES_SINCE
-        && let Ok(delta) = patch.delta(&list.entries)
-    {
-        let whole = serde_json::to_vec(&list.patched(&delta).0).unwrap_or_default();
-        change = Change::put(ObjectKind::List, name, whole).expecting(revision);
-    } else if is_new_key || !patch.remove.is_empty() {
+    if is_new_key || !patch.remove.is_empty() {
         // Another change may bring a key, or renew an expired entry.
         change = change.expecting(revision);
     }

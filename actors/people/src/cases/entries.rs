@@ -7,7 +7,7 @@ use verdict_actors::aliases::UNIT;
 use verdict_api::{EntryRequest, FoundEntry};
 use verdict_cluster::ClusterError;
 use verdict_config::definition::{ListEntries, ListEntry};
-use verdict_config::{Code, EvaluationVersion, ObjectKind};
+use verdict_config::{Code, ObjectKind};
 use verdict_consensus::Log;
 use verdict_rules::lists::CodeList;
 
@@ -66,7 +66,6 @@ impl People {
         let is_hidden = field.sensitive || text != asked.value;
         let form = field.normalise.map(|form| form.evaluated_by(compiled.evaluation()));
         let text = form.map(|form| form.apply(&text)).unwrap_or(text);
-        let form = form.filter(|_| compiled.evaluation() >= EvaluationVersion::V5);
         let others = form.map(|form| form.other_spellings(&text)).unwrap_or_default();
         let catalogue = self.log().catalogue();
         let finding = compute(move || {

@@ -28,7 +28,7 @@ use verdict_cluster::duty::watch_step;
 use verdict_config::TimestampMs;
 use verdict_config::settings::WebhookEvent;
 use verdict_config::time::DAY_MS;
-use verdict_consensus::{APPLICATIONS_SINCE, Log};
+use verdict_consensus::Log;
 use verdict_outbound::RetryPauses;
 use verdict_supervision::clock;
 
@@ -176,11 +176,6 @@ impl Feeding<'_> {
             return Err(Failed("this node has not applied the feed yet".to_owned(), None));
         };
         self.trouble = feed.trouble;
-        if cluster.log().command_version() < APPLICATIONS_SINCE {
-            let cause =
-                format!("they need version {APPLICATIONS_SINCE} of the cluster: upgrade it");
-            return Err(Failed(cause, None));
-        }
         let batch = match self.ahead.clone().unwrap_or_else(|| feed.position.clone()) {
             Position::Opened(done) => cases::read_opened(self.target, &book, done).await?,
             Position::Resolved(done) => cases::read_resolved(self.target, &book, done).await?,

@@ -6,21 +6,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::future::{TryFutureExt, join_all};
+use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use verdict_actors::Handle;
-use verdict_actors::reviews::{RequestMark, Reviewable, Selected, Selection, Wanted, WantedPage};
+use verdict_actors::reviews::{RequestMark, Reviewable, Wanted, WantedPage};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_cluster::journals::{Source, sources};
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::definition::{FlowDefinition, QueueDefinition};
 use verdict_config::time::HOUR_MS;
 use verdict_config::{Code, ObjectId, ObjectKind};
-use verdict_consensus::guards::PEOPLE_SINCE;
-use verdict_consensus::{CHECKPOINTS_BYTES_MAX, Catalogue, FATES_SINCE, Log, NAMED_LOSSES_SINCE};
+use verdict_consensus::{CHECKPOINTS_BYTES_MAX, Catalogue};
 use verdict_journal::{Cursor, DecisionId, Progress};
 use verdict_records::followers::{CASES, Readable};
 use verdict_supervision::clock;
@@ -36,27 +35,27 @@ pub(super) const OPEN_BYTES_MAX: usize = CHECKPOINTS_BYTES_MAX / 2;
 /// The time after which a cursor is committed without a new case.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The leader's question to a journal. Its response has no input, so it needs no person's proof.
+/// The leader's question for decisions by their ids. The response has no input, so it needs no
+/// person's proof.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct SelectRequest(Selection);
+pub(crate) struct LookUpRequest {
+    ids: Vec<u128>,
+    list_key: Option<String>,
+}
 
-impl OlderForm for SelectRequest {}
-
-impl Topic for SelectRequest {
+impl Topic for LookUpRequest {
     type Feature = People;
-    const NAME: &'static str = "cases";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = PEOPLE_SINCE;
+    const NAME: &'static str = "case_decisions";
     const FOR_ANY_JOURNAL: bool = true;
-    type Response = Selected;
+    type Response = Vec<Reviewable>;
 
     fn senders(&self) -> Senders {
         Senders::Voters
     }
 
-    async fn handle(self, incoming: Incoming<'_>) -> Result<Selected, ClusterError> {
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
         check_started(incoming.cluster)?;
-        Ok(incoming.runtime.records().select(self.0).await?)
+        Ok(incoming.runtime.records().read_reviewable(self.ids, self.list_key).await?)
     }
 }
 
@@ -64,13 +63,9 @@ impl Topic for SelectRequest {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct FollowRequest(Wanted, Option<Cursor>);
 
-impl OlderForm for FollowRequest {}
-
 impl Topic for FollowRequest {
     type Feature = People;
     const NAME: &'static str = "cases";
-    const VERSION: u16 = 2;
-    const SINCE: u16 = NAMED_LOSSES_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = (WantedPage, Progress);
 
@@ -81,31 +76,6 @@ impl Topic for FollowRequest {
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
         check_started(incoming.cluster)?;
         Ok(incoming.runtime.records().follow_wanted(self.0, self.1).await?)
-    }
-}
-
-/// The same question. Its response also says which of the decisions are in the random sample.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct FollowWithSample(FollowRequest);
-
-impl OlderForm for FollowWithSample {}
-
-impl Topic for FollowWithSample {
-    type Feature = People;
-    const NAME: &'static str = "cases";
-    const VERSION: u16 = 3;
-    const SINCE: u16 = FATES_SINCE;
-    const FOR_ANY_JOURNAL: bool = true;
-    type Response = (WantedPage, Progress, Vec<bool>);
-
-    fn senders(&self) -> Senders {
-        Senders::Voters
-    }
-
-    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
-        let (page, progress) = self.0.handle(incoming).await?;
-        let are_sampled = page.found.iter().map(|decision| decision.is_sampled).collect();
-        Ok((page, progress, are_sampled))
     }
 }
 
@@ -136,8 +106,8 @@ pub(super) async fn look_up(
     list_key: Option<String>,
 ) -> Found {
     let ask = |source: Source, ids: Vec<u128>| {
-        let request = SelectRequest(Selection::Named { ids, list_key: list_key.clone() });
-        cluster.ask_part(runtime, Part::Other(source), request).map_ok(|page| page.found)
+        let request = LookUpRequest { ids, list_key: list_key.clone() };
+        cluster.ask_part(runtime, Part::Other(source), request)
     };
     look_up_by(cluster, runtime, ids, ask, |decision: &Reviewable| decision.id).await
 }
@@ -269,10 +239,7 @@ impl Taken {
     /// Adds a page. Its decisions before `skipped_before_ms` should have their cases already.
     fn add(&mut self, page: WantedPage, skipped_before_ms: Option<i64>) {
         self.skipped.extend(page.unreadable.into_iter().map(|id| (DecisionId(id), None)));
-        let mut requests = page.requests.into_iter();
-        for mut decision in page.found {
-            decision.is_new_hit = page.new_hits.contains(&decision.id);
-            decision.request = requests.next().flatten();
+        for decision in page.found {
             match skipped_before_ms.is_some_and(|it| DecisionId(decision.id).at().0 < it) {
                 true => self.skipped.push((DecisionId(decision.id), decision.request)),
                 false => self.found.push(decision),
@@ -294,33 +261,11 @@ struct Reading<'a> {
 }
 
 impl Reading<'_> {
-    async fn ask(
-        &self,
-        source: Source,
-        request: FollowRequest,
-    ) -> Result<(WantedPage, Progress), ClusterError> {
-        let (cluster, part) = (self.cluster, Part::Other(source));
-        if self.journals.has_cursors && cluster.log().command_version() >= FATES_SINCE {
-            let (mut page, progress, are_sampled) =
-                cluster.ask_part(self.runtime, part, FollowWithSample(request)).await?;
-            for (decision, is_sampled) in page.found.iter_mut().zip(are_sampled) {
-                decision.is_sampled = is_sampled;
-            }
-            return Ok((page, progress));
-        }
-        if self.journals.has_cursors {
-            return cluster.ask_part(self.runtime, part, request).await;
-        }
-        let older = SelectRequest(Selection::Following(request.0, request.1.map(Cursor::to_place)));
-        let Selected { found, next, more } = cluster.ask_part(self.runtime, part, older).await?;
-        let progress = Progress { next: Cursor::at(next), more, has_gap: false };
-        Ok((WantedPage { found, ..WantedPage::default() }, progress))
-    }
-
     /// Reads a page of a flow in each journal, and moves the cursors.
     async fn take(&self, wanted: &Wanted, intake: &mut Intake) -> Taken {
         let ask = |source: Source, from: Option<Cursor>| {
-            self.ask(source, FollowRequest(wanted.clone(), from))
+            let request = FollowRequest(wanted.clone(), from);
+            self.cluster.ask_part(self.runtime, Part::Other(source), request)
         };
         let mut taken = Taken::default();
         intake.follow_repairs(self.journals.is_repairing, clock::now());
@@ -340,18 +285,17 @@ impl Reading<'_> {
         if let Some(newest) = round.pages.iter().map(|(_, page)| page.expired_before_ms).max() {
             self.cluster.cases.expired_before.lock().insert(wanted.flow.clone(), newest);
         }
-        intake.places = intake.cursors.iter().map(|(id, it)| (*id, it.to_place())).collect();
         for (journal, page) in round.pages {
             // A cursor goes back if the older program had left it beyond the journal's end.
-            let place = intake.places.get(&journal);
-            let recount = intake.recount.as_ref().filter(|it| place <= it.ends.get(&journal));
+            let place = intake.cursors.get(&journal).map(|cursor| cursor.to_place());
+            let recount =
+                intake.recount.as_ref().filter(|it| place.as_ref() <= it.ends.get(&journal));
             taken.add(page, recount.map(|recount| recount.until_ms));
         }
         if let Some(recount) = &mut intake.recount {
             recount.is_current |= taken.left != Left::More;
         }
-        // Until every member runs this program, one may still skip decisions.
-        intake.recount.take_if(|_| self.journals.has_cursors && taken.left == Left::Nothing);
+        intake.recount.take_if(|_| taken.left == Left::Nothing);
         taken
     }
 }

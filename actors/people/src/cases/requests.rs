@@ -10,7 +10,7 @@ use verdict_cluster::ClusterError;
 use verdict_config::definition::{QueueDefinition, is_person_name};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::guards::check_listing;
-use verdict_consensus::{APPLICATIONS_SINCE, ContentHash, FATES_SINCE, Log};
+use verdict_consensus::{ContentHash, Log};
 use verdict_journal::DecisionId;
 use verdict_supervision::clock;
 
@@ -155,8 +155,6 @@ impl Asked<'_> {
 
     pub(crate) async fn assign_case(&self) -> Answer {
         let api::AssignRequest { to } = self.body()?;
-        // An older leader would drop the assignee.
-        self.cluster.require_version(APPLICATIONS_SINCE)?;
         if to.as_ref().is_some_and(|name| !is_person_name(name)) {
             let detail = "`to` is no name of 1 to 64 characters without a colon.";
             return Err(ClusterError::new(Code::InvalidValue, detail, false));
@@ -222,9 +220,6 @@ impl Asked<'_> {
 
     pub(crate) async fn open_cases(&self) -> Answer {
         let api::OpenCases { decision_ids, again } = self.body()?;
-        if again {
-            self.cluster.require_version(FATES_SINCE)?;
-        }
         if !(1..=IDS_MAX).contains(&decision_ids.len()) {
             let detail = format!("Send 1 to {IDS_MAX} decisions at once.");
             return Err(ClusterError::new(Code::LimitExceeded, detail, false));

@@ -28,11 +28,10 @@ use verdict_api::{UnitHit, UnitNotes};
 use verdict_cluster::ClusterError;
 use verdict_cluster::journals::Source;
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::TimestampMs;
 use verdict_config::definition::FlowReview;
 use verdict_config::schema::NEW_HIT;
-use verdict_consensus::APPLICATIONS_SINCE;
 use verdict_experiments::event::UnitId;
 use verdict_journal::DecisionId;
 
@@ -46,15 +45,11 @@ use crate::leader_calls::{parse, reply};
 pub(crate) enum Question {
     Scan(Scan),
     RecordedHits(u128),
-    /// The keys of the dismissals that were taken back since.
-    NewHits(u128, Vec<String>),
     /// The fields, and the key of the list.
     ListEntries(u128, Vec<String>, String),
     /// The cause.
     DecideAgain(u128, String),
     LetGo(Vec<u128>),
-    /// A scan for files. This and the later questions need cluster version 13.
-    ScanFiles(Scan),
     /// The flow and the unit.
     UnitRecords(String, UnitId),
     CurrentHits(u128),
@@ -64,16 +59,18 @@ pub(crate) enum Question {
     DecideForHit(u128),
 }
 
-impl OlderForm for Question {}
+/// The response to a [`Question`].
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Response {
+    Page(Sightings),
+    Json(String),
+}
 
 impl Topic for Question {
     type Feature = People;
     const NAME: &'static str = "screening";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = APPLICATIONS_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
-    /// The page of a scan, or the JSON for another question.
-    type Response = (Sightings, String);
+    type Response = Response;
 
     fn senders(&self) -> Senders {
         Senders::Voters
@@ -83,10 +80,9 @@ impl Topic for Question {
         check_started(incoming.cluster)?;
         let records = incoming.runtime.records();
         let json = match self {
-            Self::Scan(scan) => return Ok((records.scan_units(scan, false).await?, String::new())),
-            Self::ScanFiles(scan) => return with_fields(records.scan_units(scan, true).await?),
+            Self::Scan(scan) => return Ok(Response::Page(records.scan_units(scan).await?)),
             Self::UnitRecords(flow, unit) => {
-                return with_fields(records.unit_sightings(flow, unit).await?);
+                return Ok(Response::Page(records.unit_sightings(flow, unit).await?));
             }
             Self::CurrentHits(id) => reply(&records.current_hits(DecisionId(id)).await?),
             Self::Carrier(id, with_hits) => {
@@ -97,7 +93,6 @@ impl Topic for Question {
                 reply(&decided.map(|id| id.0))
             }
             Self::RecordedHits(id) => reply(&records.recorded_hits(DecisionId(id)).await?),
-            Self::NewHits(id, keys) => reply(&records.new_hits(DecisionId(id), keys).await?),
             Self::ListEntries(id, fields, key) => {
                 reply(&records.list_entries(DecisionId(id), fields, key).await?)
             }
@@ -107,7 +102,7 @@ impl Topic for Question {
             }
             Self::LetGo(ids) => reply(&records.let_go(ids).await?),
         };
-        Ok((Sightings::default(), json?))
+        json.map(Response::Json)
     }
 }
 
@@ -117,28 +112,22 @@ async fn ask<T: DeserializeOwned>(
     source: Source,
     question: Question,
 ) -> Result<T, ClusterError> {
-    parse(&cluster.ask_part(runtime, Part::Other(source), question).await?.1)
+    match cluster.ask_part(runtime, Part::Other(source), question).await? {
+        Response::Json(json) => parse(&json),
+        Response::Page(_) => Err(ClusterError::unexpected_response()),
+    }
 }
 
-fn with_fields(page: Sightings) -> Result<(Sightings, String), ClusterError> {
-    let fields: Vec<u64> = page.records.iter().map(|record| record.fields).collect();
-    Ok((page, reply(&fields)?))
-}
-
-/// Asks for a page of records, and puts their fields back.
 async fn ask_page(
     cluster: &People,
     runtime: &Handle,
     source: Source,
     question: Question,
 ) -> Result<Sightings, ClusterError> {
-    let (mut page, json) = cluster.ask_part(runtime, Part::Other(source), question).await?;
-    let fields: Vec<u64> = if json.is_empty() { Vec::new() } else { parse(&json)? };
-
-    for (position, record) in page.records.iter_mut().enumerate() {
-        record.fields = fields.get(position).copied().unwrap_or(0);
+    match cluster.ask_part(runtime, Part::Other(source), question).await? {
+        Response::Page(page) => Ok(page),
+        Response::Json(_) => Err(ClusterError::unexpected_response()),
     }
-    Ok(page)
 }
 
 /// Returns whether a reviewer or `review.idle` has ended the monitoring of a unit.

@@ -13,8 +13,7 @@ use serde::{Deserialize, Serialize};
 use verdict_actors::links::{LinkFields, LinkPage};
 use verdict_cluster::ClusterError;
 use verdict_cluster::journals::Sources;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
-use verdict_consensus::FATES_SINCE;
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_experiments::event::UnitId;
 use verdict_journal::Place;
 
@@ -32,13 +31,9 @@ pub(crate) enum LinkRequest {
     Scan { fields: LinkFields, entries: BTreeSet<String>, from: Place, revision: u64 },
 }
 
-impl OlderForm for LinkRequest {}
-
 impl Topic for LinkRequest {
     type Feature = People;
     const NAME: &'static str = "links";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = FATES_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = LinkPage;
 

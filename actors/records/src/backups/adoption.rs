@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use verdict_api::{AdoptedClusters, BackupAdoption, OtherCluster};
 use verdict_cluster::ClusterError;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
-use verdict_consensus::{FATES_SINCE, Log, ProposeError};
+use verdict_consensus::{Log, ProposeError};
 
 use super::others::describe_others;
 use super::ownership::{CHECKPOINT, Ownership};
@@ -26,13 +26,9 @@ const BUCKET_SILENCE: Duration = Duration::from_secs(45);
 #[derive(Serialize, Deserialize)]
 pub(crate) struct AdoptionRequest(Vec<String>);
 
-impl OlderForm for AdoptionRequest {}
-
 impl Topic for AdoptionRequest {
     type Feature = Records;
     const NAME: &'static str = "backup_adoption";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = FATES_SINCE;
     type Response = ();
 
     fn senders(&self) -> Senders {
@@ -115,12 +111,6 @@ impl Records {
         wanted: BackupAdoption,
     ) -> Result<AdoptedClusters, ClusterError> {
         self.backups.require_store()?;
-        if self.log().command_version() < FATES_SINCE {
-            let detail = format!(
-                "An adoption needs version {FATES_SINCE} of the cluster: finish the upgrade."
-            );
-            return Err(ClusterError::new(Code::RouteNotFound, detail, false));
-        }
         if wanted.cluster.as_deref().is_some_and(|id| self.ownership().owns(id)) {
             return Ok(AdoptedClusters { adopted: Vec::new() });
         }

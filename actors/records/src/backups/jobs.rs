@@ -5,12 +5,11 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
-use verdict_actors::journals::JOURNALS_SINCE;
 use verdict_api::{BackupCheck, BackupHealth, BackupJob, BackupList, BackupRequest, StoredBackup};
 use verdict_cluster::ClusterError;
 use verdict_cluster::audit::{Access, record_own_access};
 use verdict_cluster::duty::{Duty, DutyResult, LeaderDuty, Next};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
 use verdict_consensus::Log;
 use verdict_supervision::clock::now;
@@ -50,13 +49,9 @@ pub(crate) enum BackupJobRequest {
     Last,
 }
 
-impl OlderForm for BackupJobRequest {}
-
 impl Topic for BackupJobRequest {
     type Feature = Records;
     const NAME: &'static str = "backup_jobs";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = JOURNALS_SINCE;
     type Response = Option<BackupJob>;
 
     fn senders(&self) -> Senders {
@@ -203,10 +198,7 @@ impl RunBackups {
         let cluster = &leader.cluster;
         let pause = schedule_pause(cluster);
         // The members of a new or restored cluster need time to join.
-        if leader.since < pause
-            || self.ended.is_some_and(|at| at.elapsed() < RESULT_STAYS)
-            || cluster.log().command_version() < JOURNALS_SINCE
-        {
+        if leader.since < pause || self.ended.is_some_and(|at| at.elapsed() < RESULT_STAYS) {
             return None;
         }
         // The kinds take turns, so that frequent or failing backups leave room for a verification.

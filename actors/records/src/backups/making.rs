@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::try_join_all;
 use verdict_actors::Handle;
-use verdict_actors::journals::JOURNALS_SINCE;
 use verdict_cluster::journals::sources;
-use verdict_consensus::{FATES_SINCE, Log};
+use verdict_consensus::Log;
 use verdict_journal::{JournalId, JournalRole};
 use verdict_supervision::clock::now;
 
@@ -23,10 +22,6 @@ use crate::Records;
 /// Makes a backup, and deletes the oldest ones.
 pub(crate) async fn make(cluster: &Records, runtime: &Handle, id: &str) -> Step<()> {
     let backups = &cluster.backups;
-    if cluster.log().command_version() < JOURNALS_SINCE {
-        let text = format!("a backup to the store needs version {JOURNALS_SINCE} of the cluster");
-        return Err(format!("{text}: finish the upgrade, or name a FILE").into());
-    }
     let mut sources = sources(Some(cluster), runtime).await;
     // The part of an owner that responds waits for its repairs.
     let copies = || sources.found.iter().filter(|source| source.role == JournalRole::Copy);
@@ -82,10 +77,6 @@ async fn begin_in_other_stores(
     members: &[u64],
 ) -> Step<Vec<u64>> {
     let mut delegates = Vec::new();
-    if cluster.log().command_version() < FATES_SINCE {
-        return Ok(delegates);
-    }
-
     let mut regions = BTreeSet::from([cluster.backups.settings.node.region.clone()]);
     for member in cluster.log().members().members {
         let takes_part = member.node_id != cluster.node_id() && members.contains(&member.node_id);
@@ -120,10 +111,7 @@ async fn finish_in_all_stores(
 
     for member in members {
         if !stores.iter().chain([&own]).any(|store| store.members.contains(member)) {
-            let advice = match cluster.log().command_version() < FATES_SINCE {
-                true => "give all nodes one archive, or finish the upgrade",
-                false => "give all nodes of a region one archive",
-            };
+            let advice = "give all nodes of a region one archive";
             return Err(format!("node {member} writes to another store: {advice}").into());
         }
     }

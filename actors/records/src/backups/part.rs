@@ -6,10 +6,9 @@ use std::io::BufWriter;
 
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
-use verdict_actors::journals::JOURNALS_SINCE;
 use verdict_actors::outbox::OutboxEntry;
 use verdict_cluster::ClusterError;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
 use verdict_journal::JournalId;
 
@@ -35,13 +34,9 @@ impl PartRequest {
     }
 }
 
-impl OlderForm for PartRequest {}
-
 impl Topic for PartRequest {
     type Feature = Records;
     const NAME: &'static str = "backup_parts";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = JOURNALS_SINCE;
     type Response = bool;
 
     fn senders(&self) -> Senders {

@@ -2,9 +2,8 @@
 
 use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
-use verdict_consensus::FATES_SINCE;
 
 use super::keys::erase_keys;
 use super::places::{Step, time_of};
@@ -15,13 +14,9 @@ use super::writing::{begin, finish, summarise};
 use crate::Records;
 use crate::handle::Incoming;
 
-impl OlderForm for StoreRequest {}
-
 impl Topic for StoreRequest {
     type Feature = Records;
     const NAME: &'static str = "backup_stores";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = FATES_SINCE;
     type Response = Option<TaskResult>;
 
     fn senders(&self) -> Senders {

@@ -3,7 +3,7 @@
 use verdict_cluster::ClusterError;
 use verdict_journal::{Holdings, Journal, Likeness, files};
 
-use super::{Action, CopyRequest, CopyResponse, blocking, can_repair};
+use super::{Action, CopyRequest, CopyResponse, blocking};
 use crate::handle::Agent;
 
 pub(super) async fn read_master(journal: &Journal) -> Result<Vec<u8>, ClusterError> {
@@ -37,8 +37,8 @@ pub(super) async fn continues(
 ) -> Result<bool, ClusterError> {
     let (own, held) = (journal.clone(), holdings.clone());
     let likeness = blocking(move || Ok(own.compare(&held))).await?;
-    if likeness == Likeness::Same || !can_repair(&agent.cluster) {
-        return Ok(likeness != Likeness::Different);
+    if likeness == Likeness::Same {
+        return Ok(true);
     }
     let request = CopyRequest { journal: journal.id(), action: Action::Witnesses };
     let CopyResponse::Witnesses(witnesses) = agent.cluster.request(member, &request).await? else {

@@ -9,7 +9,7 @@ use verdict_disk::{Stored, parse_text};
 use verdict_journal::JournalError;
 use verdict_supervision::clock::now;
 
-use super::{blocking, can_repair};
+use super::blocking;
 use crate::backups::notes::erase_by_stored_notes;
 use crate::handle::Agent;
 use crate::losses::Loss;
@@ -33,7 +33,7 @@ pub(super) async fn follow_old_snapshot(agent: &Agent) -> Result<(), ClusterErro
         loss.journal == Some(id.to_string()) && loss.found_at.0 + HOLDER_WAIT_MS >= found_at.0
     });
     if !is_named {
-        if now().0.abs_diff(found_at.0) < HOLDER_WAIT_MS.unsigned_abs() || !can_repair(cluster) {
+        if now().0.abs_diff(found_at.0) < HOLDER_WAIT_MS.unsigned_abs() {
             return Ok(());
         }
         let part = format!("the records and erasures between a snapshot and {found_at}");

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use verdict_actors::RuntimeError;
-use verdict_actors::journals::{CopyState, JOURNALS_SINCE, Reach};
+use verdict_actors::journals::{CopyState, Reach};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next, report_failed_step};
 use verdict_config::Code;
@@ -14,7 +14,7 @@ use verdict_journal::{CopyLink, Journal, JournalId, JournalRole, LinkProgress, P
 
 use super::comparison::{continues, read_master, request_holdings};
 use super::repair::take_erasures;
-use super::{Action, CopyRequest, blocking, can_repair, permitted_holders, tell_rest, within};
+use super::{Action, CopyRequest, blocking, permitted_holders, tell_rest, within};
 use crate::handle::Agent;
 
 /// The pause between pushes while the holder lacks more. It leaves the disk to decisions.
@@ -42,8 +42,6 @@ pub(crate) struct PushCopies {
     holder: Option<u64>,
     /// The link of each journal to the holder.
     links: BTreeMap<JournalId, Link>,
-    /// Whether the links began with the cluster's version for repairs.
-    can_repair: bool,
     failing_since: Option<Instant>,
 }
 
@@ -82,17 +80,14 @@ impl Duty for PushCopies {
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let (log, copying) = (agent.cluster.log(), agent.runtime.journals().copying());
         copying.wake_holder(self.end_rest(agent)).await;
-        let is_wanted = copying.is_on
-            && log.command_version() >= JOURNALS_SINCE
-            && log.members().members.len() > 1;
+        let is_wanted = copying.is_on && log.members().members.len() > 1;
         let permitted =
             if is_wanted { permitted_holders(&agent.cluster, &agent.runtime) } else { Vec::new() };
         // The best one that has not failed, or else the one that failed first.
         let holder =
             permitted.iter().copied().min_by_key(|it| copying.failed.lock().get(it).copied());
-        let repairs = can_repair(&agent.cluster);
-        if (self.holder, self.can_repair) != (holder, repairs) {
-            *self = Self { holder, can_repair: repairs, ..Self::default() };
+        if self.holder != holder {
+            *self = Self { holder, ..Self::default() };
         }
         let reach = match holder {
             _ if !is_wanted => Reach::Unwanted,
@@ -251,7 +246,7 @@ async fn push(
 fn may_rest(agent: &Agent, holder: u64, journal: &Journal) -> bool {
     let (cluster, placement) = (&agent.cluster, agent.cluster.placement());
     let is_near = placement.region_of(holder) == placement.region_of(cluster.node_id());
-    is_near && journal.role() == JournalRole::Own && can_repair(cluster)
+    is_near && journal.role() == JournalRole::Own
 }
 
 /// Begins a link. If the holder has frames that this node has lost, it sets that copy aside.
@@ -272,7 +267,7 @@ async fn begin(agent: &Agent, holder: Holder, journal: &Journal) -> Result<CopyL
             within(timeout, anew).await.map_err(Failure::Holder)?
         }
     };
-    let (journal, sends_dropped) = (journal.clone(), can_repair(&agent.cluster));
-    let link = blocking(move || Ok(CopyLink::new(&journal, holdings, sends_dropped)?));
+    let journal = journal.clone();
+    let link = blocking(move || Ok(CopyLink::new(&journal, holdings, true)?));
     link.await.map_err(Failure::Here)
 }

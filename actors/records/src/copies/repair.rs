@@ -13,7 +13,7 @@ use verdict_journal::{Journal, JournalId, JournalPart, JournalRole, RepairSource
 use verdict_store::{Store, StoreError, journal_object};
 
 use super::upkeep::{CONTACT_MAX, keepers};
-use super::{Action, CopyRequest, CopyResponse, blocking, can_repair};
+use super::{Action, CopyRequest, CopyResponse, blocking};
 use crate::handle::Agent;
 use crate::losses::Loss;
 
@@ -162,9 +162,6 @@ async fn list_copies(
 ) -> (Vec<Supplier>, Result<(), ClusterError>) {
     let Agent { cluster, runtime, .. } = agent;
     let unsure = |detail: String| Err(ClusterError::new(Code::PeerUnreachable, detail, true));
-    if !can_repair(cluster) {
-        return (Vec::new(), unsure("the upgrade of the cluster is not finished".to_owned()));
-    }
     let listings = listings(Some(cluster), runtime).await;
     let mut doubt = match listings.iter().find(|(_, listing)| listing.is_none()) {
         Some((member, _)) => unsure(format!("node {member} does not respond")),
@@ -244,9 +241,7 @@ pub(super) async fn take_erasures(
 ) -> Result<(), ClusterError> {
     let source = RepairSource::Copy { whole_before: 0 };
     let supplier = Supplier { member: Some(member), source, names: Vec::new() };
-    for (part, name) in
-        JournalPart::of_erasures().into_iter().filter(|_| can_repair(&agent.cluster))
-    {
+    for (part, name) in JournalPart::of_erasures() {
         restore(agent, journal, &supplier, &part, name.to_owned()).await?;
     }
     Ok(())

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use verdict_actors::journals::{CopyInfo, CopyOwner, JOURNALS_SINCE, JournalInfo};
+use verdict_actors::journals::{CopyInfo, CopyOwner, JournalInfo};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_cluster::journals::{Listing, Sources, listings};
@@ -14,7 +14,7 @@ use verdict_journal::{Journal, JournalId, JournalRole, Place};
 use super::comparison::{continues, read_master, request_holdings};
 use super::old_snapshot::follow_old_snapshot;
 use super::repair::take_erasures;
-use super::{Action, CopyRequest, CopyResponse, blocking, can_repair, is_gone};
+use super::{Action, CopyRequest, CopyResponse, blocking, is_gone};
 use super::{permitted_holders, within};
 use crate::handle::Agent;
 use crate::losses::Loss;
@@ -41,9 +41,6 @@ impl Duty for KeepCopies {
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let Agent { cluster, runtime, .. } = agent;
-        if cluster.log().command_version() < JOURNALS_SINCE {
-            return Ok(Next::Period);
-        }
         // Each recorded owner is older than the listings, so its own one has the journal.
         let held = runtime.journals().copies().list();
         let mut result = report_aside(agent).await.and(report_own_losses(agent).await);
@@ -94,7 +91,7 @@ async fn report_aside(agent: &Agent) -> Result<(), ClusterError> {
     });
     runtime.journals().set_trouble("copy_diverged", text);
 
-    for copy in aside.into_iter().filter(|_| can_repair(cluster)) {
+    for copy in aside {
         cluster.report_loss(loss_of(&copy)).await?;
     }
     Ok(())
@@ -111,7 +108,7 @@ async fn report_own_losses(agent: &Agent) -> Result<(), ClusterError> {
         let part = format!("outcomes and erasures that waited for other nodes at {at}");
         Loss::new(id, part, "the outbox is corrupted: send those of the last hours again")
     });
-    for loss in of_clone.into_iter().chain(of_outbox).filter(|_| can_repair(cluster)) {
+    for loss in of_clone.into_iter().chain(of_outbox) {
         cluster.report_loss(Loss { is_certain: false, ..loss }).await?;
     }
     Ok(())

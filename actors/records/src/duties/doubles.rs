@@ -12,9 +12,8 @@ use verdict_actors::{Fingerprint, Handle};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::time::DAY_MS;
-use verdict_consensus::{APPLICATIONS_SINCE, Log};
 use verdict_journal::{Cursor, DecisionId, Journal, JournalId, Place};
 use verdict_supervision::clock;
 
@@ -32,13 +31,9 @@ pub(crate) enum FingerprintRequest {
     Of(u128),
 }
 
-impl OlderForm for FingerprintRequest {}
-
 impl Topic for FingerprintRequest {
     type Feature = Records;
     const NAME: &'static str = "fingerprints";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = APPLICATIONS_SINCE;
     type Response = Option<Fingerprint>;
 
     fn senders(&self) -> Senders {
@@ -70,9 +65,6 @@ impl Duty for FollowDoubles {
     }
 
     async fn run(&mut self, Agent { cluster, runtime, .. }: &Agent) -> DutyResult {
-        if cluster.log().command_version() < APPLICATIONS_SINCE {
-            return Ok(Next::Change);
-        }
         let mut result = Ok(Next::Period);
         for journal in runtime.journals().owned() {
             result = self.follow(cluster, runtime, journal).await.and(result);

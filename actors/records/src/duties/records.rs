@@ -5,11 +5,9 @@ mod voters;
 use std::time::Duration;
 
 use verdict_actors::Handle;
-use verdict_actors::journals::JOURNALS_SINCE;
 use verdict_alerts::{Alert, AlertSeverity};
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_cluster::journals::listings;
-use verdict_consensus::Log;
 use verdict_supervision::clock;
 
 use crate::handle::{Agent, Leader};
@@ -42,9 +40,6 @@ impl LeaderDuty for WatchRecords {
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         voters::report_silent_voters(leader).await?;
         let cluster = &leader.cluster;
-        if cluster.log().command_version() < JOURNALS_SINCE {
-            return Ok(Next::Period);
-        }
         let (known, mut firing) = (cluster.firing_alerts(Self::NAME), Vec::new());
         let listings = listings(Some(cluster), &self.0).await;
         let watched = cluster.watch_losses(&listings, &recently_removed(&self.0)).await;

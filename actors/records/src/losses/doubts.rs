@@ -6,13 +6,12 @@ use verdict_config::TimestampMs;
 use verdict_consensus::Log;
 use verdict_supervision::clock;
 
-use super::Loss;
-use super::ledger::COUNTS;
+use super::{Loss, LossKind};
 use crate::handle::Agent;
 
 fn possible_loss(agent: &Agent, part: String, cause: &str) -> Loss {
     let journal = agent.runtime.journals().current().id();
-    Loss { is_certain: false, ..Loss::new(journal, part, cause) }
+    Loss { kind: LossKind::Counts, is_certain: false, ..Loss::new(journal, part, cause) }
 }
 
 /// Names the doubt about the counts of inherited journals, and ends its mark after the acceptance.
@@ -22,7 +21,8 @@ pub(super) async fn follow_inherited_doubt(
 ) -> Result<(), ClusterError> {
     let cause = "a window may lack some of their records, or count them twice. `verdict status` names \
                  it, and another `over` or `where` counts it anew";
-    let loss = possible_loss(agent, format!("{COUNTS} of inherited journals until {until}"), cause);
+    let loss =
+        possible_loss(agent, format!("window counts of inherited journals until {until}"), cause);
 
     if agent.cluster.ledger().has_accepted(&loss) {
         return Ok(agent.runtime.windows().accept_inherited_doubt(until.0).await?);
@@ -56,7 +56,7 @@ impl ValkeyDoubt {
                     .to_owned()
             }
         };
-        let loss = possible_loss(agent, format!("{COUNTS} in Valkey since {opened}"), &cause);
+        let loss = possible_loss(agent, format!("window counts in Valkey since {opened}"), &cause);
 
         // This node's list of losses is as old as its last contact with the leader.
         let age_ms = i64::try_from(cluster.log().time_since_contact().as_millis());

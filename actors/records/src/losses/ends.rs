@@ -49,7 +49,7 @@ impl Records {
     /// Names the newest records that a copy lacks. Its holder calls this before it inherits the journal.
     pub(crate) async fn report_lost_end(&self, copy: &CopyInfo) -> Result<(), ClusterError> {
         // `recover` has named the ends of the journals of an earlier cluster.
-        if !self.names_losses() || copy.owner.cluster != self.cluster_id() {
+        if copy.owner.cluster != self.cluster_id() {
             return Ok(());
         }
         let Some(loss) = self.lost_end(copy.id, copy.owner.node, copy.end) else { return Ok(()) };

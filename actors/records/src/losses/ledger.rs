@@ -3,21 +3,15 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use verdict_api::{LossList, LossReport};
+use verdict_api::LossReport;
 use verdict_config::TimestampMs;
 use verdict_config::model::sha256_hex;
 use verdict_consensus::Checkpoints;
 use verdict_journal::JournalId;
 
+use crate::migrations::add_loss_kinds;
+
 pub(crate) const CHECKPOINT: &str = "losses";
-/// The part of a journal that no member has.
-pub(super) const WHOLE: &str = "the whole journal";
-/// The beginning of the parts that concern only windows. Searches and streams ignore such a loss.
-pub(super) const COUNTS: &str = "window counts";
-/// The part of a journal that waits in the store of another region.
-pub(super) const REGIONAL_COUNTS: &str = "window counts in a regional backup";
-/// The beginning of the parts whose counts `recover --journal` may have got wrong.
-pub(super) const RECOVERED_COUNTS: &str = "window counts of a recovered journal";
 /// The entries from which accepted ones go, and new losses of a node share one entry.
 const ENTRIES_MAX: usize = 256;
 /// The entries with those that are shared.
@@ -26,6 +20,29 @@ const JOURNALS_MAX: usize = 4_096;
 const TEXT_CHARS_MAX: usize = 240;
 const ID_CHARS: usize = 12;
 
+/// What a loss concerns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LossKind {
+    /// Some of a node's records.
+    Records,
+    /// A journal that no member has.
+    Journal,
+    /// Only window counts, as for the kinds below.
+    Counts,
+    /// The counts of a journal that waits in the store of another region.
+    RegionalCounts,
+    /// The counts that `recover --journal` may have got wrong.
+    RecoveredCounts,
+}
+
+impl LossKind {
+    /// Returns whether records are lost. Searches and streams ignore the other losses.
+    pub(super) const fn is_of_records(self) -> bool {
+        matches!(self, Self::Records | Self::Journal)
+    }
+}
+
 /// Records that the cluster no longer has. Node, journal and part identify the loss.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loss {
@@ -33,7 +50,9 @@ pub struct Loss {
     pub node: u64,
     /// Their journal, if it is known.
     pub journal: Option<JournalId>,
-    /// What is lost, such as `segment 7`.
+    /// What it concerns.
+    pub kind: LossKind,
+    /// What is lost, for people, such as `segment 7`.
     pub part: String,
     /// What happened, as a clause after "because". Alerts have it, so it holds no input of a decision.
     pub cause: String,
@@ -52,6 +71,7 @@ impl Loss {
         Self {
             node: journal.node().into(),
             journal: Some(journal),
+            kind: LossKind::Records,
             part: part.into(),
             cause: cause.into(),
             is_certain: true,
@@ -76,12 +96,34 @@ impl Loss {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Entry {
-    id: String,
-    loss: Loss,
-    found_at: TimestampMs,
+pub(super) struct Entry {
+    pub id: String,
+    pub loss: Loss,
+    pub found_at: TimestampMs,
     /// An accepted loss stays listed, so that a repeated report does not open it again.
-    accepted_by: Option<String>,
+    pub accepted_by: Option<String>,
+}
+
+impl Entry {
+    pub const fn is_open(&self) -> bool {
+        self.accepted_by.is_none()
+    }
+
+    pub fn report(&self) -> LossReport {
+        let Self { id, loss, found_at, accepted_by } = self.clone();
+        LossReport {
+            id,
+            node_id: loss.node,
+            journal: loss.journal.map(|id| id.to_string()),
+            part: loss.part,
+            certain: loss.is_certain,
+            since: loss.since,
+            until: loss.until,
+            cause: loss.cause,
+            found_at,
+            accepted_by,
+        }
+    }
 }
 
 /// A member that a new cluster leaves behind.
@@ -99,7 +141,7 @@ pub(crate) struct OldMember {
 pub(crate) struct Ledger {
     /// The journals that a member has listed, and that are not named as lost.
     pub journals: BTreeSet<JournalId>,
-    entries: Vec<Entry>,
+    pub(super) entries: Vec<Entry>,
 }
 
 fn shorten(text: &str) -> String {
@@ -109,7 +151,9 @@ fn shorten(text: &str) -> String {
 impl Ledger {
     pub fn read(checkpoints: &Checkpoints) -> Self {
         let Some(stored) = checkpoints.get(CHECKPOINT) else { return Self::default() };
-        serde_json::from_slice(stored).unwrap_or_else(|error| {
+        let parsed = serde_json::from_slice(stored)
+            .or_else(|_| serde_json::from_value(add_loss_kinds(stored)?));
+        parsed.unwrap_or_else(|error| {
             tracing::error!(%error, "the list of losses is unreadable and starts anew");
             Self::default()
         })
@@ -122,7 +166,7 @@ impl Ledger {
     /// Returns the losses of records that no operator has accepted.
     pub fn open(&self) -> impl Iterator<Item = &Loss> {
         let open = self.entries.iter().filter(|entry| entry.accepted_by.is_none());
-        open.map(|entry| &entry.loss).filter(|loss| !loss.part.starts_with(COUNTS))
+        open.map(|entry| &entry.loss).filter(|loss| loss.kind.is_of_records())
     }
 
     pub fn has(&self, loss: &Loss) -> bool {
@@ -146,7 +190,15 @@ impl Ledger {
         }
         if self.entries.len() >= ENTRIES_MAX {
             let part = "further records".to_owned();
-            loss = Loss { journal: None, part, is_certain: true, since: None, until: None, ..loss };
+            loss = Loss {
+                journal: None,
+                kind: LossKind::Records,
+                part,
+                is_certain: true,
+                since: None,
+                until: None,
+                ..loss
+            };
         }
         if !self.has(&loss) && self.entries.len() < ALL_ENTRIES_MAX {
             let id = loss.id();
@@ -174,14 +226,19 @@ impl Ledger {
     /// Notes the journals that members have. One that has come back may still lack its end.
     pub fn note_journals(&mut self, found: &BTreeSet<JournalId>) {
         let is_found = |loss: &Loss| loss.journal.is_some_and(|id| found.contains(&id));
-        self.entries.retain(|entry| entry.loss.part != REGIONAL_COUNTS || !is_found(&entry.loss));
+        self.entries
+            .retain(|entry| entry.loss.kind != LossKind::RegionalCounts || !is_found(&entry.loss));
 
-        let is_back = |entry: &mut Entry| entry.loss.part == WHOLE && is_found(&entry.loss);
+        let is_back =
+            |entry: &mut Entry| entry.loss.kind == LossKind::Journal && is_found(&entry.loss);
         let back: Vec<Entry> = self.entries.extract_if(.., is_back).collect();
         for Entry { loss, found_at, .. } in back.into_iter().filter(|it| it.accepted_by.is_none()) {
             let cause = "the journal was lost, and may have come back from a backup".to_owned();
             let part = "the newest records".to_owned();
-            self.add(Loss { part, cause, is_certain: false, ..loss }, found_at);
+            self.add(
+                Loss { kind: LossKind::Records, part, cause, is_certain: false, ..loss },
+                found_at,
+            );
         }
         for id in found {
             if self.journals.len() < JOURNALS_MAX {
@@ -195,8 +252,9 @@ impl Ledger {
         let absent: Vec<JournalId> = self.journals.difference(found).copied().collect();
         for id in absent {
             self.journals.remove(&id);
-            let loss = Loss::new(id, WHOLE, "no member has the journal or a copy of it");
-            self.add(Loss { until: Some(now), ..loss }, now);
+            let loss =
+                Loss::new(id, "the whole journal", "no member has the journal or a copy of it");
+            self.add(Loss { kind: LossKind::Journal, until: Some(now), ..loss }, now);
         }
     }
 
@@ -211,6 +269,7 @@ impl Ledger {
         let loss = Loss {
             node,
             journal: None,
+            kind: LossKind::Records,
             part: "all records".to_owned(),
             cause: "the node left before any member had a copy of its journal".to_owned(),
             is_certain: false,
@@ -238,6 +297,7 @@ impl Ledger {
             let loss = Loss {
                 node,
                 journal: None,
+                kind: LossKind::Records,
                 part: format!("{extent} records in the cluster {old_cluster}"),
                 cause: cause.to_owned(),
                 is_certain: !has_journal,
@@ -258,22 +318,6 @@ impl Ledger {
         let lost = open.filter_map(|entry| Some((entry.loss.journal?, entry.found_at)));
         // A known journal may be gone before the leader has named it.
         self.journals.iter().map(|id| (*id, TimestampMs::FOR_EVER)).chain(lost).collect()
-    }
-
-    pub fn list(&self) -> LossList {
-        let describe = |Entry { id, loss, found_at, accepted_by }: Entry| LossReport {
-            id,
-            node_id: loss.node,
-            journal: loss.journal.map(|id| id.to_string()),
-            part: loss.part,
-            certain: loss.is_certain,
-            since: loss.since,
-            until: loss.until,
-            cause: loss.cause,
-            found_at,
-            accepted_by,
-        };
-        LossList { losses: self.entries.iter().cloned().map(describe).collect() }
     }
 }
 
@@ -308,6 +352,30 @@ mod tests {
         ledger.accept(&[loss.id()], "alice").unwrap();
         ledger.add(loss, NOW);
         assert_eq!((ledger.open().count(), ledger.entries.len()), (0, 1));
+    }
+
+    #[test]
+    fn a_loss_that_a_release_stored_gets_the_kind_of_its_text() {
+        let kinds = [
+            ("segment 7", LossKind::Records),
+            ("the whole journal", LossKind::Journal),
+            ("window counts in Valkey since 7", LossKind::Counts),
+            ("window counts in a regional backup", LossKind::RegionalCounts),
+            ("window counts of a recovered journal on node 2", LossKind::RecoveredCounts),
+        ];
+        let mut ledger = Ledger::default();
+        for (part, kind) in kinds {
+            ledger.add(Loss { kind, ..Loss::new(JournalId(1), part, "a test") }, NOW);
+        }
+
+        let mut stored = serde_json::to_value(&ledger).unwrap();
+        for entry in stored["entries"].as_array_mut().unwrap() {
+            entry["loss"].as_object_mut().unwrap().remove("kind").unwrap();
+        }
+        let mut checkpoints = Checkpoints::default();
+        checkpoints.set(CHECKPOINT, Some(stored.to_string().into_bytes().into())).unwrap();
+
+        assert_eq!(Ledger::read(&checkpoints), ledger);
     }
 
     #[test]

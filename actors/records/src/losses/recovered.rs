@@ -8,18 +8,20 @@ use std::path::{Path, PathBuf};
 
 use verdict_actors::Handle;
 use verdict_actors::journals::{INHERITED_FOLDER, JournalInfo};
-use verdict_api::LossReport;
 use verdict_cluster::ClusterError;
 use verdict_cluster::journals::Listings;
 use verdict_config::{Code, TimestampMs};
 use verdict_journal::{JournalId, JournalRole};
 use verdict_supervision::spawn;
 
-use super::Loss;
-use super::ledger::RECOVERED_COUNTS;
+use super::ledger::Entry;
+use super::{Loss, LossKind};
 use crate::Records;
 use crate::backups::places::Step;
 use crate::unfinished_recovery;
+
+/// The beginning of the text of such a loss. It is part of the loss's id.
+const RECOVERED_COUNTS: &str = "window counts of a recovered journal";
 
 /// Returns a loss for each owner of a journal beyond the first.
 pub(super) fn find_second_owners(listings: &Listings, now: TimestampMs) -> Vec<Loss> {
@@ -39,7 +41,12 @@ pub(super) fn find_second_owners(listings: &Listings, now: TimestampMs) -> Vec<L
                  stop node {owner}, move {INHERITED_FOLDER}/{id} out of its state folder, and start it"
             );
             let loss = Loss::new(id, format!("{RECOVERED_COUNTS} on node {owner}"), cause);
-            losses.push(Loss { is_certain: false, until: Some(now), ..loss });
+            losses.push(Loss {
+                kind: LossKind::RecoveredCounts,
+                is_certain: false,
+                until: Some(now),
+                ..loss
+            });
         }
     }
     losses
@@ -49,12 +56,12 @@ pub(super) fn find_second_owners(listings: &Listings, now: TimestampMs) -> Vec<L
 pub(super) async fn mark_recovered(
     cluster: &Records,
     runtime: &Handle,
-    losses: &[LossReport],
+    losses: &[Entry],
 ) -> Result<Vec<Loss>, ClusterError> {
     let unlisted = find_unfinished(cluster, runtime, losses).await?;
 
-    let open = losses.iter().filter(|loss| is_recovered(loss) && loss.accepted_by.is_none());
-    let times = open.map(|loss| loss.until).chain(unlisted.iter().map(|loss| loss.until));
+    let open = losses.iter().filter(|entry| is_recovered(entry) && entry.is_open());
+    let times = open.map(|entry| entry.loss.until).chain(unlisted.iter().map(|loss| loss.until));
     let until = times.flatten().max();
     if let Some(until) = until {
         runtime.windows().record_lost_events(until).await?;
@@ -62,21 +69,21 @@ pub(super) async fn mark_recovered(
     Ok(unlisted)
 }
 
-pub(super) fn is_recovered(loss: &LossReport) -> bool {
-    loss.part.starts_with(RECOVERED_COUNTS)
+pub(super) fn is_recovered(entry: &Entry) -> bool {
+    entry.loss.kind == LossKind::RecoveredCounts
 }
 
 async fn find_unfinished(
     cluster: &Records,
     runtime: &Handle,
-    losses: &[LossReport],
+    losses: &[Entry],
 ) -> Result<Vec<Loss>, ClusterError> {
     if runtime.journals().owned().len() == 1 {
         return Ok(Vec::new());
     }
 
     let data_dir = PathBuf::from(&cluster.backups.settings.node.data_dir);
-    let listed: Vec<String> = losses.iter().map(|loss| loss.part.clone()).collect();
+    let listed: Vec<String> = losses.iter().map(|entry| entry.loss.part.clone()).collect();
     let reading = spawn::blocking("recovery", move || {
         read_unfinished(&data_dir, &listed).map_err(disk_error)
     });
@@ -107,7 +114,7 @@ fn loss_of_unfinished(journal: JournalId, at: TimestampMs) -> Loss {
     let cause = "`verdict recover --journal` took the records and did not finish, so windows may lack \
                  their events. Another `over` or `where` counts a window anew";
     let loss = Loss::new(journal, format!("{RECOVERED_COUNTS} until {at}"), cause);
-    Loss { is_certain: false, until: Some(at), ..loss }
+    Loss { kind: LossKind::RecoveredCounts, is_certain: false, until: Some(at), ..loss }
 }
 
 #[cfg(test)]
@@ -139,7 +146,7 @@ mod tests {
         let loss = find_among([JournalRole::Inherited; 2]).remove(0);
         let mut ledger = Ledger::default();
         ledger.keep_open(loss.clone(), NOW);
-        let id = ledger.list().losses.remove(0).id;
+        let id = ledger.entries[0].id.clone();
         ledger.accept(&[id], "alice").unwrap();
 
         ledger.keep_open(loss.clone(), NOW);

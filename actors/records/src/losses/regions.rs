@@ -3,12 +3,11 @@
 //! The restored node's mark does not reach flows that are limited to other regions. So their nodes mark too.
 
 use verdict_actors::Handle;
-use verdict_api::LossReport;
 use verdict_cluster::ClusterError;
 use verdict_consensus::Log;
 
-use super::Loss;
-use super::ledger::{REGIONAL_COUNTS, WHOLE};
+use super::ledger::Entry;
+use super::{Loss, LossKind};
 use crate::Records;
 use crate::backups::limited_flows::flows_outside;
 
@@ -16,23 +15,23 @@ use crate::backups::limited_flows::flows_outside;
 pub(super) async fn mark_restored(
     cluster: &Records,
     runtime: &Handle,
-    losses: &[LossReport],
+    losses: &[Entry],
 ) -> Result<Vec<Loss>, ClusterError> {
-    let mut of_restore: Vec<&LossReport> =
-        losses.iter().filter(|loss| loss.journal.is_none()).collect();
+    let mut of_restore: Vec<&Entry> =
+        losses.iter().filter(|entry| entry.loss.journal.is_none()).collect();
     if of_restore.is_empty() {
         // After a restore from a file, the leader names the journals, whose writers it has never removed.
-        let whole = losses.iter().filter(|loss| loss.part == WHOLE);
-        of_restore.extend(whole.filter(|loss| !cluster.log().is_removed(loss.node_id)));
+        let whole = losses.iter().filter(|entry| entry.loss.kind == LossKind::Journal);
+        of_restore.extend(whole.filter(|entry| !cluster.log().is_removed(entry.loss.node)));
     }
-    let Some(restored_at) = of_restore.iter().filter_map(|loss| loss.until).max() else {
+    let Some(restored_at) = of_restore.iter().filter_map(|entry| entry.loss.until).max() else {
         return Ok(Vec::new());
     };
 
     let region = &cluster.backups.settings.node.region;
     let members = cluster.log().members().members;
     let has_other_region = members.iter().any(|member| member.attributes.region != *region);
-    let is_open = of_restore.iter().any(|loss| loss.accepted_by.is_none());
+    let is_open = of_restore.iter().any(|entry| entry.is_open());
 
     let awaited = awaited_counts(cluster, region);
     if !awaited.is_empty() || (is_open && has_other_region) {
@@ -55,7 +54,8 @@ fn awaited_counts(cluster: &Records, region: &str) -> Vec<Loss> {
             "the restore left them in their region's store. To get them, stop a node of that region and \
              run `verdict recover --journal {id}`"
         );
-        awaited.push(Loss { is_certain: false, ..Loss::new(*id, REGIONAL_COUNTS, cause) });
+        let loss = Loss::new(*id, "window counts in a regional backup", cause);
+        awaited.push(Loss { kind: LossKind::RegionalCounts, is_certain: false, ..loss });
     }
     awaited.retain(|loss| !ledger.has_accepted(loss));
     if awaited.is_empty() {

@@ -4,22 +4,21 @@
 use std::time::{Duration, Instant};
 
 use verdict_actors::{Handle, LostEvents};
-use verdict_api::LossReport;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_cluster::journals::sources;
 use verdict_cluster::windows::exchange::settle_departure;
 use verdict_config::TimestampMs;
-use verdict_consensus::{FATES_SINCE, Log};
+use verdict_consensus::Log;
 use verdict_journal::{JournalId, JournalRole};
 use verdict_supervision::clock;
 use verdict_windows::lag::{Departure, Holding};
 
-use super::Loss;
 use super::doubts::{ValkeyDoubt, follow_inherited_doubt};
-use super::ledger::COUNTS;
+use super::ledger::Entry;
 use super::recovered::{is_recovered, mark_recovered};
 use super::regions::mark_restored;
+use super::{Loss, LossKind};
 use crate::Records;
 use crate::handle::Agent;
 
@@ -64,11 +63,8 @@ impl Duty for FollowLosses {
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let Agent { cluster, runtime, .. } = agent;
         let owned_since = self.owned_since.take();
-        if cluster.log().command_version() < FATES_SINCE {
-            return Ok(Next::Change);
-        }
 
-        let losses = cluster.list_all_losses().losses;
+        let losses = cluster.ledger().entries;
         let awaited = mark_windows(cluster, runtime, &losses).await?;
         let awaits_counts = !awaited.is_empty();
         for loss in awaited {
@@ -97,7 +93,7 @@ impl Duty for FollowLosses {
         });
         if waiting.is_empty() && step == MarkStep::Wait {
             let expects_resends = lost.resends_until_ms > Some(clock::now().0);
-            return Ok(if expects_resends || losses.iter().any(is_open) {
+            return Ok(if expects_resends || losses.iter().any(Entry::is_open) {
                 Next::Period
             } else {
                 Next::After(IDLE_PERIOD)
@@ -115,7 +111,7 @@ impl Duty for FollowLosses {
         let announced = since + ANNOUNCING_TIME;
         let is_current = announced.elapsed() > cluster.log().time_since_contact()
             && peers.roster().iter().all(|peer| peers.complete_at(peer.node_id) > Some(announced))
-            && cluster.list_all_losses().losses.len() == losses.len();
+            && cluster.ledger().entries.len() == losses.len();
         if !is_current {
             return Ok(Next::Period);
         }
@@ -138,11 +134,7 @@ impl Duty for FollowLosses {
 
 /// Sets the marks that follow from the list of losses, before the node's first decision.
 pub async fn mark_windows_at_start(cluster: &Records, runtime: &Handle) {
-    if cluster.log().command_version() < FATES_SINCE {
-        return;
-    }
-
-    let losses = cluster.list_all_losses().losses;
+    let losses = cluster.ledger().entries;
     match mark_windows(cluster, runtime, &losses).await {
         Ok(awaited) if awaited.is_empty() => {}
         Ok(awaited) => tracing::warn!(
@@ -159,7 +151,7 @@ pub async fn mark_windows_at_start(cluster: &Records, runtime: &Handle) {
 async fn mark_windows(
     cluster: &Records,
     runtime: &Handle,
-    losses: &[LossReport],
+    losses: &[Entry],
 ) -> Result<Vec<Loss>, ClusterError> {
     let mut awaited = mark_restored(cluster, runtime, losses).await?;
     awaited.extend(mark_recovered(cluster, runtime, losses).await?);
@@ -176,81 +168,82 @@ async fn has_all_owners(Agent { cluster, runtime, .. }: &Agent) -> bool {
         && cluster.ledger().journals.iter().all(is_found)
 }
 
-fn is_open(loss: &LossReport) -> bool {
-    loss.accepted_by.is_none()
-}
-
-fn is_found_at(loss: &LossReport, at_ms: i64) -> bool {
-    loss.found_at.0.abs_diff(at_ms) <= SAME_EVENT_MS.unsigned_abs()
+fn is_found_at(entry: &Entry, at_ms: i64) -> bool {
+    entry.found_at.0.abs_diff(at_ms) <= SAME_EVENT_MS.unsigned_abs()
 }
 
 /// Returns whether records of a removed member are an open loss, or a journal that it may have inherited.
-fn has_open_loss(losses: &[LossReport], gone: &Departure) -> bool {
-    losses.iter().filter(|loss| is_open(loss)).any(|loss| {
-        loss.node_id == gone.node_id || (loss.certain && is_found_at(loss, gone.removed_at.0))
+fn has_open_loss(losses: &[Entry], gone: &Departure) -> bool {
+    losses.iter().filter(|entry| entry.is_open()).any(|entry| {
+        entry.loss.node == gone.node_id
+            || (entry.loss.is_certain && is_found_at(entry, gone.removed_at.0))
     })
 }
 
 /// Returns the journals whose losses are all accepted, with the times of the certain ones.
-fn accepted_damage(losses: &[LossReport]) -> Vec<(JournalId, TimestampMs)> {
-    let accepted = losses.iter().filter(|loss| {
-        loss.certain && !losses.iter().any(|other| is_open(other) && other.journal == loss.journal)
+fn accepted_damage(losses: &[Entry]) -> Vec<(JournalId, TimestampMs)> {
+    let accepted = losses.iter().filter(|entry| {
+        entry.loss.is_certain
+            && !losses
+                .iter()
+                .any(|other| other.is_open() && other.loss.journal == entry.loss.journal)
     });
-    accepted
-        .filter_map(|loss| Some((JournalId::parse(loss.journal.as_deref()?)?, loss.found_at)))
-        .collect()
+    accepted.filter_map(|entry| Some((entry.loss.journal?, entry.found_at))).collect()
 }
 
 fn loss_of_counts(journal: JournalId, until: TimestampMs) -> Loss {
     let cause =
         "its state folder was copied or damaged. If you only moved a stopped node, nothing is lost";
-    let loss = Loss::new(journal, format!("{COUNTS} until {until}"), cause);
-    Loss { is_certain: false, until: Some(until), ..loss }
+    let loss = Loss::new(journal, format!("window counts until {until}"), cause);
+    Loss { kind: LossKind::Counts, is_certain: false, until: Some(until), ..loss }
 }
 
-fn next_step(losses: &[LossReport], node_id: u64, lost: LostEvents) -> MarkStep {
+fn next_step(losses: &[Entry], node_id: u64, lost: LostEvents) -> MarkStep {
     // `restore` and `recover` name their losses without a journal, at any time before the first start.
     let is_of_new_cluster =
-        |loss: &LossReport| loss.journal.is_none() && Some(loss.found_at.0) > lost.accepted_ms;
+        |entry: &Entry| entry.loss.journal.is_none() && Some(entry.found_at.0) > lost.accepted_ms;
     let Some(until_ms) = lost.until_ms else {
         // Such a loss must not end the mark of a later event.
         return losses
             .iter()
-            .filter(|loss| is_of_new_cluster(loss))
-            .map(|loss| loss.found_at.0)
+            .filter(|entry| is_of_new_cluster(entry))
+            .map(|entry| entry.found_at.0)
             .max()
             .map_or(MarkStep::Wait, MarkStep::End);
     };
 
-    if losses.iter().any(|loss| is_recovered(loss) && is_open(loss)) {
+    if losses.iter().any(|entry| is_recovered(entry) && entry.is_open()) {
         return MarkStep::Wait;
     }
-    if losses.iter().any(|loss| is_recovered(loss) && loss.until == Some(TimestampMs(until_ms))) {
+    if losses
+        .iter()
+        .any(|entry| is_recovered(entry) && entry.loss.until == Some(TimestampMs(until_ms)))
+    {
         // A node has one mark, so this one may have replaced that of an earlier loss.
-        let is_hidden = |loss: &LossReport| loss.node_id == node_id || is_of_new_cluster(loss);
-        let must_wait = losses.iter().any(|loss| is_open(loss) && is_hidden(loss));
+        let is_hidden = |entry: &Entry| entry.loss.node == node_id || is_of_new_cluster(entry);
+        let must_wait = losses.iter().any(|entry| entry.is_open() && is_hidden(entry));
         return if must_wait { MarkStep::Wait } else { MarkStep::End(until_ms) };
     }
 
-    let is_related = |loss: &&LossReport| {
-        if loss.part.starts_with(COUNTS) {
-            return loss.node_id == node_id && loss.until == Some(TimestampMs(until_ms));
+    let is_related = |entry: &&Entry| {
+        if !entry.loss.kind.is_of_records() {
+            return entry.loss.node == node_id && entry.loss.until == Some(TimestampMs(until_ms));
         }
 
-        let is_later = loss.found_at.0 >= until_ms;
-        let is_own = loss.node_id == node_id && (is_later || is_found_at(loss, until_ms));
+        let is_later = entry.found_at.0 >= until_ms;
+        let is_own = entry.loss.node == node_id && (is_later || is_found_at(entry, until_ms));
         is_own
-            || is_of_new_cluster(loss)
-            || (is_later && loss.certain && is_found_at(loss, until_ms))
+            || is_of_new_cluster(entry)
+            || (is_later && entry.loss.is_certain && is_found_at(entry, until_ms))
     };
-    let related: Vec<&LossReport> = losses.iter().filter(is_related).collect();
+    let related: Vec<&Entry> = losses.iter().filter(is_related).collect();
     let is_recounted = lost.recounted_ms >= Some(until_ms.saturating_sub(SAME_EVENT_MS));
 
     // A much later loss is another event, whose acceptance says nothing about this one.
     let latest_ms = until_ms.saturating_add(NAMING_MS_MAX);
     let is_explained = is_recounted
-        || related.iter().any(|loss| loss.until.unwrap_or(loss.found_at).0 <= latest_ms);
-    if is_explained && !related.into_iter().any(is_open) {
+        || related.iter().any(|entry| entry.loss.until.unwrap_or(entry.found_at).0 <= latest_ms);
+    if is_explained && !related.into_iter().any(Entry::is_open) {
         MarkStep::End(until_ms)
     } else if !is_explained && lost.is_marked {
         MarkStep::Name(until_ms)
@@ -264,17 +257,13 @@ mod tests {
     use super::*;
 
     const HOUR_MS: i64 = 3_600_000;
+    const OWN: Option<JournalId> = Some(JournalId(1));
+    const OTHER: Option<JournalId> = Some(JournalId(2));
 
-    fn accepted(node_id: u64, journal: Option<&str>, hour: i64) -> LossReport {
-        LossReport {
+    fn accepted(node: u64, journal: Option<JournalId>, hour: i64) -> Entry {
+        Entry {
             id: String::new(),
-            node_id,
-            journal: journal.map(str::to_owned),
-            part: String::new(),
-            certain: false,
-            since: None,
-            until: None,
-            cause: String::new(),
+            loss: Loss { node, journal, is_certain: false, ..Loss::new(JournalId(0), "", "") },
             found_at: TimestampMs(hour * HOUR_MS),
             accepted_by: Some("alice".to_owned()),
         }
@@ -290,8 +279,8 @@ mod tests {
         assert_eq!(next_step(&[], 1, lost(7)), MarkStep::Name(7));
         assert_eq!(next_step(&[], 1, LostEvents { is_marked: false, ..lost(7) }), MarkStep::Wait);
 
-        let Loss { part, until, .. } = loss_of_counts(JournalId(1), TimestampMs(7));
-        let named = [LossReport { part, until, ..accepted(1, Some("own"), 0) }];
+        let loss = loss_of_counts(JournalId(1), TimestampMs(7));
+        let named = [Entry { loss, ..accepted(1, OWN, 0) }];
         assert_eq!(next_step(&named, 1, lost(7)), MarkStep::End(7));
         assert_eq!(next_step(&named, 1, lost(8)), MarkStep::Name(8));
     }
@@ -299,29 +288,26 @@ mod tests {
     #[test]
     fn the_mark_of_a_recovered_journal_ends_with_its_loss_on_every_node() {
         let lost = LostEvents { until_ms: Some(7), is_marked: true, ..LostEvents::default() };
-        let loss = LossReport {
-            part: crate::losses::ledger::RECOVERED_COUNTS.to_owned(),
-            until: Some(TimestampMs(7)),
-            ..accepted(9, Some("other"), 0)
-        };
-        let open = LossReport { accepted_by: None, ..loss.clone() };
+        let mut recovered = accepted(9, OTHER, 0);
+        recovered.loss.kind = LossKind::RecoveredCounts;
+        recovered.loss.until = Some(TimestampMs(7));
+        let open = Entry { accepted_by: None, ..recovered.clone() };
 
         assert_eq!(next_step(&[open, accepted(2, None, 0)], 1, lost), MarkStep::Wait);
-        assert_eq!(next_step(&[loss], 1, lost), MarkStep::End(7));
+        assert_eq!(next_step(&[recovered], 1, lost), MarkStep::End(7));
     }
 
     #[test]
     fn only_the_acceptance_of_its_own_loss_ends_a_mark() {
         let lost = LostEvents { until_ms: Some(5 * HOUR_MS), ..LostEvents::default() };
-        let ends =
-            |losses: &[LossReport], lost| matches!(next_step(losses, 1, lost), MarkStep::End(_));
+        let ends = |losses: &[Entry], lost| matches!(next_step(losses, 1, lost), MarkStep::End(_));
 
         assert!(!ends(&[], lost));
-        assert!(!ends(&[accepted(1, Some("own"), 50)], lost));
-        assert!(ends(&[accepted(1, Some("own"), 5)], lost));
-        assert!(!ends(&[accepted(1, Some("own"), 2), accepted(2, Some("other"), 6)], lost));
+        assert!(!ends(&[accepted(1, OWN, 50)], lost));
+        assert!(ends(&[accepted(1, OWN, 5)], lost));
+        assert!(!ends(&[accepted(1, OWN, 2), accepted(2, OTHER, 6)], lost));
 
-        let open = LossReport { accepted_by: None, ..accepted(3, None, 1) };
+        let open = Entry { accepted_by: None, ..accepted(3, None, 1) };
         assert!(ends(&[accepted(2, None, 1)], lost));
         assert!(!ends(&[accepted(2, None, 1), open], lost));
         assert!(!ends(&[accepted(2, None, 1)], LostEvents { accepted_ms: Some(HOUR_MS), ..lost }));

@@ -8,9 +8,8 @@ use serde::{Deserialize, Serialize};
 use verdict_actors::{Handle, IdMatch, IdQuery, NewOutcomeInput, OwnId, RuntimeError};
 use verdict_cluster::ClusterError;
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::{Code, Fault, Faults};
-use verdict_consensus::Log;
 use verdict_journal::{DecisionId, JournalId, JournalRole};
 
 use crate::Records;
@@ -31,13 +30,9 @@ pub(crate) enum IdResponse {
     Absent(Vec<u128>),
 }
 
-impl OlderForm for IdRequest {}
-
 impl Topic for IdRequest {
     type Feature = Records;
     const NAME: &'static str = "ids";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = 11;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = IdResponse;
 
@@ -200,14 +195,6 @@ impl Records {
         queries: &[IdQuery],
         flows: &[String],
     ) -> Result<Found, ClusterError> {
-        if self.log().command_version() < IdRequest::SINCE {
-            let detail = format!(
-                "a request_id needs version {} of the cluster: send the decision_id until every \
-                 node is upgraded",
-                IdRequest::SINCE
-            );
-            return Err(ClusterError::new(Code::OutcomeInvalid, detail, false));
-        }
         let (state, placement) = (runtime.serving(), self.placement());
         let mut requests = Vec::new();
         let mut parts = self.record_parts(runtime, &[]).await;

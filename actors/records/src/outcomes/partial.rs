@@ -1,7 +1,7 @@
 //! Outcomes that are taken item by item.
 //!
 //! A node refuses a whole list and names its faulty outcomes. So the receiver takes those out and
-//! sends the rest again, which also works with members that run an earlier program.
+//! sends the rest again.
 
 use std::collections::BTreeMap;
 

@@ -39,8 +39,8 @@ impl Records {
         ids: Vec<DecisionId>,
         away: Option<u64>,
     ) -> BTreeMap<DecisionId, Target> {
-        if ids.is_empty() || !self.serves_any_journal() {
-            return ids.into_iter().filter_map(|id| Some((id, Target::Away(away?)))).collect();
+        if ids.is_empty() {
+            return BTreeMap::new();
         }
         let sources = self.sources_without(runtime, away).await;
         let mut targets = BTreeMap::new();
@@ -160,7 +160,7 @@ impl Records {
         holder: Option<u64>,
         outcomes: Vec<NewOutcomeInput>,
     ) {
-        if outcomes.is_empty() || !self.serves_any_journal() {
+        if outcomes.is_empty() {
             return;
         }
         let placement = self.placement();

@@ -7,7 +7,7 @@ use verdict_actors::outbox::OutboxEntry;
 use verdict_actors::{Handle, NewOutcomeInput};
 use verdict_cluster::ClusterError;
 use verdict_config::{Code, Fault, Faults};
-use verdict_consensus::{EXPERIMENTS_SINCE, Log};
+use verdict_consensus::Log;
 use verdict_experiment_runs::homes::DecisionUnits;
 use verdict_experiments::event::Event;
 use verdict_experiments::table::Admission;
@@ -124,9 +124,6 @@ impl Records {
         outcomes: &[NewOutcomeInput],
     ) -> Result<(), ClusterError> {
         let (log, members) = (self.log(), self.log().members());
-        if log.command_version() < EXPERIMENTS_SINCE {
-            return Ok(());
-        }
         let is_unknown = |id: DecisionId| {
             members.get(id.node().into()).is_none() && !log.is_removed(id.node().into())
         };

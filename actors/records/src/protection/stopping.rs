@@ -30,11 +30,10 @@ impl Records {
         node: Option<&str>,
     ) -> Result<StopSafety, ClusterError> {
         let node_id = node.map_or(Ok(self.node_id()), |node| self.find_member(node))?;
-        if self.names_losses() {
-            let check = |it| self.ask_about_copies(runtime, it, ProtectionRequest::CheckCopies);
-            let checking = join_all(self.member_ids().into_iter().map(check));
-            drop(tokio::time::timeout(CATCH_UP_MAX, checking).await);
-        }
+        let check = |it| self.ask_about_copies(runtime, it, ProtectionRequest::CheckCopies);
+        let checking = join_all(self.member_ids().into_iter().map(check));
+        drop(tokio::time::timeout(CATCH_UP_MAX, checking).await);
+
         let (mut survey, started) = (Survey::default(), Instant::now());
         loop {
             survey.update(listings(Some(self), runtime).await);

@@ -12,5 +12,5 @@ pub(super) async fn list(
     request: Incoming<api::OffsetParameters>,
 ) -> Handled<api::OffsetList> {
     let flow = request.parameters()?.key;
-    json(&features(&services)?.people.list_offsets(&flow)?)
+    json(&features(&services)?.people.list_offsets(&flow))
 }

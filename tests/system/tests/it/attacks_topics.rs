@@ -1,4 +1,4 @@
-//! Attacks by a learner on every topic, each in the form by topic and in the older form.
+//! Attacks by a learner on every topic.
 
 use verdict_actors::EventQuery;
 use verdict_admin::{CallMethod, GeneralCall, NodeSigner, Request};
@@ -8,7 +8,7 @@ use verdict_cluster::membership::enrolment::OperatorRequest;
 use verdict_cluster::membership::members::MemberRequest;
 use verdict_cluster::order_format::{DecisionRead, Order};
 use verdict_cluster::orders::OrderRequest;
-use verdict_cluster::topic::{OlderForm, Topic};
+use verdict_cluster::topic::Topic;
 use verdict_cluster::wire;
 use verdict_config::Code;
 use verdict_consensus::peers::{NodeKey, Secret, StoredIdentity};
@@ -33,10 +33,8 @@ impl Hostile {
     }
 
     #[track_caller]
-    fn assert_fails<T: OlderForm>(&self, request: &T, code: Code) {
-        assert_eq!(self.error_by_topic(request), Some(code), "by topic");
-        let older = T::decode_older(&self.send(request.encode_older().unwrap()));
-        assert_eq!(older.err().map(|error| error.code), Some(code), "in the older form");
+    fn assert_fails<T: Topic>(&self, request: &T, code: Code) {
+        assert_eq!(self.error_by_topic(request), Some(code));
     }
 
     fn identity_of(&self, node: usize) -> StoredIdentity {
@@ -70,10 +68,6 @@ fn a_learner_gains_nothing_by_the_form_of_a_request() {
 
 fn attack_without_proof(hostile: &Hostile) {
     let (code, name) = (Code::ProofMissing, || "operator".to_owned());
-    hostile.assert_fails(&ErasureRequest::EraseUnsigned { unit: name() }, code);
-    hostile.assert_fails(&ErasureRequest::StoreUnsigned { unit: name(), nodes: vec![1] }, code);
-    hostile.assert_fails(&ErasureRequest::PendingUnsigned { after: 0 }, code);
-    hostile.assert_fails(&DecisionRequest::ReadUnsigned { id: DECISION.into(), read: READ }, code);
     hostile.assert_fails(
         &OperatorRequest::CertifyUnproved { name: name(), public_key: vec![1; 32] },
         code,
@@ -122,18 +116,18 @@ fn attack_with_orders(hostile: &Hostile) {
         reading(voter, own, 1),
         b"nothing".to_vec(),
     ] {
-        hostile.assert_fails(&DecisionRequest::Read { sealed: sealed.clone() }, code);
+        hostile.assert_fails(&DecisionRequest { sealed: sealed.clone() }, code);
         hostile.assert_fails(&ErasureRequest::Erase { sealed: sealed.clone() }, code);
         hostile.assert_fails(&ErasureRequest::Store { sealed, nodes: vec![1] }, code);
     }
     // A valid order counts in its own topic only.
     let sealed = reading(voter, own, i64::MAX);
-    hostile.assert_fails(&DecisionRequest::Read { sealed: sealed.clone() }, Code::DecisionNotFound);
+    hostile.assert_fails(&DecisionRequest { sealed: sealed.clone() }, Code::DecisionNotFound);
     hostile.assert_fails(&ErasureRequest::Store { sealed: sealed.clone(), nodes: vec![1] }, code);
     assert_eq!(hostile.error_by_topic(&ErasureRequest::Erase { sealed }), Some(code));
     let sealed = hostile.sign_as(voter, &erasure());
     assert_eq!(hostile.error_by_topic(&ErasureRequest::Erase { sealed: sealed.clone() }), None);
-    assert_eq!(hostile.error_by_topic(&DecisionRequest::Read { sealed }), Some(code));
+    assert_eq!(hostile.error_by_topic(&DecisionRequest { sealed }), Some(code));
 }
 
 fn attack_exports(hostile: &Hostile) {

@@ -75,10 +75,12 @@ fn a_request_has_one_case_until_its_id_may_be_used_again() {
 fn a_recount_follows_an_older_program_and_the_end_of_a_repair() {
     let older = r#"{"revision":4,"since_ms":7,"places":{"65537":8589934616}}"#;
     let mut intake: crate::case_book::Intake = serde_json::from_str(older).unwrap();
+    let places = intake.places.clone();
     intake.take_over(TimestampMs(9));
-    assert_eq!(intake.cursors[&65_537].to_place(), intake.places[&65_537]);
+    assert!(!serde_json::to_string(&intake).unwrap().contains("places"));
+    assert_eq!(intake.cursors[&65_537].to_place(), places[&65_537]);
     let recount = intake.recount.take().unwrap();
-    assert_eq!((recount.until_ms, &recount.ends), (9, &intake.places));
+    assert_eq!((recount.until_ms, &recount.ends), (9, &places));
     intake.take_over(TimestampMs(10));
     intake.follow_repairs(false, TimestampMs(10));
     intake.follow_repairs(true, TimestampMs(11));

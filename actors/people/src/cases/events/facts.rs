@@ -5,8 +5,7 @@ use verdict_actors::events::{DecisionFacts, Declines};
 use verdict_cluster::ClusterError;
 use verdict_cluster::journals::Source;
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
-use verdict_consensus::APPLICATIONS_SINCE;
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_journal::{Cursor, Progress};
 
 use super::Target;
@@ -23,13 +22,9 @@ pub(crate) enum FactsRequest {
     Declined(Declines, Option<Cursor>),
 }
 
-impl OlderForm for FactsRequest {}
-
 impl Topic for FactsRequest {
     type Feature = People;
     const NAME: &'static str = "events";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = APPLICATIONS_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = (Vec<DecisionFacts>, Progress);
 

@@ -6,7 +6,7 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::holds::unit_hash;
 use verdict_cluster::journals::sources;
 use verdict_config::definition::ReviewLabel;
-use verdict_consensus::{FATES_SINCE, Log};
+use verdict_consensus::Log;
 use verdict_journal::DecisionId;
 use verdict_supervision::clock;
 
@@ -115,7 +115,7 @@ impl Asked<'_> {
         let state = self.runtime.serving();
         let Some(case) = book.case(id) else { return Ok(()) };
         let flow = state.flows.get(&case.flow).map(|served| &*served.flow);
-        let flow = flow.filter(|flow| flow.has_files() && flow.definition().monitoring().is_some());
+        let flow = flow.filter(|flow| flow.definition().monitoring().is_some());
         let Some((flow, unit)) = flow.zip(case.unit_hash.as_deref()) else { return Ok(()) };
 
         let sources = sources(Some(self.cluster), self.runtime).await;
@@ -146,8 +146,7 @@ impl Asked<'_> {
         let has_others =
             notes.carried.iter().any(|carried| !carried.confirmed && !shows(case, carried));
         let queue = queue_of(&self.cluster.log().catalogue(), &case.queue);
-        let has_dismissals =
-            !notes.dismissals.is_empty() && self.cluster.log().command_version() >= FATES_SINCE;
+        let has_dismissals = !notes.dismissals.is_empty();
         if !(has_others || has_dismissals)
             || queue.reasons.get(reason) != Some(&ReviewLabel::Positive)
         {

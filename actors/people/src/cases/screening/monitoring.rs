@@ -5,13 +5,12 @@ use std::time::{Duration, Instant};
 
 use verdict_actors::Handle;
 use verdict_actors::limits::Limit;
-use verdict_actors::screening::{Baseline, KeyedHit, Scan, Sighting};
+use verdict_actors::screening::{Baseline, Scan};
 use verdict_api::{FoundHit, ScreenedList, Screening, UnitHit, UnitNotes};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_cluster::journals::{Source, sources};
 use verdict_config::definition::FlowReview;
-use verdict_config::schema::NEW_HIT;
 use verdict_config::time::{HOUR_MS, MINUTE_MS, SECOND_MS};
 use verdict_config::{Code, ObjectKind, TimestampMs};
 use verdict_consensus::{Catalogue, ContentHash, Log};
@@ -23,7 +22,7 @@ use verdict_supervision::clock;
 use super::assessment::Assessor;
 use super::filing::Subject;
 use super::known::{Known, Seen};
-use super::{Question, ask, ask_page, has_ended, unit_hit};
+use super::{Question, ask, ask_page, has_ended};
 use crate::People;
 use crate::case_book::Book;
 use crate::case_book::notes::Watch;
@@ -61,9 +60,8 @@ pub(crate) struct MonitorUnits {
 /// The last pass over a flow.
 #[derive(Clone)]
 struct Passed {
-    /// The term, the flow's hash, the state of the records, the dismissals taken back, and whether
-    /// the flow has files.
-    key: (u64, [u8; 32], String, u64, bool),
+    /// The term, the flow's hash, the state of the records, and the dismissals taken back.
+    key: (u64, [u8; 32], String, u64),
     /// The time of the next pass by both clocks, because the wall clock may jump.
     next: (i64, Instant),
     /// The time since which each pass has been interrupted.
@@ -117,13 +115,7 @@ impl LeaderDuty for MonitorUnits {
                 continue;
             }
             let changes = cluster.book().await?.watch(name).changes;
-            let key = (
-                leader.term,
-                *flow.content_hash(),
-                state_of_records(cluster),
-                changes,
-                flow.has_files(),
-            );
+            let key = (leader.term, *flow.content_hash(), state_of_records(cluster), changes);
             let of_term = self.passed.get(name).filter(|last| last.key.0 == leader.term);
             let mut interrupted_since = of_term.and_then(|last| last.interrupted_since);
             let next = match self.passed.get(name).filter(|last| last.key == key) {
@@ -178,16 +170,6 @@ fn new_report(flow: &CompiledFlow, catalogue: &Catalogue) -> Screening {
     });
     let (revision, started_at) = (catalogue.revision(), clock::now());
     Screening { revision, lists: lists.collect(), started_at, ..Screening::default() }
-}
-
-/// Returns the keys of the dismissals that were taken back after a record.
-fn reopened(notes: &UnitNotes, record: Sighting) -> Vec<String> {
-    let last: BTreeMap<_, _> =
-        notes.dismissals.iter().map(|it| (&it.hit.id, &it.taken_back)).collect();
-    let since = last
-        .into_iter()
-        .filter(|(_, end)| end.as_ref().is_some_and(|it| it.at >= DecisionId(record.id).at()));
-    since.map(|(key, _)| key.clone()).collect()
 }
 
 /// The records of a flow in all journals.
@@ -475,10 +457,7 @@ impl Pass<'_> {
     ) -> Result<(), ClusterError> {
         let mut tries = 0;
         while census.newest.len() < UNITS_MAX {
-            let question = match self.flow.has_files() {
-                true => Question::ScanFiles(scan.clone()),
-                false => Question::Scan(scan.clone()),
-            };
+            let question = Question::Scan(scan.clone());
             let asking = ask_page(self.cluster, self.runtime, source, question);
             let page = match asking.await {
                 Err(_) if tries < TRIES_MAX && self.is_served() => {
@@ -523,9 +502,6 @@ impl Pass<'_> {
         let Visit { unit, known, is_due, .. } = visit;
         let (record, journal) = known.newest;
         let source = assessor.sources.found[journal];
-        if !self.flow.has_files() {
-            return self.visit_without_file(source, unit, record, *is_due).await;
-        }
 
         let book = self.cluster.book().await?;
         // A terminated unit that has applied again is a customer, unless the flow has refused it.
@@ -586,31 +562,6 @@ impl Pass<'_> {
         Ok(None)
     }
 
-    /// Visits a unit below cluster version 13, where a hit is new if the newest record lacks it.
-    async fn visit_without_file(
-        &mut self,
-        source: Source,
-        unit: &str,
-        record: Sighting,
-        is_due: bool,
-    ) -> Result<(), ClusterError> {
-        let keys = reopened(&self.cluster.book().await?.notes(unit, self.flow.name()), record);
-        let hits: Option<Vec<KeyedHit>> =
-            ask(self.cluster, self.runtime, source, Question::NewHits(record.id, keys)).await?;
-        let Some(hits) = hits.filter(|hits| is_due || !hits.is_empty()) else { return Ok(()) };
-        let cause = if hits.is_empty() { "review" } else { NEW_HIT };
-        // The report has a hit before its decision, after which no pass would find it again.
-        if !hits.is_empty() {
-            let id = DecisionId(record.id);
-            let hits = hits.into_iter().map(|hit| unit_hit(id, hit)).collect();
-            self.note(unit, id, hits).await?;
-        }
-        let question = Question::DecideAgain(record.id, cause.to_owned());
-        ask::<()>(self.cluster, self.runtime, source, question).await?;
-        self.report.reviewed += u64::from(is_due);
-        Ok(())
-    }
-
     async fn note(
         &mut self,
         unit: &str,
@@ -645,6 +596,8 @@ impl Pass<'_> {
 
 #[cfg(test)]
 mod tests {
+    use verdict_actors::screening::Sighting;
+
     use super::*;
 
     #[test]

@@ -9,9 +9,9 @@ use verdict_api::{self as api, Case, HitChoice, Signature, UnitHit, UnitNotes};
 use verdict_cluster::ClusterError;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::holds::unit_hash;
-use verdict_config::schema::{DISMISSED_FIELD, is_supplied};
+use verdict_config::schema::DISMISSED_FIELD;
 use verdict_config::{FieldType, ObjectKind};
-use verdict_consensus::{APPLICATIONS_SINCE, Log};
+use verdict_consensus::Log;
 use verdict_supervision::clock;
 
 use super::{Question, ask_about, unit_hit};
@@ -86,19 +86,16 @@ impl Asked<'_> {
         if fields.is_empty() && request.dismiss.is_empty() && request.code.is_none() {
             return Ok(());
         }
-        if self.cluster.log().command_version() < APPLICATIONS_SINCE {
-            return Err(invalid(format!(
-                "This needs version {APPLICATIONS_SINCE} of the cluster: upgrade it."
-            )));
-        }
         let state = self.runtime.serving();
         let flow = &state.flows.get(&case.flow).ok_or_else(|| absent("The flow is deleted."))?.flow;
         let is_text = |name: &String| {
-            let slot = flow.schema().slot(name).filter(|_| flow.has_files() || !is_supplied(name));
+            let slot = flow.schema().slot(name);
             let of =
                 slot.and_then(|slot| flow.schema().field(slot)).map(|(_, field)| field.field_type);
-            matches!(of, Some(FieldType::String | FieldType::Symbol | FieldType::Set))
-                || (flow.has_files() && of == Some(FieldType::Parties))
+            matches!(
+                of,
+                Some(FieldType::String | FieldType::Symbol | FieldType::Set | FieldType::Parties)
+            )
         };
         if let Some(name) = fields.iter().find(|name| !is_text(name)) {
             return Err(invalid(format!(

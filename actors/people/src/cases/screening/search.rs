@@ -5,8 +5,8 @@ use verdict_api::{Candidates, ScreenRequest};
 use verdict_cluster::ClusterError;
 use verdict_cluster::keys::Caller;
 use verdict_config::definition::ListDefinition;
-use verdict_config::party::{ARRAYS_TOO_EARLY, PARTY_CHARS_DEFAULT};
-use verdict_config::{Code, EvaluationVersion, ObjectKind};
+use verdict_config::party::PARTY_CHARS_DEFAULT;
+use verdict_config::{Code, ObjectKind};
 use verdict_decisions::decision::NameHit;
 use verdict_rules::names::{NameList, NameScratch};
 use verdict_rules::screens::PartyHit;
@@ -29,17 +29,11 @@ pub async fn screen(
         return Err(invalid("`min_score` is between 0 and 1.".to_owned()));
     }
     let (state, catalogue) = (runtime.serving(), runtime.log().catalogue());
-    let has_arrays = !request.party.countries.is_empty() || !request.party.identifiers.is_empty();
-    if has_arrays && catalogue.evaluation() < EvaluationVersion::V5 {
-        return Err(invalid(ARRAYS_TOO_EARLY.to_owned()));
-    }
 
     let turn = spawn::take_turn().await;
     let searching = compute(move || {
         let _turn = turn;
-        let flows = state.flows.iter().filter(|(name, served)| {
-            caller.may_read_flow(Some(name)) && served.flow.evaluation() >= EvaluationVersion::V4
-        });
+        let flows = state.flows.iter().filter(|(name, _)| caller.may_read_flow(Some(name)));
         let mut screens = flows.flat_map(|(_, served)| served.flow.screens());
         if let Some(screen) = screens.find(|screen| **screen.list == request.list) {
             return Ok(search(screen.definition, screen.names, &request));

@@ -16,7 +16,7 @@ use verdict_config::definition::{ListEntries, ListPatch, QueueDefinition};
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, FieldType, NormalForm, ObjectKind, TimestampMs};
 use verdict_consensus::guards::check_listing;
-use verdict_consensus::{Change, FATES_SINCE, Log};
+use verdict_consensus::{Change, Log};
 use verdict_decisions::CompiledFlow;
 use verdict_experiments::event::UnitId;
 use verdict_journal::DecisionId;
@@ -129,7 +129,6 @@ impl Asked<'_> {
     fn find_subject(&self, unit: &str) -> Result<Subject, ClusterError> {
         self.caller.require_reviews()?;
         self.caller.require_flow(&self.call.key)?;
-        self.cluster.require_version(FATES_SINCE)?;
 
         let state = self.runtime.serving();
         let served =

@@ -40,14 +40,10 @@ pub struct Wanted {
 pub struct WantedPage {
     /// The decisions. Tests and those of erased units are left out.
     pub found: Vec<Reviewable>,
-    /// The request of each of them.
-    pub requests: Vec<Option<RequestMark>>,
     /// The ids of those whose records cannot be read.
     pub unreadable: Vec<u128>,
     /// The time before which the journal may have dropped the flow's records.
     pub expired_before_ms: i64,
-    /// The ids of those that monitoring has made for a new hit.
-    pub new_hits: Vec<u128>,
 }
 
 /// What the decisions of one request have in common, whichever nodes made them.
@@ -57,20 +53,6 @@ pub struct RequestMark {
     pub hash: String,
     /// The time after which a client may use the id for another request, in milliseconds.
     pub known_ms: i64,
-}
-
-/// A question about the decisions of one journal.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum Selection {
-    /// The wanted decisions after the end of the previous page, below cluster version 12.
-    Following(Wanted, Option<Place>),
-    /// Decisions by their ids.
-    Named {
-        /// The ids.
-        ids: Vec<u128>,
-        /// The key for [`Reviewable::list_entry`].
-        list_key: Option<String>,
-    },
 }
 
 /// A decision as a case knows it.
@@ -90,50 +72,30 @@ pub struct Reviewable {
     pub list_entry: Option<String>,
     /// Whether the reported outcomes of a named decision make it positive, without any resolution.
     pub is_reported_positive: Option<bool>,
-    /// Its request. Older programs cannot read it, so it travels in [`WantedPage::requests`].
-    #[serde(skip)]
+    /// Its request.
     pub request: Option<RequestMark>,
-    /// Whether it needs a case of its own. It travels in [`WantedPage::new_hits`].
-    #[serde(skip)]
+    /// Whether it needs a case of its own, because monitoring has made it for a new hit.
     pub is_new_hit: bool,
-    /// Whether it is in the sample for a target accuracy. It travels beside its page.
-    #[serde(skip)]
+    /// Whether it is in the sample for a target accuracy.
     pub is_sampled: bool,
 }
 
-/// The response to a [`Selection`].
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Selected {
-    /// The decisions. Tests and those of erased units are left out.
-    pub found: Vec<Reviewable>,
-    /// The end of the page.
-    pub next: Place,
-    /// Whether the journal goes on.
-    pub more: bool,
-}
-
 impl Records<'_> {
-    /// Selects decisions.
+    /// Reads decisions by their ids, without tests and those of erased units. `list_key` is the key for
+    /// [`Reviewable::list_entry`].
     ///
     /// # Errors
     /// An error of the journal.
-    pub async fn select(self, selection: Selection) -> Result<Selected, RuntimeError> {
-        match selection {
-            Selection::Following(wanted, from) => {
-                let (page, progress) = self.follow_wanted(wanted, from.map(Cursor::at)).await?;
-                for id in page.unreadable {
-                    tracing::warn!(id = %DecisionId(id), "a corrupted record gets no case");
-                }
-                let Progress { next, more, .. } = progress;
-                Ok(Selected { found: page.found, next: next.to_place(), more })
-            }
-            Selection::Named { ids, list_key } => {
-                let read = move |core: &RuntimeCore| read_named(core, &ids, list_key.as_deref());
-                let found = self.handle.blocking("cases", read).await?;
-                self.core.recording.journal.sync_all_written().await?;
-                Ok(Selected { found, ..Selected::default() })
-            }
-        }
+    pub async fn read_reviewable(
+        self,
+        ids: Vec<u128>,
+        list_key: Option<String>,
+    ) -> Result<Vec<Reviewable>, RuntimeError> {
+        let read = move |core: &RuntimeCore| read_named(core, &ids, list_key.as_deref());
+        let found = self.handle.blocking("cases", read).await?;
+
+        self.core.recording.journal.sync_all_written().await?;
+        Ok(found)
     }
 
     /// Reads the next wanted decisions. They are durable, so no power loss leaves a case without them.
@@ -196,9 +158,8 @@ fn read_wanted(
                 if !is_wanted && !is_sampled && !is_new_hit {
                     return Ok(true);
                 }
-                page.new_hits.extend(is_new_hit.then_some(item.id));
-                page.requests.push(request_mark(core, &record, &found));
-                page.found.push(Reviewable { is_sampled, ..found });
+                let request = request_mark(core, &record, &found);
+                page.found.push(Reviewable { request, is_new_hit, is_sampled, ..found });
             }
             Ok(_) => {}
             Err(error) if is_unreadable(&error) => page.unreadable.push(item.id),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
-use verdict_config::schema::{CAUSE_FIELD, DISMISSED_FIELD, ORIGIN_FIELD, is_supplied};
+use verdict_config::schema::{CAUSE_FIELD, ORIGIN_FIELD, is_supplied};
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_decisions::screening::{ChangedEntries, FlowHit, Glance, present_fields};
 use verdict_decisions::{CompiledFlow, DecideRequest, DecisionRecord, OpenRecord};
@@ -20,7 +20,6 @@ use super::reviews::is_unreadable;
 use crate::core::RuntimeCore;
 use crate::decide::{Timing, catch_panic, decide};
 pub use crate::dismissals::NOTES_PREFIX;
-use crate::dismissals::dismissed_keys;
 use crate::error::RuntimeError;
 use crate::handle::parts::Records;
 use crate::recording::{Recording, record_error};
@@ -72,9 +71,7 @@ pub struct Sighting {
     pub is_outgrown: bool,
     /// Whether it is past the flow's days.
     pub is_old: bool,
-    /// The [`present_fields`] among those that the flow keeps. Older programs cannot read them, so
-    /// they travel beside the page.
-    #[serde(skip)]
+    /// The [`present_fields`] among those that the flow keeps.
     pub fields: u64,
 }
 
@@ -214,9 +211,9 @@ fn changes_since(
     cache.get_or_insert_with(|| (key, compile())).1.clone()
 }
 
-fn scan(core: &RuntimeCore, scan: &Scan, has_files: bool) -> Result<Sightings, RuntimeError> {
+fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
     let (journal, flow) = (&core.recording.journal, served(core, &scan.flow)?);
-    let is_same = *flow.content_hash() == scan.flow_hash && flow.has_files() == has_files;
+    let is_same = *flow.content_hash() == scan.flow_hash;
     let Some(unit_key) = core.log.unit_key().filter(|_| is_same) else {
         let cause = "the node serves another version of the flow";
         return Err(RuntimeError::Invalid(cause.to_owned()));
@@ -248,12 +245,9 @@ fn scan(core: &RuntimeCore, scan: &Scan, has_files: bool) -> Result<Sightings, R
         let outdated =
             kept.as_ref().filter(|it| rescreens && it.record.open.flow_hash != scan.flow_hash);
         // The same flow may have approved a listed party, so a file needs every record screened.
-        let screened = if has_files { kept.as_ref().filter(|_| rescreens) } else { outdated };
+        let screened = kept.as_ref().filter(|_| rescreens);
         let glance = screened.map(|kept| {
-            let has_seen = |it: Baseline| {
-                kept.stored.at < it.seen_before
-                    || (!has_files && kept.record.open.flow_hash == it.flow_hash)
-            };
+            let has_seen = |baseline: Baseline| kept.stored.at < baseline.seen_before;
             let changed = changed.as_deref().filter(|_| scan.baseline.is_some_and(has_seen));
             let changed = changed.filter(|_| !kept.is_shadow());
             flow.glance(&kept.input, changed, now, &mut scratch)
@@ -266,7 +260,7 @@ fn scan(core: &RuntimeCore, scan: &Scan, has_files: bool) -> Result<Sightings, R
             origin: kept.as_ref().map_or(row.id, |kept| kept.origin().0),
             fields: kept.as_ref().map_or(0, |kept| present_fields(&fields, &kept.input)),
             unit: kept.map(|kept| UnitId::new(&unit_key, &kept.unit)),
-            may_hit: glance == Some(Glance::Hit) || (has_files && glance == Some(Glance::Unclear)),
+            may_hit: matches!(glance, Some(Glance::Hit | Glance::Unclear)),
             is_unclear: matches!(glance, Some(Glance::Unclear | Glance::Nameless)),
             is_old: written_ms < old_before_ms,
         });
@@ -277,12 +271,8 @@ fn scan(core: &RuntimeCore, scan: &Scan, has_files: bool) -> Result<Sightings, R
 #[expect(clippy::missing_errors_doc, reason = "all have the errors of the journal")]
 impl Records<'_> {
     /// Reads a page of a monitored flow, and compares its names with the lists.
-    pub async fn scan_units(
-        self,
-        question: Scan,
-        has_files: bool,
-    ) -> Result<Sightings, RuntimeError> {
-        self.handle.blocking("screening", move |core| scan(core, &question, has_files)).await
+    pub async fn scan_units(self, question: Scan) -> Result<Sightings, RuntimeError> {
+        self.handle.blocking("screening", move |core| scan(core, &question)).await
     }
 
     /// Reads something of a record; `None` if it is gone or erased.
@@ -305,28 +295,6 @@ impl Records<'_> {
         id: DecisionId,
     ) -> Result<Option<Vec<KeyedHit>>, RuntimeError> {
         self.with_kept(id, |core, kept| kept.hits(core)).await
-    }
-
-    /// Returns the hits that a decision's input has now, did not have then, and nobody has dismissed.
-    /// Those with the keys `reopened` are new in any case. Only clusters below version 13 ask for this.
-    pub async fn new_hits(
-        self,
-        id: DecisionId,
-        reopened: Vec<String>,
-    ) -> Result<Option<Vec<KeyedHit>>, RuntimeError> {
-        let find = move |core: &RuntimeCore, mut kept: Kept| {
-            let flow = served(core, &kept.stored.flow)?;
-            // Without the earlier flow every hit is new.
-            let known =
-                if kept.is_shadow() { Vec::new() } else { kept.hits(core).unwrap_or_default() };
-            let mut keys = dismissed_keys(core, flow.name(), &kept.unit);
-            keys.extend(known.into_iter().map(|hit| hit.key));
-            keys.retain(|key| !reopened.contains(key));
-            kept.input.insert(DISMISSED_FIELD.to_owned(), keys.into());
-            let hits = flow.hits(&kept.input, clock::now(), &mut NameScratch::default());
-            Ok(hits.into_iter().map(Into::into).collect())
-        };
-        self.with_kept(id, find).await
     }
 
     /// Decides the input of a record again, durably, in this node's own journal. A repetition adds nothing.

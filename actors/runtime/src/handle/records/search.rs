@@ -58,8 +58,7 @@ pub struct Search {
     pub label: Option<Option<LabelValue>>,
     /// Whether counts are also kept for each rule.
     pub by_rule: bool,
-    /// Further filters. Older programs cannot read them, so they travel beside the search.
-    #[serde(skip)]
+    /// Further filters.
     pub fate: FateFilter,
 }
 

@@ -41,8 +41,7 @@ pub struct Counts {
     pub left_out: LeftOut,
     /// The `end` of the next call, if segments are left.
     pub next: Option<u64>,
-    /// The same decisions by fate. Older programs cannot read them, so they travel beside the counts.
-    #[serde(skip)]
+    /// The same decisions by fate.
     pub fates: FateCounts,
 }
 
@@ -72,7 +71,7 @@ impl Counts {
         self.check_size()
     }
 
-    /// Returns whether `fates` has every counted decision. A member with an older program sends none.
+    /// Returns whether `fates` has every counted decision. Beyond its bounds it lacks some.
     #[must_use]
     pub fn has_all_fates(&self) -> bool {
         let all: u64 = self.buckets.values().flatten().flatten().map(|tally| tally.count).sum();

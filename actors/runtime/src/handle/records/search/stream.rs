@@ -31,7 +31,7 @@ pub struct Followed {
     /// The items as JSON.
     pub items: Vec<String>,
     /// The end of the page.
-    pub next: Place,
+    pub next: Cursor,
     /// Whether the journal goes on.
     pub more: bool,
     /// Whether items after the start are gone.
@@ -41,7 +41,7 @@ pub struct Followed {
 }
 
 impl Records<'_> {
-    /// Reads a page from a cursor on, and returns it with the next cursor. Its items are durable.
+    /// Reads a page from a cursor on. Its items are durable.
     ///
     /// # Errors
     /// An error of the journal.
@@ -50,7 +50,7 @@ impl Records<'_> {
         (kind, from): (StreamKind, Cursor),
         mut query: SearchQuery,
         reader: Reader,
-    ) -> Result<(Followed, Cursor), RuntimeError> {
+    ) -> Result<Followed, RuntimeError> {
         let _admitted = self.handle.admit()?;
         let end = self.core.recording.journal.sync_to_end().await?;
         let read = move |core: &RuntimeCore| {
@@ -60,7 +60,7 @@ impl Records<'_> {
                 StreamKind::Outcomes => read_outcomes(core, &query, &reader, (from, end))?,
             };
             refuse_during_repair(core, from.to_place(), next.to_place())?;
-            Ok((Followed { items, next: next.to_place(), more, has_gap, left_out }, next))
+            Ok(Followed { items, next, more, has_gap, left_out })
         };
         self.handle.blocking("stream", read).await
     }
