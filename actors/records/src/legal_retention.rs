@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
-use verdict_cluster::journals::sources;
+use verdict_cluster::journals::{Source, Sources, sources};
 use verdict_cluster::reading::{AskPart, Part};
+use verdict_cluster::sightings::Contact;
 use verdict_cluster::topic::{Incoming, Senders, Topic};
 use verdict_config::definition::FlowDefinition;
 use verdict_config::time::DAY_MS;
@@ -45,19 +46,36 @@ impl Records {
         flow: &str,
         unit: &str,
     ) -> Result<Option<TimestampMs>, ClusterError> {
+        self.last_decided_in(runtime, &sources(Some(self), runtime).await, flow, unit).await
+    }
+
+    async fn last_decided_in(
+        &self,
+        runtime: &Handle,
+        sources: &Sources,
+        flow: &str,
+        unit: &str,
+    ) -> Result<Option<TimestampMs>, ClusterError> {
         let Some(unit) = runtime.experiments().unit_id(unit) else { return Ok(None) };
-        let (sources, mut last) = (sources(Some(self), runtime).await, None);
         if let Some(node) = sources.uncovered.first() {
             let detail = format!(
                 "Node {node} may have records of the unit, and does not respond. Try again."
             );
             return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
         }
-        for source in sources.found {
+
+        let mut last = None;
+        for &source in &sources.found {
             let question = LastDecided(flow.to_owned(), unit);
             last = last.max(self.ask_part(runtime, Part::Other(source), question).await?);
         }
         Ok(last)
+    }
+
+    /// Returns whether a copy stands in for a member that may still decide, as during an upgrade.
+    fn may_lag(&self, sources: &Sources, source: &Source) -> bool {
+        let contact = self.sighting_of(source.journal).map(|sighting| sighting.contact);
+        sources.silent.contains(&source.owner) && contact != Some(Contact::Ended)
     }
 
     pub(crate) async fn check_legal_retention(
@@ -70,13 +88,28 @@ impl Records {
             catalogue.of_kind(ObjectKind::Flow).flat_map(|it| it.parse()).collect();
         for FlowDefinition { flow, record, .. } in flows {
             let Some(days) = record.0.legal_days else { continue };
-            let Some(last) = self.last_decided(runtime, &flow, unit).await? else { continue };
-            let until = TimestampMs(last.0 + i64::from(days) * DAY_MS);
-            if clock::now() < until || !self.log().trusts_clock() {
+            let sources = sources(Some(self), runtime).await;
+            let last = self.last_decided_in(runtime, &sources, &flow, unit).await?;
+
+            let until = last.map(|last| TimestampMs(last.0 + i64::from(days) * DAY_MS));
+            if let Some(until) = until
+                && (clock::now() < until || !self.log().trusts_clock())
+            {
                 let detail = format!(
                     "The flow {flow} must keep the unit's records until {until} (record.legal_days)."
                 );
                 return Err(ClusterError::new(Code::UnitHeld, detail, false));
+            }
+
+            // The erasure would later reach that member, and destroy records that the flow must keep.
+            if let Some(source) = sources.found.iter().find(|source| self.may_lag(&sources, source))
+            {
+                let detail = format!(
+                    "Node {} does not respond and may still decide, so it may have records that the flow \
+                     {flow} must keep (record.legal_days). Try again.",
+                    source.owner
+                );
+                return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
             }
         }
         Ok(())

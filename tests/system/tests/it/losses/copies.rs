@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use hyper::Method;
 use serde_json::{Value as Json, json};
 use verdict_harness::cluster::Cluster;
 use verdict_harness::http::ApiRequest;
@@ -246,4 +247,32 @@ async fn an_heir_keeps_its_journals_within_one_bound() {
     for id in [&own[0], &inherited[799]] {
         get_when(cluster, 2, &format!("/v1/decisions/{id}"), |_| true).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: it waits for the timeouts of a silent member"]
+async fn a_legal_retention_trusts_no_copy_of_a_member_that_may_still_decide() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = &start(folder.path(), layout()).await;
+    let flow = json!({ "flow": "join", "unit": "shop", "fields": { "shop": { "type": "string" } },
+        "record": { "keep_days": 1, "legal_days": 1 } });
+    let change = json!({ "request_id": "join", "why": "a test", "changes": [
+        { "kind": "flow", "name": "join", "op": "put", "body": flow } ] });
+    ask(cluster, 1, ApiRequest::post("/v1/changes", &change)).await.unwrap();
+    wait_for_copy(cluster, 3, 1).await;
+    let erasure = ApiRequest { method: Method::DELETE, ..ApiRequest::get("/v1/units/stranger") };
+    let erase = async || cluster.ask(1, erasure.clone()).await.ok();
+
+    cluster.signal(3, "-STOP").unwrap();
+    let refused = until_some("the refusal", async || {
+        let response = erase().await?;
+        assert_ne!(response.status, 200);
+        response.body.to_string().contains("may still decide").then_some(response)
+    })
+    .await;
+    assert_eq!(refused.status, 503);
+
+    cluster.signal(3, "-CONT").unwrap();
+    until_some("the erasure", async || erase().await.filter(|response| response.status == 200))
+        .await;
 }
