@@ -24,7 +24,7 @@ use verdict_consensus::peers::{
 };
 use verdict_consensus::{
     Catalogue, FolderIdentity, FolderStart, LogError, NodeAttributes, PeerTransport, ProofCheck,
-    RaftLog, RaftLogOptions, Seed, check_state_folder, create_raft_folder,
+    RaftLog, RaftLogOptions, Seed, check_state_folder, create_raft_folder, migrate_state_folder,
 };
 use verdict_supervision::spawn::{self, panic_text};
 use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
@@ -190,6 +190,7 @@ pub async fn open(
     let provided = provided.map_err(|error| cluster_error(&error))?;
     let stored_identity = StoredIdentity::load(&folder).map_err(|error| log_error(&error))?;
     let last_run = last_run_time(&data_dir);
+    migrate_state_folder(&data_dir).map_err(|error| log_error(&error))?;
     let has_run = stored_identity.as_ref().is_some_and(|stored_identity| stored_identity.complete);
     let stored_identity = stored_identity.filter(|stored_identity| stored_identity.node_id != 0);
     if stored_identity.is_some() {

@@ -45,7 +45,8 @@ fn matches_checksums(name: &str, bytes: &[u8], file_hash: &dyn Fn() -> [u8; 32])
         "keys/units" => bytes.as_chunks().0.iter().all(Keys::is_intact_slot),
         "keys/master" | "retention" => strip_checksum(bytes).is_some(),
         tombstones::FILE_NAME => tombstones::is_intact(bytes),
-        "format" => bytes == b"verdict journal 1\n" || bytes == b"verdict journal 2\n",
+        "format" => super::files::is_known_format(bytes),
+        "dropped" => verdict_disk::state_files::DROPPED.decode(bytes).is_ok(),
         _ => true,
     }
 }

@@ -10,7 +10,7 @@ use verdict_disk::{Access, Durability, write_atomically};
 
 use super::JournalError;
 
-/// The newest format of the folder. It has compacted segments, and a folder has 1 until its first.
+/// The newest format of the folder. One of format 1 has no compacted segments.
 const FORMAT: u32 = JOURNAL_FORMAT.version;
 
 fn io(path: &Path) -> impl Fn(std::io::Error) -> JournalError {
@@ -47,6 +47,10 @@ fn retry_lock(lock: &File) -> Result<(), TryLockError> {
     lock.try_lock()
 }
 
+fn format_text() -> String {
+    format!("verdict journal {FORMAT}\n")
+}
+
 fn parse_format(body: &[u8]) -> Result<u32, String> {
     String::from_utf8_lossy(body)
         .strip_prefix("verdict journal ")
@@ -56,7 +60,7 @@ fn parse_format(body: &[u8]) -> Result<u32, String> {
 
 fn check_format(folder: &Path) -> Result<(), JournalError> {
     let Some(found) = JOURNAL_FORMAT.try_read(folder, parse_format)?.intact() else {
-        return Ok(JOURNAL_FORMAT.write(folder, b"verdict journal 1\n")?);
+        return Ok(JOURNAL_FORMAT.write(folder, format_text().as_bytes())?);
     };
 
     if found > FORMAT {
@@ -66,14 +70,16 @@ fn check_format(folder: &Path) -> Result<(), JournalError> {
     Ok(())
 }
 
-/// Makes older programs refuse the folder, because they would not see its compacted segments.
-pub fn allow_packs(folder: &Path) -> Result<(), JournalError> {
-    ensure_file(folder, JOURNAL_FORMAT.name, format!("verdict journal {FORMAT}\n").as_bytes())
+/// Gives the folder the newest format, unless it has it already.
+pub fn write_format(folder: &Path) -> Result<(), JournalError> {
+    ensure_file(folder, JOURNAL_FORMAT.name, &JOURNAL_FORMAT.encode(format_text().as_bytes()))
 }
 
-/// Returns whether the folder may have compacted segments.
-pub fn has_packs(folder: &Path) -> bool {
-    !JOURNAL_FORMAT.try_read(folder, parse_format).is_ok_and(|stored| stored.intact() == Some(1))
+/// Returns whether bytes are an intact format file of a known format.
+pub(crate) fn is_known_format(bytes: &[u8]) -> bool {
+    let format = JOURNAL_FORMAT.decode(bytes).and_then(|body| parse_format(&body));
+
+    format.is_ok_and(|format| (1..=FORMAT).contains(&format))
 }
 
 /// Reads a range of a file.

@@ -7,6 +7,7 @@
 
 mod state_file;
 pub mod state_files;
+mod text_checksum;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};

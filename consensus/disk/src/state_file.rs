@@ -3,25 +3,29 @@
 //! The type checks the file and reports its corruption. The file's owner supplies the parser, because
 //! the stored types live in higher crates. [`crate::state_files`] is the table of all such files.
 
+use std::borrow::Cow;
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::text_checksum::Syntax;
 use crate::{Access, Durability, write_atomically};
 
 /// The check that a file must pass before its owner parses it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Check {
-    /// None. A released format without a checksum cannot get one, because older programs read it.
-    Syntax,
-    /// The JSON field `version` equals [`StateFile::version`].
-    Version,
+    /// The first line has the CRC-32 of the text. Files of earlier releases lack it.
+    Text,
+    /// The first field has the CRC-32 of the JSON. Files of earlier releases lack it.
+    Json,
+    /// Like [`Self::Json`], and the field `version` equals [`StateFile::version`].
+    VersionedJson,
     /// The file ends with the CRC-32 of its body.
     Crc32,
     /// The file ends with the SHA-256 of its body.
@@ -209,7 +213,56 @@ impl StateFile {
     /// Returns the file's bytes: the body and its checksum.
     #[must_use]
     pub fn encode(&self, body: &[u8]) -> Vec<u8> {
-        [body, self.check.checksum(body).as_slice()].concat()
+        match self.check {
+            Check::Text => Syntax::Text.encode(body),
+            Check::Json | Check::VersionedJson => Syntax::Json.encode(body),
+            Check::Crc32 => [body, &crc32fast::hash(body).to_le_bytes()].concat(),
+            Check::Sha256 => [body, &Sha256::digest(body)[..]].concat(),
+        }
+    }
+
+    /// Returns the body of a file's bytes.
+    ///
+    /// # Errors
+    /// The check that has failed.
+    pub fn decode<'a>(&self, bytes: &'a [u8]) -> Result<Cow<'a, [u8]>, String> {
+        #[derive(Deserialize)]
+        struct Versioned {
+            version: u32,
+        }
+
+        let body = match self.check {
+            Check::Text => Syntax::Text.decode(bytes),
+            Check::Json | Check::VersionedJson => Syntax::Json.decode(bytes),
+            Check::Crc32 => self.strip_checksum(bytes, size_of::<u32>()),
+            Check::Sha256 => self.strip_checksum(bytes, Sha256::output_size()),
+        };
+        let body = body.ok_or("the checksum does not match")?;
+
+        if self.check == Check::VersionedJson {
+            let Versioned { version } = parse_json(&body)?;
+            if version != self.version {
+                return Err(format!("version {version} is not known to this program"));
+            }
+        }
+
+        Ok(body)
+    }
+
+    /// Gives a file of an earlier release its checksum, atomically. A file that is absent, or
+    /// visibly corrupted, stays as it is: its owner reports that.
+    ///
+    /// # Errors
+    /// The write fails.
+    pub fn add_checksum(&self, folder: &Path) -> Result<(), StateError> {
+        let Ok(Some(bytes)) = self.read_bytes(&self.path(folder)) else { return Ok(()) };
+
+        let lacks_checksum = self.decode(&bytes).is_ok_and(|body| *body == *bytes);
+        let is_well_formed = match self.check {
+            Check::Text => str::from_utf8(&bytes).is_ok(),
+            _ => parse_json::<IgnoredAny>(&bytes).is_ok(),
+        };
+        if lacks_checksum && is_well_formed { self.write(folder, &bytes) } else { Ok(()) }
     }
 
     /// Returns what the file's corruption causes, for a message.
@@ -228,7 +281,7 @@ impl StateFile {
     ) -> Result<Stored<T>, StateError> {
         let Some(bytes) = self.read_bytes(path)? else { return Ok(Stored::Absent) };
 
-        match self.checked_body(&bytes).and_then(parse) {
+        match self.decode(&bytes).and_then(|body| parse(&body)) {
             Ok(value) => Ok(Stored::Intact(value)),
             Err(detail) => Err(StateError::Corrupted { path: path.to_owned(), detail }),
         }
@@ -247,48 +300,14 @@ impl StateFile {
         }
     }
 
-    fn checked_body<'a>(&self, bytes: &'a [u8]) -> Result<&'a [u8], String> {
-        #[derive(Deserialize)]
-        struct Versioned {
-            version: u32,
-        }
+    fn strip_checksum<'a>(&self, bytes: &'a [u8], length: usize) -> Option<Cow<'a, [u8]>> {
+        let body = &bytes[..bytes.len().checked_sub(length)?];
 
-        let body_bytes = bytes.len().saturating_sub(self.check.checksum_bytes());
-        let (body, checksum) = bytes.split_at(body_bytes);
-        if self.check.checksum(body) != checksum {
-            return Err("the checksum does not match".to_owned());
-        }
-
-        if self.check == Check::Version {
-            let Versioned { version } = parse_json(body)?;
-            if version != self.version {
-                return Err(format!("version {version} is not known to this program"));
-            }
-        }
-
-        Ok(body)
+        (self.encode(body) == bytes).then_some(Cow::Borrowed(body))
     }
 
     fn report(&self, error: &StateError) {
         tracing::warn!(%error, effect = self.effect(), "a state file is unusable: check the disk");
-    }
-}
-
-impl Check {
-    const fn checksum_bytes(self) -> usize {
-        match self {
-            Self::Syntax | Self::Version => 0,
-            Self::Crc32 => 4,
-            Self::Sha256 => 32,
-        }
-    }
-
-    fn checksum(self, body: &[u8]) -> Vec<u8> {
-        match self {
-            Self::Syntax | Self::Version => Vec::new(),
-            Self::Crc32 => crc32fast::hash(body).to_le_bytes().to_vec(),
-            Self::Sha256 => Sha256::digest(body).to_vec(),
-        }
     }
 }
 

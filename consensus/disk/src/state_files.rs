@@ -15,7 +15,7 @@ const fn essential(folder: &'static str, name: &'static str) -> StateFile {
         name,
         version: 1,
         bytes_max: FIXED_BYTES_MAX,
-        check: Check::Syntax,
+        check: Check::Json,
         on_damage: OnDamage::Stop,
         replication: Replication::Local,
     }
@@ -48,7 +48,11 @@ macro_rules! table {
 
 table! {
     /// The layout of the log's folder.
-    RAFT_FORMAT = essential("raft", "format");
+    RAFT_FORMAT = StateFile {
+        version: 2,
+        check: Check::Text,
+        ..essential("raft", "format")
+    };
 
     /// The cluster and the node that the log belongs to.
     RAFT_IDENTITY = essential("raft", "identity");
@@ -57,12 +61,12 @@ table! {
     RAFT_TRUST = essential("raft", "trust");
 
     /// The time of the last run.
-    RAFT_CLOCK = recoverable("raft", "clock", Check::Syntax,
+    RAFT_CLOCK = recoverable("raft", "clock", Check::Text,
         "the node checks its clock without the time of its last run");
 
     /// The node's id, key and certificates.
     IDENTITY = StateFile {
-        version: 2,
+        version: 3,
         ..essential("identity", "identity.json")
     };
 
@@ -70,12 +74,13 @@ table! {
     VOTERS = essential("identity", "voters.json");
 
     /// The node that may found the cluster, until it is formed.
-    FORMING = recoverable("identity", "forming.json", Check::Syntax,
+    FORMING = recoverable("identity", "forming.json", Check::Json,
         "the node chooses a founder again");
 
     /// The layout of the journal's folder.
     JOURNAL_FORMAT = StateFile {
         version: 2,
+        check: Check::Text,
         replication: Replication::CopyAndBackup,
         ..essential("journal", "format")
     };
@@ -90,7 +95,7 @@ table! {
     /// The segments that retention has dropped.
     DROPPED = StateFile {
         replication: Replication::Copy,
-        ..recoverable("journal", "dropped", Check::Syntax,
+        ..recoverable("journal", "dropped", Check::Text,
             "this start does not detect a missing segment")
     };
 
@@ -111,27 +116,27 @@ table! {
         "corrupted parts are repaired only when a check finds them again");
 
     /// The epoch of the last run.
-    WINDOWS_EPOCH = recoverable("journal", "windows.epoch", Check::Syntax,
+    WINDOWS_EPOCH = recoverable("journal", "windows.epoch", Check::Text,
         "members cannot detect that this start is from an old snapshot");
 
     /// The file's own time of creation, which a copy does not keep.
-    WINDOWS_ORIGINAL = recoverable("journal", "windows.original", Check::Syntax,
+    WINDOWS_ORIGINAL = recoverable("journal", "windows.original", Check::Text,
         "this start does not detect a copied folder");
 
     /// The time until which events are lost; if empty, until the next start.
-    WINDOWS_LOST = recoverable("journal", "windows.lost", Check::Syntax,
+    WINDOWS_LOST = recoverable("journal", "windows.lost", Check::Text,
         "decisions say windows_partial until the windows are full again");
 
     /// The segment before which windows were backfilled after a lost checkpoint.
-    WINDOWS_REFILLED = recoverable("journal", "windows.refilled", Check::Syntax,
+    WINDOWS_REFILLED = recoverable("journal", "windows.refilled", Check::Text,
         "decisions say windows_partial until the windows are full again");
 
     /// The start of each window, until the node has the window key.
-    WINDOWS_SINCE = recoverable("journal", "windows.since", Check::Version,
+    WINDOWS_SINCE = recoverable("journal", "windows.since", Check::VersionedJson,
         "decisions say windows_partial until the windows are full again");
 
     /// The parts of the journal that each window did not count.
-    WINDOWS_GAPS = recoverable("journal", "windows.gaps", Check::Version,
+    WINDOWS_GAPS = recoverable("journal", "windows.gaps", Check::VersionedJson,
         "the backfill reads the journal again");
 
     /// The checksum of a checkpoint, and the names of its evicted series.
@@ -139,11 +144,11 @@ table! {
         "after an eviction, more decisions say windows_partial");
 
     /// The removed members.
-    WINDOWS_DEPARTURES = recoverable("journal", "windows.departures", Check::Version,
+    WINDOWS_DEPARTURES = recoverable("journal", "windows.departures", Check::VersionedJson,
         "decisions say windows_partial while a window may hold a removed member's events");
 
     /// The offset from which frames may have entries for Valkey.
-    WINDOWS_VALKEY = recoverable("journal", "windows.valkey", Check::Syntax,
+    WINDOWS_VALKEY = recoverable("journal", "windows.valkey", Check::Text,
         "an empty Valkey is filled from the start of the journal");
 
     /// The journal's end at each recent start, for the cursors in Valkey.
@@ -155,7 +160,7 @@ table! {
         "an earlier loss in Valkey of an absent member's events gives only windows_partial");
 
     /// The times at which unlisted objects of the archive are deleted.
-    ARCHIVE_DUE = recoverable("journal", "archive.due", Check::Syntax,
+    ARCHIVE_DUE = recoverable("journal", "archive.due", Check::Json,
         "unlisted objects stay in the archive for another 30 days");
 
     /// The definition of a rollout's tally.
@@ -171,7 +176,7 @@ table! {
         "the node fetches the outcomes of units again");
 
     /// The member whose journal a copy holds.
-    COPY_OWNER = recoverable("copies/*", "owner", Check::Syntax,
+    COPY_OWNER = recoverable("copies/*", "owner", Check::Json,
         "the copy belongs to the member that lists the journal");
 
     /// The events that the rows of experiments contain.
@@ -179,14 +184,14 @@ table! {
         "the node merges the other copies of the rows again");
 
     /// The time at which the folder proved to be an old snapshot, until the loss is listed.
-    OLD_SNAPSHOT = recoverable("", "old-snapshot", Check::Syntax,
+    OLD_SNAPSHOT = recoverable("", "old-snapshot", Check::Text,
         "the loss is listed with the present time");
 
     /// The archive's folder, once it was in use.
-    ARCHIVE_FOLDER = recoverable("", "archive.folder", Check::Syntax,
+    ARCHIVE_FOLDER = recoverable("", "archive.folder", Check::Text,
         "this start does not detect that the archive's disk is missing");
 
     /// The last state on which the catalogue and its folder agreed.
-    FOLDER_SYNC = recoverable("", "catalogue-folder.json", Check::Syntax,
+    FOLDER_SYNC = recoverable("", "catalogue-folder.json", Check::Json,
         "the folder is compared with the catalogue as at the first start");
 }

@@ -77,7 +77,7 @@ pub use fault_paths::split_fault_path;
 pub use log::{Log, LogFuture, NO_CONTACT};
 pub use members::{Member, MemberCommand, Members, NodeAttributes, NodeId};
 pub use memory_log::MemoryLog;
-pub use migrations::{CLUSTER_VERSION, MIGRATION_AUTHOR};
+pub use migrations::{CLUSTER_VERSION, MIGRATION_AUTHOR, migrate_state_folder};
 pub use proof::{Denied, PROOF_FROM_VERSION, Proof, ProofV1};
 pub use proof_check::{Forwarded, ProofCheck};
 pub use raft::{

@@ -10,6 +10,7 @@
 //! must therefore never change its result.
 
 mod entries;
+mod folder;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +19,7 @@ use std::sync::Arc;
 use verdict_config::ObjectKind;
 
 pub(crate) use entries::EntryRules;
+pub use folder::migrate_state_folder;
 
 use crate::apply::{LogPosition, apply_unchecked, replace_objects};
 use crate::catalogue::{Catalogue, FormerFields};

@@ -23,7 +23,7 @@ mod clock;
 mod core;
 mod elector;
 mod entry;
-mod folder;
+pub(crate) mod folder;
 mod handler;
 mod in_process;
 mod log_store;

@@ -41,6 +41,8 @@ pub struct Folder {
     pub path: PathBuf,
     /// Whether the folder has no format file yet.
     pub is_new: bool,
+    /// Whether the folder has an earlier format than this program writes.
+    pub is_outdated: bool,
     layout: Layout,
     /// Holds the lock as long as the file is open.
     _lock: File,
@@ -61,11 +63,18 @@ impl Folder {
             TryLockError::WouldBlock => LogError::Locked(path.display().to_string()),
             TryLockError::Error(source) => io_error(&lock_path, source),
         })?;
-        let is_new = !check_format(path, layout)?;
-        Ok(Self { path: path.to_owned(), is_new, layout, _lock: lock })
+        let format = check_format(path, layout)?;
+        let is_outdated = format.is_some_and(|format| format < layout.format);
+        Ok(Self {
+            path: path.to_owned(),
+            is_new: format.is_none(),
+            is_outdated,
+            layout,
+            _lock: lock,
+        })
     }
 
-    /// Marks a new folder as complete. Called last, so that an interrupted creation starts over.
+    /// Writes the format file. Called last, so that an interrupted creation or migration starts over.
     pub fn finish_new(&self) -> Result<(), LogError> {
         let text = format!("{} {}\n", self.layout.label, self.layout.format);
         Ok(RAFT_FORMAT.write(&self.path, text.as_bytes())?)
@@ -121,21 +130,21 @@ fn lock_soon(lock: &File) -> Result<(), TryLockError> {
     lock.try_lock()
 }
 
-/// Checks the format file. Returns `false` if there is none.
-fn check_format(folder: &Path, layout: Layout) -> Result<bool, LogError> {
+/// Checks the format file, and returns its number; `None` if there is none.
+fn check_format(folder: &Path, layout: Layout) -> Result<Option<u32>, LogError> {
     let parse = |body: &[u8]| {
         String::from_utf8_lossy(body)
             .strip_prefix(layout.label)
             .and_then(|rest| rest.trim().parse::<u32>().ok())
             .ok_or_else(|| format!("expected \"{} N\"", layout.label))
     };
-    let Some(found) = RAFT_FORMAT.try_read(folder, parse)?.intact() else { return Ok(false) };
+    let Some(found) = RAFT_FORMAT.try_read(folder, parse)?.intact() else { return Ok(None) };
 
     if found > layout.format {
         let folder = folder.display().to_string();
         return Err(LogError::Newer { folder, found, known: layout.format });
     }
-    Ok(true)
+    Ok(Some(found))
 }
 
 /// Makes the file names in a folder durable.

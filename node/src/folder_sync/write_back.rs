@@ -10,6 +10,7 @@ use verdict_cli::catalogue_dir::{self, FolderError, write};
 use verdict_config::catalogue::{CatalogueText, FilePlan, SourceObject, plan_files};
 use verdict_config::model::sha256_hex;
 use verdict_consensus::Catalogue;
+use verdict_disk::state_files::FOLDER_SYNC;
 
 use super::contents::agreed_source;
 use super::disk::remove;
@@ -182,7 +183,7 @@ impl FolderSync {
         if agreed != self.agreed {
             self.agreed = agreed;
             let bytes = serde_json::to_vec(&self.agreed).unwrap_or_default();
-            write(&self.state_file, &bytes)?;
+            write(&self.state_file, &FOLDER_SYNC.encode(&bytes))?;
         }
         Ok(())
     }

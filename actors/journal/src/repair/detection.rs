@@ -149,7 +149,7 @@ impl JournalCore {
     fn rewrite_state(&self) -> Result<(), JournalError> {
         self.keys.rewrite_files(&self.folder)?;
         if !is_intact("format", &files::read_remains(&self.folder, "format")?) {
-            files::allow_packs(&self.folder)?;
+            files::write_format(&self.folder)?;
         }
         let stored = self.retention.stored.lock();
         match stored.is_empty() {

@@ -108,7 +108,7 @@ impl JournalCore {
             // The blocks of a rebuilt index lack frames although they match their hash.
             return Ok(false);
         }
-        files::allow_packs(&self.folder)?;
+        files::write_format(&self.folder)?;
         files::replace_file(&self.folder, &name.blocks(), bytes)?;
         // A new index has no terms of the units that were erased meanwhile.
         let generation = old_name.map_or(0, |old| old.generation);

@@ -234,6 +234,8 @@ impl Copies {
                     if !COPY_OWNER.path(&self.path(id)).exists() {
                         self.write_owner(id, owner)?;
                     }
+                    // The owner is upgraded, or it could not have called.
+                    COPY_OWNER.add_checksum(&self.path(id)).map_err(JournalError::from)?;
                     held
                 }
                 None => {

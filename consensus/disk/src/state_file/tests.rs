@@ -27,12 +27,10 @@ fn each_file_reacts_to_corruption_as_its_row_says() {
         file.write_json(folder.path(), &value).unwrap();
         assert_eq!(read(), Stored::Intact(value));
 
-        // Only a checksum detects a digit that has become another digit.
-        let flipped_bit = if file.check.checksum_bytes() > 0 { 0x01 } else { 0x80 };
         let intact = fs::read(file.path(folder.path())).unwrap();
         for offset in 0..intact.len() {
             let mut changed = intact.clone();
-            changed[offset] ^= flipped_bit;
+            changed[offset] ^= 1;
             assert_detected(file, folder.path(), &changed);
             assert_detected(file, folder.path(), &intact[..offset]);
         }
@@ -66,9 +64,8 @@ fn the_manual_has_every_row() {
     for file in ALL {
         let path = file.path(Path::new(file.folder));
         let check = match file.check {
-            Check::Syntax => "syntax",
-            Check::Version => "syntax, version",
-            Check::Crc32 => "CRC-32",
+            Check::VersionedJson => "CRC-32, version",
+            Check::Text | Check::Json | Check::Crc32 => "CRC-32",
             Check::Sha256 => "SHA-256",
         };
         let start = format!("| `{}` |", path.display());

@@ -18,10 +18,7 @@ use super::trust;
 use crate::error::LogError;
 use crate::state_folder::{corruption, io_error};
 
-/// The format of the file outside a CA rotation.
-const FORMAT: u32 = 1;
-/// The format of the file during a CA rotation.
-const FORMAT_ROTATING: u32 = IDENTITY.version;
+const FORMAT: u32 = IDENTITY.version;
 
 /// The private key of a CA that does not sign, either not yet or no longer.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,9 +125,9 @@ impl StoredIdentity {
         let Some(Format { format }) = IDENTITY.try_read(folder, parse_json)?.intact() else {
             return Ok(None);
         };
-        if format > FORMAT_ROTATING {
+        if format > FORMAT {
             let folder = folder.display().to_string();
-            return Err(LogError::Newer { folder, found: format, known: FORMAT_ROTATING });
+            return Err(LogError::Newer { folder, found: format, known: FORMAT });
         }
 
         Ok(IDENTITY.try_read(folder, parse_json)?.intact())
@@ -142,9 +139,7 @@ impl StoredIdentity {
     /// The error of the operating system.
     pub fn save(&self, folder: &Path) -> Result<(), LogError> {
         std::fs::create_dir_all(folder).map_err(|source| io_error(folder, source))?;
-        let settled = self.previous_chain.is_empty() && self.spare_authorities.is_empty();
-        let format = if settled { FORMAT } else { FORMAT_ROTATING };
-        let text = serde_json::to_vec_pretty(&Self { format, ..self.clone() })
+        let text = serde_json::to_vec_pretty(&Self { format: FORMAT, ..self.clone() })
             .map_err(|error| io_error(folder, std::io::Error::other(error.to_string())))?;
         Ok(IDENTITY.write(folder, &text)?)
     }
@@ -275,8 +270,7 @@ mod tests {
         let save_and_load = |kept: &StoredIdentity| {
             kept.save(folder.path()).unwrap();
             let again = StoredIdentity::load(folder.path()).unwrap().unwrap();
-            assert_eq!(StoredIdentity { format: kept.format, ..again.clone() }, *kept);
-            again.format
+            assert_eq!(again, *kept);
         };
         let (old, new) = (
             CertificateAuthority::generate("c", NOW).unwrap(),
@@ -286,7 +280,7 @@ mod tests {
         let key = NodeKey::generate().unwrap();
         let first = old.issue(1, &key.public(), NOW).unwrap();
         let node = StoredIdentity::first(1, &key, first.clone(), &old);
-        assert_eq!(save_and_load(&node), 1);
+        save_and_load(&node);
 
         // Before the cluster commits the CA, the node has the key but neither signs with it nor
         // trusts it.
@@ -299,7 +293,7 @@ mod tests {
         let waiting = waiting.with_spare(pending(&new));
         assert_eq!(waiting.spare_authorities.len(), 1, "one that failed makes room");
         assert_eq!(waiting.trusting(std::slice::from_ref(&old_der), NOW), waiting);
-        assert_eq!(save_and_load(&waiting), 2);
+        save_and_load(&waiting);
 
         // After install and use, the other CA signs, and the node has both certificates.
         let installed = waiting.trusting(&[old_der.clone(), new_der.clone()], NOW);
@@ -315,12 +309,12 @@ mod tests {
         assert!(!trust::is_signed_by(&used.chain, std::slice::from_ref(&old_der), NOW));
         save_and_load(&used);
 
-        // After the removal, nothing of the old CA is left, and older programs can read the file.
+        // After the removal, nothing of the old CA is left.
         let removed = used.trusting(std::slice::from_ref(&new_der), NOW);
         assert_eq!(removed.spare_authorities, []);
         assert_eq!(removed.previous_chain, Vec::<Vec<u8>>::new());
         assert_eq!(removed.authority_key_pem, Some(new.key_pem()));
-        assert_eq!(save_and_load(&removed), 1);
+        save_and_load(&removed);
         let text = std::fs::read_to_string(folder.path().join(IDENTITY.name)).unwrap();
         assert!(!text.contains(&hex::encode(&old_der)));
         assert!(!text.contains(old.key_pem().lines().nth(1).unwrap()));

@@ -38,7 +38,7 @@ use crate::state_folder::{Folder, Layout, corruption, io_error, sync_folder};
 use crate::unit_key::UnitKey;
 
 /// The layout of the folder.
-const RAFT: Layout = Layout { label: "verdict raft", format: RAFT_FORMAT.version };
+pub(crate) const RAFT: Layout = Layout { label: "verdict raft", format: RAFT_FORMAT.version };
 
 /// The node and the cluster that a folder belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -98,7 +98,8 @@ fn a_journal_that_cannot_be_compacted_raises_an_alert() {
     let cluster = Cluster::up_in(Program::current(), 1, &[], &variables);
     let node = &cluster.nodes[0];
 
-    // The first compaction rewrites the journal's format through this name.
+    // A compaction rewrites an earlier format through this name.
+    std::fs::write(node.dir.join("data/journal/format"), "verdict journal 1\n").unwrap();
     std::fs::create_dir(node.dir.join("data/journal/format.tmp")).unwrap();
     let input = json!({ "amount": 12, "currency": "EUR", "account_id": "a", "card_id": "c" });
     cluster.post(0, "/v1/decisions/payment", &json!({ "input": input }), 1).unwrap();
