@@ -157,9 +157,8 @@ impl Packer {
         let holds = policy.map_or(0, Policy::holds_mark);
         let summary = Summary { bytes: file.len() as u64, flows, holds };
         let length = length.max(self.end.into());
-        let has_outline = policy.is_some_and(|policy| !policy.has_older_readers);
         let blocks = (&summary, &*file, &*table);
-        Pack::write(shelf, (name, length), &self.index, blocks, self.effort, has_outline)
+        Pack::write(shelf, (name, length), &self.index, blocks, self.effort)
     }
 
     /// Builds a lost index again. Returns it with the number of corrupted blocks, which it drops.
@@ -286,7 +285,7 @@ impl JournalCore {
         }
         // The records must not be durable before their keys.
         self.keys.sync()?;
-        files::allow_packs(&self.folder)?;
+        files::write_format(&self.folder)?;
         let first = PackName { number: segment.number, generation: 0, content: 0 };
         let old = segment.with_pack(|pack| pack.name).unwrap_or(first);
         let finish = || packer.finish(&self.shelf, (old, segment.length()), Some(policy));

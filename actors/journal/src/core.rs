@@ -167,8 +167,7 @@ impl JournalCore {
         }
         let events = self.window_events_of(if record.test { &[] } else { record.window_events });
         let ids = self.window_ids(&record, &events, options);
-        let windows =
-            events::encode_for(options.cluster_version, &self.keys, record.id.0, &events, &ids);
+        let windows = events::encode(&self.keys, record.id.0, &events, &ids);
         let mut head = RecordHead {
             id: record.id.0,
             at_ms: record.at.0,
@@ -224,7 +223,7 @@ impl JournalCore {
         counted: &[SeriesEvent],
         options: AppendOptions<'_>,
     ) -> Vec<u64> {
-        if !self.retention.current.load().policy.may_compact || self.keys.window_key().is_none() {
+        if self.keys.window_key().is_none() {
             return Vec::new();
         }
         // No checkpoint has these, and Valkey may need them again.

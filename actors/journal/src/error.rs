@@ -60,7 +60,7 @@ pub enum JournalError {
         detail: String,
     },
     /// A search names a unit, and the cluster has no key of units yet.
-    #[error("a search by unit needs a newer version of the cluster: upgrade every node")]
+    #[error("the cluster has no key of units yet: finish the upgrade, then search by unit again")]
     NoUnitKey,
     /// The operating system failed to open or read a file.
     #[error("{file}: {}", verdict_config::error_messages::without_numbers(.detail.clone()))]

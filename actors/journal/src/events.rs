@@ -114,10 +114,8 @@ const EVENT_BYTES: usize = 50;
 const WINDOW_FOLLOWS: [u8; 8] = [0; 8];
 const ONLY_WINDOWS: [u8; 16] = [255; 16];
 const LAST_TAG: u8 = 5;
-/// The bit in the tag of an amount that SipHash masks. Otherwise SHA-256 does, which takes far longer.
+/// The bit in the tag of an amount that SipHash masks. In frames of earlier releases SHA-256 does.
 const QUICK_MASK: u8 = 0x10;
-/// The lowest version of the cluster in which every member reads that bit.
-const QUICK_MASKS_SINCE: u16 = 13;
 /// The bit in the measure of an event whose series is in Valkey.
 const IN_VALKEY: u8 = 0x80;
 
@@ -172,7 +170,7 @@ pub fn encode_later(
     events: &[SeriesEvent],
     recorded: impl Iterator<Item = TimestampMs>,
 ) -> Vec<u8> {
-    // Releases without Valkey need no times, and the oldest cannot skip them.
+    // Only an erasure in Valkey needs the times.
     if !events.iter().any(|event| event.in_valkey) {
         return encode(keys, frame, events, &[]);
     }
@@ -195,17 +193,6 @@ pub fn stripped_windows(bytes: &[u8]) -> Option<Vec<u64>> {
 
 /// Encodes events, each with its window if `windows` has one for each.
 pub fn encode(keys: &Keys, record: u128, events: &[SeriesEvent], windows: &[u64]) -> Vec<u8> {
-    encode_for(0, keys, record, events, windows)
-}
-
-/// Does what [`encode`] does, in the newest form that a version of the cluster reads.
-pub fn encode_for(
-    cluster_version: u16,
-    keys: &Keys,
-    record: u128,
-    events: &[SeriesEvent],
-    windows: &[u64],
-) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(events.len() * EVENT_BYTES + windows.len() * 16);
     for (position, event) in events.iter().enumerate() {
         if let Some(window) = windows.get(position) {
@@ -224,8 +211,7 @@ pub fn encode_for(
             Some(EventValue::Token(hash)) => (4, i128::from(*hash).to_le_bytes()),
             Some(EventValue::Last(last)) => (LAST_TAG, (last.len() as u128).to_le_bytes()),
         };
-        let is_quick = matches!(tag, 1..=3) && cluster_version >= QUICK_MASKS_SINCE;
-        let tag = if is_quick { tag | QUICK_MASK } else { tag };
+        let tag = if matches!(tag, 1..=3) { tag | QUICK_MASK } else { tag };
         mask(keys, record, event.series, tag, &mut value);
         bytes.push(tag);
         bytes.extend_from_slice(&value);
@@ -316,7 +302,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_amount_gets_the_quick_mask_only_if_all_members_read_it() {
+    fn an_amount_is_masked_and_the_mask_of_earlier_releases_is_read() {
         let folder = tempfile::tempdir().unwrap();
         let (keys, _) = Keys::open(folder.path(), 0).unwrap();
         let events = [SeriesEvent {
@@ -329,11 +315,15 @@ mod tests {
             in_valkey: false,
         }];
 
-        for (version, tag) in [(QUICK_MASKS_SINCE - 1, 1), (QUICK_MASKS_SINCE, 1 | QUICK_MASK)] {
-            let bytes = encode_for(version, &keys, 9, &events, &[]);
-            assert_eq!(bytes[33], tag);
-            assert_ne!(bytes, encode_for(version, &keys, 10, &events, &[]), "another record");
-            assert_eq!(decode(&keys, 9, &bytes).unwrap()[0].value, events[0].value);
-        }
+        let mut bytes = encode(&keys, 9, &events, &[]);
+        assert_eq!(bytes[33], 1 | QUICK_MASK);
+        assert_ne!(bytes, encode(&keys, 10, &events, &[]), "another record");
+        assert_eq!(decode(&keys, 9, &bytes).unwrap()[0].value, events[0].value);
+
+        let mut amount = 1_250_i128.to_le_bytes();
+        mask(&keys, 9, 7, 1, &mut amount);
+        bytes[33] = 1;
+        bytes[34..].copy_from_slice(&amount);
+        assert_eq!(decode(&keys, 9, &bytes).unwrap()[0].value, events[0].value);
     }
 }

@@ -138,7 +138,6 @@ pub use options::{
     JournalStatus, MayExpire,
 };
 pub use outcomes::KnownOutcome;
-pub use pack::outline::OUTLINES_SINCE;
 pub use past::{Counted, PastEvents};
 pub use places::PAGE_ROWS_MAX;
 pub use policy::{FlowPolicy, Policy};

@@ -86,7 +86,7 @@ impl JournalCore {
     /// Closes a segment that fills slowly, so that its records expire and reach the archive.
     fn close_old_segment(&self, open_ms: u64) -> Result<(), JournalError> {
         let since = self.now().0.saturating_sub_unsigned(open_ms);
-        let may_close = self.retention().policy.may_compact && self.sync.admit().is_ok();
+        let may_close = self.retention().has_policy && self.sync.admit().is_ok();
         self.close_segment(|segment| may_close && segment.span().at_min < since)
     }
 

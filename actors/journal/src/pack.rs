@@ -35,7 +35,7 @@ use super::sidecar::{self, Sidecar};
 use super::{Archive, DecisionId, JournalError, JournalId, JournalPart, files, is_intact};
 
 const INDEX_VERSION: u32 = 3;
-/// The version with all rows in one piece and no outline, which clusters before version 12 need.
+/// The version with all rows in one piece and no outline, which earlier releases wrote.
 const WHOLE_ROWS_VERSION: u32 = 2;
 /// The sections of the index that differ from those of a sidecar.
 const SUMMARY: usize = 0;
@@ -216,7 +216,6 @@ impl Pack {
         index: &Index,
         (summary, file, table): (&Summary, &[u8], &[Block]),
         effort: Effort,
-        has_outline: bool,
     ) -> Result<Self, JournalError> {
         let mut terms = index.columns.terms.clone();
         terms.sort_unstable();
@@ -231,13 +230,7 @@ impl Pack {
         };
         let mut summary_bytes = Vec::new();
         push_head(&mut summary_bytes, summary).map_err(JournalError::Failed)?;
-        let columns = &index.columns;
-        let (version, [rows, names]) = if has_outline {
-            (INDEX_VERSION, outline::encode(columns, file, table, effort)?)
-        } else {
-            let rows = compress(&rows::Rows::of(columns, &columns.rows), effort)?;
-            (WHOLE_ROWS_VERSION, [rows, compress(&columns.names, effort)?])
-        };
+        let [rows, names] = outline::encode(&index.columns, file, table, effort)?;
         let sections = [
             summary_bytes,
             Bloom::from_keys(requests.into_iter()).to_bytes(),
@@ -246,7 +239,7 @@ impl Pack {
             rows,
             names,
         ];
-        let bytes = sidecar::encode(version, length, index, sections);
+        let bytes = sidecar::encode(INDEX_VERSION, length, index, sections);
         files::replace_file(&shelf.folder, &name.index(), &bytes)?;
         Self::open(shelf, name).ok_or_else(|| JournalError::Io {
             file: name.index(),

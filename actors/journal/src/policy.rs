@@ -46,12 +46,6 @@ pub struct Policy {
     /// The cluster's key of units.
     #[serde(skip)]
     pub unit_key: Option<[u8; 16]>,
-    /// Whether the node can no longer return to a program that cannot read compacted segments.
-    #[serde(skip)]
-    pub may_compact: bool,
-    /// Whether a member may run a program that cannot read indexes with an outline.
-    #[serde(skip)]
-    pub has_older_readers: bool,
     /// Whether the node is in touch with its cluster. Otherwise it may have missed a hold.
     #[serde(skip)]
     pub is_current: bool,
@@ -152,6 +146,9 @@ pub struct Retention {
     pub unscrubbed: BTreeMap<UnitId, i64>,
     /// Whether a segment has ever left the disk for the archive.
     pub has_evicted: bool,
+    /// Whether this run has got its policy. The file lacks parts of it that a compaction needs.
+    #[serde(skip)]
+    pub has_policy: bool,
 }
 
 /// The file of [`Retention`], and its content in memory.

@@ -79,7 +79,7 @@ impl Journal {
 
         // A rollback of `unit` must not bring erased records back.
         policy.keep_unit_fields(&known.policy.unit_fields);
-        if known.policy == policy && known.served == served {
+        if known.has_policy && known.policy == policy && known.served == served {
             return Ok(());
         }
 
@@ -88,6 +88,7 @@ impl Journal {
             policy.keep_unit_fields(&retention.policy.unit_fields);
             retention.policy = policy;
             retention.served = served;
+            retention.has_policy = true;
         });
         core.maintenance.wake();
         stored

@@ -44,8 +44,6 @@ pub struct AppendOptions<'a> {
     pub unit_events: &'a [Event],
     /// The [`window_ids`](super::window_ids) of its flow. The journal computes those of other windows.
     pub window_ids: &'a [(std::sync::Arc<WindowRead>, u64)],
-    /// The cluster's version, which limits the format of the record.
-    pub cluster_version: u16,
 }
 
 /// Id of a series: a flow's window for one value of its key. It is a keyed hash that reveals

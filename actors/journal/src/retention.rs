@@ -45,10 +45,8 @@ impl JournalCore {
 
     /// Returns what may be dropped from a segment by age. Events that are not released keep it.
     fn cut_by_age(&self, segment: &Segment, policy: &Policy) -> Cut {
-        let knows_holds =
-            policy.is_current || (!policy.may_compact && !files::has_packs(&self.folder));
         let is_released = || unread_range(segment, self.release.cursor()).is_none();
-        match knows_holds && (self.may_expire)() && is_released() {
+        match policy.is_current && (self.may_expire)() && is_released() {
             true => Cut::Expired(self.now().0),
             false => Cut::Nothing,
         }
@@ -69,7 +67,7 @@ impl JournalCore {
                 (bytes > self.options.bytes_max || self.is_displaced(&segment)) && !has_archive;
             if !policy.holds.is_empty() {
                 // Only a compaction can tell the records with a hold from the others.
-                if !is_too_large || !policy.may_compact {
+                if !is_too_large || !retention.has_policy {
                     break;
                 }
                 let is_cut = |pack: &Pack| {
@@ -242,7 +240,7 @@ impl JournalCore {
         let policy = &retention.policy;
         // A record's window events go only if a lost checkpoint can be filled again.
         let can_fill = self.role != JournalRole::Own || self.keys.window_key().is_some();
-        let may_compact = policy.may_compact && can_fill;
+        let may_compact = retention.has_policy && can_fill;
         // After a start, compacted segments may have an erased unit before the policy allows work.
         let mut is_scrubbed = may_compact || self.segments.read().packed_flows().is_empty();
         let may_wait = self.windows.is_resting() && retention.unscrubbed.is_empty();

@@ -94,8 +94,8 @@ impl JournalCore {
                 }
                 pack.summary.bytes + pack.index.file_bytes()
             });
-            let shrinks = if retention.policy.may_compact { COMPACTION_RATIO } else { 1 };
-            let (bytes, span) = (packed.unwrap_or(segment.length() / shrinks), segment.span());
+            let (bytes, span) =
+                (packed.unwrap_or(segment.length() / COMPACTION_RATIO), segment.span());
             SegmentSize { bytes, first_ms: span.at_min, has_imports: span.has_imports() }
         };
         let pieces: Vec<SegmentSize> = segments.iter().map(piece).collect();

@@ -21,7 +21,7 @@ pub struct Sender {
 }
 
 impl Sender {
-    /// Returns the bit for the kind of the frame. Without a sender, older programs can read it.
+    /// Returns the bit for the kind of the frame.
     pub(super) const fn flag(&self) -> u8 {
         if self.key.is_some() || self.source.is_some() { WITH_SENDER } else { 0 }
     }

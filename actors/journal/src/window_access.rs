@@ -44,8 +44,7 @@ impl Journal {
     /// Stores the cluster's window key durably, and names all further series with it. Blocking.
     ///
     /// Series from before the first key stay under their old names until they are carried over. A
-    /// key that replaces another drops all series. From now on checkpoints have version 2, which a
-    /// program before cluster version 10 refuses.
+    /// key that replaces another drops all series.
     ///
     /// # Errors
     /// The journal is closed, or the disk fails. The journal then keeps its key.

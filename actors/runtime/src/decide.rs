@@ -39,7 +39,6 @@ use std::time::Instant;
 use futures::FutureExt;
 use tracing::Instrument;
 use verdict_config::definition::RecordMode;
-use verdict_consensus::{FATES_SINCE, NAMED_LOSSES_SINCE};
 use verdict_decisions::decision::{DECIDED_AGAIN, WINDOWS_INEXACT};
 use verdict_decisions::{BeginOptions, CompletedDecision, DecideRequest, Features, Session};
 use verdict_experiments::event::DecisionEvent;
@@ -325,8 +324,7 @@ impl<'a> Decision<'a> {
         }
 
         features.mark_out_of_range(decision);
-        // An older program would replay a decision with the other marks as different.
-        if !decision.models.is_empty() && self.core.log.catalogue().version() >= FATES_SINCE {
+        if !decision.models.is_empty() {
             features.mark_absent_inputs(decision);
             features.mark_young_windows(decision, &|flow| first_events.get(flow));
         }
@@ -342,19 +340,14 @@ impl<'a> Decision<'a> {
         started: Instant,
     ) -> Result<Appended, RuntimeError> {
         let took_us = self.timing.microseconds_until(started);
-        let cluster_version = self.core.log.catalogue().version();
         // The node may have left the service since the request began.
         let mut marks = self.core.fitness.marks().map_err(RuntimeError::OutOfService)?;
-        if cluster_version >= NAMED_LOSSES_SINCE {
-            decided.decision.degraded.append(&mut marks);
-        }
+        decided.decision.degraded.append(&mut marks);
         let options = RecordOptions {
             took_us,
             unit_events: &self.unit_events(id, decided, features, took_us),
-            // An older program would replay a decision with these marks as different.
-            stale: self.core.is_stale_at(self.state.revision) || !marks.is_empty(),
+            stale: self.core.is_stale_at(self.state.revision),
             served: self.served,
-            cluster_version,
         };
         let plan = self.core.filling.plan();
         if self.core.filling.has_stopped() {

@@ -25,6 +25,7 @@ pub mod journals;
 pub mod labels;
 pub mod learning;
 pub mod limits;
+mod migrations;
 pub mod monitoring;
 pub mod observation;
 pub mod outbox;

@@ -26,11 +26,11 @@ pub struct NewOutcomeInput {
     /// The system or team that observed it, 1 to 64 characters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// The name of the key that sent it. The node sets it, by [`crate::Outcomes::sender_key`].
+    /// The name of the key that sent it. The node sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// Whether a node has sent it on from a double to the first decision. Experiments have counted it
-    /// with the double. From cluster version 12 on.
+    /// with the double.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_forwarded: bool,
 }

@@ -27,10 +27,6 @@ pub use response::DecisionResponse;
 
 use crate::error::RuntimeError;
 
-/// The first cluster version with compact records. Below it, a node may return to a program that
-/// cannot read them.
-const COMPACT_RECORDS_SINCE: u16 = 5;
-
 /// The decision path's access to the journal. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Recording {
@@ -61,8 +57,6 @@ pub(crate) struct RecordOptions<'a> {
     pub stale: bool,
     /// The flow that has decided.
     pub served: &'a ServedFlow,
-    /// The cluster's version, which limits the format of the record.
-    pub cluster_version: u16,
     /// The events of the units that the decision exposes.
     pub unit_events: &'a [Event],
 }
@@ -233,11 +227,11 @@ impl Recording {
         origin: RecordOrigin,
         options: RecordOptions<'_>,
     ) -> Result<Appended, RuntimeError> {
-        let RecordOptions { took_us, stale, served, cluster_version, unit_events } = options;
+        let RecordOptions { took_us, stale, served, unit_events } = options;
         let RecordOrigin { request, series, tickets, reserved } = origin;
         let lease = served.lease.get();
         decided.seal_record(took_us, stale).map_err(record_error)?;
-        let open = match lease.filter(|_| cluster_version >= COMPACT_RECORDS_SINCE) {
+        let open = match lease {
             Some(lease) => decided.record.open.encode_compact(&lease.template),
             None => decided.record.encode_open(),
         };
@@ -269,8 +263,7 @@ impl Recording {
             sensitive: sensitive.as_deref(),
             window_events: &events,
         };
-        let options =
-            AppendOptions { unit_events, window_ids: &served.window_ids, cluster_version };
+        let options = AppendOptions { unit_events, window_ids: &served.window_ids };
         let appended = self.journal.append_with(record, options)?;
         if let Some(mut reserved) = reserved {
             reserved.keys.retain(|key| events.iter().all(|it| Key::of(it.series.name()) != *key));

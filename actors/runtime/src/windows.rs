@@ -1,6 +1,5 @@
 //! Velocity windows on this node: other members' counts, exact windows, labels and filling.
 
-pub(crate) mod ages;
 pub(crate) mod causes;
 pub mod exact;
 pub(crate) mod filling;

@@ -393,10 +393,6 @@ impl Archiver {
 
     fn overflow(&self, files: &[JournalFile]) -> Option<String> {
         let status = self.journal.status();
-        if status.bytes > status.bytes_max && !self.journal.policy().may_compact {
-            let advice = "finish the upgrade, because only compacted segments go to the archive";
-            return Some(format!("the journal exceeds journal.retention_bytes: {advice}"));
-        }
         let staying = files.iter().filter(|file| !file.name.ends_with(".vp"));
         let bytes: u64 = staying.map(|file| file.bytes).sum();
         (bytes > status.bytes_max).then(|| {

@@ -13,9 +13,6 @@ pub const PARTIES_MAX: u32 = 100;
 pub const PARTY_CHARS_DEFAULT: u32 = 300;
 /// Maximum number of `countries` of a party, and of its `identifiers`.
 pub const PARTY_VALUES_MAX: usize = 20;
-/// The error for a party that nodes of the previous release cannot read.
-pub const ARRAYS_TOO_EARLY: &str =
-    "`countries` and `identifiers` need cluster version 13: finish the upgrade";
 
 /// A person, company or vessel.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -67,13 +64,6 @@ fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::E
     texts.ok_or_else(|| {
         serde::de::Error::custom("`countries` and `identifiers` are arrays of texts")
     })
-}
-
-/// Returns whether a value has parties with the fields that came with evaluation version 5.
-#[must_use]
-pub fn has_party_arrays(value: &Json) -> bool {
-    let has_array = |party: &Json| party.get("countries").or(party.get("identifiers")).is_some();
-    value.as_array().is_some_and(|parties| parties.iter().any(has_array))
 }
 
 /// The type of a party or of an entry.
@@ -204,18 +194,17 @@ pub(crate) fn read_parties(
 mod tests {
     use serde_json::json;
 
-    use crate::{EvaluationVersion, Field, FieldType, Schema};
+    use crate::{Field, FieldType, Schema};
 
     #[test]
-    fn arrays_are_bounded_and_wait_for_the_upgrade() {
+    fn arrays_are_bounded() {
         let fields = [("parties".to_owned(), Field::plain(FieldType::Parties))].into();
-        let is_read = |version, count: usize| {
+        let is_read = |count: usize| {
             let input = json!({ "parties": [{ "name": "Ora", "identifiers": vec![7; count] }] });
-            Schema::new(&fields).evaluated_by(version).read(input.as_object().unwrap()).is_ok()
+            Schema::new(&fields).read(input.as_object().unwrap()).is_ok()
         };
 
-        assert!(is_read(EvaluationVersion::V5, 20));
-        assert!(!is_read(EvaluationVersion::V5, 21));
-        assert!(!is_read(EvaluationVersion::V4, 0));
+        assert!(is_read(20));
+        assert!(!is_read(21));
     }
 }

@@ -178,7 +178,6 @@ pub struct Schema {
     fields: Vec<(String, Field)>,
     slots: HashMap<String, u32>,
     decimals: Decimals,
-    evaluation: EvaluationVersion,
 }
 
 /// Treatment of numbers with more digits than a decimal holds (28).
@@ -212,7 +211,7 @@ impl Schema {
     pub fn new(fields: &IndexMap<String, Field>) -> Self {
         let slots = fields.keys().zip(0u32..).map(|(name, slot)| (name.clone(), slot)).collect();
         let fields = fields.iter().map(|(name, field)| (name.clone(), field.clone())).collect();
-        Self { fields, slots, decimals: Decimals::Exact, evaluation: EvaluationVersion::CURRENT }
+        Self { fields, slots, decimals: Decimals::Exact }
     }
 
     /// Returns the schema with the input rules of an evaluation version.
@@ -222,7 +221,6 @@ impl Schema {
             field.normalise = field.normalise.map(|form| form.evaluated_by(version));
         }
 
-        self.evaluation = version;
         self.decimals = match version {
             EvaluationVersion::V1 => Decimals::Rounded,
             EvaluationVersion::V2
@@ -302,10 +300,7 @@ impl Schema {
                 continue;
             }
             let field = &self.fields[slot as usize].1;
-            match self
-                .check_version(field, json)
-                .and_then(|()| read_value_as(field, json, decimals))
-            {
+            match read_value_as(field, json, decimals) {
                 Ok(value) => slots[slot as usize] = Some(value),
                 Err((code, message)) => {
                     faults.push(Fault::new(code, format!("input.{name}"), message));
@@ -320,26 +315,6 @@ impl Schema {
             }
         }
         if faults.is_empty() { Ok(Facts { slots }) } else { Err(faults) }
-    }
-
-    /// Converts a value that will be recorded, like [`read_value`].
-    ///
-    /// # Errors
-    /// The errors of [`read_value`], and a value that needs a later evaluation version.
-    pub fn read_field(&self, field: &Field, json: &Json) -> Result<Value, InvalidValue> {
-        self.check_version(field, json)?;
-        read_value(field, json)
-    }
-
-    /// Refuses a value that nodes of the previous release could not read from a record.
-    fn check_version(&self, field: &Field, json: &Json) -> Result<(), InvalidValue> {
-        if self.evaluation < EvaluationVersion::V5
-            && field.field_type == FieldType::Parties
-            && crate::party::has_party_arrays(json)
-        {
-            return Err((Code::InvalidValue, crate::party::ARRAYS_TOO_EARLY.to_owned()));
-        }
-        Ok(())
     }
 
     fn unknown_field(&self, name: &str) -> Fault {

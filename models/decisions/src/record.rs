@@ -213,19 +213,18 @@ impl RecordError {
 }
 
 impl DecisionRecord {
-    /// Encodes the open part so that it can be read alone, also by older programs.
+    /// Encodes the open part so that it can be read alone, without the template of its flow.
     ///
     /// # Errors
     /// [`RecordError::TooLarge`].
     pub fn encode_open(&self) -> Result<Vec<u8>, RecordError> {
-        let (open, evaluation) = (&self.open, self.open.evaluation);
-        let bytes_expected = open.bytes_expected();
-        if evaluation == first_evaluation() {
-            return encode(Envelope { magic: OPEN_MAGIC, version: 1 }, open, bytes_expected);
-        }
-        let windows_partial = open.windows_partial;
-        let part = OpenV2 { record: open, evaluation, windows_partial };
-        encode(Envelope { magic: OPEN_MAGIC, version: 2 }, &part, bytes_expected)
+        let open = &self.open;
+        let part = OpenV2 {
+            record: open,
+            evaluation: open.evaluation,
+            windows_partial: open.windows_partial,
+        };
+        encode(Envelope { magic: OPEN_MAGIC, version: 2 }, &part, open.bytes_expected())
     }
 
     /// Encodes the sensitive part in its envelope, if there is one.

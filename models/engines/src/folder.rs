@@ -25,12 +25,10 @@ pub const WEIGHTS: &str = "weights.safetensors";
 pub const FORMAT: u32 = 1;
 /// Format version of a manifest whose folder has a calibration file.
 pub const FORMAT_CALIBRATED: u32 = 2;
-/// Format version of a manifest whose model needs cluster version 11. It has no calibration file.
-pub const FORMAT_CLUSTER_11: u32 = 3;
-/// Format version of a manifest whose model needs cluster version 12. It has no calibration file.
-pub const FORMAT_CLUSTER_12: u32 = 4;
-/// Format version of a manifest whose model needs cluster version 13. It always has a calibration file.
-pub const FORMAT_CLUSTER_13: u32 = 5;
+/// Format version of a head from titles, over a graph or with its own pooling. It always has a
+/// calibration file, and learning gives it other training sets. Stored imports may have 3 or 4, which
+/// mean the same as [`FORMAT`].
+pub const FORMAT_EXTENDED_HEAD: u32 = 5;
 /// Maximum size of a JSON file in bytes.
 const JSON_BYTES_MAX: usize = 16 << 20;
 
@@ -63,7 +61,7 @@ fn to_json(written: Result<Vec<u8>, serde_json::Error>) -> Vec<u8> {
 /// Reads and checks the manifest of a folder.
 pub fn read_manifest(files: &ModelFiles) -> Result<ModelManifest, NeuralError> {
     let manifest: ModelManifest = read_json(files, MANIFEST)?;
-    check_format(MANIFEST, manifest.format, FORMAT_CLUSTER_13)?;
+    check_format(MANIFEST, manifest.format, FORMAT_EXTENDED_HEAD)?;
     check_manifest(&manifest)?;
     Ok(manifest)
 }

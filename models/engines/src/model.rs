@@ -47,7 +47,7 @@ impl Model {
         let mut model =
             Self { manifest, engine: Arc::new(engine), calibration: Calibration::Identity };
         model.manifest.format =
-            if model.needs_cluster_13() { folder::FORMAT_CLUSTER_13 } else { folder::FORMAT };
+            if model.has_extended_head() { folder::FORMAT_EXTENDED_HEAD } else { folder::FORMAT };
         model
     }
 

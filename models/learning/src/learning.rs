@@ -57,7 +57,6 @@ pub fn learn(
     let method = validate(definition, champion.manifest())?;
     let is_refitted = chooses_rows(definition, champion.manifest(), method, set);
 
-    // Only cluster version 13 plans such a set, so older nodes never get the new format.
     let upgraded = if set.has_final_codes() { upgrade_titles(champion)? } else { None };
     let start = upgraded.as_ref().unwrap_or(champion);
 

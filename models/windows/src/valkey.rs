@@ -8,6 +8,7 @@ mod attempts;
 mod buckets;
 mod content;
 mod labels;
+mod migrations;
 mod outbox;
 mod receipts;
 mod tail;
@@ -34,15 +35,6 @@ const MARK_ID: u64 = 1;
 const BACKFILL_ID: u64 = 2;
 /// The time for which a mark keeps its key: that of the longest window.
 const MARK_LIFETIME_MS: i64 = 501 * DAY_MS;
-
-/// The form in which a node writes. It reads both.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Layout {
-    /// That of cluster version 12: each event names its series, and has its own copy of the value.
-    First,
-    /// From cluster version 13 on: a key names its series once, and an entry has each value once.
-    Compact,
-}
 
 /// Returns the name of a series. `tag` is that of its unit, or else of its whole key.
 #[must_use]
@@ -107,7 +99,7 @@ pub struct Source {
     pub received_ms: i64,
     /// Whether its events leave their buckets.
     pub takes_out: bool,
-    /// The time from its record to its receipt, for a label or a backfill. The first layout lacks it.
+    /// The time from its record to its receipt, for a label or a backfill. A plain entry lacks it.
     #[serde(skip)]
     pub delay_ms: i64,
 }

@@ -15,8 +15,6 @@ use super::{NAMES, Pack, ROWS, compress};
 use crate::columns::{Columns, Row};
 use crate::{DecisionId, JournalError};
 
-/// The lowest version of the cluster in which every member reads outlines.
-pub const OUTLINES_SINCE: u16 = 12;
 const CHUNK_ROWS: usize = 128;
 
 #[derive(Serialize, Deserialize)]

@@ -1,8 +1,8 @@
 //! The checkpoint of windows: `[magic][version u32][payload][crc32]`.
 //!
-//! Version 1 holds the own series. A node writes it until it has the cluster's window key, so that it
-//! can return to an older program. Version 2 holds the whole store, with the other origins' parts and
-//! cursors: those have no frames in this journal.
+//! Version 1 holds the own series. A node writes it until it has the cluster's window key.
+//! Version 2 holds the whole store, with the other origins' parts and cursors: those
+//! have no frames in this journal.
 
 use std::path::Path;
 

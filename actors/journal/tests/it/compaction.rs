@@ -21,7 +21,7 @@ const UNIT_KEY: [u8; 16] = [3; 16];
 const FLAG: &str = "flag:dark";
 
 fn policy() -> Policy {
-    Policy { unit_key: Some(UNIT_KEY), may_compact: true, is_current: true, ..Policy::default() }
+    Policy { unit_key: Some(UNIT_KEY), is_current: true, ..Policy::default() }
 }
 
 fn open(bench: &Bench, policy: Policy) -> Journal {
@@ -215,18 +215,20 @@ fn an_erasure_takes_a_unit_out_of_the_index() {
 }
 
 #[test]
-fn an_erasure_reaches_the_indexes_although_compaction_is_not_allowed_at_first() {
+fn an_erasure_reaches_the_indexes_although_a_start_has_no_policy_at_first() {
     let bench = Bench::new();
     let journal = open(&bench, policy());
     expose(&bench, &journal, "ann");
     journal.compact().unwrap();
-    journal.set_policy(Policy { may_compact: false, ..policy() }).unwrap();
+    drop(journal);
+
+    let (journal, _) = bench.open();
     journal.erase_events("ann", UnitId::new(&UNIT_KEY, "ann"), None).unwrap();
-    for may_compact in [false, true] {
-        journal.set_policy(Policy { may_compact, ..policy() }).unwrap();
-        journal.compact().unwrap();
-        assert_eq!(of_unit(&journal, "ann"), []);
-    }
+    journal.compact().unwrap();
+
+    journal.set_policy(policy()).unwrap();
+    journal.compact().unwrap();
+    assert_eq!(of_unit(&journal, "ann"), []);
 }
 
 #[test]

@@ -14,7 +14,7 @@ use super::support::{Bench, RecordValues};
 pub fn open(bench: &Bench) -> Journal {
     let (journal, _) = bench.open();
     journal.install_window_key([1; 32]).unwrap();
-    journal.set_policy(Policy { may_compact: true, ..Policy::default() }).unwrap();
+    journal.set_policy(Policy::default()).unwrap();
     journal
 }
 
@@ -81,7 +81,7 @@ async fn a_copy_gets_new_frames_first_and_follows_compaction() {
 
     ids.push(write(&bench, &journal, "last"));
     journal.install_window_key([1; 32]).unwrap();
-    journal.set_policy(Policy { may_compact: true, ..Policy::default() }).unwrap();
+    journal.set_policy(Policy::default()).unwrap();
     journal.compact().unwrap();
     catch_up(&journal, &mut second, &mut folder).await;
     assert!(folder.is_complete());

@@ -5,7 +5,7 @@ use std::fs;
 use verdict_config::definition::Outcome;
 use verdict_experiments::event::{DecisionEvent, Event, EventKind, Exposed, UnitId};
 use verdict_journal::{
-    EventBatch, EventCursor, Journal, NewOutcome, NewRecord, OutcomeState, OutcomeTarget,
+    EventBatch, EventCursor, Journal, NewOutcome, NewRecord, OutcomeState, OutcomeTarget, Policy,
 };
 
 use super::support::{Bench, DAY_MS, FLOW, RecordValues, last_file};
@@ -145,7 +145,11 @@ fn retention_holds_unreleased_events_within_its_size_and_counts_the_rest() {
     journal.release_events(released);
     drop(journal);
     bench.pass(100 * DAY_MS);
-    let batch = read_all(&bench.open().0, START);
+    let (journal, _) = bench.open();
+    journal.set_policy(Policy { is_current: true, ..Policy::default() }).unwrap();
+    journal.compact().unwrap();
+    let batch = read_all(&journal, START);
+    drop(journal);
     assert!(batch.events.len() < 40 && batch.events.ends_with(&events[20..]));
     assert_eq!(batch.dropped, 0);
     bench.options.bytes_max = 8_192;

@@ -156,7 +156,7 @@ fn compaction_keeps_cursors_and_only_unread_records_that_expire_are_a_gap() {
     let (journal, _) = bench.open();
     journal.install_window_key([1; 32]).unwrap();
     let flows = [(FLOW.to_owned(), FlowPolicy { keep_days: Some(1), ..FlowPolicy::default() })];
-    let policy = Policy { may_compact: true, is_current: true, ..Policy::default() };
+    let policy = Policy { is_current: true, ..Policy::default() };
     journal.set_policy(Policy { flows: flows.into(), ..policy }).unwrap();
     let [mut current, mut late] = [RECORDS; 2].map(Follower::new);
     let mut other = Follower::new(Items::Records(&["login"]));

@@ -39,7 +39,7 @@ fn imported_decisions_are_found_by_their_own_time_and_retained_from_their_import
         let (journal, report) = bench.open();
         assert_eq!(report.damage, []);
         journal.install_window_key([1; 32]).unwrap();
-        let policy = Policy { may_compact: true, is_current: true, ..Policy::default() };
+        let policy = Policy { is_current: true, ..Policy::default() };
         journal.set_policy(policy).unwrap();
         journal
     };

@@ -129,7 +129,7 @@ async fn damage_at_the_owner_leaves_the_copy_whole_and_is_repaired_from_it() {
         pair.assert_copy_is_whole(case);
 
         assert_eq!(pair.repair(&journal), [], "{case}");
-        journal.set_policy(Policy { may_compact: true, ..Policy::default() }).unwrap();
+        journal.set_policy(Policy::default()).unwrap();
         journal.compact().unwrap();
         pair.assert_whole(&journal, case);
         assert_eq!(journal.loss(), None, "{case}");
@@ -386,9 +386,7 @@ async fn a_copy_from_before_a_second_compaction_still_continues() {
     journal.compact().unwrap();
     pair.push(&journal).await;
     // Only a node that knows all holds lets frames expire.
-    journal
-        .set_policy(Policy { may_compact: true, is_current: true, ..Policy::default() })
-        .unwrap();
+    journal.set_policy(Policy { is_current: true, ..Policy::default() }).unwrap();
     journal.compact().unwrap();
     let [own, held] =
         [pair.bench.path(), pair.disk.path()].map(|it| last_file(it, "segment", ".vp"));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use verdict_journal::{Journal, JournalHost, JournalRole, SearchQuery, Sensitive};
+use verdict_journal::{Journal, JournalHost, JournalRole, Policy, SearchQuery, Sensitive};
 
 use super::support::{Bench, DAY_MS, RecordValues, all};
 
@@ -63,13 +63,21 @@ fn old_segments_are_dropped() {
     let may_expire = Arc::new(|| false);
     let host = JournalHost { node: 7, role: JournalRole::Own, clock, may_expire, archive: None };
     let (journal, _) = Journal::open_for(bench.path(), bench.options.clone(), host).unwrap();
+    let policy = Policy { is_current: true, ..Policy::default() };
+    journal.set_policy(policy.clone()).unwrap();
+    journal.compact().unwrap();
     assert_eq!(all(&journal, &SearchQuery::default()).len(), 60);
 
     let (young, _) = bench.append(&journal, RecordValues::default());
     drop(journal);
+
+    // Nor does anything expire before the node knows the holds.
     let (journal, _) = bench.open();
+    assert_eq!(all(&journal, &SearchQuery::default()).len(), 61);
+
+    journal.set_policy(policy).unwrap();
+    journal.compact().unwrap();
     let left = all(&journal, &SearchQuery::default());
-    // A segment with a recent record stays as a whole.
-    assert!(left.len() < 12, "{}", left.len());
+    assert_eq!(left.len(), 1);
     assert_eq!(left[0].id, young);
 }

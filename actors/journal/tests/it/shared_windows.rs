@@ -13,7 +13,7 @@ use verdict_journal::{
     Reservation, SearchQuery, ValkeyErasures,
 };
 use verdict_rules::{WindowFunction, WindowRead};
-use verdict_windows::valkey::{Content, Entry, Layout, Source};
+use verdict_windows::valkey::{Content, Entry, Source};
 use verdict_windows::{Query, UnitTag};
 
 use super::support::{Bench, FLOW, RecordValues, count, counted, read, read_window};
@@ -365,7 +365,7 @@ fn an_erasure_in_valkey_covers_later_labels_and_backfills_of_its_records() {
         for placed in
             page.entries.iter().filter(|it| !it.entry.is_erasure() && !erasures.covers(it))
         {
-            let encoded = placed.entry.encode(Layout::Compact);
+            let encoded = placed.entry.encode();
             let bytes = [encoded.table, encoded.entry].concat();
             assert_eq!(Entry::decode_all(&bytes).unwrap()[0], *placed.entry);
             tail.extend(bytes);

@@ -23,11 +23,11 @@ pub fn nothing_apart() -> Distinctions<'static> {
 }
 
 /// Writes exposures of three hours, whose units the journal reads without a flow. Returns some ids.
-fn fill(bench: &Bench, reasons: usize, has_older_readers: bool) -> (Journal, BTreeSet<u128>) {
+fn fill(bench: &Bench, reasons: usize) -> (Journal, BTreeSet<u128>) {
     let (journal, _) = bench.open();
     journal.install_window_key([1; 32]).unwrap();
     let unit_key = Some(UNIT_KEY);
-    let policy = Policy { unit_key, may_compact: true, has_older_readers, ..Policy::default() };
+    let policy = Policy { unit_key, ..Policy::default() };
     journal.set_policy(policy).unwrap();
     let mut ids = Vec::new();
     for number in 0..RECORDS {
@@ -87,9 +87,9 @@ fn compaction_changes_no_count_and_no_search() {
         SearchQuery { until: Some(TimestampMs(START_MS + 3_590_000)), ..any() },
     ];
     // With many reasons, the groups have none.
-    for (reasons, has_older_readers) in [(2, false), (200, false), (2, true)] {
+    for reasons in [2, 200] {
         let bench = Bench::new();
-        let (journal, ids) = fill(&bench, reasons, has_older_readers);
+        let (journal, ids) = fill(&bench, reasons);
         let results = |query| {
             let counts = [60_000, 3_600_000].map(|ms| count(&journal, query, &ids, ms).0);
             (counts, all(&journal, query))
@@ -99,16 +99,14 @@ fn compaction_changes_no_count_and_no_search() {
         journal.compact().unwrap();
         assert_eq!(queries.each_ref().map(results), before);
         let (_, visits) = count(&journal, &any(), &ids, 3_600_000);
-        assert_eq!(visits > 30, has_older_readers, "{visits}");
-        let index = std::fs::read(last_file(bench.path(), "segment", ".vi")).unwrap();
-        assert_eq!(index[8], if has_older_readers { 2 } else { 3 }, "the version");
+        assert!(visits <= 30, "{visits}");
     }
 }
 
 #[test]
 fn a_corrupted_chunk_fails_its_read_and_is_built_again() {
     let bench = Bench::new();
-    let (journal, _) = fill(&bench, 2, false);
+    let (journal, _) = fill(&bench, 2);
     let before = all(&journal, &any());
     journal.compact().unwrap();
     let path = last_file(bench.path(), "segment", ".vi");

@@ -6,7 +6,6 @@ use smallvec::SmallVec;
 use verdict_config::Code;
 use verdict_config::definition::ModelFailurePolicy;
 use verdict_config::model::ModelScores;
-use verdict_consensus::ROLLOUTS_SINCE;
 use verdict_decisions::{CompletedDecision, ModelCall, ModelFailure, ModelRole, Session};
 use verdict_engines::NeuralError;
 use verdict_inference::{InferenceError, ModelError, TimedOutput, scores};
@@ -158,11 +157,7 @@ impl RuntimeCore {
             InferenceError::Failed(error) if error.code == Code::ModelNotFound => {
                 ModelFailure::Absent
             }
-            InferenceError::Failed(error)
-                if error.is_non_finite() && self.log.catalogue().version() >= ROLLOUTS_SINCE =>
-            {
-                ModelFailure::NonFinite
-            }
+            InferenceError::Failed(error) if error.is_non_finite() => ModelFailure::NonFinite,
             InferenceError::Failed(_) | InferenceError::Panicked(_) | InferenceError::Stopped => {
                 ModelFailure::Failed
             }

@@ -131,7 +131,7 @@ impl Changes<'_> {
         self,
         proposal: Proposal,
     ) -> Result<(Proposal, CheckReport), RuntimeError> {
-        let proposal = self.mark_large_values(proposal);
+        let proposal = mark_large_values(proposal);
         let CheckedProposal { fresh, check, mut activation } =
             self.check_before_proposing(&proposal).await?;
         let Proposal { mut change_set, author } = proposal;
@@ -206,7 +206,7 @@ impl Changes<'_> {
     pub async fn dry_run(self, proposal: &Proposal) -> Result<(DryRun, CheckReport), RuntimeError> {
         let turn = take_turn(&proposal.change_set.changes).await;
         let _admitted = self.handle.admit()?;
-        let proposal = self.mark_large_values(proposal.clone());
+        let proposal = mark_large_values(proposal.clone());
         self.check_proposal(proposal, turn).await.map(|(dry, check, _)| (dry, check))
     }
 
@@ -216,7 +216,7 @@ impl Changes<'_> {
     /// The errors of [`crate::Changes::propose`].
     pub async fn check_at_once(self, proposal: Proposal) -> Result<CheckReport, RuntimeError> {
         let _admitted = self.handle.admit()?;
-        let proposal = self.mark_large_values(proposal);
+        let proposal = mark_large_values(proposal);
         self.check_proposal(proposal, None).await.map(|(_, check, _)| check)
     }
 
@@ -249,14 +249,12 @@ impl Changes<'_> {
         };
         self.handle.blocking("check", check).await
     }
+}
 
-    /// Marks large values for storage outside the log, if the log supports it.
-    fn mark_large_values(self, mut proposal: Proposal) -> Proposal {
-        if self.core.log.supports_blobs() {
-            proposal.change_set = proposal.change_set.with_large_values_as_blobs();
-        }
-        proposal
-    }
+/// Marks large values for storage outside the log.
+fn mark_large_values(mut proposal: Proposal) -> Proposal {
+    proposal.change_set = proposal.change_set.with_large_values_as_blobs();
+    proposal
 }
 
 /// Returns whether a change can affect the tests of rules and flows, so that they must run.

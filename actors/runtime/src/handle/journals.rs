@@ -12,7 +12,7 @@ use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::Handle;
 use crate::handle::parts::Journals;
-use crate::journals::{Copies, CopyInfo, Copying, JOURNALS_SINCE, JournalInfo};
+use crate::journals::{Copies, CopyInfo, Copying, JournalInfo};
 use crate::recording::Recording;
 
 const POLICY_INTERVAL: Duration = Duration::from_secs(1);
@@ -54,8 +54,6 @@ pub(crate) fn policy_of(core: &RuntimeCore) -> Policy {
         flows: flows.collect(),
         currency_fields: currency_fields.collect(),
         unit_key: core.log.unit_key(),
-        may_compact: core.log.command_version() >= JOURNALS_SINCE,
-        has_older_readers: core.log.command_version() < verdict_journal::OUTLINES_SINCE,
         is_current: is_in_touch && state.revision >= revision,
         // Read last, so that they are as new as the contact.
         holds: crate::holds::held_units(&*core.log).into_iter().chain(monitored).collect(),

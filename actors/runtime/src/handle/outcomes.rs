@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 
 use verdict_config::definition::NOTE_OUTCOME;
 use verdict_config::{Code, Fault, Faults, TimestampMs};
-use verdict_consensus::LEARNING_SINCE;
 use verdict_journal::{DecisionId, NewOutcome, OutcomeState, Sender};
 
 pub use doubles::Fingerprint;
@@ -34,16 +33,6 @@ pub const NOTE_CHARS_MAX: usize = 2_000;
 const SOURCE_CHARS_MAX: usize = 64;
 
 impl Outcomes<'_> {
-    /// Returns the key's name for its outcomes, or `None` while a member may be unable to read it.
-    #[must_use]
-    pub fn sender_key(self, name: &str) -> Option<String> {
-        self.records_senders().then(|| name.to_owned())
-    }
-
-    fn records_senders(self) -> bool {
-        self.core.log.command_version() >= LEARNING_SINCE
-    }
-
     /// Checks outcomes from a client without recording them: their format, their times, and their
     /// values for the metrics and labels that read them.
     ///
@@ -58,15 +47,7 @@ impl Outcomes<'_> {
         let readers = meaning::Readers::new(&state);
         let of_windows = state.outcomes_of_windows();
         for (position, outcome) in outcomes.iter().enumerate() {
-            let too_early = (outcome.source.is_some() && !self.records_senders()).then(|| {
-                let message = format!(
-                    "a source needs version {LEARNING_SINCE} of the cluster: leave it out until \
-                     every node is upgraded"
-                );
-                Fault::new(Code::OutcomeInvalid, "source", message)
-            });
             let found = (check_outcome(outcome.clone()).err().into_iter().flatten())
-                .chain(too_early)
                 .chain(readers.check_value(outcome))
                 .chain(meaning::check_target(outcome, &of_windows))
                 .chain(meaning::check_time(outcome, now));

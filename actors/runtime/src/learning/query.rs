@@ -11,7 +11,7 @@ use verdict_config::definition::{
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest};
 use verdict_config::{FieldType, FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
 use verdict_consensus::{Catalogue, EVALUATION_V3_SINCE, FATES_SINCE, Object};
-use verdict_engines::folder::FORMAT_CLUSTER_13;
+use verdict_engines::folder::FORMAT_EXTENDED_HEAD;
 
 /// The reason why the catalogue allows no set, with what to write.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -230,7 +230,7 @@ fn plan_label(
 fn takes_codes_at_once(champion: &ModelManifest) -> bool {
     let is_from_titles =
         champion.network == "encoder_head" && !champion.metrics.contains_key("accuracy");
-    is_from_titles || champion.format >= FORMAT_CLUSTER_13
+    is_from_titles || champion.format >= FORMAT_EXTENDED_HEAD
 }
 
 /// Returns the score that names the model. A flag or an alias can select it too, so the first score

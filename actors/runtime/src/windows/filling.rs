@@ -8,8 +8,7 @@
 //!
 //! A record's head lists the series that it counted, and a scan adds only the others. The same scan
 //! carries windows over to the cluster's window key: it renames the series that a head lists under
-//! the node's own name. Without a window key nothing is filled, because the node may still return to
-//! an older program. [`WindowAges`] then applies.
+//! the node's own name. Without a window key nothing is filled, and [`WindowAges`] applies.
 
 mod accepted;
 mod book;
@@ -52,7 +51,7 @@ use verdict_journal::{Journal, JournalError, JournalRecovery, PastEvents, Place}
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 
-use crate::windows::ages::WindowAges;
+use crate::migrations::window_ages::WindowAges;
 use crate::windows::causes::Cause;
 use crate::windows::peers::{WindowPeer, WindowPeers};
 pub use accepted::LostEvents;
@@ -105,8 +104,6 @@ pub(crate) struct Filling {
     has_old_names: AtomicBool,
     /// Whether a gap may be open.
     is_busy: AtomicBool,
-    /// Whether the cluster's version lets backfills read inherited journals.
-    pub may_follow_records: AtomicBool,
     /// Whether cursors have changed outside a step.
     pub needs_checkpoint: AtomicBool,
     /// Whether an inherited journal waits for the batches that other members have of removed ones.
@@ -161,7 +158,6 @@ impl Filling {
             newest_causes: Mutex::default(),
             doubts: RwLock::default(),
             corrupted: journal.corrupted_segments(&recovery.damage),
-            may_follow_records: AtomicBool::new(false),
             needs_checkpoint: AtomicBool::new(false),
             needs_batches: AtomicBool::new(false),
             starts_quiet: AtomicBool::new(journal.window_key().is_none()),
@@ -215,7 +211,7 @@ impl Filling {
         book.add_older_flows(known.flows.keys(), &self.journal);
         book.add_flows(known.flows.keys(), self.journal.places().end);
         book.stop_others(&plan, self.journal.places().end);
-        book.start(&plan, self.journal.places().end, None, &[]);
+        book.start(&plan, self.journal.places().end);
         drop(plan);
 
         if lacks_checkpoint {
@@ -233,12 +229,8 @@ impl Filling {
             self.journal.windows().forget_replicas(gone.node_id);
         }
 
-        book.ledger.follows_records |= self.may_follow_records.load(Ordering::Acquire);
-        if book.ledger.follows_records {
-            // An earlier release would keep old offsets beside newer counts.
-            self.journal.start_window_offsets();
-            self.follow_records(book, inherited);
-        }
+        self.journal.start_window_offsets();
+        self.follow_records(book, inherited);
 
         book.add_lost(self.lost_until_ms());
         let only_in_valkey_ms = self.lost_until_ms().filter(|_| book.ledger.valkey_knows_more);
@@ -277,8 +269,7 @@ impl Filling {
             *plan = next;
             self.journal.places().end
         };
-        let removal = self.peers.departures().iter().map(|gone| gone.removed_at).max();
-        book.start(&self.plan.read(), end, removal, &self.inherited.lock());
+        book.start(&self.plan.read(), end);
         self.announce(book);
     }
 

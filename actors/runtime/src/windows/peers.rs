@@ -210,7 +210,7 @@ impl WindowPeers {
         }
     }
 
-    fn is_member(&self, node_id: u64) -> bool {
+    pub(crate) fn is_member(&self, node_id: u64) -> bool {
         self.roster.load().iter().any(|peer| peer.node_id == node_id)
     }
 

@@ -38,9 +38,10 @@ use parking_lot::Mutex;
 use verdict_config::Fault;
 use verdict_config::settings::WindowsSettings;
 use verdict_journal::Journal;
-use verdict_windows::valkey::{Key, LANES, Layout};
+use verdict_windows::valkey::{Key, LANES};
 
 use crate::journals::KeptJournals;
+use crate::migrations::first_layout::{self, Sender};
 use crate::windows::filling::Filling;
 use client::Client;
 use connecting::{Credentials, read_addresses};
@@ -142,9 +143,22 @@ impl Valkey {
         self.filling.peers.settings()
     }
 
-    /// Returns whether all members can read a cursor with a gap, or from a replica.
-    fn extends_cursors(&self) -> bool {
-        matches!(self.layout(), Layout::Compact)
+    /// Returns whether a lane must stay untouched until every member is upgraded.
+    fn holds_writes(&self, lane: usize) -> bool {
+        let view = self.lanes[lane].view.load();
+        let peers = &self.filling.peers;
+
+        // Before the first roster, any other node may be a member.
+        let is_other_member = |node: &u64| match peers.roster_version() {
+            0 => *node != u64::from(self.journal.id().node()),
+            _ => peers.is_member(*node),
+        };
+        let senders = view.nodes().filter(is_other_member).filter_map(|node| {
+            let is_heard = peers.complete_at(node).is_some();
+            Some(Sender { silence: view.age_of(node)?, is_heard })
+        });
+
+        first_layout::holds_writes(view.has_extended_cursor(), senders)
     }
 
     fn is_up(&self, lane: usize) -> bool {
@@ -177,6 +191,13 @@ impl Valkey {
         if (0..LANES).any(|lane| self.storage.is_full(lane)) {
             return Some(
                 "Valkey is full, so new events wait in the journals: raise its maxmemory"
+                    .to_owned(),
+            );
+        }
+        if (0..LANES).any(|lane| self.holds_writes(lane)) {
+            return Some(
+                "a member may still run the release before the compact layout, so new events wait in \
+                 the journals: upgrade every node"
                     .to_owned(),
             );
         }

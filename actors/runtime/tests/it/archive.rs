@@ -93,7 +93,7 @@ fn policy(regions: &[&str]) -> Policy {
     let regions = regions.iter().map(ToString::to_string).collect();
     let flow = FlowPolicy { regions, amount: Some("amount".to_owned()), ..Default::default() };
     let (flows, unit_key) = ([("payment".to_owned(), flow)].into(), Some([0; 16]));
-    Policy { flows, unit_key, may_compact: true, is_current: true, ..Default::default() }
+    Policy { flows, unit_key, is_current: true, ..Default::default() }
 }
 
 impl Bench {

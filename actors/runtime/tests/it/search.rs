@@ -9,29 +9,21 @@ use verdict_config::definition::{LabelValue, Outcome};
 use verdict_config::{Code, TimestampMs};
 use verdict_decisions::DecideRequest;
 use verdict_decisions::decision::REDACTED;
-use verdict_journal::{AMOUNT_SCALE, Cursor, FileKind, Policy, SearchQuery};
+use verdict_journal::{AMOUNT_SCALE, Cursor, FileKind, SearchQuery};
 use verdict_labels::fate::Passage;
 
 use crate::sets::fixture::{flow, label, pay, publish, report, review, shop};
 use crate::support::{decide, found, request, until};
 
-/// Compacts all records. The log of these tests has a version at which a node does not.
+/// Compacts all records.
 async fn compact(handle: &Handle) {
     handle.windows().install_window_key([7; 32]).await.unwrap();
     let journal = handle.journals().current();
     until("the compaction", || {
-        journal
-            .set_policy(Policy {
-                may_compact: true,
-                has_older_readers: false,
-                ..handle.journals().policy()
-            })
-            .unwrap();
+        journal.set_policy(handle.journals().policy()).unwrap();
         journal.compact().unwrap();
-        // The runtime may have set its own policy meanwhile, under which nothing is compacted.
-        let was_allowed = journal.policy().may_compact;
         let files = journal.files(journal.places().end).unwrap();
-        was_allowed && files.iter().filter(|file| file.kind == FileKind::Growing).count() == 1
+        files.iter().filter(|file| file.kind == FileKind::Growing).count() == 1
     })
     .await;
 }

@@ -17,7 +17,7 @@ use verdict_config::definition::{
     Effect, ExperimentDefinition, FlowDefinition, LevelThresholds, RiskModelDefinition,
     RuleDefinition, RuleSetDefinition,
 };
-use verdict_config::{Code, EvaluationVersion, Fault, Faults, ObjectKind, Schema};
+use verdict_config::{Code, Fault, Faults, ObjectKind, Schema};
 use verdict_rules::{DerivedFacts, Environment, FeatureSet, Phase, WindowCounter, WindowRead};
 
 use super::sets::{FlowSet, SetUse};
@@ -43,7 +43,6 @@ impl CompiledFlow {
     ) -> Result<Self, FlowError> {
         let mut compiler = Compiler::new(definition, dependencies);
         compiler.check();
-        compiler.check_version();
         if !(compiler.named_windows() && compiler.features()) {
             // The rules that read an invalid window or feature would only add misleading faults.
             return Err(compiler.into_error());
@@ -139,13 +138,6 @@ impl<'a> Compiler<'a> {
 
     fn check(&mut self) {
         checks::check(self.definition, &mut self.faults, &mut self.findings);
-        if self.dependencies.limits.evaluation < EvaluationVersion::V2
-            && !self.definition.tests.is_empty()
-        {
-            let message = "members of the cluster run a program that does not know tests of flows: \
-                           update every node first";
-            self.fault(Code::UnknownKey, "tests", message);
-        }
     }
 
     fn sets(&mut self) {

@@ -7,7 +7,6 @@ use std::borrow::Cow;
 
 use rust_decimal::Decimal;
 use serde_json::{Map, Value as Json};
-use verdict_config::party::has_party_arrays;
 use verdict_config::schema::{Decimals, is_supplied, read_value_as};
 use verdict_config::{Facts, Field, FieldType, Presence, Value};
 
@@ -201,10 +200,6 @@ impl SlotReader {
         let field = &slot.field;
         let converted = field.unit.and_then(|unit| unit.read(json.as_str()?, field.field_type));
         if converted.is_some() || (self.has_raw_fields && may_be_raw(field, json)) {
-            return None;
-        }
-        // Only the schema knows whether the evaluation version allows these.
-        if has_party_arrays(json) {
             return None;
         }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::fill_template;
+use verdict_config::schema::read_value;
 use verdict_config::{Facts, FieldType, TimestampMs, Value};
 
 use super::Session;
@@ -193,7 +194,7 @@ impl CompiledFlow {
             };
 
             let typed = field.zip(found);
-            match typed.and_then(|((_, field), json)| self.schema.read_field(field, &json).ok()) {
+            match typed.and_then(|((_, field), json)| read_value(field, &json).ok()) {
                 Some(value) => drop(fields.insert(name, value.to_json())),
                 None => state = INVALID,
             }

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
+use verdict_config::Value;
 use verdict_config::definition::Outcome;
 use verdict_config::model::{ColumnKind, ModelColumn, ModelValue};
-use verdict_config::{EvaluationVersion, Value};
 use verdict_decisions::{ExplainOptions, explain};
 use verdict_rules::Scratch;
 
@@ -88,9 +88,6 @@ fn invalid_features_have_faults_that_say_what_to_do() {
     ] {
         world(features, "true").assert_fault(message);
     }
-    let mut early = world(json!({"a": "amount"}), "true");
-    early.evaluation = EvaluationVersion::V2;
-    early.assert_fault("version 11");
     let quotient = world(json!({"a": "windows.tries / age_days"}), "true").compile();
     assert!(quotient.findings().iter().any(|it| it.message.contains("no fraction")));
 }

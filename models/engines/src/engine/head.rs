@@ -92,8 +92,8 @@ pub fn texts_of<'a>(
 }
 
 impl Head {
-    /// Returns whether programs before cluster version 13 cannot read the head.
-    pub const fn needs_cluster_13(&self) -> bool {
+    /// Returns whether the head is from titles, over a graph or has its own pooling.
+    pub const fn is_extended(&self) -> bool {
         self.titles.is_some()
             || self.encoder.native().is_none()
             || self.encoder.other_pooling().is_some()

@@ -8,7 +8,7 @@ use verdict_stats::calibration::Calibration;
 
 use super::Model;
 use crate::NeuralError;
-use crate::folder::{self, FORMAT, FORMAT_CALIBRATED, FORMAT_CLUSTER_13, ModelFiles};
+use crate::folder::{self, FORMAT, FORMAT_CALIBRATED, FORMAT_EXTENDED_HEAD, ModelFiles};
 
 /// Name of the calibration's file in a model folder.
 pub const CALIBRATION_FILE: &str = "calibration.json";
@@ -26,7 +26,7 @@ impl Model {
     pub fn with_calibration(mut self, calibration: Calibration) -> Self {
         if self.manifest.task == ModelTask::Classification {
             let is_plain = calibration == Calibration::Identity;
-            if self.manifest.format != FORMAT_CLUSTER_13 {
+            if self.manifest.format != FORMAT_EXTENDED_HEAD {
                 self.manifest.format = if is_plain { FORMAT } else { FORMAT_CALIBRATED };
             }
             self.calibration = calibration;
@@ -45,7 +45,7 @@ impl Model {
 }
 
 const fn has_file(manifest: &ModelManifest) -> bool {
-    matches!(manifest.format, FORMAT_CALIBRATED | FORMAT_CLUSTER_13)
+    matches!(manifest.format, FORMAT_CALIBRATED | FORMAT_EXTENDED_HEAD)
 }
 
 pub(super) fn read(

@@ -65,10 +65,12 @@ impl Model {
         self.engine.as_any().downcast_ref()
     }
 
-    pub(super) fn needs_cluster_13(&self) -> bool {
+    pub(super) fn has_extended_head(&self) -> bool {
         match self.ensemble() {
-            Some(ensemble) => ensemble.members.iter().any(|member| member.model.needs_cluster_13()),
-            None => self.head().is_some_and(Head::needs_cluster_13),
+            Some(ensemble) => {
+                ensemble.members.iter().any(|member| member.model.has_extended_head())
+            }
+            None => self.head().is_some_and(Head::is_extended),
         }
     }
 

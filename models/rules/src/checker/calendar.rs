@@ -41,16 +41,6 @@ impl Checker<'_, '_> {
             [time, zone] => (time, Some(zone)),
             _ => return self.add_unknown_call(node, name, arguments.len()),
         };
-        let old = matches!(name, "getHours" | "getDayOfWeek") && zone.is_none();
-        if !old && !self.evaluates_by(EvaluationVersion::V2) {
-            let what = if zone.is_some() { "a time zone" } else { name };
-            let message = format!(
-                "{what} needs version 3 of the cluster, and the cluster runs at an older one: start \
-                 this program on every node, and the leader raises the version"
-            );
-            self.add_fault(Code::RuleSyntax, node, &message);
-            return None;
-        }
         let time = self.time(time);
         let zone = match zone {
             None => Zone::Utc,

@@ -182,17 +182,7 @@ impl Checker<'_, '_> {
         if !resolved.is_some_and(|(_, of)| of == FieldType::Set) {
             return self.text_fact(node);
         }
-        if self.evaluates_by(EvaluationVersion::V2) {
-            return self.fact(node).map(|(slot, _)| slot);
-        }
-        // The previous program version rejects sets, so all nodes do until the cluster's version is
-        // raised.
-        let message = format!(
-            "{} is a set, which needs version 3 of the cluster, and the cluster runs at an older \
-             one: start this program on every node, and the leader raises the version",
-            describe_node(node)
-        );
-        self.add_type_fault(node, &message)
+        self.fact(node).map(|(slot, _)| slot)
     }
 
     /// Checks a node that must name a text fact.
@@ -384,18 +374,6 @@ impl Checker<'_, '_> {
     fn timestamp(&mut self, node: &Node) -> Option<Typed> {
         let text = self.literal(node, "a time")?;
         match TimestampMs::parse(text) {
-            // The previous program version cannot parse times of the last day, so it would not
-            // compile the rule.
-            Ok(TimestampMs::FOR_EVER)
-                if !self.evaluates_by(EvaluationVersion::V2)
-                    && text.parse::<jiff::Timestamp>().is_err() =>
-            {
-                let message = format!(
-                    "{text:?} as a time needs version 3 of the cluster, and the cluster runs at an \
-                     older one: start this program on every node, and the leader raises the version"
-                );
-                self.add_type_fault(node, &message)
-            }
             Ok(at) => Some(Typed::Term(Term::Constant(Constant::Int(at.0)), Type::Time)),
             Err(message) => self.add_type_fault(node, &message),
         }
@@ -420,7 +398,6 @@ impl Checker<'_, '_> {
             Typed::Term(term, of) if of == to => Some(Typed::Term(term, to)),
             // All cells of a table are texts.
             Typed::Term(term @ Term::Lookup { .. }, _) => {
-                self.require_third_version(node, "a number from a table")?;
                 Some(Typed::Term(Term::Convert(to, Box::new(term)), to))
             }
             Typed::Term(term, of) if of.is_number() => {

@@ -1,7 +1,5 @@
 //! Type checks of the functions of numbers.
 
-use verdict_config::EvaluationVersion;
-
 use super::literal::{has_fraction, is_adaptable};
 use super::{Checker, Typed, describe_node, describe_type_mismatch};
 use crate::expression::{Math, Term, Type};
@@ -20,17 +18,7 @@ pub(super) fn find(name: &str, arguments: usize) -> Option<Math> {
 }
 
 impl Checker<'_, '_> {
-    /// Rejects what programs before cluster version 11 cannot compile, until all are upgraded.
-    pub(super) fn require_third_version(&mut self, node: &Node, what: &str) -> Option<()> {
-        if self.evaluates_by(EvaluationVersion::V3) {
-            return Some(());
-        }
-        let message = format!("{what} needs version 11 of the cluster: upgrade every node first");
-        self.add_type_fault(node, &message)
-    }
-
     pub(super) fn math(&mut self, node: &Node, math: Math, arguments: &[Node]) -> Option<Typed> {
-        self.require_third_version(node, &describe_node(node))?;
         if matches!(math, Math::Log | Math::DistanceKm) {
             let mut float = |argument| match self.convert(argument, Type::Float)? {
                 Typed::Term(term, _) => Some(term),

@@ -45,9 +45,6 @@ impl Checker<'_, '_> {
         function: WindowFunction,
         arguments: &[Node],
     ) -> Option<WindowRead> {
-        if matches!(function, WindowFunction::Stddev | WindowFunction::SinceLast) {
-            self.require_third_version(node, function.as_str())?;
-        }
         let needed = 2 + usize::from(function.has_value());
         let is_exact = |last: &Node| matches!(&last.kind, NodeKind::Name(it) if &**it == "exact");
         let (length, key, value, exact) = match arguments.split_at_checked(needed) {

@@ -109,27 +109,10 @@ fn time_zones_are_checked_when_a_rule_is_published() {
 }
 
 #[test]
-fn version_1_rejects_later_functions() {
+fn version_1_looks_up_only_fields() {
     let mut world = World::new();
     world.limits.evaluation = EvaluationVersion::V1;
-    for when in [
-        "as_of.getMonth() == 5",
-        "as_of.getHours(\"Europe/Berlin\") > 5",
-        "as_of.date() == \"2026-06-01\"",
-        "as_of < timestamp(\"9999-12-31\")",
-    ] {
-        let faults = world.one(when).unwrap_err();
-        assert!(faults[0].message.contains("version 3 of the cluster"), "{when}: {faults:?}");
-    }
     assert!(world.one("listed(\"licensed\", lower(country))").is_err());
-    for when in [
-        "as_of.getHours() > 5",
-        "opened_at.getDayOfWeek() == 0",
-        "as_of < timestamp(\"9999-12-30\")",
-        "as_of < timestamp(\"9999-12-30T22:00:00Z\")",
-    ] {
-        world.one(when).unwrap();
-    }
 }
 
 #[test]

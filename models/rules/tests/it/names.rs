@@ -216,7 +216,7 @@ fn list_functions_over_sets_are_three_valued() {
 }
 
 #[test]
-fn version_1_keeps_its_results_and_rejects_sets() {
+fn version_1_keeps_its_results() {
     let mut world = world();
     world.limits.evaluation = EvaluationVersion::V1;
     let set = world
@@ -231,14 +231,6 @@ fn version_1_keeps_its_results_and_rejects_sets() {
         ("Makhlouf, Rami", "true"),
     ] {
         assert_eq!(run(&world, &set, json!({ "name": name })), expected, "{name:?}");
-    }
-    for when in [
-        "name_match(\"people\", directors) > 0.5",
-        "listed(\"people\", directors)",
-        "keywords(\"people\", directors)",
-    ] {
-        let faults = world.one(when).unwrap_err();
-        assert!(faults[0].message.contains("directors is a set, which needs version 3"), "{when}");
     }
 }
 

@@ -67,10 +67,6 @@ pub fn import(files: &ModelFiles, options: &ImportOptions) -> Result<Imported, N
     }
     origin.settle(&options.encoder)?;
     notes.append(&mut origin.notes);
-    let is_new = config.family.as_str() == "mpnet"
-        || settings.multi_label
-        || !settings.prompt.is_empty()
-        || settings.dimensions.is_some();
     let (encoder, unused) = TextEncoder::assemble(&sources, weights, settings)?;
     if !unused.is_empty() {
         notes.push(format!("these weights are unused: {}", unused.join(", ")));
@@ -83,10 +79,7 @@ pub fn import(files: &ModelFiles, options: &ImportOptions) -> Result<Imported, N
     }
     let trial = vec![ModelValue::Text("a".to_owned()); manifest.columns.len()];
     let engine = EncoderEngine::new(&manifest, encoder)?;
-    let mut model = Model::new(manifest, engine);
-    if is_new {
-        model.manifest_mut().format = verdict_engines::folder::FORMAT_CLUSTER_11;
-    }
+    let model = Model::new(manifest, engine);
     let outputs = model.prepare(&trial).and_then(|row| model.run(&[&row]));
     outputs.map_err(|error| refuse(format!("the model fails on a short text: {error}")))?;
     Ok(Imported { model, notes })

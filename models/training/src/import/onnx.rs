@@ -10,7 +10,6 @@ use verdict_engines::engine::onnx::{
     BINDING, Binding, BoundGraph, GRAPH, InputForm, NETWORK, OnnxModel, OutputForm, TOKEN_IDS,
     TOKENIZER, are_probabilities, invalid,
 };
-use verdict_engines::folder::{FORMAT_CLUSTER_11, FORMAT_CLUSTER_12};
 use verdict_engines::onnx::{self, Data, GraphFile, Tensor, ensure};
 use verdict_engines::{Model, ModelFiles, NeuralError};
 use verdict_trees::foreign::warn_if_newer;
@@ -124,17 +123,7 @@ pub fn import(
         own.insert(TOKENIZER.to_owned(), drop_length(tokenizer.clone(), *length_max));
     }
     let engine = OnnxModel::new(bound, binding.meaning, &manifest, own)?;
-    let is_new = manifest.task == ModelTask::Regression
-        || needs_cluster_11(&file)
-        || matches!(binding.meaning, OutputForm::SeveralLabels { .. })
-        || matches!(&binding.input, InputForm::Table(layout) if layout.learnt_missing)
-        || matches!(&binding.input, InputForm::Tokens { prompt, .. } if !prompt.is_empty());
-    let mut model = Model::new(manifest, engine);
-    if file.nodes.iter().any(|node| !node.texts("separators").is_empty()) {
-        model.manifest_mut().format = FORMAT_CLUSTER_12;
-    } else if is_new {
-        model.manifest_mut().format = FORMAT_CLUSTER_11;
-    }
+    let model = Model::new(manifest, engine);
     Ok(Imported { model, notes })
 }
 
@@ -170,15 +159,6 @@ fn last_operator<'a>(file: &GraphFile<'a>, mut output: &'a str) -> &'a str {
         }
     }
     ""
-}
-
-/// Returns whether a graph has a node that earlier programs may refuse: a support vector machine
-/// without probabilities, or a pattern with Unicode classes.
-fn needs_cluster_11(file: &GraphFile<'_>) -> bool {
-    file.nodes.iter().any(|node| match node.operator {
-        "SVMClassifier" => node.floats("prob_a").is_empty(),
-        _ => node.text("tokenexp").is_some_and(|it| it.contains(r"\p") || it.contains(r"\P")),
-    })
 }
 
 fn names_logits(output: &str) -> bool {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use verdict_config::model::{ModelColumn, ModelManifest, ModelTask};
 use verdict_engines::engine::trees::{NAME, TreeModel, column_kind};
-use verdict_engines::folder::FORMAT_CLUSTER_11;
 use verdict_engines::{Model, NeuralError};
 use verdict_trees::foreign::{ForeignModel, Format};
 use verdict_trees::inputs::Encoding;
@@ -90,14 +89,7 @@ fn from_foreign(
         manifest.task = ModelTask::Classification;
         manifest.labels = options.labels_for(forest.labels(), labels)?;
     }
-    let is_new = is_regression
-        || inputs.missing.is_some()
-        || inputs.missing_is_empty
-        || !inputs.synonyms.is_empty();
-    let mut model = Model::new(manifest, TreeModel { forest, inputs, text: None });
-    if is_new {
-        model.manifest_mut().format = FORMAT_CLUSTER_11;
-    }
+    let model = Model::new(manifest, TreeModel { forest, inputs, text: None });
     Ok(Imported { model, notes })
 }
 

@@ -141,7 +141,6 @@ fn a_graph_gets_the_prompt_and_no_guessed_softmax() {
     assert_refused(graph("pair.onnx", json!({})), "put its config.json beside it");
     let one = output(&stated("single_label_classification").unwrap().model, &["cash"]);
     let model = stated("multi_label_classification").unwrap().model;
-    assert_eq!(model.manifest().format, 3);
     let several = output(&model, &["cash"]);
     assert!((several[0] + several[1] - 1.0).abs() > 1e-3, "{several:?}");
     // The softmax of the logits behind the sigmoids is the score of one label.

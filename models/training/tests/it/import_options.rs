@@ -69,20 +69,17 @@ fn models_equal_their_originals() {
 }
 
 #[test]
-fn only_a_model_that_older_nodes_cannot_read_has_a_newer_format() {
-    assert_eq!(Case::read("onnx_separators").import().model.manifest().format, 4);
-    for name in [
-        "xgboost_marker",
-        "xgboost_poisson",
-        "catboost_bool",
-        "onnx_nan",
-        "onnx_svc_2",
-        "onnx_words",
-    ] {
-        assert_eq!(Case::read(name).import().model.manifest().format, 3, "{name}");
-    }
-    for name in ["xgboost_dart", "lightgbm_shifted"] {
-        assert_eq!(Case::read(name).import().model.manifest().format, 1, "{name}");
+fn a_stored_import_keeps_its_format_and_its_hash() {
+    for (name, format) in [("xgboost_marker", 3), ("onnx_separators", 4)] {
+        let case = Case::read(name);
+        let mut imported = case.import();
+        assert_eq!(imported.model.manifest().format, 1, "{name}");
+
+        imported.model.manifest_mut().format = format;
+        let stored = imported.model.to_files();
+        imported.model = Model::from_files(&stored).unwrap();
+        assert_eq!(imported.model.to_files(), stored, "{name}");
+        assert_eq!(case.verify(imported), Ok(30), "{name}");
     }
 }
 
@@ -117,7 +114,7 @@ fn an_empty_cell_is_the_empty_category_that_trees_have_learnt() {
     assert_eq!(case.verify(case.import()), Ok(24));
     let mut earlier = case.import();
     let mut folder = earlier.model.to_files();
-    assert_eq!((earlier.model.manifest().format, find_outdated(&folder).len()), (3, 0));
+    assert_eq!(find_outdated(&folder), [""; 0]);
     edit_json(&mut folder, "features.json", |it| it["inputs"]["missing_is_empty"] = json!(false));
     assert!(find_outdated(&folder).concat().contains("empty text"));
     earlier.model = Model::from_files(&folder).unwrap();

@@ -2,7 +2,6 @@
 //!
 //! A bucket stores its distance from the one before, and its amounts without their trailing zeros.
 
-use serde::{Deserialize, Serialize};
 use verdict_rules::window::{
     AMOUNT_DECIMALS, Amounts, Bucket, Distinct, WindowMeasure, WindowSpan,
 };
@@ -24,12 +23,11 @@ const AMOUNTS: u128 = 2;
 /// With a count, the registers of a sketch follow. Without one, bincode does, which reads byte by byte.
 const OTHER: u128 = 3;
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone)]
 pub(super) struct FoldedSeries {
     pub name: u64,
     pub expiry_ms: i64,
     pub series: Series,
-    #[serde(skip)]
     pub winners: Winners,
 }
 

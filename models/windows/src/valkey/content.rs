@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_rules::window::{Bucket, WindowMeasure, WindowReading, WindowSeries};
 
@@ -11,7 +10,7 @@ use super::buckets::FoldedSeries;
 use super::labels::Labels;
 use super::receipts::Receipts;
 use super::tail::Tail;
-use super::{Entry, Layout, Source, StoredEvent, decode};
+use super::{Entry, Source, StoredEvent, decode, migrations};
 use crate::marks::NEVER;
 use crate::series::{Cell, OWN, Series, Slot, Stamp, View};
 use crate::shard::{HashedMap, encode_into};
@@ -21,7 +20,7 @@ use crate::{EventValue, Query};
 const YOUNG_MS: i64 = 1_000;
 const YOUNG_MAX: usize = 8;
 const CLOCK_SKEW_MS: i64 = 1_000;
-/// The first byte of compact buckets. Those of the first layout begin with 0 or 1.
+/// The first byte of compact buckets.
 const COMPACT: u8 = 2;
 
 /// The bytes of a key.
@@ -50,7 +49,7 @@ impl<'a> Parts<'a> {
 
     /// Returns the same bytes with the tail folded, and without the series that have expired.
     #[must_use]
-    pub fn fold(&self, version: [u8; 6], now: TimestampMs, layout: Layout) -> Option<Vec<u8>> {
+    pub fn fold(&self, version: [u8; 6], now: TimestampMs) -> Option<Vec<u8>> {
         let mut folded = Folded::decode(self.folded)?;
         let Tail { mut entries, last_table } = Tail::decode(self.tail)?;
         let labels = folded.labels.drop_repeats(&mut entries);
@@ -74,33 +73,35 @@ impl<'a> Parts<'a> {
         folded.attempts.forget(now.0);
         folded.series.retain(|it| it.expiry_ms > now.0);
 
-        let buckets = folded.encode(layout);
+        let buckets = folded.encode();
         let length = u32::try_from(buckets.len()).ok()?.to_le_bytes();
         let mut bytes = [&version[..], &length, &buckets].concat();
         doubles.extend(young);
-        Tail { entries: doubles, last_table }.encode_into(&mut bytes, layout);
+        Tail { entries: doubles, last_table }.encode_into(&mut bytes);
         Some(bytes)
     }
 }
 
 /// The buckets of a key.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub struct Folded {
-    missing_until_ms: Option<i64>,
-    series: Vec<FoldedSeries>,
-    attempts: Attempts,
-    #[serde(skip, default = "Receipts::unknown")]
-    receipts: Receipts,
-    #[serde(skip)]
-    labels: Labels,
+    pub(super) missing_until_ms: Option<i64>,
+    pub(super) series: Vec<FoldedSeries>,
+    pub(super) attempts: Attempts,
+    pub(super) receipts: Receipts,
+    pub(super) labels: Labels,
 }
 
 impl Folded {
     /// Reads the buckets; `None` for invalid bytes.
     #[must_use]
-    pub fn decode(mut bytes: &[u8]) -> Option<Self> {
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
         let Some(mut bytes) = bytes.strip_prefix(&[COMPACT]) else {
-            return if bytes.is_empty() { Some(Self::default()) } else { decode(&mut bytes) };
+            return if bytes.is_empty() {
+                Some(Self::default())
+            } else {
+                migrations::decode_first_layout(bytes)
+            };
         };
 
         let receipts = Receipts::take(&mut bytes)?;
@@ -146,14 +147,8 @@ impl Folded {
         self.labels.has(label.id, series)
     }
 
-    fn encode(&self, layout: Layout) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        if layout == Layout::First {
-            encode_into(&mut bytes, self);
-            return bytes;
-        }
-
-        bytes.push(COMPACT);
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = vec![COMPACT];
         self.receipts.put(&mut bytes);
         encode_into(&mut bytes, &self.missing_until_ms);
         encode_into(&mut bytes, &self.attempts);

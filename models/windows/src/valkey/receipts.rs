@@ -17,7 +17,7 @@ impl Default for Receipts {
 }
 
 impl Receipts {
-    /// Returns those of the first layout, which may have any time.
+    /// Returns those of buckets that may have any time.
     pub(super) const fn unknown() -> Self {
         Self { oldest_ms: 0, newest_ms: TIME_MAX }
     }

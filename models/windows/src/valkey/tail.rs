@@ -1,13 +1,14 @@
-//! The bytes of entries in a tail, which may mix both layouts.
+//! The bytes of entries in a tail.
 //!
-//! The compact layout has records of the form `[kind 1][length 3][content]`. A table names series, and an
+//! A tail has records of the form `[kind 1][length 3][content]`. A table names series, and an
 //! entry refers to the last table before it. The payments of a card have equal tables, so `send.lua` stores
-//! only the first. An entry of the first layout is bincode, which never begins with one of these kinds.
+//! only the first. An entry that is too long for a record is plain bincode, which never begins with one of
+//! these kinds. The first layout had only plain entries.
 
 use verdict_rules::window::{WindowMeasure, WindowSpan};
 
 use super::varint::{put, put_signed, take, take_signed, take_word};
-use super::{Entry, Layout, Source, StoredEvent, decode};
+use super::{Entry, Source, StoredEvent, decode};
 use crate::EventValue;
 use crate::shard::encode_into;
 
@@ -63,10 +64,8 @@ pub struct Encoded {
 impl Entry {
     /// Returns its bytes in a tail.
     #[must_use]
-    pub fn encode(&self, layout: Layout) -> Encoded {
-        if layout == Layout::Compact
-            && let Some(encoded) = encode_compact(self)
-        {
+    pub fn encode(&self) -> Encoded {
+        if let Some(encoded) = encode_compact(self) {
             return encoded;
         }
 
@@ -118,8 +117,8 @@ impl<'a> Tail<'a> {
     }
 
     /// Writes the entries, and ends with the same table as before: other nodes append during a fold.
-    pub(super) fn encode_into(&self, bytes: &mut Vec<u8>, layout: Layout) {
-        let entries = self.entries.iter().map(|entry| entry.encode(layout));
+    pub(super) fn encode_into(&self, bytes: &mut Vec<u8>) {
+        let entries = self.entries.iter().map(Entry::encode);
         let end = Encoded { table: self.last_table.to_vec(), entry: Vec::new() };
 
         let mut written = Vec::new();

@@ -13,7 +13,7 @@ struct Rank {
     received_ms: i64,
 }
 
-/// The event whose value each bucket has, the oldest first. The first layout does not store them.
+/// The event whose value each bucket has, the oldest first.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Winners(Vec<Rank>);
 

@@ -8,7 +8,7 @@ use verdict_config::time::DAY_MS;
 use verdict_config::{FieldType, Value};
 use verdict_rules::window::WindowFunction::{Count, Distinct, Last, Max, Stddev, Sum};
 use verdict_rules::window::{EVER_MS, WindowMeasure, WindowSpan};
-use verdict_windows::valkey::{Content, Entry, Folded, Layout, Parts, Source};
+use verdict_windows::valkey::{Content, Entry, Folded, Parts, Source};
 use verdict_windows::{Event, EventValue, Query};
 
 use crate::support::*;
@@ -19,20 +19,23 @@ fn entries(source: Source, events: &[Event]) -> Vec<Entry> {
     Entry::of_frame(source, &events).into_iter().map(|(_, entry)| entry).collect()
 }
 
-fn append_as(layout: Layout, bytes: &mut Vec<u8>, source: Source, events: &[Event]) {
+fn append_all(bytes: &mut Vec<u8>, source: Source, events: &[Event]) {
     for entry in entries(source, events) {
-        let encoded = entry.encode(layout);
+        let encoded = entry.encode();
         bytes.extend(encoded.table);
         bytes.extend(encoded.entry);
     }
 }
 
 fn append(bytes: &mut Vec<u8>, source: Source, events: [Event; 4]) {
-    append_as(Layout::Compact, bytes, source, &events);
+    append_all(bytes, source, &events);
 }
 
-fn any_layout() -> impl Strategy<Value = Layout> {
-    prop_oneof![Just(Layout::First), Just(Layout::Compact)]
+/// Appends entries as the first layout did.
+fn append_plain(bytes: &mut Vec<u8>, source: Source, events: [Event; 4]) {
+    for entry in entries(source, &events) {
+        bytes.extend(bincode::serde::encode_to_vec(entry, bincode::config::standard()).unwrap());
+    }
 }
 
 fn any_amount() -> impl Strategy<Value = Value> {
@@ -57,15 +60,16 @@ fn content(bytes: &[u8], request: Option<u128>) -> Option<Content> {
 proptest! {
     #[test]
     fn any_folds_give_the_values_of_the_embedded_store(
-        steps in prop::collection::vec((-3_000..9_000_i64, 0..90_i64, any::<bool>(), any_layout()), 1..80),
+        steps in prop::collection::vec((-3_000..9_000_i64, 0..90_i64, any::<bool>(), any::<bool>()), 1..80),
     ) {
         let (store, mut bytes, mut ms) = (store(1), vec![0; 10], 0);
-        for (id, (step_ms, value, folds, layout)) in (1..).zip(steps) {
+        for (id, (step_ms, value, folds, is_plain)) in (1..).zip(steps) {
             ms += step_ms;
             record(&store, &events(1, after(ms), value), None);
-            append_as(layout, &mut bytes, Source::new(id, Some(id), NOW.0), &events(1, after(ms), value));
+            let append = if is_plain { append_plain } else { append };
+            append(&mut bytes, Source::new(id, Some(id), NOW.0), events(1, after(ms), value));
             if folds {
-                bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, layout).unwrap();
+                bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
             }
             for query in [Count, Sum, Max, Distinct, Last].map(|it| query(1, it, after(ms))) {
                 let read = content(&bytes, None).unwrap().read(query, None, false);
@@ -86,7 +90,7 @@ proptest! {
             append(&mut bytes, Source::new(1, None, after(received_ms).0), events.clone());
             requests.push((received_ms, events));
             if folds {
-                bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+                bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
             }
         }
 
@@ -120,10 +124,10 @@ proptest! {
 
         let source = Source::new(1, None, NOW.0);
         let mut loose = vec![0; 10];
-        append_as(Layout::Compact, &mut loose, source, &events);
+        append_all(&mut loose, source, &events);
         prop_assert_eq!(Entry::decode_all(&loose[10..]), Some(entries(source, &events)));
 
-        let folded = Parts::split(&loose).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+        let folded = Parts::split(&loose).unwrap().fold([1; 6], NOW).unwrap();
         for function in [Sum, Max, Stddev] {
             let result = if function == Stddev { FieldType::Float } else { FieldType::Decimal };
             let query = Query { result, ..query(1, function, NOW) };
@@ -150,8 +154,8 @@ fn a_refill_restores_the_oldest_events_and_removals_of_ever() {
         assert_eq!(entries(source, &short)[0].lifetime_ms(NOW), Some(0));
         assert!(entries(source, &ever)[0].lifetime_ms(NOW) >= Some(100 * DAY_MS));
 
-        append_as(Layout::Compact, &mut bytes, source, &ever);
-        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+        append_all(&mut bytes, source, &ever);
+        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
         let query = Query { span, ..query(1, Count, NOW) };
         content(&bytes, None).unwrap().read(query, None, false).value
     };
@@ -165,7 +169,7 @@ fn a_refill_restores_the_oldest_events_and_removals_of_ever() {
 }
 
 #[test]
-fn a_sketch_keeps_its_estimate_through_folds_in_both_layouts() {
+fn a_sketch_keeps_its_estimate_through_folds() {
     let store = store(1);
     let mut bytes = vec![0; 10];
     for value in 0..300 {
@@ -174,24 +178,22 @@ fn a_sketch_keeps_its_estimate_through_folds_in_both_layouts() {
     }
 
     let query = query(1, Distinct, NOW);
-    for layout in [Layout::Compact, Layout::First, Layout::Compact] {
-        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, layout).unwrap();
+    for _ in 0..2 {
+        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
         assert_eq!(content(&bytes, None).unwrap().read(query, None, false), store.read(query));
     }
 }
 
 #[test]
 fn an_entry_that_arrives_during_a_fold_keeps_its_table() {
-    for layout in [Layout::First, Layout::Compact] {
-        let mut bytes = vec![0; 10];
-        append(&mut bytes, Source::new(1, None, NOW.0), events(1, NOW, 5));
-        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, layout).unwrap();
+    let mut bytes = vec![0; 10];
+    append(&mut bytes, Source::new(1, None, NOW.0), events(1, NOW, 5));
+    bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
 
-        let late = entries(Source::new(2, None, NOW.0), &events(1, NOW, 7));
-        bytes.extend(late[0].encode(Layout::Compact).entry);
-        let sum = content(&bytes, None).unwrap().read(query(1, Sum, NOW), None, true);
-        assert_eq!(sum.value, Ok(Value::Int(12)));
-    }
+    let late = entries(Source::new(2, None, NOW.0), &events(1, NOW, 7));
+    bytes.extend(late[0].encode().entry);
+    let sum = content(&bytes, None).unwrap().read(query(1, Sum, NOW), None, true);
+    assert_eq!(sum.value, Ok(Value::Int(12)));
 }
 
 #[test]
@@ -211,7 +213,7 @@ fn fold_requests(bytes: &mut Vec<u8>, requests: std::ops::Range<u128>, ms: i64) 
     for id in requests {
         append(bytes, Source::new(id, Some(id), after(ms).0), events(1, NOW, 1));
     }
-    *bytes = Parts::split(bytes).unwrap().fold([1; 6], after(ms), Layout::Compact).unwrap();
+    *bytes = Parts::split(bytes).unwrap().fold([1; 6], after(ms)).unwrap();
 }
 
 #[test]
@@ -321,16 +323,10 @@ fn buckets_have_their_times_of_receipt_where_an_erasure_reads_them() {
     let mut bytes = vec![0; 10];
     for ms in [5, 9, 2, 7] {
         append(&mut bytes, Source::new(1, None, after(ms).0), events(1, NOW, 1));
-        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
     }
     assert_eq!(bytes[11..17], after(2).0.to_le_bytes()[..6]);
     assert_eq!(bytes[17..23], after(9).0.to_le_bytes()[..6]);
-
-    // The first layout has no times, so its buckets may have erased events.
-    for layout in [Layout::First, Layout::Compact] {
-        bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, layout).unwrap();
-    }
-    assert_eq!(bytes[11..23], [[0_u8; 6], [u8::MAX; 6]].concat());
 }
 
 #[test]
@@ -341,7 +337,7 @@ fn a_repeated_label_counts_once_and_a_backfill_counts_each_record() {
         append(&mut bytes, label, events(1, NOW, 5));
         append(&mut bytes, label.of_backfill(), events(1, NOW, 5));
         if round % 2 == 0 {
-            bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+            bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
         }
 
         let read = content(&bytes, None).unwrap().read(query(1, Count, NOW), None, false);
@@ -361,7 +357,7 @@ fn a_key_shows_which_series_have_a_label() {
 
     let mut bytes = vec![0; 10];
     append(&mut bytes, label(1), events(1, NOW, 1));
-    let folded = Parts::split(&bytes).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+    let folded = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
 
     for bytes in [&bytes, &folded] {
         assert_eq!(has(bytes, 1, counted.series), Some(true));
@@ -376,11 +372,11 @@ fn a_key_that_has_forgotten_labels_reports_each_later_one() {
     let add_labels = |bytes: &mut Vec<u8>, ids: std::ops::Range<u128>, at: i64| {
         for id in ids {
             let label = Source::new(id << 32, None, after(at).0).of_record(after(-500));
-            append_as(Layout::Compact, bytes, label, &events(1, NOW, 5)[..1]);
+            append_all(bytes, label, &events(1, NOW, 5)[..1]);
         }
         let in_tail = content(bytes, None).unwrap().unchecked_label_ms();
 
-        *bytes = Parts::split(bytes).unwrap().fold([1; 6], NOW, Layout::Compact).unwrap();
+        *bytes = Parts::split(bytes).unwrap().fold([1; 6], NOW).unwrap();
         assert_eq!(content(bytes, None).unwrap().unchecked_label_ms(), in_tail);
         in_tail
     };

@@ -88,7 +88,7 @@ async fn take_all(
 ) -> HandlerResult<api::OutcomesResponse> {
     let body: api::OutcomesRequest = parse(services, bytes)?;
     let (runtime, flows) = (&services.runtime, caller.scope().flows);
-    let key = runtime.outcomes().sender_key(&caller.name);
+    let key = Some(caller.name.to_string());
     let outcomes: Vec<_> =
         body.outcomes.into_iter().map(|one| outcome_input(one, key.clone())).collect();
     let names = outcomes.iter().map(|(outcome, _)| &outcome.metric);
@@ -109,7 +109,7 @@ async fn take_each(
         return Err(problem_of(&too_many_outcomes()));
     }
     let (runtime, flows) = (&services.runtime, caller.scope().flows);
-    let (key, state) = (runtime.outcomes().sender_key(&caller.name), runtime.serving());
+    let (key, state) = (Some(caller.name.to_string()), runtime.serving());
     let read = |item: &RawValue| -> HandlerResult<(NewOutcomeInput, OwnId)> {
         let outcome: ReportedOutcome = parse(services, item.get().as_bytes())?;
         caller.require_outcomes(&state, std::iter::once(outcome.metric.as_str()))?;

@@ -228,7 +228,7 @@ impl<'a> Models<'a> {
         regions: &[String],
         proof: Option<&Proof>,
     ) -> Result<(), RuntimeError> {
-        if models.is_empty() || self.core.log.command_version() < 2 {
+        if models.is_empty() {
             return Ok(());
         }
         let needs = RequiredBlobs { models, objects: Vec::new(), proof: proof.cloned() };

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use verdict_config::Code;
 use verdict_config::definition::Outcome;
-use verdict_consensus::APPLICATIONS_SINCE;
 use verdict_journal::{DecisionId, OutcomeTarget, StoredOutcome};
 
 use super::NewOutcomeInput;
@@ -121,10 +120,6 @@ pub(super) fn first_decision(
     core: &RuntimeCore,
     id: DecisionId,
 ) -> Result<Option<DecisionId>, RuntimeError> {
-    // Older programs refuse a forwarded outcome.
-    if core.log.command_version() < APPLICATIONS_SINCE {
-        return Ok(None);
-    }
     Ok(core.recording.journal.first_of_double(id)?)
 }
 

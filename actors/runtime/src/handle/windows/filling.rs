@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use verdict_consensus::FATES_SINCE;
 use verdict_decisions::OpenRecord;
 use verdict_disk::state_files::OLD_SNAPSHOT;
 use verdict_journal::{Journal, JournalError};
@@ -82,15 +81,13 @@ pub(crate) fn filling_child(core: &Arc<RuntimeCore>) -> ChildSpec {
 }
 
 async fn run(filling: Arc<Filling>, journal: Journal, core: Weak<RuntimeCore>) {
-    let mut seen = [0; 5];
+    let mut seen = [0; 4];
     let mut kept = Instant::now();
     let mut has_added = false;
 
     loop {
         if let Some(core) = core.upgrade() {
             *filling.inherited.lock() = core.journals.owned().split_off(1);
-            let may_follow = core.log.command_version() >= FATES_SINCE;
-            filling.may_follow_records.store(may_follow, Ordering::Release);
         }
         let inherited = filling.inherited.lock().len();
         let version = [
@@ -98,7 +95,6 @@ async fn run(filling: Arc<Filling>, journal: Journal, core: Weak<RuntimeCore>) {
             filling.peers.roster_version(),
             filling.peers.departures().len() as u64,
             inherited as u64,
-            filling.may_follow_records.load(Ordering::Acquire).into(),
         ];
         let is_due = kept.elapsed() >= UPKEEP_INTERVAL;
         if std::mem::replace(&mut seen, version) != version || is_due {

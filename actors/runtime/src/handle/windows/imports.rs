@@ -126,12 +126,6 @@ pub struct ImportResult {
 }
 
 impl Windows<'_> {
-    /// Returns whether every member can find and replace an event by its id alone.
-    #[must_use]
-    pub fn can_replace_events(self) -> bool {
-        self.core.log.command_version() >= verdict_consensus::APPLICATIONS_SINCE
-    }
-
     /// Checks an import as a whole, without its events.
     ///
     /// # Errors
@@ -145,11 +139,8 @@ impl Windows<'_> {
             return Err(RuntimeError::Invalid("complete_from is in the future".to_owned()));
         }
         self.core.recording.journal.window_key().map(drop).ok_or_else(|| {
-            RuntimeError::Invalid(format!(
-                "an import needs the window key, which nodes get at version {} of the cluster: \
-                 upgrade every node first",
-                verdict_consensus::REGIONS_SINCE
-            ))
+            let message = "the node has no window key yet: finish the upgrade, then import again";
+            RuntimeError::Invalid(message.to_owned())
         })
     }
 

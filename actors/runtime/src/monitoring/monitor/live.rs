@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use verdict_config::settings::MonitoringSettings;
-use verdict_consensus::{Log, ROLLOUTS_SINCE};
+use verdict_consensus::Log;
 use verdict_monitoring::report::{DECLINED_WITH_CHARGEBACK, DECLINED_WITHOUT_LABEL};
 use verdict_monitoring::{Name, ReportScope, Windows};
 use verdict_supervision::clock;
@@ -53,10 +53,6 @@ impl LiveStore {
 
         store.count_dropped("unreadable_files", loaded.unreadable, now);
         store.count_dropped("crashes", loaded.has_crashed.into(), now);
-        if sources.log.catalogue().version() < ROLLOUTS_SINCE {
-            // An older program may have served from this folder meanwhile, without counting.
-            store.usage.restart_watch(now);
-        }
         store.apply_plans(now);
 
         Self {

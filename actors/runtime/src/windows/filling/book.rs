@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use verdict_config::TimestampMs;
 use verdict_disk::parse_json;
 use verdict_disk::state_files::WINDOWS_GAPS;
 use verdict_journal::{Journal, JournalError, Place, content_hash};
@@ -22,7 +21,7 @@ use super::ledger::{Cause, Entry, FlowStart, Ledger, Loss, Progress, Statement, 
 use super::plan::Plan;
 use super::restored::forwarded;
 use super::witnesses::list_ranges;
-use crate::windows::ages::WindowAges;
+use crate::migrations::window_ages::WindowAges;
 
 /// Maximum flows in the ledger. A flow beyond them counts as one that was always there.
 const FLOWS_MAX: usize = 10_000;
@@ -195,38 +194,17 @@ impl Book {
         self.records.retain(|id, _| plan.counters.contains_key(id));
     }
 
-    /// Starts the windows of a plan. `removal` is the time of the last removal of a member. Below
-    /// cluster version 13 no fill reads the `inherited` journals, so a new window lacks their events.
-    pub fn start(
-        &mut self,
-        plan: &Plan,
-        end: Place,
-        removal: Option<TimestampMs>,
-        inherited: &[Journal],
-    ) {
-        let inherited = if self.ledger.follows_records { &[] } else { inherited };
-        let removal = removal.filter(|_| !self.ledger.follows_records);
+    /// Starts the windows of a plan.
+    pub fn start(&mut self, plan: &Plan, end: Place) {
         self.measures.clear();
         for (id, counter) in &plan.counters {
             let flow = self.ledger.flows.get(counter.flow()).copied().unwrap_or_default();
-            let inherited_ms = || {
-                let times = inherited.iter().filter_map(|it| last_record_ms(it, counter.flow()));
-                // Labels arrive long after their records.
-                times.max().map(|at| if counter.read.counts_labels() { clock::now().0 } else { at })
-            };
             let entry = self.ledger.windows.entry(*id).or_insert_with(|| Entry {
-                inherited_ms: inherited_ms(),
                 began_ms: Some(clock::now().0),
                 window_ms: counter.read.window_ms,
                 stopped: Some((Place::default(), flow.at_ms)),
                 ..Entry::default()
             });
-            let is_in_gap = |at: &i64| entry.stopped.is_some_and(|(_, since)| *at >= since);
-            entry.removal_ms = entry.removal_ms.max(removal.map(|at| at.0).filter(is_in_gap));
-            if let Some((_, since_ms)) = entry.stopped {
-                entry.inherited_ms =
-                    entry.inherited_ms.max(inherited_ms().filter(|at| *at >= since_ms));
-            }
             entry.flow = Some(counter.flow().to_owned());
             entry.in_valkey = counter.read.storage.in_valkey;
             entry.counts_labels = counter.read.counts_labels();
@@ -316,9 +294,6 @@ impl Book {
         let mut parts = self.coverage();
         if self.ledger.has_stopped {
             parts.insert(Note::Stopped.id(0, 0), Part::note(0));
-        }
-        if !self.ledger.follows_records {
-            return coverage::encode(&parts);
         }
 
         // Members rely on these ranges, so they must outlast a crash.

@@ -200,7 +200,7 @@ impl Entry {
             others.into_iter().filter_map(|(at, cause)| Some(Loss { until_ms: at?, cause }));
         let stated = |loss: Loss| match self.statement.filter(|it| loss.until_ms <= it.at_ms) {
             _ if !loss.cause.ends_by_import() => loss,
-            // An import skips these records, and the backfill adds them at a later cluster version.
+            // An import skips these records, and the backfill adds them.
             _ if Some(loss.until_ms) == self.inherited_ms => loss,
             Some(it) => Loss { until_ms: loss.until_ms.min(it.from_ms.saturating_sub(1)), ..loss },
             None => loss,
@@ -244,9 +244,6 @@ pub(super) struct Ledger {
     /// The time from which the windows have the events of each flow.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub first_events_ms: BTreeMap<String, i64>,
-    /// Whether the cluster has reached the version from which backfills read inherited journals.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub follows_records: bool,
     /// Whether the members may lack request ids from the time in which the node was alone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub owes_requests: bool,

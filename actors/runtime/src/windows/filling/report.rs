@@ -48,7 +48,7 @@ fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
     let loss = book.loss(counter.id)?;
     let until = TimestampMs(partial_until_ms(counter.read.span(), loss.until_ms));
     (until > clock::now()).then(|| {
-        if loss.cause == Cause::RemovedMember && book.ledger.follows_records {
+        if loss.cause == Cause::RemovedMember {
             return "waits for the records of a removed member. Responses say windows_partial for some \
                     seconds, or while a member is away or `verdict admin losses` lists an open loss"
                 .to_owned();

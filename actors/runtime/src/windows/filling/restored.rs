@@ -117,7 +117,7 @@ pub(super) mod tests {
     use verdict_windows::RestoredParts;
 
     use super::*;
-    use crate::windows::ages::WindowAges;
+    use crate::migrations::window_ages::WindowAges;
     use crate::windows::filling::{Plan, coverage};
 
     const KEY: [u8; 32] = [7; 32];
@@ -135,9 +135,7 @@ pub(super) mod tests {
 
     pub fn book_of(journal: &Journal) -> Book {
         let ages = WindowAges::open(journal.folder(), journal.clone());
-        let mut book = Book::open(journal, &KEY, &Plan::default(), &ages);
-        book.ledger.follows_records = true;
-        book
+        Book::open(journal, &KEY, &Plan::default(), &ages)
     }
 
     fn restore(old: &Journal, first: &Journal) {

@@ -144,7 +144,7 @@ impl Filling {
     /// Announces the range of a job for Valkey. Returns whether its next step was in none. Blocking.
     pub(super) fn announce_range(&self, job: &Job) -> bool {
         let known = &mut *self.known.lock();
-        let Some(book) = known.book.as_mut().filter(|book| book.ledger.follows_records) else {
+        let Some(book) = known.book.as_mut() else {
             return false;
         };
 

@@ -32,7 +32,6 @@ impl BackfillClaims for Valkey {
             reader: &source,
             reserved: None,
             waiting: &[],
-            layout: self.layout(),
         };
         let stored = Handle::current().block_on(self.storage.read(&client, request))?;
 

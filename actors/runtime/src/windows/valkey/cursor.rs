@@ -34,7 +34,7 @@ pub(super) struct Cursor {
     pub started_ms: i64,
     /// The server's time before which the journal recorded nothing beyond `place`.
     pub complete_ms: i64,
-    /// The offset after the newest entry. It and `gap` need cluster version 13.
+    /// The offset after the newest entry. A cursor of the first layout lacks it.
     pub entries_end: Option<u64>,
     pub gap: Option<Gap>,
 }

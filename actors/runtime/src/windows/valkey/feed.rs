@@ -58,9 +58,7 @@ impl Valkey {
     /// Returns the cursor from which a feed continues in a lane; `None` if it may not.
     pub(super) fn resume(&self, feed: &Feed, lane: usize) -> Option<Cursor> {
         let mut cursor = self.lanes[lane].view.load().cursor(feed.journal.id());
-        if self.extends_cursors() {
-            cursor.entries_end.get_or_insert(cursor.place);
-        }
+        cursor.entries_end.get_or_insert(cursor.place);
 
         let place = match feed.replica_end {
             None => next_place(&feed.journal, &cursor),
@@ -112,8 +110,7 @@ impl Valkey {
                 && (cursor.place < copy.end.0 || cursor.gap.is_some())
         };
 
-        self.extends_cursors()
-            && copy.is_complete
+        copy.is_complete
             && !copy.is_orphan
             && self.is_away(owner)
             && (0..LANES).any(lacks_frames)

@@ -7,9 +7,7 @@ use std::time::Duration;
 use redis::Cmd;
 use verdict_journal::JournalId;
 use verdict_supervision::clock;
-use verdict_windows::valkey::{
-    Content, Encoded, Entry, Folded, Key, Layout, Parts, Placed, Source,
-};
+use verdict_windows::valkey::{Content, Encoded, Entry, Folded, Key, Parts, Placed, Source};
 
 use super::client::Client;
 use super::scripts::READ;
@@ -66,7 +64,6 @@ pub(super) struct KeyRequest<'a> {
     pub reserved: Option<&'a Entry>,
     /// The entries of the key in this node's outbox.
     pub waiting: &'a [Placed],
-    pub layout: Layout,
 }
 
 /// What the server has of a key.
@@ -85,7 +82,7 @@ pub(super) struct StoredKey {
 impl Storage {
     /// Reads a key; `None` if that fails.
     pub async fn read(&self, client: &Client, request: KeyRequest<'_>) -> Option<StoredKey> {
-        let KeyRequest { key, journal, reader, reserved, waiting, layout } = request;
+        let KeyRequest { key, journal, reader, reserved, waiting } = request;
         if waiting.len() > WAITING_MAX && self.is_full(key.lane()) {
             return None;
         }
@@ -104,7 +101,7 @@ impl Storage {
         let add_arguments = |command: &mut Cmd| {
             command.arg(&journal.0.to_le_bytes()[..]);
             command.arg(cached.as_ref().map_or(&[][..], |cached| &cached.version));
-            if let Some(Encoded { table, entry }) = reserved.map(|entry| entry.encode(layout)) {
+            if let Some(Encoded { table, entry }) = reserved.map(Entry::encode) {
                 command.arg(&reader.id.to_le_bytes()[..]);
                 command.arg([table, entry].concat()).arg(RESERVATION_MS);
             }

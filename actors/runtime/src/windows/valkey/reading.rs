@@ -245,8 +245,8 @@ impl Valkey {
         let view = self.lanes[lane].view.load_full();
         let (floor, mut waiting) = self.journal.valkey().waiting.of_key(key);
 
-        // No batch would end the reservations of a lane that is behind.
-        let may_reserve = !self.is_behind(&self.journal, lane);
+        // No batch would end the reservations of a lane that is behind or held.
+        let may_reserve = !self.is_behind(&self.journal, lane) && !self.holds_writes(lane);
         let reserved = lookup.reserved.iter().find(|(known, _)| *known == key && may_reserve);
         let journal = self.journal.id();
         let request = KeyRequest {
@@ -255,7 +255,6 @@ impl Valkey {
             reader: &lookup.reader,
             reserved: reserved.map(|(_, entry)| entry),
             waiting: &waiting,
-            layout: self.layout(),
         };
         let stored = self.storage.read(client, request).await?;
         for id in &stored.expired {

@@ -99,7 +99,7 @@ impl Valkey {
     }
 
     fn need(&self, feed: &Feed, lane: usize) -> Option<Need> {
-        if !self.is_up(lane) || self.storage.is_full(lane) {
+        if !self.is_up(lane) || self.storage.is_full(lane) || self.holds_writes(lane) {
             return None;
         }
 

@@ -168,7 +168,7 @@ impl Valkey {
         let next = batch.as_ref().map_or(expected, |batch| batch.next);
         let next_bytes = Cursor { run: feed.run, started_ms, ..next }.encode_next();
         let expected_bytes = expected.encode_expected();
-        let step = batch.as_ref().map(|batch| Step {
+        let step = batch.as_ref().filter(|_| !self.holds_writes(number)).map(|batch| Step {
             expected: &expected_bytes,
             next: &next_bytes,
             complete_at: batch.complete_at,
@@ -177,7 +177,7 @@ impl Valkey {
 
         let field = journal.id().0.to_le_bytes();
         let cancelled = std::mem::take(&mut *lane.cancelled.lock());
-        let write = Write { field: &field, step, cancelled: &cancelled, layout: self.layout() };
+        let write = Write { field: &field, step, cancelled: &cancelled };
         let asked = self.filling.peers.now();
         let server = client.route(number);
         let result = self.storage.write(client, number, write).await;

@@ -117,6 +117,16 @@ impl View {
         self.cursors.get(&journal).copied().unwrap_or_default()
     }
 
+    /// Returns the nodes that have a cursor.
+    pub fn nodes(&self) -> impl Iterator<Item = u64> {
+        self.heartbeats.keys().copied()
+    }
+
+    /// Returns whether any cursor has the form that came with the compact layout.
+    pub fn has_extended_cursor(&self) -> bool {
+        self.cursors.values().any(|cursor| cursor.entries_end.is_some())
+    }
+
     pub fn gaps(&self) -> impl Iterator<Item = SeenGap> {
         self.cursors.iter().filter_map(|(id, cursor)| {
             let gap = cursor.gap?;

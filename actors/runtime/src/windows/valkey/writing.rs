@@ -7,9 +7,8 @@ use std::time::Instant;
 use futures::future::join_all;
 use redis::{Cmd, ErrorKind, RedisResult};
 use verdict_supervision::clock;
-use verdict_windows::valkey::{Encoded, Entry, Key, LANES, Layout, Parts, Placed};
+use verdict_windows::valkey::{Encoded, Entry, Key, LANES, Parts, Placed};
 
-use super::Valkey;
 use super::client::Client;
 use super::key_read::BucketCache;
 use super::scripts::{FOLD, LaneKeys, SEND, SEND_TO_FULL, Script};
@@ -42,7 +41,6 @@ pub(super) struct Write<'a> {
     pub step: Option<Step<'a>>,
     /// The reservations that end without an entry.
     pub cancelled: &'a [(Key, u64)],
-    pub layout: Layout,
 }
 
 /// The state of a lane after a write.
@@ -62,15 +60,6 @@ pub(super) struct Storage {
 impl Default for Storage {
     fn default() -> Self {
         Self { buckets: BucketCache::new(), is_full: [const { AtomicBool::new(false) }; LANES] }
-    }
-}
-
-impl Valkey {
-    /// Returns the layout that all members can read.
-    pub(super) fn layout(&self) -> Layout {
-        // Both begin with cluster version 13.
-        let is_upgraded = self.filling.may_follow_records.load(Ordering::Acquire);
-        if is_upgraded { Layout::Compact } else { Layout::First }
     }
 }
 
@@ -121,7 +110,7 @@ impl Storage {
             if wanted.is_empty() {
                 let mut folds = Vec::new();
                 for (name, content) in long {
-                    folds.push(self.fold(client, lane, name, content, write.layout));
+                    folds.push(self.fold(client, lane, name, content));
                 }
                 join_all(folds).await;
 
@@ -141,10 +130,9 @@ impl Storage {
         lane: usize,
         name: String,
         content: Vec<u8>,
-        layout: Layout,
     ) -> Option<()> {
         let old = Parts::split(&content)?;
-        let new = old.fold(rand::random(), clock::now(), layout)?;
+        let new = old.fold(rand::random(), clock::now())?;
 
         let keys = [name];
         let add = |command: &mut Cmd| _ = command.arg(&old.version[..]).arg(old.tail).arg(&new);
@@ -177,8 +165,8 @@ fn describe_entries(names: LaneKeys<'_>, write: &Write<'_>) -> (Vec<String>, Vec
 
     for Placed { key, entry, .. } in write.step.iter().flat_map(|step| step.entries) {
         let (lifetime_ms, encoded) = match entry.lifetime_ms(now) {
-            Some(lifetime_ms) => (lifetime_ms, entry.encode(write.layout)),
-            None => (ERASES, Entry::erasure(now).encode(write.layout)),
+            Some(lifetime_ms) => (lifetime_ms, entry.encode()),
+            None => (ERASES, Entry::erasure(now).encode()),
         };
         entries.push(EntryArguments {
             position: FIRST_KEY + keys.len(),

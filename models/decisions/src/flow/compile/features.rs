@@ -1,7 +1,7 @@
 //! Compilation of a flow's features. They follow the named windows, and precede the rule sets.
 
-use verdict_config::definition::{FeatureDefinition, FlowDefinition, WindowAggregate};
-use verdict_config::{Code, EvaluationVersion, FieldType};
+use verdict_config::definition::{FeatureDefinition, FlowDefinition};
+use verdict_config::{Code, FieldType};
 use verdict_rules::{DerivedFacts, Feature, FeatureSet};
 
 use super::Compiler;
@@ -84,26 +84,6 @@ impl Compiler<'_> {
                     faults.into_iter().for_each(|it| self.fault(it.code, &path, it.message))
                 }
             }
-        }
-    }
-
-    /// Rejects the keys that programs before cluster version 11 cannot read.
-    pub(super) fn check_version(&mut self) {
-        if self.dependencies.limits.evaluation >= EvaluationVersion::V3 {
-            return;
-        }
-        let flow = self.definition;
-        let windows = flow.windows.iter().filter(|(_, it)| {
-            it.delay.is_some()
-                || matches!(it.of, WindowAggregate::Stddev | WindowAggregate::SinceLast)
-        });
-        let paths = (windows.map(|(name, _)| format!("windows.{name}")))
-            .chain((!flow.features.is_empty()).then(|| "features".to_owned()))
-            .chain(flow.score.levels.probabilities().map(|_| "score.levels".to_owned()));
-        for path in paths {
-            let message = "this needs version 11 of the cluster: upgrade every node first, and \
-                           release the version if it is held";
-            self.fault(Code::UnknownKey, path, message);
         }
     }
 }

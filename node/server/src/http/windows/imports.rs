@@ -22,7 +22,6 @@ pub(in crate::http) async fn post(
         let ImportedEvent { id, alias, at, input, outcome, label, labelled_at } = event;
         PastEvent { id, alias, at, input, outcome, label, labelled_at }
     });
-    let replace = replace && services.runtime.windows().can_replace_events();
     let import =
         EventImport { flow: flow.clone(), events: events.collect(), complete_from, replace };
     let runtime = &services.runtime;

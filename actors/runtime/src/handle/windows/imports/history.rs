@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::Outcome;
 use verdict_config::{Faults, TimestampMs};
-use verdict_consensus::FATES_SINCE;
 use verdict_journal::{DecisionId, request_hash};
 
 use super::{ANY_TIME, EVENTS_MAX, Elsewhere, EventMark};
@@ -173,13 +172,6 @@ impl Windows<'_> {
         };
         if import.rows.len() > ROWS_MAX {
             return Err(RuntimeError::Invalid(format!("at most {ROWS_MAX} decisions a request")));
-        }
-
-        // An older program would expire the records by their own time, and open cases for them.
-        if self.core.log.catalogue().version() < FATES_SINCE {
-            return Err(RuntimeError::Invalid(format!(
-                "an imported history needs version {FATES_SINCE} of the cluster: upgrade every node first"
-            )));
         }
 
         let is_known = |text: &String| served.flow.windows().iter().any(|read| read.text == *text);

@@ -105,13 +105,8 @@ fn append(
     let id = journal.imported_decision_id(key.request, key.at);
     let outcome = decided.decision.outcome;
     let mut origin = RecordOrigin { request: Some(guard), series, ..RecordOrigin::default() };
-    let options = RecordOptions {
-        took_us: 0,
-        stale: false,
-        served: &batch.served,
-        cluster_version: core.log.catalogue().version(),
-        unit_events: &[],
-    };
+    let options =
+        RecordOptions { took_us: 0, stale: false, served: &batch.served, unit_events: &[] };
     batch.state.add_windows_of_readers(&mut decided);
 
     // No window may start between the choice of the events and their record.
