@@ -270,6 +270,25 @@ tests:
     alert_rule_test:
       - { alertname: VerdictStorageFailed, eval_time: 1h, exp_alerts: [] }
 
+  - name: ProtocolDiffers fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_members_other_protocol{job="verdict",instance="a"}', values: 0x59 2 }
+    alert_rule_test:
+      - alertname: VerdictProtocolDiffers
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a }
+            exp_annotations:
+              summary: The node cannot reach members that run another release. Complete the upgrade.
+              runbook: docs/runbook.md#verdictprotocoldiffers
+  - name: ProtocolDiffers does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_members_other_protocol{job="verdict",instance="a"}', values: 0x58 2 0 }
+    alert_rule_test:
+      - { alertname: VerdictProtocolDiffers, eval_time: 1h, exp_alerts: [] }
+
   - name: NodeUnfit fires
     interval: 1m
     input_series:

@@ -53,6 +53,12 @@ groups:
         annotations:
           summary: The node has no leader, so it gets no changes and no rollbacks. Run `verdict status`.
           runbook: docs/runbook.md#verdictnoleader
+      - alert: VerdictProtocolDiffers
+        expr: verdict_members_other_protocol > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The node cannot reach members that run another release. Complete the upgrade.
+          runbook: docs/runbook.md#verdictprotocoldiffers
       - alert: VerdictBackupOld
         expr: min by (job) (verdict_backup_age_seconds) > 2 * max by (job) (verdict_backup_interval_seconds > 0)
         for: 5m

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use verdict_config::TimestampMs;
 use verdict_config::settings::AlertSeverity;
 
-use crate::alert::{Alert, AlertStatus, Notification};
+use crate::alert::Alert;
 use crate::state::{AlertState, FiringAlert};
 
 /// A name of alerts that can page.
@@ -179,14 +179,6 @@ impl Pager {
                 }
             }
         }
-    }
-
-    /// Returns whether a notification ends an alert that has lasted long enough to page.
-    #[must_use]
-    pub fn may_end_page(&self, notification: &Notification) -> bool {
-        let lasted = Duration::from_millis(notification.at.0.abs_diff(notification.since.0));
-        notification.status == AlertStatus::Resolved
-            && PageRule::of(&notification.alert).is_some_and(|rule| lasted >= self.delay_of(rule))
     }
 
     fn delay_of(&self, rule: &PageRule) -> Duration {

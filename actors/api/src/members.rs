@@ -20,11 +20,8 @@ pub struct ClusterStatus {
     pub leader: Option<u64>,
     /// The term.
     pub term: u64,
-    /// The cluster's version, which is the newest permitted command version.
+    /// The cluster's version: the format of its replicated state.
     pub version: u16,
-    /// The version beyond which operators do not let the cluster go, if there is one.
-    #[serde(default)]
-    pub held_version: Option<u16>,
     /// Index of the last entry of the log.
     pub last_index: u64,
     /// Index of the last applied entry.
@@ -86,7 +83,7 @@ pub struct MemberHealth {
     pub node_id: u64,
     /// Whether the member responds and is ready.
     pub state: MemberState,
-    /// Its traffic; `null` if it did not respond, or until an upgrade of the cluster is complete.
+    /// Its traffic; `null` if it did not respond.
     pub traffic: Option<MemberTraffic>,
 }
 
@@ -100,8 +97,6 @@ pub enum MemberState {
     NotReady,
     /// It did not respond to this node within two seconds.
     Down,
-    /// The cluster's version is too old for this request.
-    Unknown,
 }
 
 /// The decisions of all flows on one member, in the current minute and the four before it.
@@ -188,6 +183,10 @@ pub struct MemberStatus {
     /// Time since the member's last response, in milliseconds; only on the leader, and `null` if
     /// there was no response.
     pub heard_ms: Option<u64>,
+    /// The reason why this node cannot reach the member although it runs: it has another protocol.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub unreachable: Option<String>,
 }
 
 /// A member.

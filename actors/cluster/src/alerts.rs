@@ -12,7 +12,7 @@ use verdict_alerts::{
 use verdict_config::definition::SilenceDefinition;
 use verdict_config::settings::AlertsSettings;
 use verdict_config::{Fault, ObjectKind, TimestampMs};
-use verdict_consensus::{Catalogue, Log, ProposeError, ROLLOUTS_SINCE, RaftLog};
+use verdict_consensus::{Catalogue, Log, ProposeError, RaftLog};
 use verdict_supervision::clock;
 use verdict_supervision::spawn;
 
@@ -86,9 +86,6 @@ impl Alerts {
         change: impl FnOnce(&mut AlertState),
     ) -> Result<(), ClusterError> {
         let term = term.ok_or(ProposeError::NoLeader)?;
-        if log.command_version() < ROLLOUTS_SINCE {
-            return Ok(());
-        }
         let _writing = self.writing.lock().await;
         let stored = log.checkpoints().get(CHECKPOINT).cloned();
         let before = self.parse(stored.as_ref());

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use verdict_actors::Handle;
 use verdict_api::MemberAudit;
 use verdict_config::Code;
-use verdict_consensus::audit::{AUDIT_SINCE, AuditCommand, Chain, ReportedAccess};
+use verdict_consensus::audit::{AuditCommand, Chain, ReportedAccess};
 use verdict_consensus::{Author, Log, ProposeError};
 use verdict_supervision::{clock, spawn};
 
@@ -25,7 +25,7 @@ pub use files::{backup_files, check_members, entries_before, older_history, rest
 
 use crate::audit_store::AuditStore;
 use crate::keys::Caller;
-use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
 /// The time in which equal accesses, such as the pages of an export, share one entry.
@@ -125,10 +125,8 @@ async fn record(
         has_room.then(|| store.add_waiting(shortened(access)))
     };
     let Some(written) = on_disk(cluster, add).await? else {
-        let detail = format!(
-            "{WAITING_MAX} accesses wait for the audit: give the cluster a leader and version \
-             {AUDIT_SINCE}"
-        );
+        let detail =
+            format!("{WAITING_MAX} accesses wait for the audit: give the cluster a leader");
         return Err(ClusterError::new(Code::Overloaded, detail, true));
     };
     // A full disk must not stop reads. The access still reaches the log from memory.
@@ -176,12 +174,8 @@ fn disk_error(error: std::io::Error) -> ClusterError {
 /// Returns the chain. It waits briefly for the leader of a new cluster to begin it.
 ///
 /// # Errors
-/// The cluster's version has no audit, or no leader has begun it.
+/// No leader has begun it.
 pub async fn chain(cluster: &Cluster) -> Result<Chain, ClusterError> {
-    if cluster.log().command_version() < AUDIT_SINCE {
-        let detail = format!("the audit needs version {AUDIT_SINCE}: upgrade every node");
-        return Err(ClusterError::new(Code::RouteNotFound, detail, false));
-    }
     chain_with(cluster, 0).await.ok_or_else(|| ProposeError::NoLeader.into())
 }
 
@@ -218,13 +212,9 @@ pub(crate) enum AuditResponse {
     Checked(MemberAudit),
 }
 
-impl OlderForm for AuditRequest {}
-
 impl Topic for AuditRequest {
     type Feature = Cluster;
     const NAME: &'static str = "audit";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = AUDIT_SINCE;
     type Response = AuditResponse;
 
     fn senders(&self) -> Senders {

@@ -12,7 +12,7 @@ use verdict_blobs::{BlobInventory, BlobSource, SourceError, StoredBlob};
 use verdict_config::model::ModelFile;
 use verdict_consensus::{BlobRef, ContentHash, ProofV1};
 
-use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
 /// The length of a chunk of a blob in bytes.
@@ -84,9 +84,7 @@ impl ReadyPeers for ClusterBlobs {
             let objects = needs.objects.iter().map(|object| (object.hash.0, object.bytes));
             let (models, objects) = (needs.models.clone(), objects.collect());
             let request = match &needs.proof {
-                _ if self.cluster.is_voter() || !self.cluster.log().needs_proof() => {
-                    BlobRequest::Prepare { models, objects }
-                }
+                _ if self.cluster.is_voter() => BlobRequest::Prepare { models, objects },
                 Some(proof) => BlobRequest::PrepareProved { models, objects, proof: proof.into() },
                 None => return Err("a learner asks for this with a person's proof".to_owned()),
             };
@@ -187,8 +185,6 @@ pub enum BlobResponse {
 impl Topic for BlobRequest {
     type Feature = Cluster;
     const NAME: &'static str = "blobs";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = TOPICS_VERSION;
     type Response = BlobResponse;
 
     fn senders(&self) -> Senders {

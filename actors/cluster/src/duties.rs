@@ -8,7 +8,6 @@ mod dead_members;
 mod membership_audit;
 mod preferred_region;
 mod promotions;
-mod proofs;
 mod renewal;
 mod rotation;
 mod status_metrics;
@@ -36,7 +35,6 @@ pub(crate) const DUTIES: &[DutyRow<Cluster>] = &[
     always::<connections::CloseConnections>(),
     always::<status_metrics::RecordMetrics>(),
     always::<blob_check::CheckBlobs>().lasting_hours(1),
-    always::<proofs::ReportMissingProofs>(),
     leading::<membership_audit::CorrectAudit>(),
     leading::<rotation::AdvanceRotation>(),
     leading::<promotions::PromoteLearners>().lasting_hours(1),

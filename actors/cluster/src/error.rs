@@ -2,6 +2,7 @@
 
 use verdict_actors::RuntimeError;
 use verdict_config::{Code, Faults};
+use verdict_consensus::peers::JoinError;
 use verdict_consensus::{
     Denied, EnvelopeError, MembershipError, PeerError, ProposeError, ReadError,
 };
@@ -65,6 +66,12 @@ impl From<ReadError> for ClusterError {
 
 impl From<PeerError> for ClusterError {
     fn from(error: PeerError) -> Self {
+        Self::new(Code::PeerUnreachable, error.to_string(), true)
+    }
+}
+
+impl From<JoinError> for ClusterError {
+    fn from(error: JoinError) -> Self {
         Self::new(Code::PeerUnreachable, error.to_string(), true)
     }
 }

@@ -24,16 +24,16 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use verdict_actors::{Cause, Handle, Unfit};
 use verdict_config::{Code, TimestampMs};
-use verdict_consensus::{Log, MemberCommand, NAMED_LOSSES_SINCE, PeerChannel};
+use verdict_consensus::{MemberCommand, PeerChannel};
 use verdict_supervision::clock::{self, CheckedTime};
 use verdict_time::CalendarInstant;
 
 use crate::journals::has_windows;
-use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
 pub(crate) use alerts::RaiseAlerts;
-pub use alerts::alerts_of;
+pub use alerts::{alerts_of, protocol_alerts};
 pub(crate) use member_health::TrafficRequest;
 pub(crate) use stopped_log::ReportStoppedLog;
 pub(crate) use watch::WatchFitness;
@@ -68,13 +68,9 @@ pub(crate) struct Report {
     causes: Vec<Unfit>,
 }
 
-impl OlderForm for FitnessRequest {}
-
 impl Topic for FitnessRequest {
     type Feature = Cluster;
     const NAME: &'static str = "fitness";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = NAMED_LOSSES_SINCE;
     const CHANNEL: PeerChannel = PeerChannel::Exact;
     type Response = Report;
 
@@ -150,8 +146,7 @@ impl Cluster {
         node_id: u64,
         removal: impl Future<Output = Result<(), ClusterError>>,
     ) -> Result<(), ClusterError> {
-        let is_asked = self.log().command_version() >= NAMED_LOSSES_SINCE
-            && self.member(node_id).is_ok()
+        let is_asked = self.member(node_id).is_ok()
             && self.plan_members(MemberCommand::Remove { node_id }).await.is_ok();
         if is_asked && self.request_fitness(runtime, node_id, FitnessRequest::Leave).await.is_none()
         {
@@ -188,9 +183,9 @@ impl Cluster {
             return false;
         }
 
-        match self.log().plan_members(MemberCommand::Remove { node_id }).await {
-            Ok(plan) => plan.is_none_or(|plan| !plan.is_done()),
-            Err(refusal) => !refusal.is_retryable() && self.member(node_id).is_ok(),
+        match self.plan_members(MemberCommand::Remove { node_id }).await {
+            Ok(plan) => !plan.is_done(),
+            Err(refusal) => !refusal.retryable && self.member(node_id).is_ok(),
         }
     }
 }

@@ -7,7 +7,7 @@ use verdict_actors::holds::is_active;
 use verdict_api::{Hold, HoldRequest};
 use verdict_config::definition::HoldDefinition;
 use verdict_config::{Code, ObjectKind};
-use verdict_consensus::{Catalogue, Change, ChangeSet, HOLDS_SINCE, Object};
+use verdict_consensus::{Catalogue, Change, ChangeSet, Object};
 
 use crate::ClusterError;
 
@@ -19,18 +19,14 @@ const COURTESY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Returns the keyed hash by which holds and the audit name a unit.
 ///
 /// # Errors
-/// The cluster's version has no key for it.
+/// The cluster has no key for it yet.
 pub fn unit_hash(runtime: &Handle, unit: &str) -> Result<String, ClusterError> {
-    let id = runtime.experiments().unit_id(unit).ok_or_else(|| too_old("a search by unit"))?;
+    let detail = "The cluster has no key for units until it has a leader. Send the request again.";
+    let id = runtime
+        .experiments()
+        .unit_id(unit)
+        .ok_or_else(|| ClusterError::new(Code::NotReady, detail, true))?;
     Ok(hex::encode(id.0))
-}
-
-fn too_old(what: &str) -> ClusterError {
-    let detail = format!(
-        "{what} needs version {HOLDS_SINCE} of the cluster: upgrade every node first, and release \
-         the version if it is held"
-    );
-    ClusterError::new(Code::RequestInvalid, detail, false)
 }
 
 /// Returns the holds of a catalogue, or only the one with a hash.
@@ -50,15 +46,12 @@ pub fn list(runtime: &Handle, catalogue: &Catalogue, hash: Option<&str>) -> Vec<
 /// Returns the change set that places a hold.
 ///
 /// # Errors
-/// The cluster's version has no holds.
+/// Those of [`unit_hash`].
 pub fn place(
     runtime: &Handle,
     request: HoldRequest,
     author: &str,
 ) -> Result<ChangeSet, ClusterError> {
-    if runtime.log().command_version() < HOLDS_SINCE {
-        return Err(too_old("a hold"));
-    }
     let HoldRequest { unit, reason, until } = request;
     let hold = HoldDefinition { reason, author: author.to_owned(), until };
     let body = serde_json::to_string(&hold).unwrap_or_default();
@@ -87,7 +80,7 @@ pub async fn release(runtime: &Handle, hash: &str, why: &str) -> Result<ChangeSe
 pub async fn check_erasure(runtime: &Handle, unit: &str) -> Result<(), ClusterError> {
     let log = runtime.log();
     // A node without other members has missed nothing. It erases also if its disk is full.
-    let may_go_alone = log.command_version() < HOLDS_SINCE || log.members().members.len() < 2;
+    let may_go_alone = log.members().members.len() < 2;
     let timeout = if may_go_alone { COURTESY_TIMEOUT } else { CONFIRMATION_TIMEOUT };
     let catalogue = match tokio::time::timeout(timeout, log.linearizable()).await {
         Ok(Ok(catalogue)) => catalogue,

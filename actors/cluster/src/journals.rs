@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
-use verdict_actors::journals::{JOURNALS_SINCE, JournalInfo};
+use verdict_actors::journals::JournalInfo;
 use verdict_config::error_messages::plain_io_error;
 use verdict_consensus::Log;
 use verdict_journal::{JournalId, JournalRole};
 
 use crate::sightings::{Contact, Sighting};
-use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::{Cluster, ClusterError, wire};
 
 /// Time after which a member counts as away. It answers from its memory.
@@ -44,13 +44,9 @@ impl Listing {
     }
 }
 
-impl OlderForm for JournalRequest {}
-
 impl Topic for JournalRequest {
     type Feature = Cluster;
     const NAME: &'static str = "journals";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = JOURNALS_SINCE;
     type Response = Listing;
 
     fn senders(&self) -> Senders {
@@ -123,7 +119,7 @@ impl Sources {
     }
 }
 
-/// Asks all members for their journals. Below [`JOURNALS_SINCE`] the others count as silent.
+/// Asks all members for their journals.
 pub async fn listings(cluster: Option<&Cluster>, runtime: &Handle) -> Listings {
     let own = Listing::of(runtime);
     let own_id = own.journals.first().map_or(0, |journal| journal.owner);

@@ -58,6 +58,7 @@ const GAUGES: &[(&str, Unit, &str)] = &[
         "Snapshots that were found corrupted when the log was opened.",
     ),
     ("verdict_raft_clock_doubted", Unit::Count, "1 while this node's clock is in doubt."),
+    ("verdict_members_other_protocol", Unit::Count, "Members that run with another protocol."),
     (
         "verdict_rotation_pending",
         Unit::Count,
@@ -126,7 +127,7 @@ pub fn describe() {
     describe_counter!("verdict_outbox_delivered_total", Unit::Count, delivered);
     let refused = "Outcomes that waited and were refused by their node, since the start.";
     describe_counter!("verdict_outbox_refused_total", Unit::Count, refused);
-    let requests = "Requests to other members outside the log, by topic and form.";
+    let requests = "Requests to other members outside the log, by topic.";
     describe_counter!("verdict_peer_requests_total", Unit::Count, requests);
     let runs = "Runs of a member's recurring duties, by duty and result.";
     describe_counter!("verdict_duty_runs_total", Unit::Count, runs);
@@ -220,6 +221,8 @@ pub fn record(cluster: &Cluster) {
     set("verdict_raft_snapshots_corrupted", cluster.log().snapshots_corrupted() as f64);
     set("verdict_raft_clock_doubted", f64::from(status.clock_doubt.is_some()));
     set("verdict_rotation_pending", f64::from(cluster.current_rotation().is_some()));
+    let refusals = cluster.clients().protocol_refusals().current();
+    set("verdict_members_other_protocol", refusals.len() as f64);
     metrics::counter!("verdict_raft_syncs_total").absolute(status.syncs);
     record_alerts(cluster);
     record_rollouts(&cluster.log().catalogue());

@@ -18,7 +18,7 @@ use verdict_consensus::{Denied, Log, Proof, ProofV1};
 
 use crate::order_format::Order;
 use crate::proof::Sender;
-use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
 /// Validity of an order to read a decision, in milliseconds. The clocks of two nodes may differ by
@@ -230,8 +230,6 @@ pub enum OrderRequest {
 impl Topic for OrderRequest {
     type Feature = Cluster;
     const NAME: &'static str = "orders";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = TOPICS_VERSION;
     type Response = Vec<u8>;
 
     fn senders(&self) -> Senders {

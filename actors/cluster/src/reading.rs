@@ -1,7 +1,4 @@
 //! The reading of the cluster's records from journals, copies and inherited journals.
-//!
-//! A request goes to a member's own journal in the form that older programs know. Only from
-//! [`JOURNALS_SINCE`] on it can name another journal.
 
 use futures::future::{BoxFuture, join_all};
 use verdict_actors::Handle;
@@ -82,9 +79,7 @@ impl Cluster {
     /// Returns whether a request to a member would only wait for its timeout. For a member that
     /// responds, it sends nothing.
     pub async fn is_known_away(&self, node_id: u64) -> bool {
-        self.serves_any_journal()
-            && self.seems_away(node_id)
-            && self.listing_of(node_id).await.is_none()
+        self.seems_away(node_id) && self.listing_of(node_id).await.is_none()
     }
 
     /// Finds the place of each journal, without waiting for the member `away`.
@@ -113,9 +108,6 @@ impl Cluster {
     /// complete copies stays a part, so that the reader fails on it.
     pub async fn record_parts(&self, runtime: &Handle, regions: &[String]) -> Vec<Part> {
         let members = self.placement().serving(regions);
-        if !self.serves_any_journal() {
-            return members.into_iter().map(Part::Member).collect();
-        }
         let Sources { found, silent, uncovered } = self.sources_without(runtime, None).await;
         let is_covered = |member: &u64| {
             let is_live =

@@ -9,7 +9,8 @@ use verdict_actors::Handle;
 use verdict_config::Code;
 use verdict_consensus::PeerChannel;
 use verdict_consensus::peers::{
-    JoinRequest, JoinResponse, JoiningNode, PeerService, RenewalRequest, ServiceFuture,
+    JoinRequest, JoinResponse, JoiningNode, OtherProtocol, PeerService, RenewalRequest,
+    ServiceFuture,
 };
 
 use verdict_journal::JournalId;
@@ -105,6 +106,12 @@ impl PeerService for ClusterService {
 
     fn removals(&self) -> Option<watch::Receiver<u64>> {
         Some(self.cluster.log().watch_removals())
+    }
+
+    fn record_protocol(&self, node: u64, result: Result<(), OtherProtocol>) {
+        if self.cluster.member(node).is_ok() {
+            self.cluster.clients().protocol_refusals().record(node, result);
+        }
     }
 
     fn join(&self, caller: JoiningNode, request: Vec<u8>) -> ServiceFuture<'_> {

@@ -12,9 +12,9 @@ use crate::orders::OrderRequest;
 use crate::topic::{TopicRow, row};
 use crate::windows::exact::ExactRequest;
 use crate::windows::exchange::{RetryRequest, WindowRequest};
-use crate::windows::imports::{HistoryRequest, ImportRequest};
+use crate::windows::imports::ImportRequest;
 
-/// Every topic of this crate, in each version that this program reads.
+/// Every topic of this crate.
 pub(crate) const TOPICS: &[TopicRow<Cluster>] = &[
     row::<AuditRequest>(),
     row::<BlobRequest>(),
@@ -23,7 +23,6 @@ pub(crate) const TOPICS: &[TopicRow<Cluster>] = &[
     row::<ExactRequest>(),
     row::<FitnessRequest>(),
     row::<ImportRequest>(),
-    row::<HistoryRequest>(),
     row::<JournalRequest>(),
     row::<MemberRequest>(),
     row::<OrderRequest>(),

@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use tokio::time::sleep;
 use verdict_alerts::{AlertState, Cursor, DeliveryError, Webhook};
-use verdict_consensus::{FATES_SINCE, Log};
 use verdict_outbound::RetryPauses;
 
 use crate::Cluster;
@@ -80,12 +79,7 @@ pub(crate) async fn send_batch(
     let done = progress.sequence;
     let waiting = state.pending(webhook.name()).filter(|waiting| waiting.sequence > done);
     let batch: Vec<_> = waiting.take(BATCH_MAX).cloned().collect();
-    for mut notification in batch {
-        // A leader of the last release drops the label, and the pager's incident would stay open.
-        if webhook.is_pager() && cluster.log().command_version() < FATES_SINCE {
-            notification.page |= cluster.alerts().pager.lock().may_end_page(&notification);
-        }
-
+    for notification in batch {
         let sequence = notification.sequence;
         if webhook.accepts(&notification) {
             let sent = cluster.alerts().send(webhook, notification, cluster.log()).await;

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!  call(peer, channel, bytes) -> slot of (peer, channel): connected? backing off? -> connection
-//!     -> TLS, hello (version, cluster, node ids of both ends) -> frames: [length][id][kind][bytes]
+//!     -> TLS, hello (protocol, cluster, node ids of both ends) -> frames: [length][id][kind][bytes]
 //!
 //!  accept (bounded) -> TLS and hello within a limit (bounded) -> frames -> PeerService::handle
 //! ```
@@ -26,21 +26,22 @@ mod handshake;
 mod identity;
 mod liveness;
 mod messages;
+mod protocol;
 mod server;
 mod strangers;
 mod tls;
 mod trust;
 
 pub use certificate_authority::{CertificateAuthority, CredentialError, LONG_VALIDITY, NodeKey};
-pub use client::{PeerClients, PeerClientsOptions};
+pub use client::{JoinError, PeerClients, PeerClientsOptions};
 pub use connection::PeerConnectionCounts;
 pub use frame::PEER_FRAME_BYTES_MAX;
 pub use greeting::{GREETING_CLUSTER, GREETING_NODE, identity_of_secret, key_of_secret};
-pub use handshake::TRUST_PROTOCOL;
 pub use identity::{NonSigningCa, StoredIdentity};
 pub use messages::{
     Admitted, JoinRequest, JoinResponse, RenewalRequest, Secret, WIRE_JOIN_BYTES_MAX, WireError,
 };
+pub use protocol::{OtherProtocol, PROTOCOL, ProtocolRefusal, ProtocolRefusals};
 pub use server::{
     JoiningNode, PeerListener, PeerServerOptions, PeerService, ServiceFuture, set_socket_options,
 };

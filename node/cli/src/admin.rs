@@ -143,9 +143,9 @@ enum AdminCommand {
     /// Show the windows of a grouping key, such as a card: value and lag by node, and the total.
     #[command(after_help = "Example: verdict admin windows card-1 --flow payment")]
     Windows(windows::WindowsArgs),
-    /// Show the cluster's version, which rises after an upgrade of all members, or hold it.
-    #[command(after_help = "Example: verdict admin version hold --why \"upgrade of Tuesday\"")]
-    Version(version::VersionArgs),
+    /// Show the cluster's version.
+    #[command(after_help = "Example: verdict admin version")]
+    Version,
     /// Shut down the responding node: it transfers leadership, completes its requests and stops.
     #[command(after_help = "Example: verdict admin --node 127.0.0.1:7722 drain --dry-run")]
     Drain {
@@ -291,7 +291,7 @@ fn send(command: &AdminCommand, client: &mut dyn Client, output: &Output) -> Com
             members::run(command.as_ref().unwrap_or(&members::MembersCommand::List), client, output)
         }
         C::Windows(arguments) => windows::run(arguments, client, output),
-        C::Version(asked) => version::run(asked, client, output),
+        C::Version => version::run(client, output),
         C::Drain { dry_run } => operations::drain(*dry_run, client, output),
         C::Restore(restore) => recovery::restore(restore, output),
         C::Backup(backup) => recovery::backup(backup, client, output),

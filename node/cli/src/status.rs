@@ -21,13 +21,8 @@ pub fn show(node: &str, status: &NodeStatus, output: &Output) {
         output.print(format!("  {} the cluster is out of reach", output.styled(WARN, "stale")));
     }
     if let Some(cluster) = &status.cluster {
+        line("cluster", format!("version {}", cluster.version));
         show_members(cluster, output);
-        if let Some(held) = cluster.held_version {
-            output.print(format!(
-                "  {} at cluster version {held}: `verdict admin version release` lets it rise",
-                output.styled(WARN, "held")
-            ));
-        }
     }
     show_runtime(&status.runtime, output);
 }
@@ -105,6 +100,13 @@ fn show_members(cluster: &ClusterStatus, output: &Output) {
     let rows: Vec<Vec<String>> = rows.collect();
     if !rows.is_empty() {
         output.table(&["node", "role", "region", "zone", "http", "entries behind", ""], rows);
+    }
+
+    for peer in &cluster.peers {
+        if let Some(cause) = &peer.unreachable {
+            let label = output.styled(WARN, "unreachable");
+            output.print(format!("  {label} node {}: {cause}", peer.member.node_id));
+        }
     }
 }
 

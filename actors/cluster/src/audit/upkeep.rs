@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use verdict_config::TimestampMs;
-use verdict_consensus::audit::{AUDIT_SINCE, AuditCommand, Chain};
+use verdict_consensus::audit::{AuditCommand, Chain};
 use verdict_consensus::{Limits, Log, ProposeError};
 use verdict_supervision::clock;
 use verdict_time::CalendarInstant;
@@ -41,8 +41,6 @@ impl Duty for ReportAccesses {
         let count = accesses.len();
         if count == 0 {
             agent.runtime.journals().set_trouble("audit_unwritten", None);
-        }
-        if count == 0 || cluster.log().command_version() < AUDIT_SINCE {
             return Ok(Next::Change);
         }
         let leader = cluster.log().leader().ok_or(ProposeError::NoLeader)?;
@@ -75,9 +73,6 @@ impl Duty for KeepAudit {
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let (cluster, log) = (&agent.cluster, agent.cluster.log());
-        if log.command_version() < AUDIT_SINCE {
-            return Ok(Next::After(Self::PERIOD / 4));
-        }
         let leads = log.leading_term().is_some();
         if leads {
             publish_limits(cluster).await?;

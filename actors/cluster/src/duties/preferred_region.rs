@@ -7,7 +7,7 @@ use std::time::Duration;
 use verdict_actors::placement::Placement;
 use verdict_consensus::election::{Succession, Successor, Transfer, TransferReason};
 use verdict_consensus::rollouts::is_frozen;
-use verdict_consensus::{Catalogue, ClusterStatus, Member, NodeId, PeerStatus, REGIONS_SINCE};
+use verdict_consensus::{Catalogue, ClusterStatus, Member, NodeId, PeerStatus};
 
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
 use crate::membership::members::MemberRequest;
@@ -44,8 +44,7 @@ impl LeaderDuty for PreferRegion {
         let Some((own, others)) = voters(&leader.catalogue, status, &region, round_trip_of) else {
             return Ok(Next::Period);
         };
-        let are_reports_due = status.version >= REGIONS_SINCE;
-        let due = self.succession.step(measured.now, leader.since, &own, &others, are_reports_due);
+        let due = self.succession.step(measured.now, leader.since, &own, &others, true);
         let Some(Transfer { to: node_id, reason }) = due else { return Ok(Next::Period) };
         let Some(pause) = leader.cluster.log().pause_writes_for(node_id).await else {
             tracing::warn!(node_id, ?reason, "leadership stays: the successor did not catch up");

@@ -1,21 +1,26 @@
-//! Duty of the leader: to raise an alert for each member that reports a cause against itself.
+//! Duty of the leader: to raise an alert for each member that reports a cause against itself, or that
+//! has another protocol.
 
 use std::time::Duration;
 
 use futures::future::join_all;
 use verdict_actors::{Cause, Handle, Unfit};
 use verdict_alerts::Alert;
-use verdict_alerts::AlertSeverity::Critical;
-use verdict_consensus::{Log, NAMED_LOSSES_SINCE};
+use verdict_alerts::AlertSeverity::{Critical, Warning};
+use verdict_config::TimestampMs;
+use verdict_supervision::clock;
 
 use super::FitnessRequest;
+use crate::Cluster;
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
+
+const PROTOCOL_ALERT: &str = "protocol_differs";
 
 /// Asks every member for its causes.
 pub(crate) struct RaiseAlerts(Handle);
 
 impl LeaderDuty for RaiseAlerts {
-    type Feature = crate::Cluster;
+    type Feature = Cluster;
     const NAME: &'static str = "fitness_alerts";
     const PERIOD: Duration = Duration::from_secs(3);
 
@@ -25,17 +30,21 @@ impl LeaderDuty for RaiseAlerts {
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let (cluster, runtime) = (&leader.cluster, &self.0);
-        if cluster.log().command_version() < NAMED_LOSSES_SINCE {
-            return Ok(Next::Period);
-        }
         let known = &cluster.firing_alerts(Self::NAME);
         let of_member = |node_id: u64| async move {
             match cluster.request_fitness(runtime, node_id, FitnessRequest::Report).await {
                 Some(report) => alerts_of(node_id, &report.causes),
-                None => known.iter().filter(|it| it.subject == subject(node_id)).cloned().collect(),
+                None => {
+                    let stays = |alert: &&Alert| {
+                        alert.subject == subject(node_id) && alert.name != PROTOCOL_ALERT
+                    };
+                    known.iter().filter(stays).cloned().collect()
+                }
             }
         };
-        let firing = join_all(cluster.member_ids().into_iter().map(of_member)).await.concat();
+        let mut firing = join_all(cluster.member_ids().into_iter().map(of_member)).await.concat();
+        firing.extend(protocol_alerts(cluster).into_iter().map(|(alert, _)| alert));
+
         if !(firing.is_empty() && known.is_empty()) {
             cluster.set_alerts(Self::NAME, firing).await?;
         }
@@ -45,6 +54,21 @@ impl LeaderDuty for RaiseAlerts {
 
 fn subject(node_id: u64) -> String {
     format!("node/{node_id}")
+}
+
+/// Returns an alert for each member with another protocol, and its beginning. It needs no leader.
+#[must_use]
+pub fn protocol_alerts(cluster: &Cluster) -> Vec<(Alert, TimestampMs)> {
+    let mut alerts = Vec::new();
+    for (node_id, refusal) in cluster.clients().protocol_refusals().current() {
+        let summary =
+            format!("node {} cannot reach the member: {}", cluster.node_id(), refusal.protocol);
+        let alert = Alert::new(PROTOCOL_ALERT, subject(node_id), Warning, summary);
+
+        let age_ms = i64::try_from(refusal.age().as_millis()).unwrap_or(i64::MAX);
+        alerts.push((alert, TimestampMs(clock::now().0.saturating_sub(age_ms))));
+    }
+    alerts
 }
 
 /// Returns the alerts for the causes of a node.

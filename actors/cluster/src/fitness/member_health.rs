@@ -14,7 +14,7 @@ use verdict_api::{MemberHealth, MemberState, MemberTraffic};
 use verdict_consensus::{Log, PeerChannel};
 
 use super::{FitnessRequest, REPORT_TIMEOUT};
-use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
 /// The period of the traffic counts. It includes the current minute.
@@ -27,13 +27,9 @@ pub(crate) enum TrafficRequest {
     Recent,
 }
 
-impl OlderForm for TrafficRequest {}
-
 impl Topic for TrafficRequest {
     type Feature = Cluster;
     const NAME: &'static str = "traffic";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = 13;
     const CHANNEL: PeerChannel = PeerChannel::Exact;
     type Response = MemberTraffic;
 
@@ -72,7 +68,6 @@ impl Cluster {
         join_all(members.iter().map(|member| self.ask_health(runtime, member.node_id))).await
     }
 
-    /// The state comes from the fitness report, because older programs have that but no traffic.
     async fn ask_health(&self, runtime: &Handle, node_id: u64) -> MemberHealth {
         let report = self.request_fitness(runtime, node_id, FitnessRequest::Report);
         let (report, traffic) = join(report, self.ask_traffic(runtime, node_id)).await;
@@ -80,7 +75,6 @@ impl Cluster {
         let state = match report {
             Some(report) if report.is_ready => MemberState::Up,
             Some(_) => MemberState::NotReady,
-            None if self.log().command_version() < FitnessRequest::SINCE => MemberState::Unknown,
             None => MemberState::Down,
         };
         MemberHealth { node_id, state, traffic }

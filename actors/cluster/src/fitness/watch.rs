@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use verdict_actors::{Cause, Handle};
-use verdict_consensus::{Log, NAMED_LOSSES_SINCE, is_disk_full};
+use verdict_consensus::{Log, is_disk_full};
 use verdict_supervision::clock;
 
 use super::judgement::{Lasting, Voters};
@@ -182,16 +182,17 @@ impl WatchFitness {
     }
 }
 
-/// Asks the other voters. Older programs give no report, so a node among them is on its own.
+/// Asks the other voters.
 async fn ask_voters(cluster: &Cluster, runtime: &Handle) -> Voters {
     let skew = runtime.health().limits().clock_skew;
     let skew_ms = u64::try_from(skew.as_millis()).unwrap_or(u64::MAX);
-    if cluster.log().command_version() < NAMED_LOSSES_SINCE {
-        return Voters { count: 1, has_self: true, witnesses: Vec::new(), skew_ms };
-    }
     let members = cluster.log().members().members.into_iter();
     let mut others: Vec<u64> = members.filter(|it| it.voter).map(|it| it.node_id).collect();
     let count = others.len();
+    if count == 0 {
+        // A node that has just joined knows no members yet.
+        return Voters { count: 1, has_self: true, witnesses: Vec::new(), skew_ms };
+    }
     others.retain(|node_id| *node_id != cluster.node_id());
     let witnesses = cluster.ask_voters(runtime, &others).await;
     Voters { count, has_self: others.len() < count, witnesses, skew_ms }

@@ -9,7 +9,7 @@ use verdict_config::definition::{
     RESOLUTION_OUTCOME,
 };
 use verdict_config::{Code, ObjectKind};
-use verdict_consensus::{Catalogue, Denied, LEARNING_SINCE, Object};
+use verdict_consensus::{Catalogue, Denied, Object};
 
 use super::Caller;
 
@@ -55,10 +55,10 @@ fn labels_of_flows(state: &ServingState) -> impl Iterator<Item = (&str, &LabelDe
 }
 
 /// Returns a finding for each API key that has the scope `labels` without stating it. There are none
-/// while no flow has a label, or while the cluster's version does not allow the statement.
+/// while no flow has a label.
 #[must_use]
 pub fn unstated_scopes(catalogue: &Catalogue, state: &ServingState) -> Vec<ObjectFinding> {
-    if catalogue.version() < LEARNING_SINCE || labels_of_flows(state).next().is_none() {
+    if labels_of_flows(state).next().is_none() {
         return Vec::new();
     }
     catalogue.of_kind(ObjectKind::Key).filter_map(|object| unstated_scope(object)).collect()

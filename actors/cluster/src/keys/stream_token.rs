@@ -15,12 +15,10 @@ use super::{Caller, KeyRing, KnownKey, equal};
 
 const TOKEN_BYTES: usize = 16;
 const PURPOSE: &[u8] = b"verdict flag events 1";
-/// The first cluster version whose members all check tokens with the secret.
-const SECRET_SINCE: u16 = 11;
 
 type Token = [u8; TOKEN_BYTES];
 
-/// The secret under which a cluster makes tokens. There is none while older programs may be members.
+/// The secret under which a cluster makes tokens. A state of e23b5c5 has none until its migration.
 #[derive(Clone, Copy)]
 pub struct StreamSecret(Option<[u8; 16]>);
 
@@ -28,7 +26,7 @@ impl StreamSecret {
     /// Returns the secret of a log's cluster.
     #[must_use]
     pub fn of(log: &dyn Log) -> Self {
-        Self(log.unit_key().filter(|_| log.catalogue().version() >= SECRET_SINCE))
+        Self(log.unit_key())
     }
 }
 

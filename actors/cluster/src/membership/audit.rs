@@ -8,7 +8,7 @@
 //!
 //! The consensus layer owns the members, and its entries have no author. So an entry of the
 //! catalogue precedes each change, once all checks have passed. The leader compares the two. If
-//! they disagree for long (a node died in between, or an older program made the change), the leader
+//! they disagree for long (a node died in between), the leader
 //! writes a correction. In a cluster restored from a backup, audit entries of the old cluster are
 //! deleted.
 
@@ -54,8 +54,7 @@ impl ChangeOrigin {
 }
 
 /// Returns the voters that a planned change removes.
-fn removed_voters(planned: Option<&MemberPlan>) -> Vec<u64> {
-    let Some(plan) = planned else { return Vec::new() };
+fn removed_voters(plan: &MemberPlan) -> Vec<u64> {
     let stays = |node_id| plan.after.iter().any(|member| member.node_id == node_id);
     let before = plan.before.iter().filter(|member| member.voter && !stays(member.node_id));
     before.map(|member| member.node_id).collect()
@@ -198,13 +197,9 @@ impl Cluster {
     /// Returns the members before and after a change, without making it.
     ///
     /// # Errors
-    /// The reason that the change would fail, or a leader whose program is too old to plan.
+    /// The reason that the change would fail.
     pub async fn plan_members(&self, command: MemberCommand) -> Result<MemberPlan, ClusterError> {
-        let older = || {
-            let detail = "the node that leads runs an older program, which cannot say";
-            ClusterError::refused(detail)
-        };
-        self.log().plan_members(command).await?.ok_or_else(older)
+        self.log().plan_members(command).await?.ok_or_else(ClusterError::unexpected_response)
     }
 
     /// Changes a member's role: first its entry in the audit, then the members.
@@ -216,8 +211,8 @@ impl Cluster {
         command: MemberCommand,
         origin: &ChangeOrigin,
     ) -> Result<(), ClusterError> {
-        let planned = self.log().plan_members(command.clone()).await?;
-        if planned.as_ref().is_some_and(MemberPlan::is_done) {
+        let planned = self.plan_members(command.clone()).await?;
+        if planned.is_done() {
             return Ok(());
         }
         let new_voter = match command {
@@ -229,7 +224,7 @@ impl Cluster {
         if let Some(node_id) = new_voter {
             self.check_can_receive_key(node_id).await?;
         }
-        self.record_and_change(command, planned, origin).await?;
+        self.record_and_change(command, &planned, origin).await?;
         if let Some(node_id) = new_voter {
             self.send_authority_key(node_id).await;
         }
@@ -239,16 +234,10 @@ impl Cluster {
     async fn record_and_change(
         &self,
         command: MemberCommand,
-        planned: Option<MemberPlan>,
+        planned: &MemberPlan,
         origin: &ChangeOrigin,
     ) -> Result<(), ClusterError> {
-        if planned.is_none() {
-            // An older leader cannot plan and checks the change itself, so the entry is written
-            // afterwards.
-            self.change(command.clone(), origin.author.proof.as_ref()).await?;
-            return self.record_change(&command, &[], origin).await.map(|_| ());
-        }
-        let removed = removed_voters(planned.as_ref());
+        let removed = removed_voters(planned);
         let recorded = self.record_change(&command, &removed, origin).await?;
         match (self.change(command, origin.author.proof.as_ref()).await, recorded) {
             // A retry continues with this entry; otherwise the leader corrects it.

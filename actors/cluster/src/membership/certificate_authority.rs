@@ -19,7 +19,7 @@ use verdict_consensus::peers::{
 use verdict_consensus::{Catalogue, Log};
 
 use crate::membership::member_objects::authority_object;
-use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
 /// The last state that was fully applied: the object's revision, and whether this node was a voter.
@@ -274,8 +274,6 @@ pub enum CertificateResponse {
 impl Topic for CertificateRequest {
     type Feature = Cluster;
     const NAME: &'static str = "certificates";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = TOPICS_VERSION;
     type Response = CertificateResponse;
 
     fn senders(&self) -> Senders {

@@ -7,7 +7,7 @@
 //!
 //! A process asks at its start, before it sends anything else, and again while it hears no leader.
 //! Both processes then have both descriptions, and the later one leaves until it is restarted. The
-//! requests use the port for joining, which takes any address and needs no cluster version.
+//! requests use the port for joining, which takes any address.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,9 +52,7 @@ impl Cluster {
         let sending =
             PeerClients::request_to_join(&address, &cluster_id, to.node_id, &tls, request, timeout);
         let response = sending.await.ok()?;
-        // An older program cannot read the request, but TLS has proved which node it is.
-        let older = Process { node_id: to.node_id, address, ..Process::default() };
-        let found: Option<Process> = serde_json::from_slice(&response).unwrap_or(Some(older));
+        let found: Option<Process> = serde_json::from_slice(&response).ok()?;
         found.filter(|found| found.node_id == process.node_id)
     }
 

@@ -20,7 +20,7 @@ use super::secret_keys::{FIRST_COMMENT, FIRST_OPERATOR, SecretKeys, adopt_own_se
 use crate::keys::operator_key;
 use crate::proof::Sender;
 use crate::secrets::read_secret;
-use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
 /// The pause after an attempt at the first enrolment that the cluster could not serve.
@@ -217,7 +217,7 @@ pub async fn follow_first_operator(cluster: Cluster, first: FirstOperator, mut i
     loop {
         match tokio::time::timeout(RETRY_INTERVAL, changes.changed()).await {
             Ok(Err(_closed)) => return,
-            // This node may have become the leader, or the cluster's version may have risen.
+            // This node may have become the leader.
             Err(_elapsed) if !is_due => adopt_own_secret(&cluster).await,
             _ => is_due = enrol_first(&cluster, &first).await,
         }
@@ -391,8 +391,6 @@ pub enum OperatorRequest {
 impl Topic for OperatorRequest {
     type Feature = Cluster;
     const NAME: &'static str = "operators";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = TOPICS_VERSION;
     type Response = Vec<u8>;
 
     fn senders(&self) -> Senders {

@@ -12,7 +12,8 @@ use verdict_config::Fault;
 use verdict_config::settings::{ClusterSettings, PEERS_MAX};
 use verdict_consensus::PeerError;
 use verdict_consensus::peers::{
-    GREETING_CLUSTER, GREETING_NODE, PeerClients, PeerIdentity, identity_of_secret,
+    GREETING_CLUSTER, GREETING_NODE, JoinError, OtherProtocol, PeerClients, PeerIdentity,
+    identity_of_secret,
 };
 
 use crate::secrets::read_secret;
@@ -21,8 +22,17 @@ use crate::secrets::read_secret;
 const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of a request for a token, which changes the log.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(15);
-/// The end of the failure of a greeting that a node of Verdict has refused.
-pub(super) const OTHER_SECRET: &str = "has another cluster.secret, or none";
+
+/// The reason why a peer sent no card.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum GreetingError {
+    #[error("{address} has another cluster.secret, or none")]
+    OtherSecret { address: String },
+    #[error("{address}: {protocol}")]
+    OtherProtocol { address: String, protocol: OtherProtocol },
+    #[error("{0}")]
+    NoResponse(String),
+}
 
 /// What a node tells about itself.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -37,13 +47,10 @@ pub(super) struct Card {
     /// The peer address of a member's leader.
     pub(super) leader: Option<String>,
     /// The number of members in a member's cluster.
-    #[serde(default)]
     pub(super) members: usize,
     /// The revision of a member's catalogue.
-    #[serde(default)]
     pub(super) revision: u64,
     /// Whether a member has left the service for another cluster.
-    #[serde(default)]
     pub(super) has_yielded: bool,
 }
 
@@ -107,17 +114,33 @@ impl Peers {
         Ok(Some(Self { entries, expect, identity, sightings }))
     }
 
-    pub(super) async fn greet(&self, address: &str, own: &Card, ask: Ask) -> Result<Reply, String> {
+    pub(super) async fn greet(
+        &self,
+        address: &str,
+        own: &Card,
+        ask: Ask,
+    ) -> Result<Reply, GreetingError> {
         let timeout = if ask == Ask::Token { TOKEN_TIMEOUT } else { GREETING_TIMEOUT };
         let (tls, request) = (self.identity.joining(), serde_json::to_vec(&(own, ask)));
         let (cluster, request) = (GREETING_CLUSTER, request.unwrap_or_default());
-        match PeerClients::request_to_join(address, cluster, GREETING_NODE, &tls, request, timeout)
-            .await
-        {
-            Ok(bytes) => serde_json::from_slice(&bytes)
-                .map_err(|_| format!("{address} gives a response that this program cannot read")),
-            Err(PeerError::Distrusted(_)) => Err(format!("{address} {OTHER_SECRET}")),
-            Err(error) => Err(format!("{address}: {error}")),
+        let response =
+            PeerClients::request_to_join(address, cluster, GREETING_NODE, &tls, request, timeout)
+                .await;
+
+        let address = address.to_owned();
+        match response {
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|_| {
+                GreetingError::NoResponse(format!(
+                    "{address} gives a response that this program cannot read"
+                ))
+            }),
+            Err(JoinError::Peer(PeerError::Distrusted(_))) => {
+                Err(GreetingError::OtherSecret { address })
+            }
+            Err(JoinError::Protocol(protocol)) => {
+                Err(GreetingError::OtherProtocol { address, protocol })
+            }
+            Err(error) => Err(GreetingError::NoResponse(format!("{address}: {error}"))),
         }
     }
 
@@ -127,13 +150,13 @@ impl Peers {
         &self,
         own: &Card,
         further: &[String],
-    ) -> (Vec<(String, Card)>, Vec<String>) {
+    ) -> (Vec<(String, Card)>, Vec<GreetingError>) {
         let entries: Vec<&String> = self.entries.iter().chain(further).collect();
         let (mut addresses, mut failures) = (BTreeSet::new(), Vec::new());
         for found in join_all(entries.iter().map(|entry| resolve(entry))).await {
             match found {
                 Ok(found) => addresses.extend(found.iter().map(ToString::to_string)),
-                Err(failure) => failures.push(failure),
+                Err(failure) => failures.push(GreetingError::NoResponse(failure)),
             }
         }
         let mut cards = Vec::new();

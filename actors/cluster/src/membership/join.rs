@@ -9,13 +9,13 @@ use verdict_config::definition::{MembershipAudit, MembershipState};
 use verdict_config::model::sha256_hex;
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::peers::{
-    Admitted, CertificateAuthority, JoinRequest, JoinResponse, JoiningNode, JoiningTls, NodeKey,
-    PeerClients, StoredIdentity, TRUST_PROTOCOL, node_of_certificate,
+    Admitted, CertificateAuthority, JoinError, JoinRequest, JoinResponse, JoiningNode, JoiningTls,
+    NodeKey, PeerClients, StoredIdentity, node_of_certificate,
 };
 use verdict_consensus::permissions::node_author;
 use verdict_consensus::{
     Author, Catalogue, Change, ChangeSet, Log, LogError, MemberCommand, MemberResponse,
-    NodeAttributes, PeerError, TRUST_VERSION,
+    NodeAttributes, PeerError,
 };
 use verdict_disk::parse_json;
 use verdict_disk::state_files::VOTERS;
@@ -23,7 +23,6 @@ use verdict_disk::state_files::VOTERS;
 use crate::membership::member_objects;
 use crate::membership::provided_certificates::ProvidedCertificates;
 use crate::membership::token::{JoinToken, StoredToken, token_object_name};
-use crate::topic::TOPICS_VERSION;
 use crate::{Cluster, ClusterError};
 
 /// Timeout for a join request to one member.
@@ -42,10 +41,7 @@ impl Cluster {
         tasks: &TaskTracker,
     ) -> JoinResponse {
         match self.try_admit(request, caller, tasks).await {
-            Ok(admitted) if self.log().command_version() < TRUST_VERSION => {
-                JoinResponse::Admitted(admitted)
-            }
-            Ok(admitted) => JoinResponse::AdmittedBy { admitted, voters: self.voters() },
+            Ok(admitted) => JoinResponse::Admitted(admitted),
             Err(error) => {
                 tracing::warn!(code = %error.code, %error, "a node may not join");
                 JoinResponse::Refused { detail: error.detail, retryable: error.retryable }
@@ -54,7 +50,7 @@ impl Cluster {
     }
 
     /// Returns the voters with their peer addresses.
-    fn voters(&self) -> Vec<(u64, String)> {
+    fn voters(&self) -> BTreeMap<u64, String> {
         let voters = self.reachable_members().filter(|member| member.voter);
         voters.map(|member| (member.node_id, member.attributes.peer_address)).collect()
     }
@@ -77,8 +73,6 @@ impl Cluster {
             return Err(ClusterError::refused("an attribute is too long"));
         }
         let catalogue = self.log().linearizable().await?;
-        // An older program can read neither the response nor the log, so the token stays unused.
-        check_program_version(caller.protocol, self.log().command_version())?;
         // The joining node must trust the cluster's current certificate authorities and be signed
         // by the current one.
         if let Some((_, agreed)) = self.agreed_authorities(&catalogue) {
@@ -100,7 +94,7 @@ impl Cluster {
             tasks.spawn(self.clone().promote_when_ready(node_id));
         }
         tracing::info!(node_id, "a node joined");
-        Ok(Admitted { node_id, chain: vec![certificate], authorities })
+        Ok(Admitted { node_id, chain: vec![certificate], authorities, voters: self.voters() })
     }
 
     /// Returns the node id in a joining node's certificate, if the operator provides the
@@ -204,25 +198,6 @@ impl Cluster {
     }
 }
 
-/// Checks that the program of a joining node knows the cluster's version.
-///
-/// # Errors
-/// The program is older.
-fn check_program_version(protocol: u16, cluster_version: u16) -> Result<(), ClusterError> {
-    let needed = match cluster_version {
-        ..TRUST_VERSION => 1,
-        TRUST_VERSION..TOPICS_VERSION => TRUST_PROTOCOL,
-        _ => cluster_version,
-    };
-    if protocol >= needed {
-        return Ok(());
-    }
-    Err(ClusterError::refused(format!(
-        "the cluster has version {cluster_version}, which the program of this node does not know: start \
-         the newer program, which the other nodes run"
-    )))
-}
-
 /// Joins a cluster with a token and stores the resulting identity in `folder`. `routes` overrides
 /// the members' addresses in the token. The node's key is stored first, so that a retry after an
 /// interruption joins as the same node.
@@ -271,10 +246,10 @@ pub(crate) async fn join(
         public_key: key.public(),
         attributes: attributes.clone(),
     };
-    let (admitted, voters) = request_admission(&token, &tls, routes, &request).await?;
+    let admitted = request_admission(&token, &tls, routes, &request).await?;
     // The voters are saved before the identity: once the identity is complete, the node does not
     // ask again.
-    save_voters(folder, &voters).map_err(disk)?;
+    save_voters(folder, &admitted.voters).map_err(disk)?;
     let stored_identity = StoredIdentity {
         cluster_id: token.cluster_id,
         node_id: admitted.node_id,
@@ -290,7 +265,7 @@ fn save_voters(folder: &Path, voters: &BTreeMap<u64, String>) -> Result<(), LogE
     Ok(VOTERS.write_json(folder, voters)?)
 }
 
-/// Returns the voters that admitted this node, or none if the cluster's version did not send them.
+/// Returns the voters that admitted this node, or none if it has not joined by a token.
 ///
 /// # Errors
 /// The file cannot be read. Without it, the node would follow any node with a certificate.
@@ -303,7 +278,7 @@ async fn request_admission(
     tls: &JoiningTls,
     routes: &BTreeMap<u64, String>,
     request: &JoinRequest,
-) -> Result<(Admitted, BTreeMap<u64, String>), ClusterError> {
+) -> Result<Admitted, ClusterError> {
     let bytes = request.encode().map_err(|error| ClusterError::refused(error.to_string()))?;
     let mut last = ClusterError::refused("the token names no member");
     for round in 0..ROUNDS_MAX {
@@ -323,10 +298,8 @@ async fn request_admission(
                 JOIN_TIMEOUT,
             );
             match joining.await.map(|response| JoinResponse::decode(&response)) {
-                Ok(Ok(JoinResponse::Admitted(admitted))) => return Ok((admitted, BTreeMap::new())),
-                Ok(Ok(JoinResponse::AdmittedBy { admitted, voters })) => {
-                    return Ok((admitted, voters.into_iter().collect()));
-                }
+                Ok(Ok(JoinResponse::Admitted(admitted))) => return Ok(admitted),
+                Ok(Ok(JoinResponse::Renewed(_))) => last = ClusterError::unexpected_response(),
                 Ok(Ok(JoinResponse::Refused { detail, retryable: false })) => {
                     return Err(ClusterError::refused(detail));
                 }
@@ -335,7 +308,8 @@ async fn request_admission(
                 }
                 Ok(Err(error)) => last = ClusterError::refused(error.to_string()),
                 Err(error) => {
-                    distrusted += usize::from(matches!(error, PeerError::Distrusted(_)));
+                    distrusted +=
+                        usize::from(matches!(error, JoinError::Peer(PeerError::Distrusted(_))));
                     last = error.into();
                 }
             }
@@ -358,25 +332,6 @@ async fn request_admission(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_program_joins_only_if_it_knows_the_version_of_the_cluster() {
-        for (protocol, cluster_version, may_join) in [
-            (1, 2, true),
-            (1, TRUST_VERSION, false),
-            (2, 2, true),
-            (2, TRUST_VERSION, true),
-            (2, 4, true),
-            (2, 5, false),
-            (5, 5, true),
-            (5, 6, false),
-        ] {
-            let checked = check_program_version(protocol, cluster_version);
-            assert_eq!(checked.is_ok(), may_join, "{protocol} {cluster_version}");
-        }
-        let refused = check_program_version(1, TRUST_VERSION).unwrap_err();
-        assert!(!refused.retryable && refused.detail.contains("start the newer program"));
-    }
 
     #[test]
     fn corrupted_voters_are_an_error_and_no_empty_list() {

@@ -15,7 +15,7 @@ use crate::membership::audit::{ChangeOrigin, origin_from_token};
 use crate::membership::certificate_authority::CertificateRequest;
 use crate::membership::token::{JoinToken, StoredToken, token_object_name};
 use crate::request_ids::{result_name, token_request_id};
-use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
 /// Timeout for a learner to catch up before its promotion.
@@ -357,8 +357,6 @@ pub enum MemberRequest {
 impl Topic for MemberRequest {
     type Feature = Cluster;
     const NAME: &'static str = "members";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = TOPICS_VERSION;
     type Response = ();
 
     fn senders(&self) -> Senders {

@@ -31,7 +31,6 @@ pub(super) struct Process {
     /// The run of another process of this node that this one has met.
     pub(super) met: Option<u64>,
     /// Whether it left the service after it had served.
-    #[serde(default)]
     pub(super) has_served: bool,
 }
 

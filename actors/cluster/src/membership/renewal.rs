@@ -8,23 +8,17 @@ use std::time::Duration;
 use verdict_config::TimestampMs;
 use verdict_consensus::Log;
 use verdict_consensus::peers::{
-    Admitted, JoinResponse, JoiningTls, LONG_VALIDITY, PeerClients, RenewalRequest, StoredIdentity,
-    check_chain_of_node, is_key_of, is_signed_by, node_of_certificate,
+    JoinResponse, JoiningTls, PeerClients, RenewalRequest, StoredIdentity, check_chain_of_node,
+    is_key_of, is_signed_by, node_of_certificate,
 };
 use verdict_supervision::clock::{self, system_now};
 
 use crate::cluster::REQUEST_TIMEOUT;
 use crate::{Cluster, ClusterError};
 
-/// The first cluster version in which every member renews its certificate.
-const RENEWAL_SINCE: u16 = 11;
-
-/// Returns the validity of new certificates in a cluster of this version.
-pub(crate) fn validity(days: u16, version: u16) -> Duration {
-    match version {
-        ..RENEWAL_SINCE => LONG_VALIDITY,
-        _ => Duration::from_secs(u64::from(days) * 86_400),
-    }
+/// Returns the validity of new certificates.
+pub(crate) fn validity(days: u16) -> Duration {
+    Duration::from_secs(u64::from(days) * 86_400)
 }
 
 /// Returns whether a third of a certificate's time is over, or it lasts far longer than it should.
@@ -41,7 +35,7 @@ fn is_due(identity: &StoredIdentity, validity: Duration, now: TimestampMs) -> bo
 impl Cluster {
     /// Returns the validity of the certificates that this node signs.
     pub(crate) fn certificate_validity(&self) -> Duration {
-        validity(self.inner.certificate_days, self.log().command_version())
+        validity(self.inner.certificate_days)
     }
 
     /// Renews this node's certificate if that is due. Returns whether it did.
@@ -50,13 +44,10 @@ impl Cluster {
     /// now. That includes one that a wrong clock has dated in the future.
     pub(crate) async fn renew_if_due(&self, is_paused: bool) -> Result<bool, ClusterError> {
         let (old, now) = (self.inner.identity.lock().clone(), system_now());
-        // A node that has just joined does not know the version yet.
-        let days = validity(self.inner.certificate_days, RENEWAL_SINCE);
-        let is_long = self.certificate_validity() == LONG_VALIDITY;
         let is_valid =
             |chain: &[Vec<u8>]| check_chain_of_node(chain, &old.authorities, now).is_ok();
-        let waits = is_long || is_paused || clock::check().jump_ms != 0;
-        if (waits && is_valid(&old.chain)) || !is_due(&old, days, now) {
+        let waits = is_paused || clock::check().jump_ms != 0;
+        if (waits && is_valid(&old.chain)) || !is_due(&old, self.certificate_validity(), now) {
             return Ok(false);
         }
         let public_key = self.public_key()?;
@@ -102,7 +93,7 @@ impl Cluster {
             let asking =
                 PeerClients::request_to_join(&address, id, voter.node_id, &tls, request, timeout);
             match asking.await.map(|response| JoinResponse::decode(&response)) {
-                Ok(Ok(JoinResponse::Admitted(Admitted { chain, .. }))) => {
+                Ok(Ok(JoinResponse::Renewed(chain))) => {
                     // The clock of this voter may be wrong.
                     match check_chain_of_node(&chain, &own.authorities, system_now()) {
                         Ok(()) => return Ok(chain),
@@ -126,10 +117,8 @@ impl Cluster {
             && is_signed_by(std::slice::from_ref(&certificate), &authorities, system_now());
         let node_id = node_of_certificate(&certificate, &self.cluster_id());
         let node_id = node_id.filter(|node_id| is_genuine && self.member(*node_id).is_ok());
-        match node_id.and_then(|id| Some((id, self.sign_node(id, &public_key)?.ok()?))) {
-            Some((node_id, signed)) => {
-                JoinResponse::Admitted(Admitted { node_id, chain: vec![signed], authorities })
-            }
+        match node_id.and_then(|id| self.sign_node(id, &public_key)?.ok()) {
+            Some(signed) => JoinResponse::Renewed(vec![signed]),
             None => {
                 let detail =
                     "the certificate is no member's, or this node does not sign".to_owned();
@@ -150,8 +139,7 @@ mod tests {
         let (cluster, runtime) = start_node(folder.path()).await.unwrap();
         let (authority, key) = (cluster.authority().unwrap(), cluster.public_key().unwrap());
         let ahead = TimestampMs(system_now().0 + 20 * 86_400_000);
-        let early =
-            authority.issue_for(cluster.node_id(), &key, ahead, validity(30, RENEWAL_SINCE));
+        let early = authority.issue_for(cluster.node_id(), &key, ahead, validity(30));
         let chain = vec![early.unwrap()];
         cluster.change_identity(|old| Some(StoredIdentity { chain, ..old.clone() })).unwrap();
 

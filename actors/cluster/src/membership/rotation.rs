@@ -122,7 +122,7 @@ fn not_ready_to_remove(states: &MemberStates, issues: &str) -> Vec<String> {
 }
 
 fn unreachable_message(node_id: u64) -> String {
-    format!("node {node_id} cannot be reached, or its program is older")
+    format!("node {node_id} cannot be reached")
 }
 
 fn require_all_ready(faults: Vec<String>) -> Result<(), ClusterError> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde_json::json;
 use verdict_config::ObjectKind;
 use verdict_config::definition::KeyDefinition;
-use verdict_consensus::{Author, Catalogue, Change, ChangeSet, FATES_SINCE, Log};
+use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log};
 
 use crate::keys::public_key_of;
 use crate::{Cluster, ClusterError};
@@ -105,7 +105,7 @@ async fn write_own_secret(cluster: &Cluster) -> Result<(), ClusterError> {
     let Some(term) = log.leading_term() else { return Ok(()) };
     let is_present =
         log.checkpoints().get(CHECKPOINT).is_some_and(|lines| lines.ends_with(own.as_bytes()));
-    if is_present || log.command_version() < FATES_SINCE {
+    if is_present {
         return Ok(());
     }
 

@@ -120,7 +120,7 @@ fn create_identity(
     };
     let authority = CertificateAuthority::generate(&cluster_id, now).map_err(creation_failed)?;
     let key = NodeKey::generate().map_err(creation_failed)?;
-    let validity = validity(settings.cluster.certificate_days, crate::program_version::get());
+    let validity = validity(settings.cluster.certificate_days);
     let certificate = authority.issue_for(node_id, &key.public(), system_now(), validity);
     let certificate = certificate.map_err(creation_failed)?;
     let stored_identity = StoredIdentity::first(node_id, &key, certificate, &authority);

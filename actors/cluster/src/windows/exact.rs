@@ -9,13 +9,13 @@ use tokio::time::{sleep, timeout};
 use verdict_actors::Handle;
 use verdict_actors::windows::exact::{ExactValues, HomeTransport, Reservation};
 use verdict_config::Code;
-use verdict_consensus::{APPLICATIONS_SINCE, Log, PeerChannel, REGIONS_SINCE};
+use verdict_consensus::PeerChannel;
 use verdict_windows::Ticket;
 use verdict_windows::exact::{Claim, ClaimResponse, Presence};
 
 use crate::cluster::Inner;
 use crate::duty::{Agent, Duty, DutyResult, Next};
-use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
 /// The most windows or tickets in one request. A home handles them under one lock.
@@ -43,8 +43,6 @@ pub(crate) enum ExactRequest {
     Status,
     /// Asks a member to move its homes, because it is about to be removed.
     Vacate,
-    /// A reservation with the hash of its request id. From cluster version 12 on.
-    ReserveForRequest(Reservation, u128),
 }
 
 /// The response to an [`ExactRequest`].
@@ -67,8 +65,6 @@ pub(crate) struct HomeStatus {
 impl Topic for ExactRequest {
     type Feature = Cluster;
     const NAME: &'static str = "exact";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = REGIONS_SINCE;
     const CHANNEL: PeerChannel = PeerChannel::Exact;
     type Response = ExactResponse;
 
@@ -94,17 +90,11 @@ impl Topic for ExactRequest {
             Self::Reserve(reservation) if reservation.reads.len() <= READS_MAX => {
                 ExactResponse::Values(runtime.windows().reserve_exact(from, &reservation))
             }
-            Self::ReserveForRequest(mut reservation, request)
-                if reservation.reads.len() <= READS_MAX =>
-            {
-                reservation.request = Some(request);
-                ExactResponse::Values(runtime.windows().reserve_exact(from, &reservation))
-            }
             Self::Release(tickets) if tickets.len() <= READS_MAX => {
                 exact.receive_release(from, &tickets);
                 ExactResponse::Done
             }
-            Self::Reserve(_) | Self::ReserveForRequest(..) | Self::Release(_) => {
+            Self::Reserve(_) | Self::Release(_) => {
                 return Err(refuse("too many windows"));
             }
             Self::Claim(claim) => {
@@ -114,8 +104,6 @@ impl Topic for ExactRequest {
         })
     }
 }
-
-impl OlderForm for ExactRequest {}
 
 /// The runtime's connection to other homes. It does not keep the cluster alive.
 struct ClusterHomes(Weak<Inner>);
@@ -137,12 +125,7 @@ impl HomeTransport for ClusterHomes {
         home: u64,
         reservation: Reservation,
     ) -> BoxFuture<'static, Option<ExactValues>> {
-        let version = self.cluster().map_or(0, |cluster| cluster.log().command_version());
-        let request = match reservation.request.filter(|_| version >= APPLICATIONS_SINCE) {
-            Some(request) => ExactRequest::ReserveForRequest(reservation, request),
-            None => ExactRequest::Reserve(reservation),
-        };
-        let response = self.send(home, request);
+        let response = self.send(home, ExactRequest::Reserve(reservation));
         Box::pin(async move {
             match response.await? {
                 ExactResponse::Values(values) => Some(values),
@@ -181,8 +164,7 @@ impl Duty for ChooseHomes {
         let members = placement.region_of(own).map(|region| placement.in_region(region));
         let members = members.unwrap_or_default();
         exact.set_members(&members);
-        let is_spoken = cluster.log().command_version() >= REGIONS_SINCE;
-        let others = members.iter().copied().filter(|member| is_spoken && *member != own);
+        let others = members.iter().copied().filter(|member| *member != own);
         join_all(others.map(|member| async move {
             let claim = exact.claim(member);
             let request = ExactRequest::Claim(claim);

@@ -29,11 +29,11 @@ use tokio_util::sync::CancellationToken;
 use verdict_actors::windows::peers::OutcomeNames;
 use verdict_actors::windows::readings::BatchReadings;
 use verdict_actors::{Handle, ReplicaPage};
-use verdict_consensus::{FATES_SINCE, Log, PeerChannel, REGIONS_SINCE};
+use verdict_consensus::{Log, PeerChannel};
 use verdict_supervision::spawn;
 use verdict_windows::Origin;
 
-use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::windows::links::task_error;
 use crate::{Cluster, ClusterError};
 pub(crate) use announcements::AnnounceRequests;
@@ -58,11 +58,9 @@ pub(crate) enum WindowRequest {
     Batch(origin::BatchRequest),
     /// Asks for a page of a removed member's parts.
     Relay(relay::RelayRequest),
-    /// Asks for the next batch, and for what its requests have read. From cluster version 12 on.
-    BatchWithReadings(origin::BatchRequest),
-    /// Asks for the events that a replica adds to a window. From cluster version 13 on.
+    /// Asks for the events that a replica adds to a window.
     Replica(backfill::ReplicaRequest),
-    /// Asks whether a third member is still stopped. From cluster version 13 on.
+    /// Asks whether a third member is still stopped.
     Stop(witnesses::StopRequest),
 }
 
@@ -72,24 +70,24 @@ pub(crate) enum WindowResponse {
     /// The key, if the member has it.
     Key(Option<[u8; 32]>),
     /// The next batch.
-    Batch(Box<origin::BatchResponse>),
+    Batch {
+        response: Box<origin::BatchResponse>,
+        /// The window values that its requests have read.
+        readings: BatchReadings,
+        /// The outcomes that wait in the origin's outbox.
+        pending: OutcomeNames,
+    },
     /// The page, if the member has those parts.
     Relay(Option<Box<relay::RelayResponse>>),
-    /// The next batch, and the window values that its requests have read.
-    BatchWithReadings(Box<origin::BatchResponse>, BatchReadings),
     /// The events, if the member has the window.
     Replica(Option<ReplicaPage>),
     /// The state of that member's stop.
     Stop(witnesses::StopReport),
-    /// A batch with readings, while outcomes wait in the origin's outbox. From cluster version 13 on.
-    BatchWithOutbox(Box<origin::BatchResponse>, BatchReadings, OutcomeNames),
 }
 
 impl Topic for WindowRequest {
     type Feature = Cluster;
     const NAME: &'static str = "windows";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = REGIONS_SINCE;
     const CHANNEL: PeerChannel = PeerChannel::Windows;
     type Response = WindowResponse;
 
@@ -103,19 +101,10 @@ impl Topic for WindowRequest {
                 WindowResponse::Key(key::find(incoming.cluster, incoming.runtime, fingerprint))
             }
             Self::Batch(request) => {
-                let (response, _) = next_batch(incoming, request).await?;
-                WindowResponse::Batch(Box::new(response))
-            }
-            Self::BatchWithReadings(request) => {
-                let Incoming { cluster, runtime, .. } = incoming;
                 let (response, readings) = next_batch(incoming, request).await?;
-
-                let pending = runtime.windows().window_peers().pending_outcomes(Origin::Own);
-                if pending.is_empty() || cluster.log().command_version() < FATES_SINCE {
-                    WindowResponse::BatchWithReadings(Box::new(response), readings)
-                } else {
-                    WindowResponse::BatchWithOutbox(Box::new(response), readings, pending)
-                }
+                let pending =
+                    incoming.runtime.windows().window_peers().pending_outcomes(Origin::Own);
+                WindowResponse::Batch { response: Box::new(response), readings, pending }
             }
             Self::Stop(request) => {
                 let Incoming { cluster, runtime, .. } = incoming;
@@ -136,8 +125,6 @@ impl Topic for WindowRequest {
         })
     }
 }
-
-impl OlderForm for WindowRequest {}
 
 async fn next_batch(
     Incoming { from, cluster, runtime }: Incoming<'_>,
@@ -175,9 +162,6 @@ fn has_started(cluster: &Cluster, runtime: &Handle) -> bool {
     let mut others = members.iter().map(|it| it.node_id).filter(|id| *id != cluster.node_id());
     if !others.all(|id| roster.iter().any(|peer| peer.node_id == id)) {
         return false;
-    }
-    if log.command_version() < REGIONS_SINCE {
-        return true;
     }
     if key::in_use(cluster, runtime).is_none() {
         // Without a leader, no key is agreed soon.

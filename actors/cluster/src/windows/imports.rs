@@ -9,68 +9,52 @@ use verdict_actors::{
     Elsewhere, EventImport, EventMark, Handle, HistoryImport, ImportResult, KnownEvents, KnownRows,
 };
 use verdict_config::Code;
-use verdict_consensus::{FATES_SINCE, REGIONS_SINCE};
 
-use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
 /// The head start of the member with the lower id, if two import the same rows.
 const YIELD_TIME: Duration = Duration::from_millis(200);
 
-/// The requests of imports. They change nothing, so they need no proof of a person.
+/// The request for the events and rows of an import that a member has. It changes nothing, so it
+/// needs no proof of a person.
 #[derive(Serialize, Deserialize)]
-pub(crate) enum ImportRequest {
-    /// Returns which of the events this node has imported or decided.
-    Known { flow: String, marks: Vec<EventMark> },
+pub(crate) struct ImportRequest {
+    flow: String,
+    marks: Vec<EventMark>,
+    /// The request ids of a history's failed rows; `None` for an import of events.
+    failed: Option<Vec<u128>>,
 }
 
-impl OlderForm for ImportRequest {}
+/// What a member has of an import.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ImportResponse {
+    /// The events that it has imported or decided.
+    events: KnownEvents,
+    /// Only for the import of a history.
+    rows: Option<KnownRows>,
+}
 
 impl Topic for ImportRequest {
     type Feature = Cluster;
     const NAME: &'static str = "imports";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = REGIONS_SINCE;
-    type Response = KnownEvents;
+    type Response = ImportResponse;
 
     fn senders(&self) -> Senders {
         Senders::Members
     }
 
-    async fn handle(self, incoming: Incoming<'_>) -> Result<KnownEvents, ClusterError> {
-        let Self::Known { flow, marks } = self;
-        incoming.cluster.check_importer(incoming.runtime, &flow, incoming.from)?;
-        Ok(incoming.runtime.windows().known_events(flow, marks).await?)
-    }
-}
-
-/// The second version of the topic. It adds what only the import of a history needs.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct HistoryRequest {
-    flow: String,
-    marks: Vec<EventMark>,
-    failed: Vec<u128>,
-}
-
-impl OlderForm for HistoryRequest {}
-
-impl Topic for HistoryRequest {
-    type Feature = Cluster;
-    const NAME: &'static str = ImportRequest::NAME;
-    const VERSION: u16 = 2;
-    const SINCE: u16 = FATES_SINCE;
-    type Response = (KnownEvents, KnownRows);
-
-    fn senders(&self) -> Senders {
-        Senders::Members
-    }
-
-    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+    async fn handle(self, incoming: Incoming<'_>) -> Result<ImportResponse, ClusterError> {
         let Self { flow, marks, failed } = self;
-        let windows = incoming.runtime.windows();
+        incoming.cluster.check_importer(incoming.runtime, &flow, incoming.from)?;
 
-        let known = ImportRequest::Known { flow: flow.clone(), marks }.handle(incoming).await?;
-        Ok((known, windows.known_rows(flow, failed).await?))
+        let windows = incoming.runtime.windows();
+        let events = windows.known_events(flow.clone(), marks).await?;
+        let rows = match failed {
+            Some(failed) => Some(windows.known_rows(flow, failed).await?),
+            None => None,
+        };
+        Ok(ImportResponse { events, rows })
     }
 }
 
@@ -107,12 +91,9 @@ impl Cluster {
     ) -> Result<ImportResult, ClusterError> {
         runtime.windows().check_import(&import)?;
 
-        let marks = import.marks();
-        let elsewhere = runtime.windows().claim_import(&marks);
-        let request = ImportRequest::Known { flow: import.flow.clone(), marks };
-        let (mut elsewhere, known) =
-            self.ask_importers(runtime, &import.flow, &request, elsewhere).await?;
-        elsewhere.known = known;
+        let request =
+            ImportRequest { flow: import.flow.clone(), marks: import.marks(), failed: None };
+        let elsewhere = self.ask_importers(runtime, &request).await?;
 
         Ok(runtime.windows().import_events(import, elsewhere).await?)
     }
@@ -126,38 +107,30 @@ impl Cluster {
         runtime: &Handle,
         import: &HistoryImport,
     ) -> Result<Elsewhere, ClusterError> {
-        let marks = import.marks();
-        let elsewhere = runtime.windows().claim_import(&marks);
-        let request =
-            HistoryRequest { flow: import.flow.clone(), marks, failed: import.failed_requests() };
-        let (mut elsewhere, responses) =
-            self.ask_importers(runtime, &import.flow, &request, elsewhere).await?;
-
-        for (known, rows) in responses {
-            elsewhere.known.push(known);
-            elsewhere.rows.push(rows);
-        }
-        Ok(elsewhere)
+        let failed = Some(import.failed_requests());
+        let request = ImportRequest { flow: import.flow.clone(), marks: import.marks(), failed };
+        self.ask_importers(runtime, &request).await
     }
 
-    /// Sends a request to the other members that serve a flow. A failure ends the claim.
-    async fn ask_importers<Request: OlderForm>(
+    /// Claims the events, and asks the other members that serve the flow. A failure ends the claim.
+    async fn ask_importers(
         &self,
         runtime: &Handle,
-        flow: &str,
-        request: &Request,
-        claim: Elsewhere,
-    ) -> Result<(Elsewhere, Vec<Request::Response>), ClusterError> {
-        let mut others = self.check_importer(runtime, flow, self.node_id())?;
+        request: &ImportRequest,
+    ) -> Result<Elsewhere, ClusterError> {
+        let mut claim = runtime.windows().claim_import(&request.marks);
+        let mut others = self.check_importer(runtime, &request.flow, self.node_id())?;
         others.retain(|node_id| *node_id != self.node_id());
 
         let started = Instant::now();
         let results = join_all(others.iter().map(|node_id| self.request(*node_id, request))).await;
 
-        let mut responses = Vec::new();
         for (node_id, result) in others.into_iter().zip(results) {
             match result {
-                Ok(response) => responses.push(response),
+                Ok(response) => {
+                    claim.known.push(response.events);
+                    claim.rows.extend(response.rows);
+                }
                 Err(error) => {
                     drop(claim);
 
@@ -169,7 +142,7 @@ impl Cluster {
                 }
             }
         }
-        Ok((claim, responses))
+        Ok(claim)
     }
 }
 

@@ -12,6 +12,7 @@ use tokio_util::task::TaskTracker;
 
 use super::connection::{Connection, ConnectionOptions, PeerConnectionCounts};
 use super::handshake::{self, Hello, Purpose};
+use super::protocol::{OtherProtocol, ProtocolRefusals};
 use super::tls::{self, JoiningTls, PeerIdentity, SharedPeerIdentity};
 use super::{PeerIdentityError, server};
 use crate::transport::{Peer, PeerChannel, PeerError, PeerFuture, PeerTransport};
@@ -57,6 +58,17 @@ impl Default for PeerClientsOptions {
     }
 }
 
+/// The reason why a request on the port for joining has no response.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum JoinError {
+    /// The node runs, but with another protocol.
+    #[error(transparent)]
+    Protocol(#[from] OtherProtocol),
+    /// Any other reason.
+    #[error(transparent)]
+    Peer(#[from] PeerError),
+}
+
 /// The connection to one peer for one channel.
 #[derive(Default)]
 struct Slot {
@@ -82,6 +94,7 @@ pub struct PeerClients {
     slots: Mutex<BTreeMap<(u64, PeerChannel), Arc<Slot>>>,
     /// The members that have moved: the address that the log has, and the new one.
     moved: Mutex<BTreeMap<u64, (String, String)>>,
+    refusals: ProtocolRefusals,
     tasks: TaskTracker,
     counts: Arc<PeerConnectionCounts>,
 }
@@ -101,6 +114,7 @@ impl PeerClients {
             options,
             slots: Mutex::default(),
             moved: Mutex::default(),
+            refusals: ProtocolRefusals::default(),
             tasks: TaskTracker::new(),
             counts: Arc::default(),
         }
@@ -112,11 +126,18 @@ impl PeerClients {
         &self.counts
     }
 
+    /// Returns the record of members with another protocol.
+    #[must_use]
+    pub const fn protocol_refusals(&self) -> &ProtocolRefusals {
+        &self.refusals
+    }
+
     /// Closes the connections to nodes that are no longer members. Connections with an older
     /// certificate are released; they close when their pending requests end.
     pub fn retain_members(&self, member: impl Fn(u64) -> bool) {
         let identity = self.identity.current();
         self.moved.lock().retain(|node_id, _| member(*node_id));
+        self.refusals.retain_members(&member);
         self.slots.lock().retain(|(node_id, _), slot| {
             let keep = member(*node_id);
             if keep
@@ -138,7 +159,8 @@ impl PeerClients {
     /// Sends a join request to a node and returns the response.
     ///
     /// # Errors
-    /// The node is unreachable, its certificate is not signed by the CA, or the timeout passed.
+    /// The node is unreachable or has another protocol, its certificate is not signed by the CA, or
+    /// the timeout passed.
     pub async fn request_to_join(
         address: &str,
         cluster_id: &str,
@@ -146,7 +168,7 @@ impl PeerClients {
         JoiningTls(connector): &JoiningTls,
         request: Vec<u8>,
         timeout: Duration,
-    ) -> Result<Vec<u8>, PeerError> {
+    ) -> Result<Vec<u8>, JoinError> {
         let work = async {
             let name = tls::server_name(cluster_id, member).map_err(unusable)?;
             let hello = Hello {
@@ -156,9 +178,10 @@ impl PeerClients {
                 cluster_id: cluster_id.to_owned(),
             };
             let stream = connect(address).await?;
-            let connect_error = |error: std::io::Error| match is_untrusted_ca(&error) {
-                true => PeerError::Distrusted(member),
-                false => unreachable(error),
+            let connect_error = |error: std::io::Error| match handshake::other_protocol(&error) {
+                Some(protocol) => JoinError::Protocol(protocol),
+                None if is_untrusted_ca(&error) => PeerError::Distrusted(member).into(),
+                None => unreachable(error).into(),
             };
             let mut stream = connector.connect(name, stream).await.map_err(connect_error)?;
             handshake::send_hello(&mut stream, &hello).await.map_err(connect_error)?;
@@ -175,7 +198,7 @@ impl PeerClients {
             );
             let response = connection.call(request).await;
             connection.close();
-            response
+            response.map_err(JoinError::Peer)
         };
         let timed_out = || PeerError::NoAnswer(format!("within {timeout:?}"));
         tokio::time::timeout(timeout, work).await.map_err(|_| timed_out())?
@@ -262,7 +285,14 @@ impl PeerClients {
             to: peer.node_id,
             cluster_id: identity.cluster_id.to_string(),
         };
-        handshake::send_hello(&mut stream, &hello).await.map_err(connect_error)?;
+        let welcome = handshake::send_hello(&mut stream, &hello).await;
+        if let Some(protocol) = welcome.as_ref().err().and_then(handshake::other_protocol) {
+            self.refusals.record(peer.node_id, Err(protocol));
+            return Err(PeerError::Unreachable(protocol.to_string()));
+        }
+        welcome.map_err(connect_error)?;
+        self.refusals.record(peer.node_id, Ok(()));
+
         let options = ConnectionOptions {
             channel,
             silence_max: self.options.silence_max,

@@ -1,25 +1,21 @@
-//! The handshake of a new connection. Both ends agree on the version, the cluster and the nodes.
+//! The handshake of a new connection. Both ends check the protocol, the cluster and the nodes.
 //!
 //! ```text
-//!  client: VDPH [lowest u16][highest u16][channel u8][from u64][to u64][length u8][cluster]
-//!  server: VDPW [version u16][why u8]            version 0: refused
+//!  client: VDPH [protocol u16][protocol u16][channel u8][from u64][to u64][length u8][cluster]
+//!  server: VDPW [protocol u16][why u8]            why 0: accepted
 //! ```
+//!
+//! This layout never changes, so that any two releases can refuse each other with a reason. Up to
+//! protocol 13, a hello had a lowest and a highest number, and a refusal had the number 0.
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
+use super::protocol::{OtherProtocol, PROTOCOL};
 use super::tls;
-use crate::command::COMMAND_VERSION;
 use crate::transport::PeerChannel;
 
 const HELLO: [u8; 4] = *b"VDPH";
 const WELCOME: [u8; 4] = *b"VDPW";
-/// The protocol version of programs that know version 3 of the cluster. Its frames and messages are
-/// those of version 1.
-pub const TRUST_PROTOCOL: u16 = 2;
-/// The lowest and highest supported version of frames and messages. From 5 on, the highest one is
-/// the newest cluster version that the program knows, so that a member can refuse a joining node
-/// whose program is too old.
-pub const VERSIONS: (u16, u16) = (1, COMMAND_VERSION);
 
 /// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,8 +67,8 @@ pub struct Hello {
 /// The reason for rejecting a hello.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    #[error("the programs have no version of the protocol in common")]
-    Version,
+    #[error("it has another protocol")]
+    Protocol,
     #[error("it belongs to another cluster")]
     Cluster,
     #[error("it is another node")]
@@ -85,7 +81,7 @@ pub enum Refusal {
 
 impl Refusal {
     const ALL: [Self; 5] =
-        [Self::Version, Self::Cluster, Self::Node, Self::Certificate, Self::Removed];
+        [Self::Protocol, Self::Cluster, Self::Node, Self::Certificate, Self::Removed];
 
     fn byte(self) -> u8 {
         Self::ALL.iter().zip(1u8..).find(|(other, _)| **other == self).map_or(0, |(_, byte)| byte)
@@ -100,6 +96,11 @@ fn invalid(detail: impl Into<String>) -> std::io::Error {
     std::io::Error::new(std::io::ErrorKind::InvalidData, detail.into())
 }
 
+/// Returns the other end's protocol, if it is the reason that a hello failed.
+pub fn other_protocol(error: &std::io::Error) -> Option<OtherProtocol> {
+    error.get_ref()?.downcast_ref().copied()
+}
+
 /// Sends a hello and checks the response.
 ///
 /// # Errors
@@ -111,8 +112,8 @@ pub async fn send_hello(
     let cluster = hello.cluster_id.as_bytes();
     let length = u8::try_from(cluster.len()).map_err(|_| invalid("the cluster id is too long"))?;
     let mut bytes = HELLO.to_vec();
-    bytes.extend_from_slice(&VERSIONS.0.to_be_bytes());
-    bytes.extend_from_slice(&VERSIONS.1.to_be_bytes());
+    bytes.extend_from_slice(&PROTOCOL.to_be_bytes());
+    bytes.extend_from_slice(&PROTOCOL.to_be_bytes());
     bytes.push(hello.purpose.byte());
     bytes.extend_from_slice(&hello.from.to_be_bytes());
     bytes.extend_from_slice(&hello.to.to_be_bytes());
@@ -123,10 +124,14 @@ pub async fn send_hello(
     let mut response = [0; 7];
     stream.read_exact(&mut response).await?;
     if response[..4] != WELCOME {
-        return Err(invalid("the other end speaks another protocol"));
+        return Err(invalid("the other end is no node of Verdict"));
     }
     match (u16::from_be_bytes([response[4], response[5]]), response[6]) {
-        (version, 0) if (VERSIONS.0..=VERSIONS.1).contains(&version) => Ok(()),
+        (PROTOCOL, 0) => Ok(()),
+        (number, why) if why == 0 || why == Refusal::Protocol.byte() => {
+            let protocol = OtherProtocol((number != 0).then_some(number));
+            Err(std::io::Error::other(protocol))
+        }
         (_, why) if Refusal::from_byte(why) == Some(Refusal::Removed) => {
             let kind = std::io::ErrorKind::PermissionDenied;
             Err(std::io::Error::new(kind, Refusal::Removed.to_string()))
@@ -146,44 +151,55 @@ pub struct HandshakeContext<'a> {
     pub certificate: Option<&'a [u8]>,
     /// Whether a node was removed from the cluster.
     pub is_removed: &'a (dyn Fn(u64) -> bool + Sync),
+    /// Takes the result of comparing protocols with a node that its certificate proves.
+    pub record_protocol: &'a (dyn Fn(u64, Result<(), OtherProtocol>) + Sync),
 }
 
-/// Reads a hello and responds to it. Returns the hello and the highest version that both ends
-/// support.
+/// Reads a hello and responds to it.
 ///
 /// # Errors
 /// The hello is invalid or rejected, or the connection failed.
 pub async fn receive_hello(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     context: &HandshakeContext<'_>,
-) -> std::io::Result<(Hello, u16)> {
+) -> std::io::Result<Hello> {
     let mut head = [0; 26];
     stream.read_exact(&mut head).await?;
     let [a, b, c, d, low @ .., length] = head;
     if [a, b, c, d] != HELLO {
-        return Err(invalid("the other end speaks another protocol"));
+        return Err(invalid("the other end is no node of Verdict"));
     }
     let number = |bytes: &[u8]| bytes.iter().fold(0u64, |sum, byte| sum << 8 | u64::from(*byte));
-    let (lowest, highest) = (number(&low[..2]), number(&low[2..4]));
-    let purpose = Purpose::from_byte(low[4]).ok_or_else(|| invalid("an unknown channel"))?;
+    let protocol = u16::from_be_bytes([low[2], low[3]]);
+    let purpose = match Purpose::from_byte(low[4]) {
+        Some(purpose) => purpose,
+        // Another protocol may have more channels. Its hello is refused below.
+        None if protocol != PROTOCOL => Purpose::Channel(PeerChannel::Raft),
+        None => return Err(invalid("an unknown channel")),
+    };
     let (from, to) = (number(&low[5..13]), number(&low[13..21]));
     let mut cluster = vec![0; usize::from(length)];
     stream.read_exact(&mut cluster).await?;
     let cluster_id = String::from_utf8(cluster).map_err(|_| invalid("no cluster id"))?;
     let hello = Hello { purpose, from, to, cluster_id };
-    let common = u64::from(VERSIONS.1).min(highest);
-    let refusal = if common < lowest || common < u64::from(VERSIONS.0) {
-        Some(Refusal::Version)
-    } else {
-        refusal(&hello, context)
-    };
-    let version = if refusal.is_some() { 0 } else { u16::try_from(common).unwrap_or(0) };
+
+    // The identity comes first, so that a removed node of any release leaves the service.
+    let mut refusal = refusal(&hello, context);
+    if refusal.is_none() {
+        let compared =
+            if protocol == PROTOCOL { Ok(()) } else { Err(OtherProtocol(Some(protocol))) };
+        if purpose != Purpose::Join {
+            (context.record_protocol)(from, compared);
+        }
+        refusal = compared.is_err().then_some(Refusal::Protocol);
+    }
+
     let mut response = WELCOME.to_vec();
-    response.extend_from_slice(&version.to_be_bytes());
+    response.extend_from_slice(&PROTOCOL.to_be_bytes());
     response.push(refusal.map_or(0, Refusal::byte));
     stream.write_all(&response).await?;
     stream.flush().await?;
-    refusal.map_or(Ok((hello, version)), |refusal| Err(invalid(refusal.to_string())))
+    refusal.map_or(Ok(hello), |refusal| Err(invalid(refusal.to_string())))
 }
 
 fn refusal(hello: &Hello, context: &HandshakeContext<'_>) -> Option<Refusal> {

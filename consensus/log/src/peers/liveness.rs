@@ -3,8 +3,8 @@
 //! A connection can stay open and carry nothing: a network device drops its packets, or a changed
 //! length makes the other end wait for a TLS record that never ends. TCP does not report that.
 //!
-//! The client end therefore measures silence. At half of the limit it sends an empty request. Every
-//! program version responds to it at once, so that a slow response never looks like a dead
+//! The client end therefore measures silence. At half of the limit it sends an empty request. The
+//! server responds to it at once, so that a slow response never looks like a dead
 //! connection. At the limit the connection is closed, and the next request opens another.
 
 use std::pin::Pin;

@@ -25,6 +25,7 @@ use super::frame::{self, Frame, FrameKind, PEER_FRAME_BYTES_MAX};
 use super::greeting::{GREETING_CLUSTER, GREETING_NODE};
 use super::handshake::{self, HandshakeContext, Hello, Purpose};
 use super::messages::WIRE_JOIN_BYTES_MAX;
+use super::protocol::OtherProtocol;
 use super::strangers::Strangers;
 use super::tls::{PeerIdentity, SharedPeerIdentity, node_name};
 use crate::transport::PeerChannel;
@@ -82,6 +83,9 @@ pub trait PeerService: Send + Sync + 'static {
         None
     }
 
+    /// Takes the result of comparing protocols with a calling node, which the certificate proves.
+    fn record_protocol(&self, _node: u64, _result: Result<(), OtherProtocol>) {}
+
     /// Handles a join request.
     fn join(&self, caller: JoiningNode, request: Vec<u8>) -> ServiceFuture<'_>;
 
@@ -96,8 +100,6 @@ pub trait PeerService: Send + Sync + 'static {
 pub struct JoiningNode {
     /// Its certificate, DER, if it presented one. A trusted CA signed it.
     pub certificate: Option<Vec<u8>>,
-    /// The highest version of the protocol that it and this program support.
-    pub protocol: u16,
 }
 
 /// A bound listener for peers.
@@ -237,8 +239,6 @@ enum ReadEvent {
 /// The client after TLS and the hello.
 struct Caller {
     hello: Hello,
-    /// The version of the protocol that both ends support.
-    protocol: u16,
     /// The client's certificate with the intermediate certificates.
     chain: Vec<CertificateDer<'static>>,
     /// Whether the certificate proves the shared secret, and not a node.
@@ -375,12 +375,17 @@ impl ServerState {
             cluster_id: &identity.cluster_id,
             certificate: chain.first().map(|certificate| certificate.as_ref()),
             is_removed: &|node| !is_greeting && self.service.is_removed(node),
+            record_protocol: &|node, result| {
+                if !is_greeting {
+                    self.service.record_protocol(node, result);
+                }
+            },
         };
-        let (hello, protocol) = handshake::receive_hello(&mut stream, &context).await?;
+        let hello = handshake::receive_hello(&mut stream, &context).await?;
         if is_greeting && (chain.is_empty() || hello.purpose != Purpose::Join) {
             return Err(std::io::Error::other("a greeting needs the secret, and opens no channel"));
         }
-        Ok((stream, Caller { hello, protocol, chain, is_greeting }))
+        Ok((stream, Caller { hello, chain, is_greeting }))
     }
 
     async fn serve<S>(self: &Arc<Self>, stream: S, caller: Caller)
@@ -463,7 +468,7 @@ impl ServerState {
             return;
         }
         let certificate = caller.chain.first().map(|certificate| certificate.to_vec());
-        let joining = JoiningNode { certificate, protocol: caller.protocol };
+        let joining = JoiningNode { certificate };
         self.tasks.spawn(async move {
             let handling = match purpose {
                 Purpose::Channel(channel) => server.service.handle(from, channel, bytes),

@@ -73,7 +73,7 @@ impl PeerService for Echo {
         Box::pin(async move {
             let shown = caller.certificate.and_then(|der| node_of_certificate(&der, CLUSTER));
             let shown = shown.map(|node_id| format!("as {node_id} ")).unwrap_or_default();
-            let joining = format!("join by version {} {shown}", caller.protocol);
+            let joining = format!("join {shown}");
             [joining.as_bytes(), &request].concat()
         })
     }
@@ -217,21 +217,15 @@ async fn a_client_without_a_certificate_may_only_request_to_join() {
         PeerClients::request_to_join(&address, CLUSTER, 1, tls, b"me".to_vec(), WAIT).await
     };
     let joining = JoiningTls::trusting(&[authority.certificate().to_vec()]).unwrap();
-    assert_eq!(
-        ask(&joining).await.unwrap(),
-        format!("join by version {} me", handshake::VERSIONS.1).into_bytes()
-    );
+    assert_eq!(ask(&joining).await.unwrap(), b"join me");
     // A node that already has a certificate presents it.
     let shown = identity(&authority, 9).joining();
-    assert_eq!(
-        ask(&shown).await.unwrap(),
-        format!("join by version {} as 9 me", handshake::VERSIONS.1).into_bytes()
-    );
+    assert_eq!(ask(&shown).await.unwrap(), b"join as 9 me");
     // The client trusts another CA than the server's.
     let other = CertificateAuthority::generate(CLUSTER, now()).unwrap();
     let strange = JoiningTls::trusting(&[other.certificate().to_vec()]).unwrap();
     let answer = ask(&strange).await;
-    assert!(matches!(answer, Err(PeerError::Distrusted(1))), "{answer:?}");
+    assert!(matches!(answer, Err(JoinError::Peer(PeerError::Distrusted(1)))), "{answer:?}");
     // A hello for a channel between members.
     let JoiningTls(connector) = joining;
     let stream = TcpStream::connect(host.address).await.unwrap();
@@ -249,27 +243,80 @@ async fn a_client_without_a_certificate_may_only_request_to_join() {
 }
 
 #[tokio::test]
-async fn both_ends_agree_on_the_highest_common_version() {
+async fn a_server_refuses_every_other_protocol_and_records_the_member() {
+    let authority = authority();
+    let certificate = authority.issue(2, &NodeKey::generate().unwrap().public(), now()).unwrap();
+    let refusals = ProtocolRefusals::default();
     let context = handshake::HandshakeContext {
         node_id: 1,
         cluster_id: CLUSTER,
-        certificate: None,
+        certificate: Some(&certificate),
         is_removed: &|_| false,
+        record_protocol: &|node_id, result| refusals.record(node_id, result),
     };
-    for (highest, common) in [(1u16, 1), (2, 2), (u16::MAX, handshake::VERSIONS.1)] {
-        let mut hello = b"VDPH\0\x01".to_vec();
+    let send = async |lowest: u16, highest: u16, purpose: u8| {
+        let mut hello = b"VDPH".to_vec();
+        hello.extend(lowest.to_be_bytes());
         hello.extend(highest.to_be_bytes());
-        // The node requests to join.
-        hello.push(255);
-        hello.extend(0u64.to_be_bytes());
+        hello.push(purpose);
+        hello.extend(2u64.to_be_bytes());
         hello.extend(1u64.to_be_bytes());
         hello.push(u8::try_from(CLUSTER.len()).unwrap());
         hello.extend(CLUSTER.as_bytes());
+
         let (mut client, mut server) = tokio::io::duplex(256);
         client.write_all(&hello).await.unwrap();
-        let (_, version) = handshake::receive_hello(&mut server, &context).await.unwrap();
-        assert_eq!(version, common, "{highest}");
+        let received = handshake::receive_hello(&mut server, &context).await;
+
+        let mut response = [0; 7];
+        client.read_exact(&mut response).await.unwrap();
+        assert_eq!(response[4..6], PROTOCOL.to_be_bytes());
+        assert_eq!(received.is_ok(), response[6] == 0);
+        response[6]
+    };
+    let (raft, unknown_channel, join) = (1, 99, 255);
+
+    assert_eq!(send(1, 13, join).await, 1);
+    assert!(refusals.current().is_empty(), "a request to join proves no member");
+
+    for (lowest, highest, purpose) in [(1, 13, raft), (999, 999, unknown_channel)] {
+        assert_eq!(send(lowest, highest, purpose).await, 1);
+        assert_eq!(refusals.current()[&2].protocol, OtherProtocol(Some(highest)));
     }
+
+    assert_eq!(send(PROTOCOL, PROTOCOL, raft).await, 0);
+    assert!(refusals.current().is_empty());
+}
+
+#[tokio::test]
+async fn a_client_reports_and_records_a_refusal_of_its_protocol() {
+    let authority = authority();
+    let server = identity(&authority, 1);
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let refuse_once = async |number: u16| {
+        let (stream, _) = listener.accept().await.unwrap();
+        let mut stream = server.acceptor.accept(stream).await.unwrap();
+        let mut hello = [0; 26 + CLUSTER.len()];
+        stream.read_exact(&mut hello).await.unwrap();
+        assert_eq!(hello[4..8], [PROTOCOL.to_be_bytes(); 2].concat());
+
+        stream.write_all(&[&b"VDPW"[..], &number.to_be_bytes(), &[1]].concat()).await.unwrap();
+        stream.flush().await.unwrap();
+    };
+
+    let clients = clients(identity(&authority, 2));
+    let attributes = NodeAttributes { peer_address: address.clone(), ..NodeAttributes::default() };
+    let peer = Peer { node_id: 1, attributes: Arc::new(attributes) };
+    let (response, ()) =
+        tokio::join!(call(&clients, &peer, PeerChannel::Raft, b"x"), refuse_once(0));
+    assert_eq!(response, Err(PeerError::Unreachable(OtherProtocol(None).to_string())));
+    assert_eq!(clients.protocol_refusals().current()[&1].protocol, OtherProtocol(None));
+
+    let tls = JoiningTls::trusting(&[authority.certificate().to_vec()]).unwrap();
+    let joining = PeerClients::request_to_join(&address, CLUSTER, 1, &tls, Vec::new(), WAIT);
+    let (response, ()) = tokio::join!(joining, refuse_once(999));
+    assert_eq!(response, Err(JoinError::Protocol(OtherProtocol(Some(999)))));
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use verdict_api::{
     AlertList, AlertReport, AlertTargetReport, AlertTest, SilenceReport, TestedTarget,
 };
 use verdict_cluster::alerts::{is_held_back, silences};
-use verdict_cluster::fitness::alerts_of;
+use verdict_cluster::fitness::{alerts_of, protocol_alerts};
 use verdict_config::TimestampMs;
 use verdict_config::definition::SilenceDefinition;
 use verdict_consensus::Log;
@@ -34,6 +34,12 @@ pub(super) async fn list(State(services): SharedServices, request: Incoming) -> 
             if !firing.iter().any(|(known, ..)| known.is_same(&alert)) {
                 firing.push((alert, TimestampMs(unfit.since_ms), page));
             }
+        }
+    }
+    // An upgraded node has no leader until most voters are upgraded.
+    for (alert, since) in protocol_alerts(cluster) {
+        if !firing.iter().any(|(known, ..)| known.is_same(&alert)) {
+            firing.push((alert, since, false));
         }
     }
     let firing = firing.iter().map(|(alert, since, page)| {

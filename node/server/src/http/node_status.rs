@@ -9,6 +9,7 @@ use verdict_actors::serving::PublisherStatus;
 use verdict_actors::{Readiness, RuntimeStatus};
 use verdict_api as api;
 use verdict_blobs::BlobCounts;
+use verdict_cluster::Cluster;
 use verdict_compiler::{ObjectFault, ObjectFinding};
 use verdict_config::{ChangeRejection, ObjectType};
 use verdict_consensus::rollouts::read_automation;
@@ -52,7 +53,7 @@ pub(super) fn read(services: &Services, state_hash: Option<api::StateHash>) -> a
         flags: state.flags.len() as u64,
         stale: services.runtime.health().is_stale(),
         state: state_hash,
-        cluster: services.runtime.log().cluster().map(cluster_status),
+        cluster: services.runtime.log().cluster().map(|status| cluster_status(status, cluster)),
         rotation: cluster.and_then(|cluster| cluster.current_rotation()),
         outbox: cluster.map(|cluster| outbox_status(cluster.outbox().status())),
         runtime,
@@ -73,7 +74,10 @@ fn describe_freeze(catalogue: &Catalogue) -> Option<String> {
 }
 
 /// Returns the cluster as this node sees it.
-pub(super) fn cluster_status(status: ClusterStatus) -> api::ClusterStatus {
+pub(super) fn cluster_status(
+    status: ClusterStatus,
+    cluster: Option<&Cluster>,
+) -> api::ClusterStatus {
     let ClusterStatus {
         cluster_id,
         node_id,
@@ -81,7 +85,7 @@ pub(super) fn cluster_status(status: ClusterStatus) -> api::ClusterStatus {
         leader,
         term,
         version,
-        held_version,
+        held_version: _,
         last_index,
         applied_index,
         committed_durable_index,
@@ -95,6 +99,13 @@ pub(super) fn cluster_status(status: ClusterStatus) -> api::ClusterStatus {
         peers,
     } = status;
     let is_leader = leader == Some(node_id);
+    let refusals =
+        cluster.map(|cluster| cluster.clients().protocol_refusals().current()).unwrap_or_default();
+    let describe = |peer: PeerStatus| {
+        let unreachable =
+            refusals.get(&peer.member.node_id).map(|refusal| refusal.protocol.to_string());
+        member_status(peer, is_leader, unreachable)
+    };
 
     api::ClusterStatus {
         cluster_id,
@@ -103,7 +114,6 @@ pub(super) fn cluster_status(status: ClusterStatus) -> api::ClusterStatus {
         leader,
         term,
         version,
-        held_version,
         last_index,
         applied_index,
         committed_durable_index,
@@ -114,7 +124,7 @@ pub(super) fn cluster_status(status: ClusterStatus) -> api::ClusterStatus {
         syncs,
         sync_us_max,
         clock_doubt: doubt.map(clock_doubt),
-        peers: peers.into_iter().map(|peer| member_status(peer, is_leader)).collect(),
+        peers: peers.into_iter().map(describe).collect(),
     }
 }
 
@@ -124,7 +134,11 @@ pub(super) const fn clock_doubt(doubt: ClockDoubt) -> api::ClockDoubt {
     api::ClockDoubt { shown, newest }
 }
 
-fn member_status(status: PeerStatus, is_leader: bool) -> api::MemberStatus {
+fn member_status(
+    status: PeerStatus,
+    is_leader: bool,
+    unreachable: Option<String>,
+) -> api::MemberStatus {
     let PeerStatus { member, matched_index, heard_ms } = status;
     // A follower sends almost no requests, so the age of its last response says nothing about a member.
     let heard_ms = heard_ms.filter(|_| is_leader);
@@ -135,7 +149,7 @@ fn member_status(status: PeerStatus, is_leader: bool) -> api::MemberStatus {
     let attributes =
         api::NodeAttributes { name, peer_address, http_address, admin_address, region, zone };
     let member = api::Member { node_id, voter, attributes };
-    api::MemberStatus { member, matched_index, heard_ms }
+    api::MemberStatus { member, matched_index, heard_ms, unreachable }
 }
 
 fn outbox_status(status: OutboxStatus) -> api::OutboxStatus {

@@ -16,7 +16,7 @@ use verdict_disk::parse_json;
 use verdict_disk::state_files::FORMING;
 
 use super::{NO_MAJORITY, Objection, Obstacle, PAUSE, report};
-use crate::membership::greeting::{Ask, Card, Peers, Reply};
+use crate::membership::greeting::{Ask, Card, GreetingError, Peers, Reply};
 
 /// The way into a cluster.
 pub(crate) enum Entry {
@@ -89,6 +89,14 @@ impl EmptyNode {
         if cards.iter().any(|(_, card)| card.member.is_some()) {
             return self.ask_for_token(&own, &cards).await.map(Entry::Token);
         }
+        // That peer may be a member, and a second cluster must not form beside it.
+        let has_other_protocol =
+            |failure: &&GreetingError| matches!(failure, GreetingError::OtherProtocol { .. });
+        if let Some(failure) = failures.iter().find(has_other_protocol) {
+            return Err(failure.to_string());
+        }
+
+        let failures: Vec<String> = failures.iter().map(ToString::to_string).collect();
         if let Some((name, attempt)) = &pledged
             && cards.iter().any(|(_, card)| card.name == *name && card.attempt != *attempt)
         {
@@ -102,7 +110,7 @@ impl EmptyNode {
             .map_err(|cause| [vec![cause], failures].concat().join("; "))?;
         let pledges = empty.iter().map(|address| self.peers.greet(address, &own, Ask::Pledge));
         for reply in join_all(pledges).await {
-            reply?.granted?;
+            reply.map_err(|error| error.to_string())?.granted?;
         }
         Ok(Entry::Found)
     }
@@ -116,7 +124,8 @@ impl EmptyNode {
         }
         let mut cause = NO_MAJORITY.to_owned();
         for leader in BTreeSet::from_iter(cards.iter().filter_map(|(_, it)| it.leader.as_ref())) {
-            match self.peers.greet(leader, own, Ask::Token).await.and_then(|it| it.granted) {
+            let reply = self.peers.greet(leader, own, Ask::Token).await;
+            match reply.map_err(|error| error.to_string()).and_then(|reply| reply.granted) {
                 Ok(token) => return Ok(token),
                 Err(refusal) => cause = refusal,
             }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use verdict_actors::Cause;
 
 use crate::Agent;
-use crate::membership::greeting::{Card, OTHER_SECRET};
+use crate::membership::greeting::{Card, GreetingError};
 
 /// The pause between two looks while a peer is silent, empty or in another cluster.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -69,7 +69,9 @@ pub async fn check_for_split(agent: &Agent) -> bool {
     if others.is_empty() {
         // Members also have other secrets while theirs is replaced.
         let lacks_peers = own.members < peers.expect;
-        match failures.iter().find(|failure| lacks_peers && failure.ends_with(OTHER_SECRET)) {
+        let has_other_secret =
+            |failure: &&GreetingError| matches!(failure, GreetingError::OtherSecret { .. });
+        match failures.iter().find(has_other_secret).filter(|_| lacks_peers) {
             Some(failure) => {
                 let advice = "give all peers one cluster.secret";
                 let detail = format!("a peer may be in another cluster: {failure}: {advice}");

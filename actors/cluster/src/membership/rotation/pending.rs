@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use verdict_admin::RotationStep;
 use verdict_config::definition::{ClusterAuthority, PendingRotation, ROTATION_NAME};
 use verdict_config::{ObjectKind, ObjectType, TimestampMs};
-use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log, TRUST_VERSION};
+use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log};
 
 use super::{RotationRequest, after_use};
 use crate::membership::member_objects::{authority_object, pending_object, start_rotation_change};
@@ -84,7 +84,7 @@ impl Cluster {
         catalogue: &Catalogue,
         removed: &[u64],
     ) -> Result<Option<Change>, ClusterError> {
-        if removed.is_empty() || self.log().command_version() < TRUST_VERSION {
+        if removed.is_empty() {
             return Ok(None);
         }
         if self.has_provided_certificates() {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use verdict_actors::windows::peers::WindowPeer;
 use verdict_actors::{ReplicaPage, ReplicaQuery};
-use verdict_consensus::{FATES_SINCE, Log};
+use verdict_consensus::Log;
 use verdict_journal::JournalRole;
 
 use super::key::{self, Fingerprint};
@@ -51,9 +51,6 @@ impl Duty for BackfillFromMembers {
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let Agent { cluster, runtime, .. } = agent;
-        if cluster.log().command_version() < FATES_SINCE {
-            return Ok(Next::Change);
-        }
         let Some(key) = key::in_use(cluster, runtime) else { return Ok(Next::Period) };
 
         let peers = runtime.windows().window_peers();

@@ -11,7 +11,7 @@ use futures::stream::FuturesUnordered;
 use rand::Rng;
 use sha2::{Digest, Sha256};
 use verdict_actors::Handle;
-use verdict_consensus::{Log, REGIONS_SINCE};
+use verdict_consensus::Log;
 
 use super::{WindowRequest, WindowResponse};
 use crate::duty::{Agent, Duty, DutyResult, Next};
@@ -121,9 +121,6 @@ impl Duty for KeepWindowKey {
         self.attempts = self.attempts.saturating_add(1);
         let again =
             if self.attempts < EAGER_ATTEMPTS { Next::After(EAGER_PAUSE) } else { Next::Period };
-        if log.command_version() < REGIONS_SINCE {
-            return Ok(again);
-        }
         let (term, agreed) = (log.leading_term(), agreed(cluster));
         let found = match agreed {
             Some(wanted) => search(cluster, runtime, wanted).await,

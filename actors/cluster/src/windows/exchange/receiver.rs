@@ -10,11 +10,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-use verdict_actors::windows::peers::{OutcomeNames, Quiet, WindowPeer};
-use verdict_actors::windows::readings::BatchReadings;
+use verdict_actors::windows::peers::{Quiet, WindowPeer};
 use verdict_backoff::BackOff;
 use verdict_config::Code;
-use verdict_consensus::{APPLICATIONS_SINCE, FATES_SINCE, Log};
+use verdict_consensus::Log;
 use verdict_windows::{Batch, Origin, lag};
 
 use super::absence::Absence;
@@ -126,11 +125,10 @@ impl ExchangeWindows {
                 let counted_until = peer.and_then(WindowPeer::counted_until);
                 let is_current = counted_until.is_some_and(|at| peers.now() < at + limit);
                 let is_cut_off = !is_current && cluster.inner.sightings.is_cut_off(node_id);
-                let unseen =
-                    match peer.filter(|_| is_cut_off && log.command_version() >= FATES_SINCE) {
-                        Some(peer) => departures::shared_flows(runtime, peer),
-                        None => BTreeSet::new(),
-                    };
+                let unseen = match peer.filter(|_| is_cut_off) {
+                    Some(peer) => departures::shared_flows(runtime, peer),
+                    None => BTreeSet::new(),
+                };
 
                 let runtime = runtime.clone();
                 let record =
@@ -161,15 +159,12 @@ impl ExchangeWindows {
 
     /// Returns a time at which the cluster had no member beyond the present roster.
     fn joined_after(&self, Agent { cluster, runtime, .. }: &Agent) -> Option<Duration> {
-        let log = cluster.log();
-        if self.placed.is_none() || log.command_version() < FATES_SINCE {
-            return None;
-        }
+        self.placed?;
 
         let peers = runtime.windows().window_peers();
         let roster = peers.roster();
         if roster.is_empty() {
-            return (log.leader() == Some(cluster.node_id())).then(|| peers.now());
+            return (cluster.log().leader() == Some(cluster.node_id())).then(|| peers.now());
         }
 
         // A batch counts as complete only while its origin has no member that this node lacks.
@@ -300,26 +295,9 @@ impl Receiver {
         let request =
             BatchRequest { key, cursor, is_current, departures_seen: self.departures_seen };
         let sent = peers.now();
-        let request = match cluster.log().command_version() >= APPLICATIONS_SINCE {
-            true => WindowRequest::BatchWithReadings(request),
-            false => WindowRequest::Batch(request),
-        };
-        let (response, readings, pending) = match cluster.request(self.node_id, &request).await? {
-            WindowResponse::Batch(response) => {
-                (response, BatchReadings::default(), OutcomeNames::default())
-            }
-            WindowResponse::BatchWithReadings(response, readings) => {
-                (response, readings, OutcomeNames::default())
-            }
-            WindowResponse::BatchWithOutbox(response, readings, pending) => {
-                (response, readings, pending)
-            }
-            WindowResponse::Key(_)
-            | WindowResponse::Relay(_)
-            | WindowResponse::Replica(_)
-            | WindowResponse::Stop(_) => {
-                return Err(ClusterError::unexpected_response());
-            }
+        let response = cluster.request(self.node_id, &WindowRequest::Batch(request)).await?;
+        let WindowResponse::Batch { response, readings, pending } = response else {
+            return Err(ClusterError::unexpected_response());
         };
 
         // Both must be here before the batch, which makes requests known and ends the lag.

@@ -8,10 +8,10 @@ use verdict_actors::placement::regions_of_flow;
 use verdict_actors::windows::peers::{FirstDecisions, FirstResponse, Retry};
 use verdict_config::Code;
 use verdict_config::definition::Outcome;
-use verdict_consensus::{Log, PeerChannel, REGIONS_SINCE};
+use verdict_consensus::{Log, PeerChannel};
 use verdict_supervision::spawn;
 
-use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::topic::{Incoming, Senders, Topic};
 use crate::windows::links::task_error;
 use crate::{Cluster, ClusterError};
 
@@ -34,8 +34,6 @@ pub(crate) enum RetryResponse {
 impl Topic for RetryRequest {
     type Feature = Cluster;
     const NAME: &'static str = "retries";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = REGIONS_SINCE;
     // A client waits, so the response must not queue behind the pages of a backlog.
     const CHANNEL: PeerChannel = PeerChannel::Exact;
     type Response = RetryResponse;
@@ -71,8 +69,6 @@ impl Topic for RetryRequest {
         )
     }
 }
-
-impl OlderForm for RetryRequest {}
 
 impl FirstDecisions for Cluster {
     fn fetch(&self, node_id: u64, retry: Retry) -> BoxFuture<'_, Result<FirstResponse, String>> {

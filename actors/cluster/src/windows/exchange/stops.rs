@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use verdict_actors::Handle;
 use verdict_actors::windows::peers::{START_HOLD, WindowPeer};
-use verdict_consensus::{FATES_SINCE, Log};
 
 use crate::Cluster;
 use crate::journals::has_windows;
@@ -17,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub async fn announce_stop(cluster: &Cluster, runtime: &Handle) {
     let exchange = &cluster.inner.windows;
     let peers = runtime.windows().window_peers();
-    if cluster.log().command_version() < FATES_SINCE || peers.roster().is_empty() {
+    if peers.roster().is_empty() {
         return;
     }
 
@@ -73,9 +72,7 @@ fn stop_deciding(runtime: &Handle) -> bool {
 
 /// Waits while a running member may still assume that this starting node decides nothing.
 pub(super) async fn hold_start(cluster: &Cluster, runtime: &Handle) {
-    let is_assumed =
-        runtime.windows().starts_quiet() && cluster.log().command_version() >= FATES_SINCE;
-    if !is_assumed || !has_windows(runtime) {
+    if !runtime.windows().starts_quiet() || !has_windows(runtime) {
         return;
     }
 

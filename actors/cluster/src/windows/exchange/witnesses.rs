@@ -8,7 +8,6 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
 use verdict_actors::windows::peers::{OutcomeNames, StopProof};
-use verdict_consensus::{FATES_SINCE, Log};
 use verdict_windows::{Cursor, Origin, Scope};
 
 use super::relay::served_flows;
@@ -40,7 +39,7 @@ pub(crate) enum StopReport {
 pub(super) async fn request_reports(agent: &Agent, node_id: u64) -> Vec<StopReport> {
     let cluster = &agent.cluster;
     let windows = agent.runtime.windows();
-    if cluster.log().command_version() < FATES_SINCE || !windows.has_announced_stop(node_id) {
+    if !windows.has_announced_stop(node_id) {
         return Vec::new();
     }
 

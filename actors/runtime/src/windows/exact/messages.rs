@@ -19,8 +19,7 @@ pub struct Reservation {
     pub is_present: bool,
     /// The windows.
     pub reads: Vec<ExactRead>,
-    /// The hash of the request id. Older programs cannot read it, so it travels beside the reservation.
-    #[serde(skip)]
+    /// The hash of the request id.
     pub request: Option<u128>,
 }
 

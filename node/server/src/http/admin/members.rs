@@ -52,7 +52,7 @@ pub(in crate::http) async fn members(
 
     let status = cluster.log().cluster().ok_or_else(|| Problem::of(Code::NotReady))?;
     let members = cluster.member_summaries(&services.runtime, &status).await;
-    let status = node_status::cluster_status(status);
+    let status = node_status::cluster_status(status, Some(cluster));
     let rotation = cluster.current_rotation();
     json(&api::MembersResponse { cluster: status, rotation, members, machine, health })
 }

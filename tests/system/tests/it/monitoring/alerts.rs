@@ -270,21 +270,6 @@ fn a_pager_gets_only_the_page_and_its_end() {
 }
 
 #[test]
-fn the_end_of_a_page_is_recognised_after_an_older_leader_dropped_the_label() {
-    let pager = Pager::new(Duration::from_secs(60));
-    let may_end_page = |name: &str, status, seconds: i64| {
-        let alert = Alert::new(name, "node/1", Warning, "");
-        let at = TimestampMs(NOW.0 + seconds * 1_000);
-        pager.may_end_page(&Notification { alert, status, at, ..notification() })
-    };
-
-    assert!(may_end_page("voter_down", Resolved, 240));
-    assert!(!may_end_page("voter_down", Resolved, 239));
-    assert!(!may_end_page("voter_down", Firing, 240));
-    assert!(!may_end_page("copy_missing", Resolved, 240));
-}
-
-#[test]
 fn a_storm_of_alerts_is_bounded_and_counted() {
     let mut state = AlertState::default();
     state.register(&["dead"]);
