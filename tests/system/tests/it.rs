@@ -106,6 +106,8 @@ mod pause;
 mod people;
 #[path = "it/process.rs"]
 mod process;
+#[path = "it/protocol.rs"]
+mod protocol;
 #[path = "it/provided_certificates.rs"]
 mod provided_certificates;
 #[path = "it/readme.rs"]
