@@ -45,8 +45,7 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub struct Cluster {
     /// The links between the nodes.
     pub links: Mesh,
-    /// The program of the nodes that start next.
-    program: Mutex<PathBuf>,
+    program: PathBuf,
     /// The places of all nodes so far, and the environment of those that start next.
     layout: Mutex<Layout>,
     folder: PathBuf,
@@ -120,7 +119,7 @@ impl Cluster {
     async fn create(program: &Path, folder: &Path, layout: Layout) -> Result<Self> {
         let cluster = Self {
             links: Mesh::new(layout.seed)?,
-            program: Mutex::new(std::path::absolute(program)?),
+            program: std::path::absolute(program)?,
             layout: Mutex::new(layout),
             folder: folder.to_owned(),
             ports: PortBlock::claim()?,

@@ -201,7 +201,7 @@ impl Node {
         let leader = members.find(|member| member["node_id"] == cluster["leader"]);
         let address = leader.and_then(|leader| leader["attributes"]["http_address"].as_str());
         // Heartbeats prove too little. Other requests have a connection of their own, which the
-        // leader opens again only after a pause. This route uses it, also in every older program.
+        // leader opens again only after a pause. This route uses it.
         let blobs = self.get(address.context("it knows no leader")?, "/v1/admin/blobs")?;
         let mut reached = blobs["nodes"].as_array().into_iter().flatten();
         let is_reached = reached.any(|node| node["node_id"] == cluster["node_id"]);

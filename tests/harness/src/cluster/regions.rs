@@ -1,7 +1,7 @@
 //! The regions of a cluster, and the program and environment of its nodes.
 
 use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
 use anyhow::Result;
@@ -50,15 +50,10 @@ impl Cluster {
         }
     }
 
-    /// Returns the program of the nodes that start next.
+    /// Returns the program of the nodes.
     #[must_use]
     pub fn program(&self) -> PathBuf {
-        self.program.lock().clone()
-    }
-
-    /// Sets the program of the nodes that start next. The path must be absolute.
-    pub fn set_program(&self, program: &Path) {
-        program.clone_into(&mut self.program.lock());
+        self.program.clone()
     }
 
     /// Sets or removes an environment variable of the nodes that start next.

@@ -6,7 +6,6 @@
 //! - `UNDER_TEST_STEPS` names a file whose length is the number of seconds that have passed beyond
 //!   real time. A length changes atomically, so all processes that share the file step together.
 //!   Each line on a node's standard input then wakes its periodic work.
-//! - `UNDER_TEST_VERSION` is an older cluster version, which the program announces as its newest one.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -19,12 +18,6 @@ use verdict_supervision::clock::system_now;
 use verdict_tests::chaos::cluster::CLOCK_FILE;
 
 fn main() -> Result<ExitCode> {
-    if let Some(version) =
-        std::env::var("UNDER_TEST_VERSION").ok().and_then(|text| text.parse().ok())
-    {
-        verdict_cluster::program_version::limit(version);
-    }
-
     if let Some(path) = std::env::var_os("UNDER_TEST_STEPS") {
         follow_steps(File::open(path).context("the file of UNDER_TEST_STEPS cannot be opened")?);
     }

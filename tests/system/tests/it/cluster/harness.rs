@@ -14,19 +14,15 @@ use crate::process::{VERDICT, eventually};
 #[derive(Clone)]
 pub struct Program {
     pub path: PathBuf,
-    /// The older cluster version that the program under test announces, if any.
-    pub version: Option<u16>,
 }
 
 impl Program {
     pub fn current() -> Self {
-        Self { path: VERDICT.into(), version: None }
+        Self { path: VERDICT.into() }
     }
 
     pub fn command(&self) -> Command {
-        let mut command = launcher::command(&self.path);
-        command.envs(self.version.map(|version| ("UNDER_TEST_VERSION", version.to_string())));
-        command
+        launcher::command(&self.path)
     }
 }
 
@@ -39,7 +35,7 @@ pub struct Cluster {
     pub folder: TempDir,
     pub key: String,
     pub agent: ureq::Agent,
-    /// The program of the nodes that start next.
+    /// The program of its nodes.
     pub program: Program,
     /// The ports of its nodes.
     ports: PortBlock,

@@ -186,7 +186,7 @@ fn no_outcome_is_lost_or_counted_twice_when_nodes_die() {
     let decisions =
         std::env::var("EXPERIMENT_DECISIONS").map_or(6_000, |text| text.parse().unwrap());
     let program = std::env::var_os("EXPERIMENT_PROGRAM")
-        .map_or_else(Program::current, |path| Program { path: path.into(), version: None });
+        .map_or_else(Program::current, |path| Program { path: path.into() });
     let cluster = Cluster::up_with(program, 3, &["--empty"]);
     let load = std::sync::Arc::new(Load {
         agent: cluster.agent.clone(),

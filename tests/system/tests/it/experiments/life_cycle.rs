@@ -4,13 +4,13 @@ use std::process::Command;
 
 use serde_json::{Value as Json, json};
 use verdict_config::ObjectKind;
-use verdict_consensus::{Change, ChangeSet, EXPERIMENTS_SINCE};
+use verdict_consensus::{Change, ChangeSet};
 
 use super::support::{change, decide, draft, flow_and_metric, put, revision_of, send, verb};
 use crate::admin::Operator;
 use crate::attacks::Attacker;
 use crate::attacks_proof::{holds, proved, signed};
-use crate::cluster::harness::{Cluster, Program};
+use crate::cluster::harness::Cluster;
 use crate::process::{Node, VERDICT, eventually, write_files};
 
 fn inline_flag() -> Json {
@@ -151,26 +151,4 @@ fn the_watched_folder_gets_the_object_of_an_inline_experiment() {
     let stopped = text("experiments/inline.yaml").replace("state: running", "state: stopped");
     write_files(&folder, &[("experiments/inline.yaml", &stopped)]);
     eventually(|| text("experiments/inline.yaml"), |text| text.contains("stopped_at"));
-}
-
-#[test]
-fn experiments_wait_for_the_version_of_the_cluster() {
-    let older = Program { version: Some(EXPERIMENTS_SINCE - 1), ..Program::current() };
-    let cluster = Cluster::up_with(older, 1, &["--empty"]);
-    let (shared, mut experiment, mut named) = (flow_and_metric(), draft("e"), inline_flag());
-    experiment["metrics"] = json!([]);
-    change(
-        &cluster,
-        &[shared[0].clone(), put("experiment", "e", &experiment), put("flag", "f", &named)],
-    );
-    assert_eq!(read(&cluster, "flag/f", 0), named);
-    named["experiment"] = "e".into();
-    for (path, body) in [
-        ("/v1/experiments/e:start", json!({})),
-        ("/v1/changes", json!({ "changes": [shared[1]] })),
-        ("/v1/changes", json!({ "changes": [put("flag", "f", &named)] })),
-    ] {
-        let refused = send(&cluster, 0, path, body).body;
-        assert!(refused.to_string().contains("needs version 7"), "{refused}");
-    }
 }

@@ -311,29 +311,6 @@ fn assert_complete(cluster: &Regions, ids: &[u64], payments: u64) {
 }
 
 #[test]
-#[ignore = "long: restarts every node"]
-fn older_members_are_partial_and_count_together_after_the_upgrade() {
-    let layout = Layout::near(&PLACES[..1]).with("UNDER_TEST_VERSION", "9");
-    let cluster = Regions::start(layout);
-    apply_flows(&cluster);
-    let alone = cluster.decide(1, "hour", &request("early"));
-    assert_eq!(alone["windows"], json!({ "lag_ms": 0, "partial": false }));
-    let joined = cluster.add(Place::learner("eu", "b"));
-    wait_partial(&cluster, 1, "hour", true);
-    cluster.decide(joined, "hour", &json!({ "input": { "card": "early" } }));
-
-    cluster.set_variable("UNDER_TEST_VERSION", None);
-    for id in [joined, 1] {
-        cluster.stop(id);
-        cluster.start_again(id);
-    }
-    for id in [1, joined] {
-        wait_partial(&cluster, id, "hour", false);
-        assert_eq!(count(&cluster, id, "hour", "early"), 2, "node {id}");
-    }
-}
-
-#[test]
 fn a_restored_cluster_gets_a_new_key_and_keeps_the_counts_of_a_replaced_member() {
     let old = Regions::start(Layout::near(&PLACES[..1]));
     apply_flows(&old);

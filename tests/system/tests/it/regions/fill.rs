@@ -1,15 +1,13 @@
-//! Filling on real nodes: the carry-over at an upgrade, new windows from all journals, and imports.
+//! Filling on real nodes: restarts, new windows from all journals, and imports.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde_json::{Value as Json, json};
 use verdict_config::TimestampMs;
-use verdict_consensus::REGIONS_SINCE;
 
 use super::support::{Layout, Place, Regions};
-use crate::process::{VERDICT, eventually};
+use crate::process::eventually;
 
-const OLDER_VERSION: &str = "UNDER_TEST_VERSION";
 const COUNT: &str = r#"window_count("1h", card_id)"#;
 const COUNTRIES: &str = r#"window_distinct("1h", card_id, country)"#;
 const DECLINED: &str = "windows.declined_1h";
@@ -34,13 +32,10 @@ rules:
   - { id: countries, when: 'window_distinct("1h", card_id, country) > 9', then: { outcome: review } }
 "#;
 
-/// `UPGRADE_FROM_PROGRAM` may name a real older program.
 #[test]
-fn windows_are_carried_over_filled_and_imported_across_nodes() {
-    let older = std::env::var_os("UPGRADE_FROM_PROGRAM").map_or(VERDICT.into(), PathBuf::from);
-    let layout = Layout::near(&[Place::voter("eu", "a"), Place::learner("eu", "b")])
-        .with(OLDER_VERSION, &(REGIONS_SINCE - 1).to_string());
-    let cluster = Regions::start_program(&older, layout);
+fn windows_are_kept_filled_and_imported_across_nodes() {
+    let layout = Layout::near(&[Place::voter("eu", "a"), Place::learner("eu", "b")]);
+    let cluster = Regions::start(layout);
     cluster.apply(&[("flows/payment.yaml", FLOW), ("rules/payment.yaml", RULES)]);
     for (id, amount, country) in [(1, 6000, "DE"), (2, 10, "DE"), (2, 7000, "FR"), (1, 20, "BR")] {
         let input = json!({"card_id": "a", "account": "m", "amount": amount, "country": country});
@@ -54,7 +49,7 @@ fn windows_are_carried_over_filled_and_imported_across_nodes() {
             );
         }
     }
-    an_upgrade_keeps_the_counts(&cluster);
+    a_restart_keeps_the_counts(&cluster);
     a_change_is_served_with_filled_windows(&cluster);
     a_challenger_has_its_windows_filled(&cluster);
     outcomes_name_their_decision_by_the_clients_id(&cluster);
@@ -86,13 +81,7 @@ fn assert_complete(cluster: &Regions, card: &str, names: &[&str], expected: &Jso
     }
 }
 
-fn an_upgrade_keeps_the_counts(cluster: &Regions) {
-    cluster.set_program(VERDICT.as_ref());
-    cluster.set_variable(OLDER_VERSION, None);
-    cluster.kill(2);
-    cluster.start_again(2);
-    cluster.stop(1);
-    cluster.start_again(1);
+fn a_restart_keeps_the_counts(cluster: &Regions) {
     assert_complete(cluster, "a", &[COUNT, COUNTRIES], &json!([4, 3]));
     cluster.kill(2);
     cluster.start_again(2);

@@ -37,18 +37,13 @@ impl Deref for Regions {
 impl Regions {
     /// Starts the nodes, with an empty catalogue.
     pub fn start(layout: Layout) -> Self {
-        Self::start_program(VERDICT.as_ref(), layout)
-    }
-
-    /// Starts nodes of another program.
-    pub fn start_program(program: &Path, layout: Layout) -> Self {
         let (runtime, folder) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
-        let starting = Cluster::start_in(program, folder.path(), layout);
+        let starting = Cluster::start_in(VERDICT.as_ref(), folder.path(), layout);
         Self { cluster: runtime.block_on(starting).unwrap(), runtime, folder }
     }
 
     /// Starts a cluster of one node from a backup.
-    pub fn restore(backup: &std::path::Path) -> Self {
+    pub fn restore(backup: &Path) -> Self {
         let (runtime, folder) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
         let starting = Cluster::restored(VERDICT.as_ref(), folder.path(), backup);
         Self { cluster: runtime.block_on(starting).unwrap(), runtime, folder }

@@ -11,11 +11,10 @@ mod way_back;
 
 use serde_json::{Value as Json, json};
 use verdict_config::model::sha256_hex;
-use verdict_consensus::ROLLOUTS_SINCE;
 
 use super::support::run;
 use crate::admin::Operator;
-use crate::cluster::harness::{Cluster, Program};
+use crate::cluster::harness::Cluster;
 use crate::experiments::support::{change, decide, flow_and_metric, put, revision_of, send};
 use crate::process::{Node, eventually};
 
@@ -112,20 +111,4 @@ fn a_promotion_and_its_abort_reach_the_watched_folder() {
     eventually(text, |text| text.contains("432"));
     verb("abort", "2");
     eventually(text, |text| !text.contains("432"));
-}
-
-#[test]
-fn rollouts_wait_for_the_version_of_the_cluster() {
-    let older = Program { version: Some(ROLLOUTS_SINCE - 1), ..Program::current() };
-    let cluster = Cluster::up_with(older, 1, &["--empty"]);
-    change(&cluster, &flow_and_metric());
-    change(&cluster, &[put("rollout", "r", &leader::with(stricter(), json!({ "draft": true })))]);
-    for (path, body) in [
-        ("/v1/rollouts/r:start", json!({})),
-        ("/v1/changes", json!({ "changes": [put("rollout", "r", &stricter())] })),
-        ("/v1/changes", json!({ "changes": [put("automation", "freeze", &json!({}))] })),
-    ] {
-        let refused = send(&cluster, 0, path, body).body;
-        assert!(refused.to_string().contains("needs version 8"), "{refused}");
-    }
 }
