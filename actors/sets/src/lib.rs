@@ -25,5 +25,5 @@ mod tables;
 
 pub use error::SetError;
 pub use gathering::Journals;
-pub use pages::{OlderPage, Page, PageRequest, TrafficPage};
+pub use pages::{Page, PageRequest};
 pub use sets::{TrainingSets, plan_query};

@@ -7,7 +7,7 @@ use verdict_config::TimestampMs;
 use verdict_config::model::ModelValue;
 use verdict_decisions::record::StoredValue;
 use verdict_journal::Place;
-use verdict_learning::set::{Candidate, Cutoffs, LeftOut, RowContext, SetRow};
+use verdict_learning::set::{Candidate, Cutoffs, LeftOut, SetRow};
 use verdict_rules::window::WindowSpan;
 
 /// A request for one page.
@@ -67,59 +67,6 @@ pub struct Page {
     pub(super) gaps: Gaps,
 }
 
-/// The page of a query with `stage`: the released form, and then the context of each row.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct TrafficPage {
-    page: Page,
-    contexts: Vec<RowContext>,
-}
-
-impl From<Page> for TrafficPage {
-    fn from(page: Page) -> Self {
-        Self { contexts: page.rows.iter().map(|draft| draft.row.context).collect(), page }
-    }
-}
-
-impl From<TrafficPage> for Page {
-    fn from(TrafficPage { mut page, contexts }: TrafficPage) -> Self {
-        for (draft, context) in page.rows.iter_mut().zip(contexts) {
-            draft.row.context = context;
-        }
-        page
-    }
-}
-
-/// The page of a query without `computed`, as programs before cluster version 11 encode it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct OlderPage {
-    rows: Vec<OlderRow>,
-    left_out: BTreeMap<LeftOut, u64>,
-    events: Vec<DecisionEvents>,
-    next: Option<Place>,
-}
-
-type OlderRow = (SetRow, Vec<usize>, Vec<(usize, u128)>);
-
-impl From<Page> for OlderPage {
-    fn from(Page { rows, left_out, events, next, .. }: Page) -> Self {
-        let rows = rows.into_iter().map(|draft| (draft.row, draft.absent, draft.windows));
-        Self { rows: rows.collect(), left_out, events, next }
-    }
-}
-
-impl From<OlderPage> for Page {
-    fn from(OlderPage { rows, left_out, events, next }: OlderPage) -> Self {
-        let draft = |(row, absent, windows)| DraftRow { absent, windows, ..DraftRow::of(row) };
-        Self {
-            rows: rows.into_iter().map(draft).collect(),
-            left_out,
-            events,
-            next,
-            ..Self::default()
-        }
-    }
-}
-
 /// The times at which the journals lack events of windows.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Gaps {
@@ -165,6 +112,7 @@ impl Gaps {
 /// A row with the cells that its record does not have.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct DraftRow {
+    #[serde(with = "with_context")]
     pub row: SetRow,
     /// The columns of fields that the deciding flow did not have.
     pub absent: Vec<usize>,
@@ -174,6 +122,21 @@ pub(super) struct DraftRow {
     /// The node of its journal, which the receiver sets. Rows of tables have none.
     #[serde(skip)]
     pub node: Option<u16>,
+}
+
+/// A row with its context. The row's own encoding lacks it, because stored sets and their hashes do.
+mod with_context {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+    use verdict_learning::set::{RowContext, SetRow};
+
+    pub fn serialize<S: Serializer>(row: &SetRow, serializer: S) -> Result<S::Ok, S::Error> {
+        (row, &row.context).serialize(serializer)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SetRow, D::Error> {
+        let (row, context) = <(SetRow, RowContext)>::deserialize(deserializer)?;
+        Ok(SetRow { context, ..row })
+    }
 }
 
 /// The columns that a row lacks, and the known values that they read.

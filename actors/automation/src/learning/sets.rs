@@ -21,7 +21,7 @@ use verdict_consensus::{Catalogue, LEARNING_SINCE, Log};
 use verdict_experiments::event::TextHash;
 use verdict_journal::JournalId;
 use verdict_learning::set::TrainingSet;
-use verdict_sets::{Journals, OlderPage, Page, PageRequest, SetError, TrafficPage, TrainingSets};
+use verdict_sets::{Journals, Page, PageRequest, SetError, TrainingSets};
 use verdict_supervision::clock;
 
 use crate::handle::{Agent, Incoming};
@@ -167,7 +167,7 @@ impl Members<'_> {
                     let reason = format!("node {node} does not have its outcomes of units yet");
                     return Err(set_error(other, not_ready(&reason)));
                 }
-                SetResponse::OlderPage(_) | SetResponse::Page(_) | SetResponse::TrafficPage(_) => {
+                SetResponse::Page(_) => {
                     return Err(set_error(*node, ClusterError::unexpected_response()));
                 }
             }
@@ -186,9 +186,7 @@ impl Journals for Members<'_> {
     ) -> Result<Page, SetError> {
         let part = self.parts.iter().copied().find(|part| part.key() == key);
         match self.ask(part.unwrap_or(Part::Member(key)), query, Step::Page(request)).await? {
-            SetResponse::OlderPage(page) => Ok(page.into()),
             SetResponse::Page(page) => Ok(page),
-            SetResponse::TrafficPage(page) => Ok(page.into()),
             SetResponse::Prepared { .. } => {
                 Err(set_error(JournalId(key).node(), ClusterError::unexpected_response()))
             }
@@ -226,11 +224,7 @@ pub(crate) enum SetResponse {
     Prepared {
         uncopied: Option<u16>,
     },
-    OlderPage(OlderPage),
-    /// For a query with `computed`, which no node plans before every member knows this variant.
     Page(Page),
-    /// For a query with `stage`, of which the same holds.
-    TrafficPage(TrafficPage),
 }
 
 impl OlderForm for SetRequest {}
@@ -262,19 +256,11 @@ impl Topic for SetRequest {
         check_job(&catalogue, &self.job, from, flow)?;
         Ok(match self.step {
             Step::Page(request) => {
-                let has_contexts = self.query.stage.is_some();
-                let is_older = self.query.computed.is_none();
                 let page = TrainingSets::new(runtime)
                     .read_set_page(self.query, request)
                     .await
                     .map_err(cluster_error)?;
-                if has_contexts {
-                    SetResponse::TrafficPage(page.into())
-                } else if is_older {
-                    SetResponse::OlderPage(page.into())
-                } else {
-                    SetResponse::Page(page)
-                }
+                SetResponse::Page(page)
             }
             Step::Prepare { nodes } => {
                 wait_until_settled(self.query.as_of).await?;

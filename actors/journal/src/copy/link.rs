@@ -56,8 +56,6 @@ pub struct CopyLink {
     progress: LinkProgress,
     /// The files that matched their checksums before their first piece.
     checked: BTreeSet<String>,
-    /// Whether the holder takes the list of dropped segments, by which an heir detects lost ones.
-    sends_dropped: bool,
 }
 
 /// The pieces of a push, and the bytes that it may still take.
@@ -74,16 +72,11 @@ impl Load {
 }
 
 impl CopyLink {
-    /// Begins a link to a copy that the journal continues: see [`Journal::compare`]. A holder of an older
-    /// program refuses `sends_dropped`. Blocking.
+    /// Begins a link to a copy that the journal continues: see [`Journal::compare`]. Blocking.
     ///
     /// # Errors
     /// The disk fails.
-    pub fn new(
-        journal: &Journal,
-        holdings: Holdings,
-        sends_dropped: bool,
-    ) -> Result<Self, JournalError> {
+    pub fn new(journal: &Journal, holdings: Holdings) -> Result<Self, JournalError> {
         journal.check_against(&holdings)?;
         let (core, Holdings { turn, files, key_blocks }) = (journal.core(), holdings);
         // From here on every change is noted, so the comparison may miss it.
@@ -96,7 +89,6 @@ impl CopyLink {
             held: files.into_iter().map(|file| (file.name, file.bytes)).collect(),
             slots: starts.map(|start| start..start + BLOCK_BYTES).collect(),
             tail: core.newest(),
-            sends_dropped,
             ..Self::default()
         })
     }
@@ -214,9 +206,7 @@ impl CopyLink {
         let abandoned = self.parts.extract_if(.., |name, _| !names.contains(name));
         self.surplus.extend(abandoned.map(|(name, _)| name));
         self.missing.clear();
-        if self.sends_dropped {
-            self.queue_small(journal.core(), DROPPED.name.to_owned())?;
-        }
+        self.queue_small(journal.core(), DROPPED.name.to_owned())?;
         for file in listed.into_iter().filter(|file| file.name != UNITS_FILE) {
             if matches!(file.kind, FileKind::Key | FileKind::State) {
                 self.queue_small(journal.core(), file.name)?;

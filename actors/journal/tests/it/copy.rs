@@ -32,7 +32,7 @@ pub fn link(journal: &Journal, folder: &mut CopyFolder) -> Option<CopyLink> {
     let holdings = folder.begin().unwrap();
     let continues = journal.compare(&holdings) == Likeness::Same
         || journal.has_frames(&folder.witnesses().unwrap()).unwrap();
-    continues.then(|| CopyLink::new(journal, holdings, true).unwrap())
+    continues.then(|| CopyLink::new(journal, holdings).unwrap())
 }
 
 async fn next(journal: &Journal, link: &mut CopyLink) -> Push {

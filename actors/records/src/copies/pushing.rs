@@ -268,6 +268,6 @@ async fn begin(agent: &Agent, holder: Holder, journal: &Journal) -> Result<CopyL
         }
     };
     let journal = journal.clone();
-    let link = blocking(move || Ok(CopyLink::new(&journal, holdings, true)?));
+    let link = blocking(move || Ok(CopyLink::new(&journal, holdings)?));
     link.await.map_err(Failure::Here)
 }

@@ -10,9 +10,7 @@ use verdict_config::model::ModelValue;
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::{Change, MemoryLog};
 use verdict_learning::set::TrainingSet;
-use verdict_sets::{
-    Journals, OlderPage, Page, PageRequest, SetError, TrafficPage, TrainingSets, plan_query,
-};
+use verdict_sets::{Journals, Page, PageRequest, SetError, TrainingSets, plan_query};
 
 use crate::models::{TestLoader, model, model_object};
 use crate::support::{Node, decide, now, propose, put, request};
@@ -133,17 +131,11 @@ impl Journals for Nodes<'_> {
         query: &SetQuery,
         request: PageRequest,
     ) -> Result<Page, SetError> {
-        let is_older = query.computed.is_none() && query.stage.is_none();
         let query = serde_json::from_str(&serde_json::to_string(query).unwrap()).unwrap();
         let handle = self.0[usize::try_from(node).unwrap() - 1];
         let page = TrainingSets::new(handle).read_set_page(query, request).await?;
-        let page = if is_older { OlderPage::from(page).into() } else { page };
-        let bytes =
-            bincode::serde::encode_to_vec(TrafficPage::from(page), bincode::config::standard())
-                .unwrap();
-        let (page, _): (TrafficPage, _) =
-            bincode::serde::decode_from_slice(&bytes, bincode::config::standard()).unwrap();
-        Ok(page.into())
+        let bytes = bincode::serde::encode_to_vec(page, bincode::config::standard()).unwrap();
+        Ok(bincode::serde::decode_from_slice(&bytes, bincode::config::standard()).unwrap().0)
     }
 }
 
