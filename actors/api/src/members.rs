@@ -22,6 +22,9 @@ pub struct ClusterStatus {
     pub term: u64,
     /// The cluster's version: the format of its replicated state.
     pub version: u16,
+    /// The protocol of this node. It talks only to members with the same one.
+    #[serde(default)]
+    pub protocol: u16,
     /// Index of the last entry of the log.
     pub last_index: u64,
     /// Index of the last applied entry.

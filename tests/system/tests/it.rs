@@ -132,5 +132,7 @@ mod source_paths;
 mod test_targets;
 #[path = "it/units.rs"]
 mod units;
+#[path = "it/upgrade.rs"]
+mod upgrade;
 #[path = "it/wrong_files.rs"]
 mod wrong_files;

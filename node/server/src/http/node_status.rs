@@ -114,6 +114,7 @@ pub(super) fn cluster_status(
         leader,
         term,
         version,
+        protocol: verdict_consensus::peers::PROTOCOL,
         last_index,
         applied_index,
         committed_durable_index,
