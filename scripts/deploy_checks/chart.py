@@ -23,6 +23,7 @@ EVERYTHING = {
     "backup": {"url": "s3://records/verdict", "existingSecret": "store"},
     "ingress": {"enabled": True, "host": "verdict.example", "tlsSecret": "public"},
     "monitoring": {"enabled": True},
+    "upgrade": {"hooks": "never"},
     "settings": {"inference": {"models_bytes_max": 1 << 32}, "node": {"learning": False}},
 }
 REFUSED = {

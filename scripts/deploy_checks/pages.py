@@ -5,10 +5,11 @@ import json
 import re
 import shlex
 import tomllib
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from .chart import CHART, await_pods, create, get, render, start_kubernetes
-from .common import ROOT, Json, require, run
+from .common import ROOT, Json, require, run, wait
 
 IMAGE = "registry.example/verdict:0.2.0"
 NODES = "app.kubernetes.io/name=verdict"
@@ -23,7 +24,7 @@ def read_block(page: str, heading: str, language: str) -> str:
 def follow(line: str) -> None:
     """Runs a printed command. No pod becomes ready here, so Helm does not wait."""
     chart = shlex.quote(str(CHART))
-    run("sh", "-c", line.replace("scripts/deploy/chart", "CHART").replace("CHART", chart).removesuffix(" --wait"))
+    run("sh", "-c", line.replace("scripts/deploy/chart", "CHART").replace("CHART", chart).replace(" --wait", ""))
 
 
 def set_status(name: str, status: Json) -> None:
@@ -43,9 +44,37 @@ def check_production_values() -> None:
     require(data["secret_key"] != keys["secret_key"], "that bucket has its own credentials")
 
 
+def end_job(name: str, phase: str) -> None:
+    def find_pods() -> Json:
+        pods = get("pods", f"--selector=job-name={name}")["items"]
+        return [pod for pod in pods if pod["status"]["phase"] == "Pending"]
+
+    (pod,) = wait(f"the pod of {name} is admitted", find_pods)
+    require(pod["spec"]["containers"][0]["image"] == IMAGE, f"{name} has the new image")
+    set_status(f"pod/{pod['metadata']['name']}", {"phase": phase})
+
+
+def check_upgrade() -> None:
+    # An operator may give the image by --set. The restore below must keep it.
+    line = read_block("upgrading.md", "Kubernetes", "sh").strip() + " --set image.tag=0.2.0"
+    line = line.replace("--timeout 1h", "--timeout 3m")
+    with ThreadPoolExecutor() as pool:
+        helm = pool.submit(follow, line)
+        end_job("verdict-prepare", "Failed")
+        require(helm.exception(), "a failed check fails the upgrade")
+        require(find_image("statefulset/verdict") != IMAGE, "a failed check replaces no pod")
+
+        helm = pool.submit(follow, line)
+        end_job("verdict-prepare", "Succeeded")
+        end_job("verdict-finish", "Succeeded")
+        helm.result()
+    require(find_image("statefulset/verdict") == IMAGE, "the pods get the new image")
+
+    follow(line)
+    require(not run("helm", "get", "hooks", "verdict").strip(), "an upgrade with the same image runs no Job")
+
+
 def check_disaster() -> None:
-    # An operator may have given the image by --set.
-    follow("helm upgrade verdict CHART --values values.yaml --set image.tag=0.2.0")
     for line in read_block("disaster.md", "Kubernetes", "sh").splitlines():
         if line.startswith("kubectl wait"):
             await_pods("job-name=verdict-recovery", 1)
@@ -88,6 +117,7 @@ def check() -> str:
             if line.startswith(("echo", "helm")):
                 follow(line)
         await_pods(NODES, 3)
+        check_upgrade()
         check_disaster()
         check_growth()
-    return "installed, restored, rolled back and grew the volumes by the printed commands"
+    return "installed, upgraded, restored, rolled back and grew the volumes by the printed commands"

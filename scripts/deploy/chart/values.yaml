@@ -87,6 +87,15 @@ recovery:
   # The id of the backup. If empty, the newest.
   backup: ""
 
+# Jobs around the restarts of an upgrade: checks, a backup and the freeze (docs/internals/deploy/upgrading.md).
+upgrade:
+  # "auto" runs them when the image changes. "always" is for tools that render the chart without the cluster. Or "never".
+  hooks: auto
+  # The URL at which the Jobs reach the nodes. If empty, that of the Service: SERVICE.NAMESPACE.svc.
+  url: ""
+  # With TLS: the file in its Secret with the certificate authority. If empty, the Jobs trust the public ones.
+  ca: ca.crt
+
 service:
   type: ClusterIP
   port: 7700

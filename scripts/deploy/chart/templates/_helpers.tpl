@@ -32,13 +32,18 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ include "verdict.name" . }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end -}}
 
+{{- define "verdict.image" -}}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
+{{- end -}}
+
+{{/* The argument is a list: the chart's context, and the size. */}}
 {{- define "verdict.claim" -}}
 accessModes: [ReadWriteOnce]
-{{- with .Values.storage.className }}
+{{- with (first .).Values.storage.className }}
 storageClassName: {{ . | quote }}
 {{- end }}
 resources:
-  requests: { storage: {{ .Values.storage.size | quote }} }
+  requests: { storage: {{ last . | quote }} }
 {{- end -}}
 
 {{/* One value as TOML. Helm's toToml would write the integers of a values file as floats. */}}

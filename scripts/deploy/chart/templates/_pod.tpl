@@ -1,5 +1,10 @@
-{{/* The fields of a pod that the nodes and the recovery Job share. The list of volumes comes last, so that a caller can add one. */}}
+{{/*
+The fields of a pod that the nodes and the Jobs share. The list of volumes comes last, so that a caller can add one.
+The argument is a list: the chart's context, and the name of the ConfigMap with the settings.
+*/}}
 {{- define "verdict.pod" -}}
+{{- $settings := last . -}}
+{{- with $root := first . -}}
 automountServiceAccountToken: false
 {{- with include "verdict.account" . }}
 serviceAccountName: {{ . | quote }}
@@ -13,13 +18,13 @@ imagePullSecrets:
   {{- end }}
 {{- end }}
 {{- range $field := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
-{{- with get $.Values $field }}
+{{- with get $root.Values $field }}
 {{ $field }}: {{ toJson . }}
 {{- end }}
 {{- end }}
 volumes:
   - name: settings
-    configMap: { name: {{ include "verdict.name" . }} }
+    configMap: { name: {{ $settings }} }
   - name: tmp
     emptyDir: {}
   {{- range $name, $secret := include "verdict.secrets" . | fromYaml }}
@@ -34,6 +39,7 @@ volumes:
   {{- range .Values.extraVolumes }}
   - {{ toJson . }}
   {{- end }}
+{{- end -}}
 {{- end -}}
 
 {{/* The Secrets of a pod, by their folders below /run/verdict. */}}
@@ -63,8 +69,7 @@ valkey-cert: {{ . | quote }}
 {{- define "verdict.container" -}}
 {{- $pod := last . -}}
 {{- with first . -}}
-name: verdict
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}"
+image: {{ include "verdict.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 resources: {{ toJson .Values.resources }}

@@ -13,7 +13,7 @@ metadata:
   annotations:
     # The StatefulSet takes the claim over by its name.
     helm.sh/resource-policy: keep
-spec: {{- include "verdict.claim" $ | nindent 2 }}
+spec: {{- include "verdict.claim" (list $ $.Values.storage.size) | nindent 2 }}
 {{- end }}
 ---
 apiVersion: batch/v1
@@ -33,7 +33,8 @@ spec:
     spec:
       restartPolicy: Never
       containers:
-        - args:
+        - name: verdict
+          args:
             - {{ .command }}
             - --config=/etc/verdict/node.toml
             {{- if eq .command "recover" }}
@@ -42,7 +43,7 @@ spec:
             - {{ .backup | quote }}
             {{- end }}
           {{- include "verdict.container" (list $ (dict "name" "POD" "value" $pod)) | nindent 10 }}
-      {{- include "verdict.pod" $ | nindent 6 }}
+      {{- include "verdict.pod" (list $ (include "verdict.name" $)) | nindent 6 }}
         - name: data
           persistentVolumeClaim: { claimName: data-{{ $pod }} }
 {{- end }}

@@ -18,6 +18,7 @@ spec:
   serviceName: {{ include "verdict.name" . }}-peers
   # No founder is ready before all of them run. Updates still go one pod at a time.
   podManagementPolicy: Parallel
+  # In an upgrade the first new pods have no leader. They become ready without one, so the update goes on.
   minReadySeconds: 10
   selector:
     matchLabels: {{- include "verdict.selector" . | nindent 6 }}
@@ -41,7 +42,8 @@ spec:
             matchLabels: {{- include "verdict.selector" $ | nindent 14 }}
         {{- end }}
       containers:
-        - args: [node, --config, /etc/verdict/node.toml]
+        - name: verdict
+          args: [node, --config, /etc/verdict/node.toml]
           {{- $pod := dict "name" "POD" "valueFrom" (dict "fieldRef" (dict "fieldPath" "metadata.name")) }}
           {{- include "verdict.container" (list . $pod) | nindent 10 }}
           ports:
@@ -64,7 +66,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-      {{- include "verdict.pod" . | nindent 6 }}
+      {{- include "verdict.pod" (list . (include "verdict.name" .)) | nindent 6 }}
   volumeClaimTemplates:
     - metadata: { name: data }
-      spec: {{- include "verdict.claim" . | nindent 8 }}
+      spec: {{- include "verdict.claim" (list . .Values.storage.size) | nindent 8 }}
