@@ -22,7 +22,6 @@ use verdict_config::{
 };
 
 pub use former_fields::FormerFields;
-pub(crate) use former_fields::challenger_flows;
 pub use gaps::{REVISION_STEP, RevisionGap};
 pub use history::{
     ChangeHead, ChangeSummary, HistoryEntry, HistoryError, HistoryPage, HistoryQuery, Version,

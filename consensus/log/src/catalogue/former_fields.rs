@@ -113,7 +113,7 @@ fn raw_columns(flow: &Json) -> Vec<String> {
 }
 
 /// Returns the names and the values of the flows in the value of a rollout.
-pub(crate) fn challenger_flows(rollout: &[u8]) -> Vec<(String, Json)> {
+fn challenger_flows(rollout: &[u8]) -> Vec<(String, Json)> {
     let changes = RolloutDefinition::from_text(rollout).map(|it| it.changes).unwrap_or_default();
     let flows = changes.into_iter().filter(|change| change.kind == ObjectKind::Flow);
     flows.map(|change| (change.name, change.body)).collect()

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use verdict_config::definition::{ROLLOUT_AUTHOR, RolloutAction};
 use verdict_config::{Fault, Faults, ObjectId, ObjectKind};
 
-use super::model_features;
 use crate::catalogue::{Catalogue, Object, reference_index};
 use crate::command::Change;
 use crate::experiments::{self, Replaced};
@@ -61,8 +60,6 @@ fn try_promotion(catalogue: &Catalogue, rollout: &Rollout, replaced: Replaced<'_
         };
         faults.extend(found.into_iter().map(describe));
     }
-    faults.extend(model_features::check(&next, &touched));
-    faults.extend(super::duration_spellings::check(&next, &touched));
     let promotion = Replaced { touched: &touched, before: &before, ..replaced };
     faults.extend(experiments::check_rules(&next, promotion));
     faults
