@@ -8,8 +8,7 @@ use verdict_config::model::ModelManifest;
 
 use crate::set::SetRow;
 
-/// The keys among the manifest's metrics. Every program keeps this map, but an older one would drop
-/// a new field. Milliseconds are exact in an `f64`.
+/// The keys among the manifest's metrics. Milliseconds are exact in an `f64`.
 const KEYS: [&str; 3] = ["learnt_before_ms", "decisions_until_ms", "labels_until_ms"];
 
 /// The extent of a job's set, and of its training part.

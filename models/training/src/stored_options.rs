@@ -1,7 +1,6 @@
 //! The options of `verdict train` that a model stores, so that a learning job can repeat them.
 //!
-//! They are numbers among the manifest's metrics. Every program keeps that map, but an older one
-//! would drop a new field. Only the options that somebody gave are stored.
+//! They are numbers among the manifest's metrics. Only the options that somebody gave are stored.
 
 use verdict_config::model::{ColumnKind, ModelManifest};
 

@@ -63,8 +63,7 @@ pub struct EncoderOptions {
     pub has_golden_rows: bool,
 }
 
-/// The content of `encoder.json`. Unused choices are left out, so that older nodes read the file. Those
-/// nodes refuse a file with a choice that they would not apply.
+/// The content of `encoder.json`. Unused choices are left out, so that a stored model keeps its hash.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {

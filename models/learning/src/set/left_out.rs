@@ -23,7 +23,6 @@ pub enum LeftOut {
     OlderOfUnit,
     ColdWindow,
     /// No reason, but a further count in a page: the declines that have a row by their chargeback.
-    /// Nodes send it from version 13 of the cluster on.
     UnenforcedDecline,
     NotSampled,
     AccuracySample,

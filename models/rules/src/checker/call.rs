@@ -59,7 +59,7 @@ const FUNCTIONS: [&str; 43] = [
 impl Checker<'_, '_> {
     pub(super) fn call(&mut self, node: &Node, name: &str, arguments: &[Node]) -> Option<Typed> {
         if let Some(math) = math::find(name, arguments.len()) {
-            return self.math(node, math, arguments);
+            return self.math(math, arguments);
         }
         match (name, arguments) {
             ("has", [fact]) => self.has(node, fact),

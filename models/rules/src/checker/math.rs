@@ -18,7 +18,7 @@ pub(super) fn find(name: &str, arguments: usize) -> Option<Math> {
 }
 
 impl Checker<'_, '_> {
-    pub(super) fn math(&mut self, node: &Node, math: Math, arguments: &[Node]) -> Option<Typed> {
+    pub(super) fn math(&mut self, math: Math, arguments: &[Node]) -> Option<Typed> {
         if matches!(math, Math::Log | Math::DistanceKm) {
             let mut float = |argument| match self.convert(argument, Type::Float)? {
                 Typed::Term(term, _) => Some(term),

@@ -60,8 +60,8 @@ impl Snapshot {
         }
     }
 
-    /// Returns the own parts in the form of a single node, which programs before cluster version 10
-    /// read. Marks of evictions become series without events, which such a program ignores.
+    /// Returns the own parts in the form of a single node without a window key. Marks of evictions
+    /// become series without events.
     ///
     /// # Errors
     /// The snapshot cannot be decoded, which is a bug.

@@ -18,8 +18,7 @@ use super::ledger::WindowId;
 /// The time for a flow whose records are older than this bookkeeping. Its windows are never young.
 pub(super) const LONG_AGO_MS: i64 = i64::MIN;
 
-/// Returns the id under which a coverage has a flow's time. Older programs take it for a window
-/// that they do not count.
+/// Returns the id under which a coverage has a flow's time.
 pub(super) fn coverage_id(flow: &str) -> WindowId {
     content_hash(format!("first event of {flow}").as_bytes()) as WindowId
 }
