@@ -28,7 +28,6 @@ pub const TABLES: Tables<Automation> = Tables {
         row::<learning::jobs::JobRequest>(),
         row::<learning::sets::SetRequest>(),
         row::<monitoring::MonitoringRequest>(),
-        row::<monitoring::WithLedger>(),
         row::<rollouts::evidence::EvidenceRequest>(),
         row::<rollouts::trips::ControllerRequest>(),
         row::<rollouts::unit_outcomes::UnitOutcomesRequest>(),

@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
 use verdict_actors::monitoring::monitor::Monitor;
 use verdict_cluster::ClusterError;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::definition::{ProfileSource, ProfileValue};
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
-use verdict_consensus::{FATES_SINCE, Log, ROLLOUTS_SINCE};
+use verdict_consensus::Log;
 use verdict_monitoring::report::{FlowMonitoring, ModelMonitoring, MonitoringOverview};
-use verdict_monitoring::{Gathered, Ledger, Query, ReportScope, ReportedModel, Subject, Summary};
+use verdict_monitoring::{Gathered, Query, ReportScope, ReportedModel, Subject, Summary};
 use verdict_supervision::clock;
 use verdict_supervision::spawn;
 
@@ -32,13 +32,9 @@ pub(crate) enum MonitoringRequest {
     Summary { query: Query, revision: u64 },
 }
 
-impl OlderForm for MonitoringRequest {}
-
 impl Topic for MonitoringRequest {
     type Feature = Automation;
     const NAME: &'static str = "monitoring";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = ROLLOUTS_SINCE;
     type Response = Summary;
 
     fn senders(&self) -> Senders {
@@ -47,30 +43,6 @@ impl Topic for MonitoringRequest {
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Summary, ClusterError> {
         self.summarise(incoming.runtime).await
-    }
-}
-
-/// The same requests, whose response also has the ledger of positive labels.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct WithLedger(MonitoringRequest);
-
-impl OlderForm for WithLedger {}
-
-impl Topic for WithLedger {
-    type Feature = Automation;
-    const NAME: &'static str = MonitoringRequest::NAME;
-    const VERSION: u16 = 2;
-    const SINCE: u16 = FATES_SINCE;
-    type Response = (Summary, Ledger);
-
-    fn senders(&self) -> Senders {
-        self.0.senders()
-    }
-
-    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
-        let mut summary = self.0.summarise(incoming.runtime).await?;
-        let ledger = std::mem::take(summary.ledger_mut());
-        Ok((summary, ledger))
     }
 }
 
@@ -112,20 +84,6 @@ async fn find_model(runtime: &Handle, name: &str) -> Result<Arc<ReportedModel>, 
 }
 
 impl Automation {
-    async fn summary_of(
-        &self,
-        node_id: u64,
-        request: &MonitoringRequest,
-    ) -> Result<Summary, ClusterError> {
-        if self.log().command_version() < FATES_SINCE {
-            return self.request(node_id, request).await;
-        }
-
-        let (mut summary, ledger) = self.request(node_id, &WithLedger(request.clone())).await?;
-        *summary.ledger_mut() = ledger;
-        Ok(summary)
-    }
-
     /// Asks every member at once, and evaluates the merged summaries on a blocking thread.
     async fn gather_monitoring<T: Send + 'static>(
         &self,
@@ -141,8 +99,7 @@ impl Automation {
             let response = if node_id == self.node_id() {
                 request.clone().summarise(runtime).await
             } else {
-                let response =
-                    tokio::time::timeout(MEMBER_TIMEOUT, self.summary_of(node_id, request));
+                let response = tokio::time::timeout(MEMBER_TIMEOUT, self.request(node_id, request));
                 response
                     .await
                     .unwrap_or_else(|_| Err(ClusterError::refused("it did not respond in time")))

@@ -36,7 +36,7 @@ pub use plan::plan;
 pub(crate) use plan::{plan_deletions, reach};
 pub use rules::SILENT_MEMBER_REQUEST;
 pub use rules::is_timely;
-pub(crate) use rules::{Commit, check_freeze, check_version};
+pub(crate) use rules::{Commit, check_freeze};
 pub use start::{begin, check_plan, label_delay};
 pub use verb::RolloutChange;
 

@@ -62,6 +62,7 @@ pub struct Gathered {
     first_at: Option<TimestampMs>,
     sums: Sums,
     usages: Vec<Usage>,
+    ledger: Ledger,
 }
 
 impl Gathered {
@@ -74,6 +75,7 @@ impl Gathered {
         let (from, until, window_ms) = (query.from, query.until, settings.window_ms);
         let mut coverage = MonitoringCoverage { from, until, window_ms, ..Default::default() };
         let (mut sums, mut usages, mut first_at) = (Sums::default(), Vec::new(), None);
+        let mut ledger = Ledger::default();
         for (node, response) in responses {
             match response.and_then(Summary::check_size) {
                 Ok(summary) if !query.scope.has_region(summary.region.as_deref()) => {}
@@ -89,6 +91,7 @@ impl Gathered {
                     first_at = first_at.into_iter().chain(summary.first_at).min();
                     sums.merge(&summary.sums);
                     usages.push(summary.usage);
+                    ledger.merge(&summary.ledger);
                 }
                 Err(reason) => {
                     coverage.missing_nodes.push(node);
@@ -115,7 +118,7 @@ impl Gathered {
         if sums.drift.rejected > 0 {
             coverage.dropped.insert("drift_unfit".to_owned(), sums.drift.rejected);
         }
-        Self { query, settings: settings.clone(), coverage, first_at, sums, usages }
+        Self { query, settings: settings.clone(), coverage, first_at, sums, usages, ledger }
     }
 
     /// Returns the time from `from`, or from the first request, until the report.
@@ -197,10 +200,8 @@ impl Gathered {
         let mut health = ModelHealth::of_spans(report, model.classes.len(), &spans, unlabelled);
 
         if let Some(auc) = report.baseline.and_then(|baseline| baseline.auc) {
-            let mut ledger = Ledger::default();
-            self.usages.iter().for_each(|usage| ledger.merge(&usage.ledger));
             let Query { until, window_ms, .. } = self.query;
-            health.losses.extend(ledger.loss(&model.key, auc, until, window_ms));
+            health.losses.extend(self.ledger.loss(&model.key, auc, until, window_ms));
         }
         health
     }

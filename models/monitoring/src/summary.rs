@@ -128,6 +128,7 @@ pub struct Summary {
     pub(crate) first_at: Option<TimestampMs>,
     pub(crate) sums: Sums,
     pub(crate) usage: Usage,
+    pub(crate) ledger: Ledger,
 }
 
 impl Summary {
@@ -138,6 +139,7 @@ impl Summary {
             region: region.map(Name::from),
             window_ms: windows.window_ms,
             usage: select_usage(query, usage),
+            ledger: select_ledger(query, &usage.ledger),
             ..Self::default()
         };
         let from = window_start(query.from, windows.window_ms);
@@ -160,11 +162,6 @@ impl Summary {
         let span_ms = now.0.saturating_sub(self.first_at?.0).max(HOUR_MS);
         let is_known = requests >= REQUESTS_MIN || span_ms >= DAY_MS;
         is_known.then(|| requests as f64 * DAY_MS as f64 / span_ms as f64)
-    }
-
-    /// Returns the ledger, which the encoded form of a summary lacks.
-    pub const fn ledger_mut(&mut self) -> &mut Ledger {
-        &mut self.usage.ledger
     }
 
     /// Refuses a summary whose report would be much larger than the summary itself.
@@ -258,10 +255,14 @@ fn select_usage(Query { subject, scope, .. }: &Query, usage: &Usage) -> Usage {
         models: select(&usage.models, |(model, flow)| {
             scope.has_flow(flow) && matches!(subject, Subject::Model(wanted, _) if wanted == model)
         }),
-        ledger: match subject {
-            Subject::Model(model, _) if scope.flows.is_none() => usage.ledger.of_model(model),
-            _ => Ledger::default(),
-        },
+        ledger: Ledger::default(),
+    }
+}
+
+fn select_ledger(Query { subject, scope, .. }: &Query, ledger: &Ledger) -> Ledger {
+    match subject {
+        Subject::Model(model, _) if scope.flows.is_none() => ledger.of_model(model),
+        _ => Ledger::default(),
     }
 }
 

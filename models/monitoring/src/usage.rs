@@ -50,8 +50,7 @@ pub struct Usage {
     pub(crate) flags: BTreeMap<Name, Use>,
     /// By version and flow.
     pub(crate) models: BTreeMap<(ModelKey, Name), ModelUse>,
-    /// The positive labels of the models. Files and messages have it apart, because older programs
-    /// read the other fields.
+    /// The positive labels of the models. They are stored in a file of their own.
     #[serde(skip)]
     pub ledger: Ledger,
 }

@@ -157,11 +157,9 @@ pub fn check_node(client: &mut dyn Client) -> Report {
     check_status(&status, &mut report);
     duties::check_duties(&status.runtime.tree, &mut report);
     let asked_at = now();
-    // An older program rejects the parameter.
     let members =
         call_route(client, MEMBERS.call(&MembersParameters { machine: Some(true), health: None }))
             .and_then(|reply| reply.read())
-            .or_else(|_| client.call(&Request::Members {})?.read())
             .ok();
     if let Some(machine) = members.as_ref().and_then(|members| members.machine.as_ref()) {
         // The node has read its clock at some time during the request.

@@ -11,7 +11,6 @@ use tokio::time::Instant;
 use verdict_actors::{CopyProgress, Handle, RuntimeError};
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_cluster::reading::Part;
-use verdict_consensus::{Log, ROLLOUTS_SINCE};
 use verdict_experiments::event::TextHash;
 use verdict_journal::JournalId;
 
@@ -48,7 +47,7 @@ impl Duty for CopyOutcomes {
         let Agent { cluster, runtime, .. } = agent;
         self.report_retention(agent);
         let names = runtime.rollouts().label_outcome_names();
-        if names.is_empty() || cluster.log().command_version() < ROLLOUTS_SINCE {
+        if names.is_empty() {
             return Ok(Next::Change);
         }
 

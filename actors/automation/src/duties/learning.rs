@@ -20,7 +20,7 @@ use verdict_consensus::learning::{
     Step, champion, next_step, plan_clean_up, read_definitions, read_jobs,
 };
 use verdict_consensus::rollouts::is_frozen;
-use verdict_consensus::{Author, Catalogue, Change, ChangeSet, LEARNING_SINCE, Log};
+use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log};
 use verdict_supervision::clock;
 
 use crate::handle::{Agent, Leader};
@@ -75,7 +75,7 @@ impl LeaderDuty for ControlJobs {
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let (log, catalogue) = (leader.cluster.log(), Arc::clone(&leader.catalogue));
         let next = Ok(Next::After(leader.cluster.jobs.interval));
-        if log.command_version() < LEARNING_SINCE || !log.trusts_clock() {
+        if !log.trusts_clock() {
             return next;
         }
         let kinds = [ObjectKind::Learning, ObjectKind::LearningJob, ObjectKind::Validation];

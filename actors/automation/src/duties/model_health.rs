@@ -12,11 +12,10 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, report_failed_step};
 use verdict_config::ObjectKind;
 use verdict_config::definition::TriggerDefinition;
-use verdict_consensus::{FATES_SINCE, Log, ROLLOUTS_SINCE, rollouts};
+use verdict_consensus::{Log, rollouts};
 use verdict_experiment_runs::results::GatheredRun;
 use verdict_experiments::result::RecommendedAction;
 use verdict_monitoring::ReportScope;
-use verdict_monitoring::report::LossMeasure;
 use verdict_monitoring::triggers::{Situation, TriggerState};
 use verdict_time::CalendarInstant;
 
@@ -30,8 +29,6 @@ const POLLED_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// The interval while a model cannot be judged, so that one failure does not look like a lasting one.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 const REVISION_TIMEOUT: Duration = Duration::from_secs(5);
-/// The first cluster version in which every node can read a stored loss of average precision.
-const AVERAGE_PRECISION_SINCE: u16 = 11;
 
 /// Judges each model that an object refers to, or that has a `trigger` object.
 pub(crate) struct JudgeModels {
@@ -56,7 +53,7 @@ impl LeaderDuty for JudgeModels {
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let (log, catalogue) = (leader.cluster.log(), &leader.catalogue);
-        if log.command_version() < ROLLOUTS_SINCE || !log.trusts_clock() {
+        if !log.trusts_clock() {
             return Ok(Next::Period);
         }
         let window = Duration::from_millis(self.runtime.monitor().settings().window_ms);
@@ -129,15 +126,8 @@ impl JudgeModels {
         known: &[Alert],
     ) -> Result<Vec<Alert>, ClusterError> {
         let (log, name) = (leader.cluster.log(), format!("{PREFIX}{model}"));
-        let mut report =
-            leader.cluster.monitor_model(&self.runtime, model, &ReportScope::default()).await?;
-        if log.command_version() < AVERAGE_PRECISION_SINCE {
-            report.health.losses.retain(|loss| loss.measure != LossMeasure::AveragePrecision);
-        }
-        if log.command_version() < FATES_SINCE {
-            report.health.losses.retain(|loss| loss.measure != LossMeasure::ExplainedPositives);
-        }
-        let report = &report;
+        let report =
+            &leader.cluster.monitor_model(&self.runtime, model, &ReportScope::default()).await?;
         let stored = log.checkpoints().get(&name).cloned();
         // The name can also be that of an alias for another model.
         if report.model != model

@@ -27,7 +27,7 @@ use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, report_failed_step, wa
 use verdict_config::definition::RolloutDefinition;
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::rollouts::{Rollout, begin, is_frozen, is_timely, read};
-use verdict_consensus::{Catalogue, Log, ROLLOUTS_SINCE};
+use verdict_consensus::{Catalogue, Log};
 use verdict_supervision::clock;
 
 use crate::Automation;
@@ -68,9 +68,6 @@ impl LeaderDuty for ControlRollouts {
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
-        if leader.cluster.log().command_version() < ROLLOUTS_SINCE {
-            return Ok(Next::Period);
-        }
         let context = Context {
             cluster: leader.cluster.clone(),
             runtime: self.runtime.clone(),

@@ -2,8 +2,8 @@
 
 use verdict_config::definition::{FlowDefinition, INPUTS_CHECK, LearningJob, SetQuery};
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
+use verdict_consensus::Catalogue;
 use verdict_consensus::learning::{manifest_name, read_lineage};
-use verdict_consensus::{Catalogue, FATES_SINCE};
 use verdict_learning::set::TrainingSet;
 use verdict_learning::{Task, choose_limits};
 
@@ -16,10 +16,9 @@ pub fn task(catalogue: &Catalogue, job: &LearningJob, query: &SetQuery) -> Task 
     let flow = object.and_then(|object| object.parse::<FlowDefinition>().ok());
 
     let original = job.rebuild.as_ref().and_then(|hash| read_lineage(catalogue, hash));
-    let finds_bad_data = match &original {
-        Some(original) => original.report.checks.iter().any(|check| check.name == INPUTS_CHECK),
-        None => catalogue.version() >= FATES_SINCE,
-    };
+    let finds_bad_data = original.as_ref().is_none_or(|original| {
+        original.report.checks.iter().any(|check| check.name == INPUTS_CHECK)
+    });
     let (name, number) = match original {
         Some(original) => (original.name, original.number),
         None => (manifest_name(catalogue, job), job.number),

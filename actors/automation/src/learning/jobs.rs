@@ -9,12 +9,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use verdict_api::{JobList, JobReport, JobSummary, LearningModel};
 use verdict_cluster::ClusterError;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
-use verdict_config::definition::{DataPlan, JobPhase, LearningDefinition, LearningJob};
+use verdict_cluster::topic::{Senders, Topic};
+use verdict_config::definition::{JobPhase, LearningDefinition, LearningJob};
 use verdict_config::{Code, Fault};
+use verdict_consensus::Catalogue;
 use verdict_consensus::learning::{champion, read_definitions, read_job, read_jobs, used_today};
 use verdict_consensus::rollouts::is_frozen;
-use verdict_consensus::{Catalogue, LEARNING_SINCE};
 
 use crate::Automation;
 use crate::handle::Incoming;
@@ -39,8 +39,6 @@ pub(crate) struct JobResponse(#[serde(with = "verdict_cluster::wire::as_json")] 
 impl Topic for JobRequest {
     type Feature = Automation;
     const NAME: &'static str = "jobs";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = LEARNING_SINCE;
     type Response = JobResponse;
 
     fn senders(&self) -> Senders {
@@ -51,8 +49,6 @@ impl Topic for JobRequest {
         Ok(JobResponse(incoming.cluster.jobs.read()))
     }
 }
-
-impl OlderForm for JobRequest {}
 
 impl NodeWork {
     /// Returns the work, if it is the present attempt of a job.
@@ -86,7 +82,7 @@ impl Automation {
         catalogue: &Catalogue,
         id: &str,
     ) -> Result<JobReport, ClusterError> {
-        let mut job = read_job(catalogue, id).ok_or_else(|| {
+        let job = read_job(catalogue, id).ok_or_else(|| {
             let detail = format!("There is no job {id:?}: GET /v1/learning/jobs lists them.");
             ClusterError::new(Code::ObjectNotFound, detail, false)
         })?;
@@ -95,19 +91,8 @@ impl Automation {
             None => None,
         };
 
-        job.definition.gates.gain_min.get_or_insert(0.0);
-        add_released_defaults(&mut job.definition.data);
-        if let Some(result) = &mut job.result {
-            add_released_defaults(&mut result.manifest.query.data);
-        }
         Ok(JobReport { summary: JobSummary::from(&job), progress: work.map(|it| it.progress), job })
     }
-}
-
-/// Fills the fields that clients of earlier releases read in every response.
-pub(super) fn add_released_defaults(data: &mut DataPlan) {
-    data.recent_rows.get_or_insert(data.rows_max.min(verdict_learning::RECENT_ROWS as u64));
-    data.replay.get_or_insert(verdict_learning::REPLAY_SHARE);
 }
 
 /// Lists the learning objects and their jobs.

@@ -53,7 +53,7 @@ pub async fn of_unit(
     unit: &str,
 ) -> Result<LineageReport, ClusterError> {
     let unit = TrainingSets::new(runtime).unit_hash(unit).ok_or_else(|| {
-        let detail = "The cluster has no key for units yet: upgrade every node first.";
+        let detail = "The cluster has no key for units yet: try again once it has a leader.";
         ClusterError::new(Code::JobState, detail, true)
     })?;
     let reading = Arc::clone(&catalogue);
@@ -116,9 +116,7 @@ fn describe(catalogue: &Catalogue, content_hash: String) -> VersionOrigin {
     VersionOrigin { content_hash, validation, overdue, ..origin }
 }
 
-fn of_job(catalogue: &Catalogue, mut lineage: Lineage) -> VersionOrigin {
-    super::jobs::add_released_defaults(&mut lineage.manifest.query.data);
-
+fn of_job(catalogue: &Catalogue, lineage: Lineage) -> VersionOrigin {
     let id = LearningJob::id_of(&lineage.definition.learning, lineage.number);
     VersionOrigin {
         name: Some(lineage.definition.learning),

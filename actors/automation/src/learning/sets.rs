@@ -13,11 +13,11 @@ use serde::{Deserialize, Serialize};
 use verdict_actors::placement::regions_of_flow;
 use verdict_cluster::ClusterError;
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::definition::{JobPhase, LearningDefinition, LearningJob, SetQuery};
 use verdict_config::model::ModelManifest;
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName, TimestampMs};
-use verdict_consensus::{Catalogue, LEARNING_SINCE, Log};
+use verdict_consensus::{Catalogue, Log};
 use verdict_experiments::event::TextHash;
 use verdict_journal::JournalId;
 use verdict_learning::set::TrainingSet;
@@ -227,13 +227,9 @@ pub(crate) enum SetResponse {
     Page(Page),
 }
 
-impl OlderForm for SetRequest {}
-
 impl Topic for SetRequest {
     type Feature = crate::Automation;
     const NAME: &'static str = "sets";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = LEARNING_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = SetResponse;
 

@@ -3,7 +3,6 @@
 //! A member's word counts for its own decisions only. Its id, role and region come from the log, and
 //! its reply is bounded before it is parsed.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -12,13 +11,10 @@ use verdict_actors::Handle;
 use verdict_actors::placement::PlacedMember;
 use verdict_actors::rollouts::tallies::{NodeTally, Recount};
 use verdict_cluster::ClusterError;
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_compiler::rollouts::health::{OverlayStatus, TripCause};
-use verdict_config::Code;
 use verdict_config::definition::RolloutState;
-use verdict_consensus::{LEARNING_SINCE, ROLLOUTS_SINCE};
-use verdict_experiments::event::TextHash;
-use verdict_journal::{Cursor, JournalRole, Place, Sender, UnitOutcome, UnitOutcomePage};
+use verdict_journal::Place;
 use verdict_rollouts::evidence::{NodeEvidence, OpenBreaker, Tally};
 use verdict_rollouts::proof::{POSITION_BYTES_MAX, Proof};
 
@@ -68,43 +64,12 @@ pub(crate) enum EvidenceRequest {
         proof: Box<Proof>,
         from: Place,
     },
-    /// The form of the topic `unit_outcomes` for programs that keep a place and no cursor.
-    UnitOutcomes {
-        from: Place,
-        names: BTreeSet<TextHash>,
-    },
-    /// The same with the senders, from [`LEARNING_SINCE`] on.
-    SentUnitOutcomes {
-        from: Place,
-        names: BTreeSet<TextHash>,
-    },
 }
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum EvidenceResponse {
     Tally(Box<Reply>),
     Recount(Option<Recount>),
-    UnitOutcomes(PlacedPage),
-    SentUnitOutcomes(PlacedPage, Vec<Sender>),
-}
-
-/// A page of outcomes for programs that keep a place and no cursor.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct PlacedPage {
-    outcomes: Vec<UnitOutcome>,
-    next: Place,
-    is_end: bool,
-}
-
-impl PlacedPage {
-    fn of(page: UnitOutcomePage) -> Self {
-        Self { outcomes: page.outcomes, next: page.next.to_place(), is_end: page.is_end }
-    }
-
-    pub(super) fn into_page(self, senders: Vec<Sender>) -> UnitOutcomePage {
-        let Self { outcomes, next, is_end } = self;
-        UnitOutcomePage { outcomes, next: Cursor::at(next), is_end, senders }
-    }
 }
 
 /// A report as its node sends it.
@@ -118,14 +83,9 @@ pub(crate) struct Reply {
     overlay: Option<OverlayStatus>,
 }
 
-impl OlderForm for EvidenceRequest {}
-
 impl Topic for EvidenceRequest {
     type Feature = Automation;
     const NAME: &'static str = "evidence";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = ROLLOUTS_SINCE;
-    const FOR_ANY_JOURNAL: bool = true;
     type Response = EvidenceResponse;
 
     fn senders(&self) -> Senders {
@@ -134,16 +94,6 @@ impl Topic for EvidenceRequest {
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
         let runtime = incoming.runtime;
-        if let Self::UnitOutcomes { names, .. } | Self::SentUnitOutcomes { names, .. } = &self {
-            runtime.regions().check_outcome_receiver(names, incoming.from)?;
-        }
-        if matches!(self, Self::Tally { .. } | Self::Recount { .. })
-            && runtime.journals().current().role() != JournalRole::Own
-        {
-            return Err(ClusterError::refused(
-                "a member gives the evidence of all its journals at once",
-            ));
-        }
         Ok(match self {
             Self::Tally { key, run, first_epoch, last_epoch } => {
                 let NodeTally { tally, position, incomplete, warnings } =
@@ -158,25 +108,11 @@ impl Topic for EvidenceRequest {
                 }))
             }
             // A node that has missed an erasure must not read the unit's outcomes.
-            _ if !incoming.cluster.may_read() => {
+            Self::Recount { .. } if !incoming.cluster.may_read() => {
                 return Err(ClusterError::refused("the node is still starting: try again"));
             }
             Self::Recount { proof, from } => {
                 EvidenceResponse::Recount(runtime.rollouts().recount(*proof, from).await?)
-            }
-            Self::UnitOutcomes { from, names } => {
-                let page = runtime.rollouts().unit_outcomes(Cursor::at(from), names).await?;
-                // A copy without its sender would escape every quarantine.
-                if page.senders.iter().any(|sender| *sender != Sender::default()) {
-                    let detail = format!("ask again at version {LEARNING_SINCE} of the cluster");
-                    return Err(ClusterError::new(Code::PeerTopicUnknown, detail, true));
-                }
-                EvidenceResponse::UnitOutcomes(PlacedPage::of(page))
-            }
-            Self::SentUnitOutcomes { from, names } => {
-                let mut page = runtime.rollouts().unit_outcomes(Cursor::at(from), names).await?;
-                let senders = std::mem::take(&mut page.senders);
-                EvidenceResponse::SentUnitOutcomes(PlacedPage::of(page), senders)
             }
         })
     }
@@ -286,12 +222,12 @@ impl Automation {
         let request = EvidenceRequest::Recount { proof: Box::new(proof), from };
         match self.ask_evidence(runtime, node_id, request).await? {
             EvidenceResponse::Recount(page) => Ok(page),
-            _ => Err(ClusterError::unexpected_response()),
+            EvidenceResponse::Tally(_) => Err(ClusterError::unexpected_response()),
         }
     }
 
     /// Sends a request to a member, which may be this node.
-    pub(crate) async fn ask_evidence(
+    async fn ask_evidence(
         &self,
         runtime: &Handle,
         node_id: u64,

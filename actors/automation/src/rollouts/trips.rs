@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
-use verdict_consensus::{Log, ROLLOUTS_SINCE};
+use verdict_cluster::topic::{Senders, Topic};
+use verdict_consensus::Log;
 
 use crate::Automation;
 use crate::handle::{Agent, Incoming};
@@ -24,8 +24,6 @@ pub(crate) enum ControllerRequest {
 impl Topic for ControllerRequest {
     type Feature = Automation;
     const NAME: &'static str = "controller";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = ROLLOUTS_SINCE;
     type Response = ();
 
     fn senders(&self) -> Senders {
@@ -37,8 +35,6 @@ impl Topic for ControllerRequest {
         Ok(())
     }
 }
-
-impl OlderForm for ControllerRequest {}
 
 fn count_notice(cluster: &Automation, node_id: u64) {
     cluster.trip_notices.send_modify(|counts| *counts.entry(node_id).or_default() += 1);

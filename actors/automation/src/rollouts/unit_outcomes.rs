@@ -11,13 +11,10 @@ use verdict_actors::Handle;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::report_failed_step;
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_cluster::topic::{OlderForm, Senders, Topic};
-use verdict_config::Code;
-use verdict_consensus::{APPLICATIONS_SINCE, LEARNING_SINCE, Log};
+use verdict_cluster::topic::{Senders, Topic};
 use verdict_experiments::event::TextHash;
 use verdict_journal::{Cursor, PAGE_ROWS_MAX, UnitOutcomePage};
 
-use super::evidence::{EvidenceRequest, EvidenceResponse};
 use crate::Automation;
 use crate::handle::Incoming;
 
@@ -31,14 +28,9 @@ pub(crate) enum UnitOutcomesRequest {
     Page { from: Cursor, names: BTreeSet<TextHash> },
 }
 
-impl OlderForm for UnitOutcomesRequest {}
-
 impl Topic for UnitOutcomesRequest {
     type Feature = Automation;
     const NAME: &'static str = "unit_outcomes";
-    const VERSION: u16 = 1;
-    /// Release 38e8aa1b has this version without the topic, so the sender handles a rejection.
-    const SINCE: u16 = APPLICATIONS_SINCE;
     const FOR_ANY_JOURNAL: bool = true;
     type Response = UnitOutcomePage;
 
@@ -69,8 +61,12 @@ impl Automation {
         mut from: Cursor,
         names: &BTreeSet<TextHash>,
     ) -> (Cursor, bool) {
+        // `runtime` may read an inherited journal, and this member's part is its own one.
+        let own = runtime.journals().open_own();
+
         for _ in 0..COPIED_PAGES_MAX {
-            let fetching = self.fetch_unit_outcomes(runtime, part, from, names);
+            let request = UnitOutcomesRequest::Page { from, names: names.clone() };
+            let fetching = self.ask_part(&own, part, request);
             let Ok(fetched) = tokio::time::timeout(PAGE_TIMEOUT, fetching).await else { break };
             let page = match fetched {
                 Ok(page) => page,
@@ -101,40 +97,5 @@ impl Automation {
 
         metrics::counter!("verdict_evidence_missing_total", "reason" => "outcomes").increment(1);
         (from, false)
-    }
-
-    /// Fetches one page, in the newest form that the member knows.
-    async fn fetch_unit_outcomes(
-        &self,
-        runtime: &Handle,
-        part: Part,
-        from: Cursor,
-        names: &BTreeSet<TextHash>,
-    ) -> Result<UnitOutcomePage, ClusterError> {
-        // `runtime` may read an inherited journal, and this member's part is its own one.
-        let runtime = &runtime.journals().open_own();
-
-        let version = self.log().command_version();
-        if version >= UnitOutcomesRequest::SINCE {
-            let request = UnitOutcomesRequest::Page { from, names: names.clone() };
-            match self.ask_part(runtime, part, request).await {
-                Err(error) if error.code == Code::PeerTopicUnknown => {}
-                response => return response,
-            }
-        }
-
-        let from = from.to_place();
-        let names = names.clone();
-        let request = if version < LEARNING_SINCE {
-            EvidenceRequest::UnitOutcomes { from, names }
-        } else {
-            EvidenceRequest::SentUnitOutcomes { from, names }
-        };
-
-        match self.ask_part(runtime, part, request).await? {
-            EvidenceResponse::UnitOutcomes(page) => Ok(page.into_page(Vec::new())),
-            EvidenceResponse::SentUnitOutcomes(page, senders) => Ok(page.into_page(senders)),
-            _ => Err(ClusterError::unexpected_response()),
-        }
     }
 }

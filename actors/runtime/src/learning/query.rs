@@ -10,7 +10,7 @@ use verdict_config::definition::{
 };
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest};
 use verdict_config::{FieldType, FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
-use verdict_consensus::{Catalogue, EVALUATION_V3_SINCE, FATES_SINCE, Object};
+use verdict_consensus::{Catalogue, Object};
 use verdict_engines::folder::FORMAT_EXTENDED_HEAD;
 
 /// The reason why the catalogue allows no set, with what to write.
@@ -32,9 +32,7 @@ pub fn plan_query(
 ) -> Result<SetQuery, PlanError> {
     let flow: FlowDefinition = parse(find(catalogue, ObjectKind::Flow, &definition.flow)?)?;
     let label = plan_label(catalogue, &flow, &definition.learning, champion)?;
-    let covers_traffic = catalogue.version() >= FATES_SINCE
-        && champion.labels.len() == 2
-        && label.positive.is_some();
+    let covers_traffic = champion.labels.len() == 2 && label.positive.is_some();
     let stage = risk_stage(&flow, &definition.learning, champion).filter(|_| covers_traffic);
 
     let mut query = SetQuery {
@@ -90,22 +88,14 @@ pub fn plan_query(
         }
         check_field(&flow, &query.training, name)?;
     }
-    let needs_version = |it: &&ModelColumn| {
-        is_computed(&it.name) && !is_window(&it.name) && !joined.contains(&it.name)
-    };
-    if catalogue.version() >= EVALUATION_V3_SINCE {
-        if champion.columns.iter().any(|column| is_computed(&column.name)) {
-            query.data.imported.get_or_insert(true);
-        }
-        let has_computed = query.columns.iter().any(|column| is_computed(&column.name));
-        let computes = has_computed || query.data.imported == Some(true);
-        query.computed = computes.then(|| hash_computed(&flow));
-    } else if let Some(column) = query.columns.iter().find(needs_version) {
-        return Err(PlanError(format!(
-            "the column {:?} needs version {EVALUATION_V3_SINCE} of the cluster: upgrade every node",
-            column.name
-        )));
+
+    if champion.columns.iter().any(|column| is_computed(&column.name)) {
+        query.data.imported.get_or_insert(true);
     }
+    let has_computed = query.columns.iter().any(|column| is_computed(&column.name));
+    let computes = has_computed || query.data.imported == Some(true);
+    query.computed = computes.then(|| hash_computed(&flow));
+
     Ok(query)
 }
 
@@ -219,8 +209,7 @@ fn plan_label(
         classes: champion.labels.clone(),
         positive,
         is_risk: stage.is_some(),
-        codes_are_final: catalogue.version() >= FATES_SINCE
-            && takes_codes_at_once(champion)
+        codes_are_final: takes_codes_at_once(champion)
             && (stage.is_none() || champion.labels.len() > 2),
     })
 }

@@ -18,10 +18,12 @@ pub struct CopyProgress {
     pub next: BTreeMap<u64, Cursor>,
 }
 
-/// The stored form. Older programs read and write only `names` and `next`.
+/// The stored form.
 #[derive(Default, Serialize, Deserialize)]
 struct ProgressFile {
     names: BTreeSet<TextHash>,
+    /// The unchecked offsets of earlier releases.
+    #[serde(default, skip_serializing)]
     next: BTreeMap<u64, Place>,
     #[serde(default)]
     cursors: BTreeMap<u64, Cursor>,
@@ -51,7 +53,7 @@ impl CopyProgress {
     pub(crate) fn write(self, journal: &Journal, end: Place) -> Result<(), JournalError> {
         let file = ProgressFile {
             names: self.names,
-            next: self.next.iter().map(|(source, cursor)| (*source, cursor.to_place())).collect(),
+            next: BTreeMap::new(),
             cursors: self.next,
             own_end: Some(journal.checked_end(end)?),
         };
@@ -94,7 +96,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_file_serves_older_programs_and_is_valid_only_with_its_journal() {
+    async fn the_file_of_a_release_is_read_and_a_file_is_valid_only_with_its_journal() {
         let folder = tempfile::tempdir().unwrap();
         let journal = journal_with(&folder, &["a"]).await;
         store::write(&journal, LABEL_CURSORS.name, &json!({ "names": [], "next": { "2": 80 } }))
@@ -107,8 +109,6 @@ mod tests {
         assert_eq!(CopyProgress::read(&journal), progress);
 
         let file: Json = store::read(&journal, LABEL_CURSORS.name).unwrap();
-        assert_eq!(file["next"], json!({ "2": 80, "3": 16 }));
-
         let other_folder = tempfile::tempdir().unwrap();
         let regrown = journal_with(&other_folder, &["b", "c"]).await;
         store::write(&regrown, LABEL_CURSORS.name, &file).unwrap();

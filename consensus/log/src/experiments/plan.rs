@@ -73,7 +73,7 @@ impl Intent {
                 || (change.kind == ObjectKind::Rollout && text.is_empty())
                 || (change.kind == ObjectKind::Flag && !read_flag(text)["experiment"].is_null())
                 || version_gate::check(catalogue, change.kind, text).is_some()
-                || learning::versions::needs_number(catalogue, change)
+                || learning::versions::needs_number(change)
                 || lists::needs_plan(catalogue, set, change)
         })
     }

@@ -11,8 +11,7 @@ use crate::command::EXPERIMENTS_SINCE;
 /// A delete has an empty text.
 pub(super) fn check(catalogue: &Catalogue, kind: ObjectKind, text: &[u8]) -> Option<Fault> {
     let version = catalogue.version();
-    let newer = crate::kind_version::check(catalogue, kind)
-        .or_else(|| crate::rollouts::check_version(catalogue, kind, text));
+    let newer = crate::kind_version::check(catalogue, kind);
     if newer.is_some() || version >= EXPERIMENTS_SINCE {
         return newer;
     }

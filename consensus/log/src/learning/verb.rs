@@ -9,9 +9,8 @@ use super::results::first_validation;
 use super::start::{start, start_rebuild};
 use super::{find, put, put_job, read_job, read_lineage, resolve_version, state_fault};
 use crate::catalogue::Catalogue;
-use crate::command::{Change, ChangeSet, REGIONS_SINCE};
+use crate::command::{Change, ChangeSet};
 use crate::error::ChangeRejected;
-use crate::kind_version;
 
 /// A request of a person.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,7 +117,6 @@ impl LearningChange {
         catalogue: &Catalogue,
         at: TimestampMs,
     ) -> Result<Vec<Change>, Fault> {
-        kind_version::check(catalogue, ObjectKind::LearningJob).map_or(Ok(()), Err)?;
         let entry = |action| JobEntry { action, reason: self.why.clone(), by: self.by.clone(), at };
         let job = match &self.verb {
             Verb::Start(model) => start(catalogue, model, entry(JobAction::Start))?,
@@ -176,9 +174,8 @@ fn cancel(job: LearningJob, last: JobEntry) -> Result<LearningJob, Fault> {
 fn release(catalogue: &Catalogue, job: LearningJob, last: JobEntry) -> Result<LearningJob, Fault> {
     require_phase(&job, JobPhase::Held, "release")?;
     let held_at = find(catalogue, ObjectKind::LearningJob, &job.id()).map(|object| object.revision);
-    // Every node plans a verb again, so older programs must reach the same plan.
-    let checks_again = catalogue.version() >= REGIONS_SINCE
-        && catalogue.of_kind(ObjectKind::Quarantine).any(|object| Some(object.revision) > held_at);
+    let checks_again =
+        catalogue.of_kind(ObjectKind::Quarantine).any(|object| Some(object.revision) > held_at);
     let released_by = (!checks_again).then(|| last.by.clone());
     Ok(LearningJob { phase: JobPhase::Queued, released_by, result: None, last, ..job })
 }

@@ -10,7 +10,7 @@ use verdict_config::definition::{DEFAULT_MODEL_VERSION, EXPLICIT_VERSION_FILE};
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 
 use crate::catalogue::Catalogue;
-use crate::command::{Change, FATES_SINCE};
+use crate::command::Change;
 
 /// The lowest version that is no count, but for example a date.
 const NUMBER_LIMIT: u64 = 1_000_000;
@@ -28,15 +28,14 @@ struct Manifest {
 }
 
 /// Returns whether a change puts a model whose version the cluster chooses.
-pub(crate) fn needs_number(catalogue: &Catalogue, change: &Change) -> bool {
-    read_value(catalogue, change)
-        .is_some_and(|mut value| !unnumbered_models(change, &mut value).is_empty())
+pub(crate) fn needs_number(change: &Change) -> bool {
+    read_value(change).is_some_and(|mut value| !unnumbered_models(change, &mut value).is_empty())
 }
 
 /// Numbers the models of a change that follows `base`. The base of a retry has no history, so the
 /// history comes from `latest`.
 pub(crate) fn assign_numbers(base: &Catalogue, latest: &Catalogue, change: &mut Change) {
-    let Some(mut value) = read_value(base, change) else { return };
+    let Some(mut value) = read_value(change) else { return };
 
     let mut is_changed = false;
     for (name, model) in unnumbered_models(change, &mut value) {
@@ -55,18 +54,13 @@ pub(crate) fn assign_numbers(base: &Catalogue, latest: &Catalogue, change: &mut 
     }
 }
 
-/// Returns the highest number that a model of this name has had. It is 0 while members of older
-/// releases must reach the same plans.
+/// Returns the highest number that a model of this name has had.
 pub(super) fn last_number(catalogue: &Catalogue, name: &str) -> u64 {
-    if catalogue.version() < FATES_SINCE {
-        return 0;
-    }
     highest_number(&known_models(catalogue, catalogue, name))
 }
 
-fn read_value(catalogue: &Catalogue, change: &Change) -> Option<Json> {
-    let has_models = matches!(change.kind, ObjectKind::Model | ObjectKind::Rollout);
-    if !has_models || catalogue.version() < FATES_SINCE {
+fn read_value(change: &Change) -> Option<Json> {
+    if !matches!(change.kind, ObjectKind::Model | ObjectKind::Rollout) {
         return None;
     }
     serde_json::from_slice(change.body.as_deref()?).ok()

@@ -1,10 +1,9 @@
 //! The leader's check at the commit. It trusts no plan, not even that of its own duty.
 
-use serde_json::Value as Json;
 use verdict_config::definition::{
     ROLLOUT_AUTHOR, RolloutAction, RolloutDefinition, RolloutPhase, RolloutState, Transition,
 };
-use verdict_config::{Code, Fault, Faults, ObjectKind, TimestampMs};
+use verdict_config::{Fault, Faults, ObjectKind, TimestampMs};
 
 use super::challenger::named_models;
 use super::edits::Edits;
@@ -14,7 +13,7 @@ use super::{
     Rollout, find, is_frozen, is_planned, plan, read, read_all, state_fault, undo, written_state,
 };
 use crate::catalogue::Catalogue;
-use crate::command::{Change, ChangeSet, Op, ROLLOUTS_SINCE};
+use crate::command::{Change, ChangeSet, Op};
 
 /// The beginning of the request id with which the leader removes a silent member.
 pub const SILENT_MEMBER_REQUEST: &str = "silent-member-";
@@ -25,21 +24,6 @@ const MAINTENANCE: [&str; 2] = ["duty:members", "duty:authority"];
 const CLOCK_AHEAD_MS_MAX: i64 = 120_000;
 /// The highest age of a plan, in milliseconds. A promotion waits for the nodes to load its models.
 const PLAN_AGE_MS_MAX: i64 = 900_000;
-
-/// Rejects the start of a rollout until the cluster has version 8. A delete has an empty text.
-pub fn check_version(catalogue: &Catalogue, kind: ObjectKind, text: &[u8]) -> Option<Fault> {
-    let version = catalogue.version();
-    // Older programs store any rollout and ignore it, which is right for a draft.
-    let starts = || serde_json::from_slice::<Json>(text).is_ok_and(|value| value["draft"] != true);
-    let is_gated = version < ROLLOUTS_SINCE && kind == ObjectKind::Rollout && starts();
-    is_gated.then(|| {
-        let message = format!(
-            "the kind {kind} needs version {ROLLOUTS_SINCE} of the cluster, which has version \
-             {version}: upgrade every node first, and release the version if it is held"
-        );
-        Fault::new(Code::UnknownKey, "", message)
-    })
-}
 
 /// Returns whether the time of a plan can be right when the leader's clock shows `now`.
 pub fn is_timely(at: TimestampMs, now: TimestampMs) -> bool {

@@ -18,24 +18,20 @@ use super::{
     Rollout, find, invalid, read_all, read_automation, require_rollout, revision_of, state_fault,
 };
 use crate::catalogue::Catalogue;
-use crate::command::{Change, FATES_SINCE};
+use crate::command::Change;
 use crate::digest::PartsHasher;
-use crate::kind_version;
 
 /// The most live rollouts. Each node compiles a second serving state for each.
 const LIVE_MAX: usize = 32;
 /// The most models that a state watches.
 const MODELS_MAX: usize = 16;
-/// The first cluster version in which every leader prolongs a default step by the label's delay.
-const LABEL_DELAY_SINCE: u16 = 11;
 
 /// Returns the first state of a rollout that waits. If the rollout cannot start, the state is `failed`
 /// with the reason, so that the controller tries only once.
 ///
 /// # Errors
-/// The rollout does not wait, or the cluster's version is too low.
+/// The rollout does not wait.
 pub fn begin(catalogue: &Catalogue, key: &str, now: TimestampMs) -> Result<RolloutState, Fault> {
-    kind_version::check(catalogue, ObjectKind::RolloutState).map_or(Ok(()), Err)?;
     let rollout = require_rollout(catalogue, key)?;
     if !rollout.is_waiting() {
         return Err(state_fault(format!("{key} has not started: use `start` first")));
@@ -73,7 +69,7 @@ pub(super) fn start(
     definition.validate(&definition.rollout).into_iter().next().map_or(Ok(()), Err)?;
     check_start(catalogue, definition, |other| other.live_state().is_some())?;
     let mut state = first_state(catalogue, rollout, now);
-    state.is_paced = is_paced(definition, catalogue.version());
+    state.is_paced = definition.flow.is_some() && definition.experiment.is_none();
     if state.author.is_empty() && definition.steps.iter().any(|step| step.approval.is_some()) {
         let message = "approvals need the author, whom the history no longer names: delete the \
                        rollout, and put it again";
@@ -90,10 +86,6 @@ pub(super) fn start(
     Ok(with_facts(state, &champion, &challenger, definition))
 }
 
-fn is_paced(rollout: &RolloutDefinition, version: u16) -> bool {
-    version >= FATES_SINCE && rollout.flow.is_some() && rollout.experiment.is_none()
-}
-
 /// Checks the parts of a rollout that do not depend on its challenger's value.
 ///
 /// # Errors
@@ -101,7 +93,7 @@ fn is_paced(rollout: &RolloutDefinition, version: u16) -> bool {
 pub fn check_plan(catalogue: &Catalogue, rollout: &RolloutDefinition) -> Result<(), Fault> {
     let champion = Edits::new(&catalogue.objects);
     check_flows(catalogue, rollout)?;
-    check_labels(&champion, &champion, rollout, catalogue.version())
+    check_labels(&champion, &champion, rollout)
 }
 
 /// Checks that the whole values in `changes` would undo nothing that somebody has published since.
@@ -184,7 +176,6 @@ fn check_labels(
     champion: &Edits<'_>,
     challenger: &Edits<'_>,
     rollout: &RolloutDefinition,
-    version: u16,
 ) -> Result<(), Fault> {
     let labelled =
         [Measure::Brier, Measure::Misclassification, Measure::MissedRate, Measure::FalseAlarmRate];
@@ -199,8 +190,8 @@ fn check_labels(
     };
     let steps = rollout.steps();
     let waiting = steps.iter().find(|step| !step.shadow).or(steps.last());
-    let delay = if version < LABEL_DELAY_SINCE { DurationMs(0) } else { label.mature_after };
-    if let Some(step) = waiting.filter(|step| step.expiry(delay) <= label.mature_after) {
+    if let Some(step) = waiting.filter(|step| step.expiry(label.mature_after) <= label.mature_after)
+    {
         let message = format!(
             "a step expires after {}, but its labels take {}: raise `duration_max`, or list \
              `guardrails` that need no labels",
@@ -250,7 +241,7 @@ pub(super) fn check_start(
     } else {
         check_flows(catalogue, rollout)?;
     }
-    check_labels(&champion, &challenger, rollout, catalogue.version())?;
+    check_labels(&champion, &challenger, rollout)?;
     check_leads_away(&champion, &challenger, rollout)?;
     let mut way_back = champion;
     way_back.fall_back(rollout)?;

@@ -9,7 +9,6 @@ use super::{begin, plan, require_rollout, revision_of, state_fault, written_stat
 use crate::catalogue::Catalogue;
 use crate::command::ChangeSet;
 use crate::error::ChangeRejected;
-use crate::kind_version;
 
 /// A verb of a rollout, or an answer to one of its gates.
 #[derive(Debug, Clone)]
@@ -71,7 +70,6 @@ pub(super) fn successor(
     key: &str,
     transition: Transition,
 ) -> Result<RolloutState, Fault> {
-    kind_version::check(catalogue, ObjectKind::RolloutState).map_or(Ok(()), Err)?;
     let rollout = require_rollout(catalogue, key)?;
     let Transition { action, strategy, segment, region, answer, .. } = &transition;
     let names_way = strategy.is_some() || segment.is_some() || region.is_some();

@@ -11,10 +11,6 @@ pub(super) fn check_duties(tree: &Actor, report: &mut Report) {
     let actors = tree.children.iter().flat_map(|branch| &branch.children).chain(&tree.children);
     let duties: Vec<_> =
         actors.filter_map(|actor| Some((&actor.name, actor.duty.as_ref()?))).collect();
-    if duties.is_empty() {
-        let found = "the node does not report their health";
-        return report.add("duties", Level::Skipped, found, "Upgrade the node.");
-    }
 
     let problems: Vec<_> = duties.iter().filter_map(|(name, duty)| describe(name, duty)).collect();
     if problems.is_empty() {

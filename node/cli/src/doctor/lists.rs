@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use verdict_admin::Request;
 use verdict_api::{HISTORY, HistoryFilter, Object};
 use verdict_config::ObjectKind;
 use verdict_config::definition::ListEntry;
-use verdict_consensus::FATES_SINCE;
 
 use super::{Level, Report};
 use crate::Failure;
@@ -25,11 +23,6 @@ pub(super) fn check_lists(client: &mut dyn Client, report: &mut Report) {
 }
 
 fn add_findings(client: &mut dyn Client, report: &mut Report) -> Result<(), Failure> {
-    let version = client.call(&Request::Status {})?.json["cluster"]["version"].as_u64();
-    if version < Some(FATES_SINCE.into()) {
-        return Ok(());
-    }
-
     let queues = changes::list(client, ObjectKind::Queue)?;
     let offered = queues.iter().filter_map(|queue| queue.body["lists"].as_array()).flatten();
     let offered: Vec<&str> = offered.filter_map(|name| name.as_str()).collect();

@@ -7,8 +7,7 @@ use super::{Level, Report};
 pub(super) fn check_secrets(machine: &Machine, report: &mut Report) {
     if machine.first_key_waits {
         let found = "the new secret in admin.first_key has no operator key yet";
-        let remedy =
-            "Restart every voter with this secret, and finish any upgrade. Then ask again.";
+        let remedy = "Restart every voter with this secret. Then ask again.";
         report.add("keys", Level::Warning, found, remedy);
     }
 
