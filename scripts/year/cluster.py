@@ -4,6 +4,7 @@ import http.client
 import json
 import os
 import random
+import re
 import secrets
 import socket
 import subprocess
@@ -17,6 +18,7 @@ from .common import WAIT_SECONDS_MAX, Json, Mismatch, eventually, expect, from_t
 # A node closes an idle connection, as while a job trains.
 IDLE_SECONDS_MAX = 5
 COMMAND_SECONDS_MAX = 5 * WAIT_SECONDS_MAX
+DUTY_TIME = re.compile(r'^verdict_duty_cpu_microseconds_total\{duty="(\w+)"\} (\d+)$', re.MULTILINE)
 
 SETTINGS = """\
 node.data_dir = "data"
@@ -76,6 +78,8 @@ class Node:
         self.requested_at = 0.0
         self.process: subprocess.Popen[bytes] | None = None
         self.earlier_processor_seconds = 0.0
+        # The counters of this process at the last look.
+        self.duty_microseconds: dict[str, int] = {}
         # The real time up to which this node has the window counts of the others.
         self.current_at = 0.0
 
@@ -95,6 +99,7 @@ class Node:
 
     def start(self, **variables: str) -> None:
         self.current_at = 0.0
+        self.duty_microseconds = {}
         with (self.folder / "node.log").open("ab") as log:
             self.process = subprocess.Popen(
                 [self.cluster.program, "node", "--config", "node.toml"],
@@ -216,6 +221,14 @@ class Node:
         fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
         user_ticks, system_ticks = map(int, fields[11:13])
         return self.earlier_processor_seconds + (user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK")
+
+    def take_duty_seconds(self) -> dict[str, float]:
+        """Returns the processor time of each duty since the last call, or since the start of the process."""
+        before = self.duty_microseconds
+        counters = DUTY_TIME.findall(self.request_text("GET", "/metrics"))
+        self.duty_microseconds = {duty: int(total) for duty, total in counters}
+
+        return {duty: (total - before.get(duty, 0)) / 1e6 for duty, total in self.duty_microseconds.items()}
 
     def memory_bytes(self) -> int:
         """Returns the resident memory without mapped files, such as the large test program."""

@@ -28,6 +28,7 @@ HEADINGS = (
     "median MB",
     "processor s",
 )
+DUTIES_SHOWN = 12
 
 
 @dataclass
@@ -48,6 +49,7 @@ class Month:
     disk_bytes: int = 0
     store_bytes: int = 0
     processor_seconds: float = 0
+    duty_seconds: dict[str, float] = field(default_factory=dict)
     daily_costs: list[float] = field(default_factory=list)
     memory_samples: list[int] = field(default_factory=list)
 
@@ -98,10 +100,14 @@ class Report:
             self.first_seen.setdefault(mark, f"after {self.last_event}")
 
     def observe(self, cluster: Cluster) -> None:
-        """Counts the alerts that have begun since the last look, and notes the memory."""
+        """Counts the alerts that have begun since the last look, and notes the memory and the duties' time."""
         memory_bytes = max(node.memory_bytes() for node in cluster.nodes)
         self.month.memory_samples.append(memory_bytes)
         self.month.memory_bytes = max(self.month.memory_bytes, memory_bytes)
+
+        for node in cluster.nodes:
+            for duty, seconds in node.take_duty_seconds().items():
+                self.month.duty_seconds[duty] = self.month.duty_seconds.get(duty, 0) + seconds
 
         response = cluster.nodes[0].get("/v1/alerts")
         alerts = response["alerts"] + response["resolved"]
@@ -171,6 +177,17 @@ def format_month(month: Month) -> str:
     row = "  ".join(str(cell).rjust(len(heading)) for cell, heading in zip(cells, HEADINGS, strict=True))
 
     return f"{row}  {format_counts(month.degraded_by + month.alerts)}".rstrip()
+
+
+def format_duties(months: list[Month]) -> str:
+    """Returns a table with a column for each month, and a row for each of the dearest duties."""
+    duties = {duty for month in months for duty in month.duty_seconds}
+    seconds = {duty: [month.duty_seconds.get(duty, 0) for month in months] for duty in sorted(duties)}
+    dearest = sorted(seconds, key=lambda duty: -max(seconds[duty]))[:DUTIES_SHOWN]
+
+    rows = [["processor s until day", *(str(month.last_day) for month in months)]]
+    rows += [[duty, *(f"{used:.1f}" for used in seconds[duty])] for duty in dearest]
+    return "\n".join(name.ljust(22) + "".join(cell.rjust(7) for cell in cells) for name, *cells in rows)
 
 
 def format_counts(counts: Counter[str]) -> str:

@@ -4,6 +4,7 @@
 //! away. A thread may not raise its priority again, so each step gets a new one.
 
 use thread_priority::ThreadPriority;
+use verdict_supervision::cpu_time;
 
 use super::JournalError;
 
@@ -29,7 +30,7 @@ pub fn run<T: Send>(
         step()
     };
     std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().spawn_scoped(scope, lowered);
+        let thread = std::thread::Builder::new().spawn_scoped(scope, cpu_time::inherit(lowered));
         let thread = thread.map_err(|error| JournalError::io("a thread".as_ref(), &error))?;
         thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })

@@ -5,6 +5,7 @@
 
 pub mod admission;
 pub mod clock;
+pub mod cpu_time;
 pub mod pace;
 pub mod pool;
 pub mod spawn;

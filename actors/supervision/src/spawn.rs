@@ -23,6 +23,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::cpu_time;
+
 static TASKS: LazyLock<TaskTracker> = LazyLock::new(TaskTracker::new);
 
 /// The turns of long computations. They get half of the processors, so that a decision finds a free one.
@@ -82,6 +84,11 @@ pub fn task_on<T: Send + 'static>(
 }
 
 fn start(threads: &Handle, name: &'static str, work: BoxFuture<'static, AnyOutput>) -> AnyTask {
+    let work = match cpu_time::current_meter() {
+        Some(meter) => meter.measure_polls(work),
+        None => work,
+    };
+
     let guarded = async move {
         let ended = AssertUnwindSafe(work).catch_unwind().await;
         ended.map_err(|panic| report_panic(name, &panic_text(&*panic))).ok()
@@ -112,6 +119,7 @@ fn start_blocking(
     name: &'static str,
     work: Box<dyn FnOnce() -> AnyOutput + Send>,
 ) -> AnyTask {
+    let work = cpu_time::inherit(work);
     TASKS.spawn_blocking_on(move || catch_panic(name, work), threads)
 }
 

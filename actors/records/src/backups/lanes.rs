@@ -1,5 +1,7 @@
 //! Work on several files of the store at a time, because each costs a round trip.
 
+use verdict_supervision::cpu_time;
+
 use super::places::Step;
 
 /// The files at a time. Each may be in memory twice.
@@ -14,7 +16,7 @@ pub(super) fn in_lanes<'a, T: Sync, R: Send>(
     std::thread::scope(|scope| {
         let start = |items: &'a [T]| {
             let lane = move || items.iter().map(work).collect::<Step<Vec<R>>>();
-            std::thread::Builder::new().spawn_scoped(scope, lane)
+            std::thread::Builder::new().spawn_scoped(scope, cpu_time::inherit(lane))
         };
         let lanes = items.chunks(items.len().div_ceil(LANES).max(1)).map(start);
         let mut all = Vec::new();

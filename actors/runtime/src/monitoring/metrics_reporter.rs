@@ -9,6 +9,7 @@ use metrics::gauge;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use verdict_consensus::Log;
 use verdict_journal::{Journal, JournalStatus};
+use verdict_supervision::cpu_time;
 use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry, TreeNode};
 use verdict_time::CalendarInstant;
 
@@ -51,6 +52,13 @@ impl MetricsReporter {
     #[expect(clippy::cast_precision_loss, reason = "gauges are floats")]
     fn write(&mut self) {
         super::duties::review(&self.tree);
+
+        // Counters are integers, and most duties need hours for one second.
+        for (duty, used) in cpu_time::totals() {
+            let microseconds = used.as_micros().try_into().unwrap_or(u64::MAX);
+            metrics::counter!("verdict_duty_cpu_microseconds_total", "duty" => duty)
+                .absolute(microseconds);
+        }
 
         let journal = self.journal.status();
         gauge!("verdict_journal_bytes").set(journal.bytes as f64);

@@ -33,12 +33,18 @@ impl ChildSpec {
         F: Fn(CancellationToken) -> T + Send + Sync + 'static,
         T: Future<Output = LoopResult> + Send + 'static,
     {
+        let meter = entry.cpu_meter();
         let start: StartLoop = Arc::new(move |stop, report| {
             let task = make(stop);
             let running = async move {
                 report.send(AssertUnwindSafe(task).catch_unwind().await);
             };
-            drop(spawn::task("supervised", running));
+
+            let start_task = || drop(spawn::task("supervised", running));
+            match &meter {
+                Some(meter) => meter.measure(start_task),
+                None => start_task(),
+            }
         });
         Self::new::<LoopActor, _>(entry, policy, move || (LoopActor, Arc::clone(&start)))
     }

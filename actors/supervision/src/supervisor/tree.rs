@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use super::duty_health::{DutyHealth, DutyStatus};
+use crate::cpu_time::CpuMeter;
 
 /// State of a member of the tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -186,6 +187,11 @@ impl TreeEntry {
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Returns the meter of a duty or a service. Workers run decisions, which no meter may slow down.
+    pub(super) fn cpu_meter(&self) -> Option<CpuMeter> {
+        matches!(self.kind, "duty" | "service").then(|| CpuMeter::named(&self.name))
     }
 
     /// Adds a member below this one. A restarted branch adds its children again, and they replace
