@@ -15,6 +15,7 @@
 //! policies define, and the status names it.
 
 mod overlays;
+mod retired;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,6 +37,7 @@ use verdict_supervision::spawn::{self, TaskError, catch_panic};
 use verdict_supervision::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
 use verdict_time::CalendarInstant;
 
+pub(crate) use self::retired::retired_models;
 use crate::readiness::Staging;
 use crate::recording::Recording;
 use crate::serving::{FINDINGS_MAX, PublisherStatus, Serving, ServingState};
@@ -100,6 +102,7 @@ impl Publisher {
     pub fn first_state(
         catalogue: &Catalogue,
         inference: &Inference,
+        blobs: &BlobStore,
         limits: RuleLimits,
         compiled: &LastCompiled,
     ) -> Result<Serving, Vec<ObjectFault>> {
@@ -114,7 +117,10 @@ impl Publisher {
         }
         let state = Arc::new(state);
         compiled.record_served(&state);
-        let models_unavailable = warm(inference, &state, []);
+        // Loading also fetches a version that this node lacks.
+        let retired = retired_models(&state);
+        let models_unavailable =
+            warm(inference, &state, retired.iter().filter(|hash| blobs.contains(hash)));
         let findings = first_findings(&state);
         log_findings(&findings, &[]);
         let serving = Serving::new(state);
@@ -229,10 +235,13 @@ impl Publisher {
         // A model of other regions must not hold up this one. It is loaded on its first use.
         let [was_foreign, foreign] =
             [&before, &state].map(|state| state.foreign_models(self.region_in(state)));
+        let was_retired = retired_models(&before);
+        let retired = retired_models(&state);
         let skipped = served
             .map(|(_, model)| &model.content_hash)
             .filter(|hash| !before.rollouts.optional_models.contains(*hash))
             .filter(|hash| !was_foreign.contains(*hash))
+            .filter(|hash| !was_retired.contains(*hash) || retired.contains(*hash))
             .chain(&state.rollouts.optional_models)
             .chain(&foreign);
         let unavailable = warm(&self.inference, &state, skipped);
@@ -244,8 +253,13 @@ impl Publisher {
         if !newly.is_empty() {
             return self.report_faults(status, newly);
         }
-        let mut retained = models_of(&state).chain(models_of(&before)).collect();
+        let mut retained: BTreeSet<Arc<str>> =
+            models_of(&state).chain(models_of(&before)).collect();
         self.staging.release(&retained);
+        // Other changes unload nothing, so a version that requests name is not loaded after each one.
+        if retired != was_retired {
+            retained.retain(|hash| !was_retired.contains(hash) || !retired.contains(hash));
+        }
         retained.extend(self.staging.retained(Instant::now()));
         self.compiled.record_served(&state);
         if self.filling.prepare(&state) {

@@ -397,9 +397,14 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
     }
     let inference = Inference::new(inference, loader);
     let catalogue = options.log.catalogue();
-    let serving =
-        Publisher::first_state(&catalogue, &inference, options.rule_limits, &options.compiled)
-            .map_err(StartError::Catalogue)?;
+    let serving = Publisher::first_state(
+        &catalogue,
+        &inference,
+        &blobs,
+        options.rule_limits,
+        &options.compiled,
+    )
+    .map_err(StartError::Catalogue)?;
     let window_peers = Arc::new(WindowPeers::open(journal.folder(), options.windows.clone()));
     let inherited = journals.owned().split_off(1);
     let filling = Arc::new(Filling::open(

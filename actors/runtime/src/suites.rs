@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use verdict_compiler::{CatalogueObjects, ObjectFinding};
-use verdict_config::definition::{RolloutPhase, SuiteDefinition, TestResultValue};
+use verdict_config::definition::{RolloutPhase, RolloutState, SuiteDefinition, TestResultValue};
 use verdict_config::model::sha256_hex;
 use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::{Catalogue, Change, Object, rollouts};
@@ -124,8 +124,15 @@ fn runs_of_changes(catalogue: &Catalogue, changes: &[Change]) -> Vec<(ObjectId, 
 fn runs_of_rollout(catalogue: &Catalogue, key: &str) -> Vec<(SuiteRun, SuiteGate)> {
     let objects = catalogue.objects_by_id();
     let is_challenging = |phase: RolloutPhase| !phase.is_terminal() && !phase.is_promoted();
-    let rollout = rollouts::read(catalogue, key)
-        .filter(|rollout| rollout.state.as_ref().is_some_and(|state| is_challenging(state.phase)));
+
+    // A rollout can embed a model, so the state decides first whether to parse it.
+    let state = find(objects, ObjectKind::RolloutState, key);
+    let state = state.and_then(|object| object.parse::<RolloutState>().ok());
+    if !state.is_some_and(|state| is_challenging(state.phase)) {
+        return Vec::new();
+    }
+
+    let rollout = rollouts::read(catalogue, key);
     let changes = rollout.and_then(|rollout| rollout.overlay(objects)).unwrap_or_default();
     let since = find(objects, ObjectKind::Rollout, key).map_or(0, |object| object.revision);
     let runs = runs_of_changes(catalogue, &changes).into_iter().map(|(_, run)| {

@@ -9,6 +9,7 @@
 //! As with rollouts, the log holds ordinary puts and deletes. The leader plans each verb of a person
 //! again at the commit, and accepts only the same bytes.
 
+mod agenda;
 mod results;
 mod rules;
 mod schedule;
@@ -31,6 +32,7 @@ use verdict_config::{
 use crate::catalogue::{Catalogue, Object};
 use crate::command::Change;
 
+pub use agenda::{Agenda, LearningModel, ValidationEnd, validations_in_use};
 pub use results::{manifest_name, plan_result};
 pub(crate) use rules::check_commit;
 pub use schedule::{NextStart, next_start};

@@ -13,6 +13,7 @@ mod edits;
 mod gates;
 mod plan;
 mod rules;
+mod stamp;
 mod start;
 mod verb;
 
@@ -37,6 +38,7 @@ pub(crate) use plan::{plan_deletions, reach};
 pub use rules::SILENT_MEMBER_REQUEST;
 pub use rules::is_timely;
 pub(crate) use rules::{Commit, check_freeze};
+pub use stamp::Stamp;
 pub use start::{begin, check_plan, label_delay};
 pub use verb::RolloutChange;
 

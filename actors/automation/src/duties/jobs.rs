@@ -13,7 +13,7 @@ use verdict_cluster::duty::{Duty, DutyResult, Next, watch_step};
 use verdict_config::ObjectKind;
 use verdict_config::definition::{JobPhase, LearningJob};
 use verdict_consensus::learning::{read_job, read_jobs};
-use verdict_consensus::rollouts::is_frozen;
+use verdict_consensus::rollouts::{Stamp, is_frozen};
 use verdict_consensus::{Catalogue, Log};
 
 use crate::handle::Agent;
@@ -21,8 +21,8 @@ use crate::rollouts::compute;
 
 /// Runs this node's job.
 pub(crate) struct RunJobs {
-    /// The last revision at which there was nothing to run or to delete.
-    idle_at: Option<u64>,
+    /// The jobs and the freeze at which there was last nothing to run or to delete.
+    idle_at: Option<Stamp>,
 }
 
 impl Duty for RunJobs {
@@ -36,8 +36,9 @@ impl Duty for RunJobs {
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let (board, catalogue) = (&agent.cluster.jobs, agent.cluster.log().catalogue());
-        let (revision, is_frozen) = (catalogue.revision(), is_frozen(&catalogue));
-        if self.idle_at == Some(revision) {
+        let is_frozen = is_frozen(&catalogue);
+        let stamp = Stamp::of(&catalogue, &[ObjectKind::LearningJob, ObjectKind::Automation]);
+        if self.idle_at == Some(stamp) {
             // The interval of the settings may be shorter than the period.
             let is_learning_used = catalogue.of_kind(ObjectKind::Learning).next().is_some();
             return Ok(if is_learning_used { Next::After(board.interval) } else { Next::Change });
@@ -52,7 +53,7 @@ impl Duty for RunJobs {
         });
         let (job, is_clean) = watch_step(finding).await?;
         let Some(job) = job.filter(|_| !is_frozen) else {
-            self.idle_at = is_clean.then_some(revision);
+            self.idle_at = is_clean.then_some(stamp);
             return Ok(Next::After(board.interval));
         };
         board.begin(&job.id(), job.attempt);

@@ -6,6 +6,7 @@
 mod alerts;
 mod erasures;
 mod nodes;
+mod starts;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,18 +14,17 @@ use std::time::Duration;
 use verdict_actors::{Handle, Proposal, RuntimeError};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, report_failed_step};
-use verdict_config::definition::{JobPhase, LEARNING_AUTHOR, LearningDefinition, LearningJob};
+use verdict_config::definition::{JobPhase, LEARNING_AUTHOR, LearningJob};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::command::WHY_BYTES_MAX;
 use verdict_consensus::learning::{
-    Step, champion, next_step, plan_clean_up, read_definitions, read_jobs,
+    Agenda, Step, ValidationEnd, next_step, plan_clean_up, validations_in_use,
 };
 use verdict_consensus::rollouts::is_frozen;
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log};
 use verdict_supervision::clock;
 
 use crate::handle::{Agent, Leader};
-use crate::learning::triggers;
 use crate::rollouts::compute;
 
 /// The phases in which a job ends.
@@ -42,22 +42,18 @@ pub(crate) struct ControlJobs {
     runtime: Handle,
     nodes: nodes::Watch,
     erasures: erasures::Count,
-    view: Arc<View>,
-}
-
-/// The learning objects and the jobs of one revision.
-#[derive(Default)]
-struct View {
+    starts: starts::Starts,
+    agenda: Agenda,
+    validations: Vec<ValidationEnd>,
+    /// The revision that the agenda and the validations belong to.
     revision: u64,
-    definitions: Vec<LearningDefinition>,
-    jobs: Vec<LearningJob>,
 }
 
 /// One round of the duty.
 struct Round<'a> {
     leader: &'a Leader,
     runtime: &'a Handle,
-    view: &'a Arc<View>,
+    agenda: &'a Agenda,
 }
 
 impl LeaderDuty for ControlJobs {
@@ -68,8 +64,15 @@ impl LeaderDuty for ControlJobs {
     fn new(agent: &Agent) -> Self {
         // An alert on an increase needs the series before its first event.
         ENDS.into_iter().for_each(|phase| jobs_counter(phase).increment(0));
-        let (nodes, erasures, view) = Default::default();
-        Self { runtime: agent.runtime.clone(), nodes, erasures, view }
+        Self {
+            runtime: agent.runtime.clone(),
+            nodes: nodes::Watch::default(),
+            erasures: erasures::Count::default(),
+            starts: starts::Starts::default(),
+            agenda: Agenda::default(),
+            validations: Vec::new(),
+            revision: 0,
+        }
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
@@ -83,29 +86,19 @@ impl LeaderDuty for ControlJobs {
         if is_unused && leader.cluster.firing_alerts(Self::NAME).is_empty() {
             return Ok(Next::Change);
         }
-        if self.view.revision != catalogue.revision() {
-            let read = move || View {
-                revision: catalogue.revision(),
-                definitions: read_definitions(&catalogue).collect(),
-                jobs: read_jobs(&catalogue),
-            };
-            self.view = Arc::new(compute(read).await?);
-        }
-        let round = Round { leader, runtime: &self.runtime, view: &self.view };
-        alerts::update(&round).await?;
+        self.follow(catalogue).await?;
+
+        let agenda = &self.agenda;
+        let round = Round { leader, runtime: &self.runtime, agenda };
+        alerts::update(&round, &self.validations).await?;
         if is_frozen(&leader.catalogue) {
             self.nodes = nodes::Watch::default();
             return next;
         }
-        let mut busy = round
-            .view
-            .jobs
-            .iter()
-            .filter(|it| it.phase == JobPhase::Running)
-            .flat_map(|it| it.node)
-            .collect();
-        for job in round.view.jobs.iter().rev() {
-            let step = match next_step(&leader.catalogue, &round.view.jobs, job, clock::now()) {
+        let running = agenda.open_jobs.iter().filter(|job| job.phase == JobPhase::Running);
+        let mut busy = running.filter_map(|job| job.node).collect();
+        for job in &agenda.open_jobs {
+            let step = match next_step(&leader.catalogue, &agenda.jobs, job, clock::now()) {
                 None => self.nodes.step(&round, job, &mut busy).await,
                 step => step,
             };
@@ -117,12 +110,31 @@ impl LeaderDuty for ControlJobs {
             }
         }
         self.erasures.update(&round).await?;
-        round.start_due_jobs().await?;
-        let deletions = plan_clean_up(&leader.catalogue, &round.view.jobs);
-        if !deletions.is_empty() {
+        self.starts.start_due_jobs(&round).await?;
+        if agenda.has_old_job {
+            let deletions = plan_clean_up(&leader.catalogue, &agenda.jobs);
             round.commit(deletions, "an old job is deleted".to_owned()).await?;
         }
         next
+    }
+}
+
+impl ControlJobs {
+    /// Reads what a new revision has changed.
+    async fn follow(&mut self, catalogue: Arc<Catalogue>) -> Result<(), ClusterError> {
+        let revision = catalogue.revision();
+        if self.revision == revision {
+            return Ok(());
+        }
+
+        if !self.agenda.is_current(&catalogue) {
+            let catalogue = Arc::clone(&catalogue);
+            self.agenda = compute(move || Agenda::read(&catalogue)).await?;
+            self.starts = starts::Starts::default();
+        }
+        self.validations = compute(move || validations_in_use(&catalogue)).await?;
+        self.revision = revision;
+        Ok(())
     }
 }
 
@@ -165,23 +177,6 @@ impl Round<'_> {
             self.runtime.changes().prepare_proposal(proposal).await.map_err(describe_refusal)?;
         let proposed = self.leader.cluster.propose(change_set, author).await;
         proposed.map(drop).map_err(|error| describe_refusal(error.into()))
-    }
-
-    async fn start_due_jobs(&self) -> Result<(), ClusterError> {
-        let checkpoints = self.leader.cluster.log().checkpoints();
-        for definition in &self.view.definitions {
-            let Some((model, _)) = champion(self.catalogue(), &definition.learning) else {
-                continue;
-            };
-            let state = triggers::read(&checkpoints, &model)?;
-            let jobs = &self.view.jobs;
-            let due =
-                triggers::due_job(self.catalogue(), jobs, definition, state.as_ref(), clock::now());
-            if let Some(job) = due {
-                self.commit_step(&Step::to(job)).await?;
-            }
-        }
-        Ok(())
     }
 }
 

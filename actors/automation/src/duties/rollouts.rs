@@ -11,6 +11,7 @@
 
 mod commit;
 mod controller;
+mod rest;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

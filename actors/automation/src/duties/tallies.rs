@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
+use verdict_actors::rollouts::tallies::Activity;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
-use verdict_config::ObjectKind;
-use verdict_consensus::Log;
 
 use crate::handle::Agent;
 
@@ -23,10 +22,10 @@ impl Duty for CountSamples {
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
-        let is_behind = agent.runtime.rollouts().advance_tallies().await?;
-        if agent.cluster.log().catalogue().of_kind(ObjectKind::RolloutState).next().is_none() {
-            return Ok(Next::Change);
-        }
-        Ok(if is_behind { Next::After(BACKLOG_PAUSE) } else { Next::Period })
+        Ok(match agent.runtime.rollouts().advance_tallies().await? {
+            Activity::Behind => Next::After(BACKLOG_PAUSE),
+            Activity::Counting => Next::Period,
+            Activity::Idle => Next::Change,
+        })
     }
 }

@@ -13,6 +13,9 @@ const REPAIR_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// repaired.
 pub(super) struct CheckBlobs {
     repair_pauses: BackOff,
+    /// The turn among the unused model versions. The first check, and one after a failure, has none
+    /// and reads all.
+    turn: Option<usize>,
 }
 
 impl Duty for CheckBlobs {
@@ -21,12 +24,14 @@ impl Duty for CheckBlobs {
     const PERIOD: Duration = Duration::from_secs(3_600);
 
     fn new(_: &Agent) -> Self {
-        Self { repair_pauses: BackOff::new(REPAIR_PAUSE_MIN, Self::PERIOD) }
+        Self { repair_pauses: BackOff::new(REPAIR_PAUSE_MIN, Self::PERIOD), turn: None }
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
-        match agent.runtime.models().check_blobs().await {
+        let turn = self.turn.take();
+        match agent.runtime.models().check_blobs(turn).await {
             Ok(0) => {
+                self.turn = Some(turn.map_or(0, |turn| turn + 1));
                 self.repair_pauses.reset();
                 return Ok(Next::Period);
             }

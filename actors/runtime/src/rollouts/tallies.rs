@@ -24,7 +24,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use verdict_config::ObjectKind;
+use verdict_config::definition::RolloutState;
 use verdict_consensus::Catalogue;
+use verdict_consensus::rollouts::Stamp;
 use verdict_journal::{Journal, JournalError, JournalId, Place};
 use verdict_rollouts::evidence::Tally;
 use verdict_rollouts::proof::Proof;
@@ -46,6 +48,23 @@ const LAG_MAX: Duration = Duration::from_secs(1);
 /// The same for the copies of other nodes' outcomes.
 const COPY_LAG_MAX: Duration = Duration::from_secs(10);
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(10);
+/// The same for a watch that only waits for labels. Dozens of them wait, and each checkpoint is a sync.
+const WAITING_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(300);
+/// The kinds from which the plans follow.
+const PLAN_KINDS: [ObjectKind; 4] =
+    [ObjectKind::Rollout, ObjectKind::RolloutState, ObjectKind::Flow, ObjectKind::Label];
+
+/// The need of the counts for another round, in rising order.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Activity {
+    /// No run gets samples, and the journal has nothing new.
+    #[default]
+    Idle,
+    /// The counts follow the journal.
+    Counting,
+    /// A count has not reached the end of the journal.
+    Behind,
+}
 
 /// This node's evidence about one run.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -108,13 +127,88 @@ impl LiveCount {
     }
 }
 
-/// The counts by run, each with the id of its plan.
-type Counts = BTreeMap<u64, (u64, Arc<Mutex<LiveCount>>)>;
+/// The count of a live run.
+#[derive(Clone)]
+struct CountedRun {
+    plan_id: u64,
+    awaits_labels: bool,
+    count: Arc<Mutex<LiveCount>>,
+}
+
+impl CountedRun {
+    /// Counts for one slice, and adds the result to a round.
+    fn advance(&self, journal: &Journal, round: &mut Round) {
+        let mut count = self.count.lock();
+        let before = count.counter.progress.cursor;
+        // The next report has the error.
+        let is_behind = count.advance(journal).is_ok_and(|is_done| !is_done);
+        let cursor = count.counter.progress.cursor;
+
+        if is_behind {
+            round.activity = Activity::Behind;
+        } else if !self.awaits_labels || cursor != before {
+            round.activity = round.activity.max(Activity::Counting);
+        }
+
+        let interval =
+            if self.awaits_labels { WAITING_CHECKPOINT_INTERVAL } else { CHECKPOINT_INTERVAL };
+        if count.saved.0.elapsed() >= interval && count.saved.1 != cursor {
+            count.saved = (Instant::now(), cursor);
+            round.checkpoints.push((self.plan_id, count.counter.progress.clone()));
+        }
+    }
+}
+
+/// The counts by run.
+type Counts = BTreeMap<u64, CountedRun>;
+
+/// The counts of one journal.
+#[derive(Default)]
+struct JournalCounts {
+    revision: u64,
+    /// The objects that the plans were read from.
+    stamp: Stamp,
+    counts: Counts,
+}
+
+impl JournalCounts {
+    /// Reads the plans of a newer catalogue. A run whose label has changed is counted again.
+    fn follow(&mut self, journal: &Journal, catalogue: &Catalogue) {
+        if self.revision >= catalogue.revision() {
+            return;
+        }
+        self.revision = catalogue.revision();
+
+        let stamp = Stamp::of(catalogue, &PLAN_KINDS);
+        if std::mem::replace(&mut self.stamp, stamp) == stamp {
+            return;
+        }
+
+        let mut ended = std::mem::take(&mut self.counts);
+        for object in catalogue.of_kind(ObjectKind::RolloutState) {
+            let Ok(state) = object.parse::<RolloutState>() else { continue };
+            let Some(plan) = Plan::of(catalogue, object.id.name.as_str(), &state) else { continue };
+
+            let plan_id = plan.id();
+            let count = match ended.remove(&state.run) {
+                Some(known) if known.plan_id == plan_id => known.count,
+                _ => Arc::new(Mutex::new(LiveCount::open(journal, plan))),
+            };
+            let awaits_labels = state.awaits_labels();
+            self.counts.insert(state.run, CountedRun { plan_id, awaits_labels, count });
+        }
+
+        if !ended.is_empty() {
+            let live: Vec<u64> = self.counts.values().map(|run| run.plan_id).collect();
+            store::collect(journal, &live);
+        }
+    }
+}
 
 /// The result of one round of counting.
 #[derive(Default)]
 pub(crate) struct Round {
-    pub is_behind: bool,
+    pub activity: Activity,
     checkpoints: Vec<(u64, Progress)>,
 }
 
@@ -135,33 +229,19 @@ impl Round {
 /// The counts of all live rollouts. All methods block.
 #[derive(Default)]
 pub(crate) struct Tallies {
-    /// The counts of each journal, and the revision that they belong to.
-    counts: Mutex<BTreeMap<JournalId, (u64, Counts)>>,
+    counts: Mutex<BTreeMap<JournalId, JournalCounts>>,
     /// The last time at which this node had the outcomes of units from each member.
     pub copied: Mutex<BTreeMap<u64, Option<Instant>>>,
     recount_turn: Mutex<()>,
 }
 
 impl Tallies {
-    /// Returns the counts of a catalogue. A run whose label has changed is counted again.
+    /// Returns the counts of a catalogue.
     fn counts(&self, journal: &Journal, catalogue: &Catalogue) -> Counts {
         let mut by_journal = self.counts.lock();
-        let (revision, counts) = by_journal.entry(journal.id()).or_default();
-        if *revision < catalogue.revision() {
-            *revision = catalogue.revision();
-            let mut ended = std::mem::take(counts);
-            let states = catalogue.of_kind(ObjectKind::RolloutState);
-            for plan in states.filter_map(|state| Plan::of(catalogue, state.id.name.as_str())) {
-                let (run, id) = (plan.run, plan.id());
-                let known = ended.remove(&run).filter(|known| known.0 == id);
-                let open = || (id, Arc::new(Mutex::new(LiveCount::open(journal, plan))));
-                counts.insert(run, known.unwrap_or_else(open));
-            }
-            if !ended.is_empty() {
-                store::collect(journal, &counts.values().map(|count| count.0).collect::<Vec<_>>());
-            }
-        }
-        counts.clone()
+        let known = by_journal.entry(journal.id()).or_default();
+        known.follow(journal, catalogue);
+        known.counts.clone()
     }
 
     /// Drops the counts of journals that this node no longer writes.
@@ -172,21 +252,14 @@ impl Tallies {
     /// Returns whether a journal has samples of a live run.
     pub(crate) fn has_samples(&self, journal: &Journal, catalogue: &Catalogue) -> bool {
         let counts = self.counts(journal, catalogue);
-        counts.values().any(|(_, count)| count.lock().counter.progress.cursor.samples > 0)
+        counts.values().any(|run| run.count.lock().counter.progress.cursor.samples > 0)
     }
 
     /// Lets each count work for one slice.
     pub(crate) fn advance(&self, journal: &Journal, catalogue: &Catalogue) -> Round {
         let mut round = Round::default();
-        for (id, count) in self.counts(journal, catalogue).into_values() {
-            let mut count = count.lock();
-            // The next report has the error.
-            round.is_behind |= count.advance(journal).is_ok_and(|is_done| !is_done);
-            let cursor = count.counter.progress.cursor;
-            if count.saved.0.elapsed() >= CHECKPOINT_INTERVAL && count.saved.1 != cursor {
-                count.saved = (Instant::now(), cursor);
-                round.checkpoints.push((id, count.counter.progress.clone()));
-            }
+        for run in self.counts(journal, catalogue).values() {
+            run.advance(journal, &mut round);
         }
         round
     }
@@ -216,7 +289,7 @@ impl Tallies {
     ) -> NodeTally {
         let without =
             |reason: &str| NodeTally { incomplete: Some(reason.into()), ..NodeTally::default() };
-        let Some((_, count)) = self.counts(journal, catalogue).remove(&run) else {
+        let Some(CountedRun { count, .. }) = self.counts(journal, catalogue).remove(&run) else {
             return without("the run is not live there");
         };
         let Some(mut count) = count.try_lock_for(LAG_MAX) else {

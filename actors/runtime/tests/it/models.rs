@@ -4,18 +4,19 @@ use std::sync::Arc;
 
 use indexmap::IndexMap;
 use serde_json::{Value as Json, json};
-use verdict_config::definition::Outcome;
+use verdict_actors::{DecideOptions, Proposal};
+use verdict_config::definition::{LEARNING_AUTHOR, Outcome};
 use verdict_config::model::{
     ColumnKind, Contribution, ModelColumn, ModelFile, ModelManifest, ModelObject, ModelOutput,
     ModelRow, ModelScores, ModelTask, ModelValue, content_hash,
 };
-use verdict_config::{Code, ObjectKind};
+use verdict_config::{Code, ObjectKind, ObjectType};
 use verdict_consensus::{Author, Change, ChangeSet};
 use verdict_decisions::ExplainOptions;
 use verdict_engines::{Engine, Model, NeuralError};
 use verdict_inference::{ModelError, ModelLoader};
 
-use crate::support::{Node, decide, json_of, node, propose, put, request, until};
+use crate::support::{Node, TIMEOUT, decide, json_of, node, propose, put, request, until};
 
 /// An engine for which the probability of `bad` is the amount divided by 1,000. An amount of 13
 /// panics.
@@ -302,4 +303,40 @@ async fn a_model_has_the_name_of_the_catalogue() {
     let node = node(Some(Arc::new(TestLoader)), changes).await;
     let (_, answer) = outcome_of(&node, 100.0).await;
     assert_eq!(answer["models"][0]["model"], "risk-2@1", "{answer}");
+}
+
+/// Puts a version with its lineage and moves the alias `risk` to it, as a job and its rollout do.
+async fn promote(node: &Node, name: &str) {
+    let lineage = ObjectType::Lineage.properties().example.1;
+    let changes = vec![
+        model(name),
+        Change::put(ObjectKind::Lineage, model_object(name).content_hash, lineage),
+        put(ObjectKind::Alias, "risk", &json!({ "model": name })),
+    ];
+
+    let change_set = ChangeSet::new(name, "a test", changes);
+    let proposal = Proposal { change_set, author: Author::named(LEARNING_AUTHOR) };
+    node.handle.changes().propose(proposal).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn old_versions_leave_the_memory_and_still_serve_by_name_and_after_a_rollback() {
+    let alias = |name: &str| put(ObjectKind::Alias, "risk", &json!({ "model": name }));
+    let changes = vec![model("pushed"), alias("pushed"), flow(&json!({})), rules()];
+    let node = node(Some(Arc::new(TestLoader)), changes).await;
+    let loaded = || node.handle.health().status().inference.models_loaded;
+
+    for number in 2..12 {
+        promote(&node, &format!("risk-v{number}")).await;
+    }
+    until("the pushed model and the last two versions", || loaded() == 3).await;
+
+    let old = Arc::clone(&node.handle.serving().models["risk-v2"]);
+    let rows = vec![json!({ "amount": 1 })];
+    let inferred = node.handle.models().infer(&old, rows, DecideOptions::within(TIMEOUT)).await;
+    assert!(inferred.unwrap().outputs[0].is_ok());
+    assert_eq!(loaded(), 4);
+
+    propose(&node.handle, "back", vec![alias("risk-v3")]).await.unwrap();
+    assert_eq!(outcome_of(&node, 950.0).await.0, Outcome::Decline);
 }

@@ -5,11 +5,12 @@ use serde_json::{Value as Json, json};
 use verdict_config::definition::{
     JobPhase, LEARNING_AUTHOR, LearningDefinition, LearningJob, TriggerKind,
 };
+use verdict_config::model::{ModelObject, content_hash, sha256_hex};
 use verdict_config::{Code, ObjectKind, ObjectType, TimestampMs};
 use verdict_consensus::experiments::{Intent, PlanTime};
 use verdict_consensus::learning::{
-    Cause, LearningChange, Verb, automatic_start, champion, plan_clean_up, put_job,
-    read_definitions, read_jobs,
+    Agenda, Cause, LearningChange, Verb, automatic_start, champion, plan_clean_up, put_job,
+    read_definitions, read_jobs, validations_in_use,
 };
 use verdict_consensus::{
     Author, Catalogue, Change, ChangeRejected, ChangeSet, Command, DefinitionValidator, Propose,
@@ -127,16 +128,69 @@ fn the_oldest_of_too_many_jobs_is_deleted_and_its_number_stays_used() {
     let mut catalogue = catalogue();
     for day in 0..65 {
         assert_eq!(plan_clean_up(&catalogue, &read_jobs(&catalogue)), []);
+        assert!(!Agenda::read(&catalogue).has_old_job);
         catalogue = take(&catalogue, start(), day * DAY_MS + 2_000);
         catalogue =
             take(&catalogue, Verb::Cancel(format!("risk-v{}", day + 2)), day * DAY_MS + 2_000);
     }
+    assert!(Agenda::read(&catalogue).has_old_job);
     let deletions = plan_clean_up(&catalogue, &read_jobs(&catalogue));
     assert_eq!(deletions.iter().map(|it| it.name.as_str()).collect::<Vec<_>>(), ["risk-v2"]);
     catalogue =
         commit(&catalogue, ChangeSet::new("old", "w", deletions), LEARNING_AUTHOR, 65 * DAY_MS)
             .unwrap();
     assert_eq!(plan(&catalogue, start(), 66 * DAY_MS).unwrap().changes[0].name, "risk-v67");
+}
+
+#[test]
+fn finished_jobs_are_not_on_the_agenda_and_other_changes_parse_no_job() {
+    let mut catalogue = catalogue();
+    for day in 0..5 {
+        let at = day * DAY_MS + 2_000;
+        catalogue = take(&catalogue, start(), at);
+        assert_eq!(Agenda::read(&catalogue).open_jobs.len(), 1);
+
+        let job = read_jobs(&catalogue)[0].moved(JobPhase::Promoted, "a test", TimestampMs(at));
+        let set = ChangeSet::new(job.id(), "a test", vec![put_job(&catalogue, &job)]);
+        catalogue = commit(&catalogue, set, LEARNING_AUTHOR, at).unwrap();
+    }
+
+    let agenda = Agenda::read(&catalogue);
+    assert_eq!((agenda.jobs.len(), agenda.open_jobs.len()), (5, 0));
+
+    let changed = |change| {
+        let set = ChangeSet::new("change", "a test", vec![change]);
+        commit(&catalogue, set, LEARNING_AUTHOR, 6 * DAY_MS).unwrap()
+    };
+    assert!(agenda.is_current(&changed(put(ObjectKind::List, "cards", &json!({ "entries": [] })))));
+    assert!(!agenda.is_current(&changed(Change::delete(ObjectKind::LearningJob, "risk-v2"))));
+
+    let withdrawn = agenda.jobs[4].moved(JobPhase::RolledBack, "a test", TimestampMs(6 * DAY_MS));
+    assert!(!agenda.is_current(&changed(put_job(&catalogue, &withdrawn))));
+}
+
+#[test]
+fn only_the_validations_of_models_in_use_are_followed() {
+    let catalogue = catalogue();
+    let (_, served) = champion(&catalogue, "risk").unwrap();
+    let validation = ObjectType::Validation.properties().example.1;
+    let mut changes = vec![Change::put(ObjectKind::Validation, &served.content_hash, validation)];
+
+    for number in 2..20 {
+        let mut files = served.files.clone();
+        files[0].sha256 = sha256_hex(&[number]);
+        let hash = content_hash(&files);
+        changes.push(Change::put(ObjectKind::Validation, &hash, validation));
+
+        let model = ModelObject::new(served.manifest.clone(), files, hash);
+        changes.push(put(ObjectKind::Model, &format!("risk-v{number}"), &json!(model)));
+    }
+    let set = ChangeSet::new("versions", "a test", changes);
+    let aged = commit(&catalogue, set, LEARNING_AUTHOR, 2_000).unwrap();
+
+    let followed: Vec<String> =
+        validations_in_use(&aged).into_iter().map(|end| end.model).collect();
+    assert_eq!(followed, ["risk"]);
 }
 
 /// Runs the jobs that are due on each day, and ends each with `end`. Returns their days and ids.

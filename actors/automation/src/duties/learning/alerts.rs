@@ -3,43 +3,40 @@
 use verdict_alerts::{Alert, AlertSeverity};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::LeaderDuty;
-use verdict_config::ObjectKind;
-use verdict_config::definition::{JobPhase, LearningJob, ValidationEntry};
-use verdict_consensus::learning::model_with_hash;
+use verdict_config::definition::{JobPhase, LearningJob};
+use verdict_consensus::learning::ValidationEnd;
 use verdict_supervision::clock;
 
 use super::nodes::{NO_NODE, NO_NODE_IN_REGIONS};
 use super::{ControlJobs, Round};
 
 /// Replaces the alerts of learning. Each model has those of its newest job.
-pub(super) async fn update(round: &Round<'_>) -> Result<(), ClusterError> {
-    let (catalogue, now) = (round.catalogue(), clock::now());
-    let newest = round.view.definitions.iter().filter_map(|definition| {
-        let mut jobs = round.view.jobs.iter();
-        jobs.find(|job| job.definition.learning == definition.learning && job.rebuild.is_none())
+pub(super) async fn update(
+    round: &Round<'_>,
+    validations: &[ValidationEnd],
+) -> Result<(), ClusterError> {
+    let newest = round.agenda.models.iter().filter_map(|model| {
+        let mut jobs = round.agenda.jobs.iter();
+        jobs.find(|job| {
+            job.definition.learning == model.definition.learning && job.rebuild.is_none()
+        })
     });
     let mut firing: Vec<Alert> = newest.filter_map(of_job).collect();
-    for object in catalogue.of_kind(ObjectKind::Validation) {
-        let entry = object.parse::<ValidationEntry>().ok().filter(|entry| entry.until <= now);
-        let Some(entry) = entry else { continue };
-        let Some((name, _)) = model_with_hash(catalogue, object.id.name.as_str()) else { continue };
-        let mut models = catalogue.of_kind(ObjectKind::Model).map(|model| &model.id);
-        if models.any(|id| id.name.as_str() == name && catalogue.referrers_of(id).next().is_some())
-        {
-            let summary = format!("the validation of {name} ended at {}", entry.until);
-            firing.push(Alert::new(
-                "validation_overdue",
-                format!("model/{name}"),
-                AlertSeverity::Warning,
-                summary,
-            ));
-        }
-    }
+
+    let now = clock::now();
+    let overdue = validations.iter().filter(|validation| validation.until <= now);
+    firing.extend(overdue.map(of_overdue_validation));
+
     let cluster = &round.leader.cluster;
     if firing.is_empty() && cluster.firing_alerts(ControlJobs::NAME).is_empty() {
         return Ok(());
     }
     cluster.set_alerts(ControlJobs::NAME, firing).await
+}
+
+fn of_overdue_validation(ValidationEnd { model, until }: &ValidationEnd) -> Alert {
+    let summary = format!("the validation of {model} ended at {until}");
+    Alert::new("validation_overdue", format!("model/{model}"), AlertSeverity::Warning, summary)
 }
 
 fn of_job(job: &LearningJob) -> Option<Alert> {

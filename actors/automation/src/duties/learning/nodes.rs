@@ -60,7 +60,7 @@ impl Watch {
         let is_same_term =
             std::mem::replace(&mut self.term, round.leader.term) == round.leader.term;
         let is_running = |(id, attempt): &(String, u32)| {
-            let mut jobs = round.view.jobs.iter();
+            let mut jobs = round.agenda.open_jobs.iter();
             jobs.any(|it| it.phase == JobPhase::Running && it.attempt == *attempt && it.id() == *id)
         };
         self.contacts.retain(|key, _| is_same_term && is_running(key));

@@ -9,19 +9,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::{join_all, join3};
+use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::watch_step;
 use verdict_config::TimestampMs;
 use verdict_config::definition::{RollbackStrategy, RolloutAction, RolloutPhase, Transition};
 use verdict_consensus::Log;
-use verdict_consensus::rollouts::is_timely;
+use verdict_consensus::rollouts::{changed_base, is_timely};
 use verdict_rollouts::{ReviewLoad, StepVerdict, WaitKind};
 use verdict_supervision::clock;
 
 use super::commit::StepError;
-use super::{Context, RETRY_PAUSE};
+use super::rest::Rest;
+use super::{Context, RETRY_PAUSE, Rollouts};
 use crate::rollouts::alerts::Condition;
 use crate::rollouts::compute;
 use crate::rollouts::facts::{Judgement, LiveRun, REPORT_TIMEOUT, Reports};
@@ -45,13 +47,15 @@ struct Controller<'a> {
     /// Whether the guard's last verdict needs a confirmation.
     is_due: watch::Sender<bool>,
     was_clear: &'a AtomicBool,
+    rest: Mutex<Option<Rest>>,
 }
 
 /// Controls a run until the members change. The caller cancels it when the state changes.
 pub(super) async fn control(context: &Context, run: LiveRun, was_clear: &AtomicBool) {
     let (run, members) = (Arc::new(run), member_ids(context));
     let (reports, is_due) = Default::default();
-    let controller = Controller { context, run, members, reports, is_due, was_clear };
+    let controller =
+        Controller { context, run, members, reports, is_due, was_clear, rest: Mutex::default() };
     let polls = join_all(controller.members.iter().map(|node_id| controller.poll(*node_id)));
     tokio::select! {
         () = controller.guard() => {}
@@ -78,6 +82,7 @@ impl Controller<'_> {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         ticks.reset();
         loop {
+            let rollouts = self.context.rollouts.subscribe();
             let seen = notices.borrow().get(&node_id).copied();
             let asking = cluster.rollout_report(runtime, node_id, self.run.key(), &self.run.state);
             let response = timeout(REPORT_TIMEOUT, asking).await;
@@ -89,10 +94,50 @@ impl Controller<'_> {
             });
             sleep(PAUSE_MIN).await;
             tokio::select! {
-                _ = ticks.tick() => {}
+                () = self.wait_for_turn(&mut ticks, &rollouts) => {}
                 _ = notices.wait_for(|counts| counts.get(&node_id).copied() != seen) => {}
             }
         }
+    }
+
+    /// Waits for the next tick that this run does not skip.
+    async fn wait_for_turn(&self, ticks: &mut Interval, rollouts: &watch::Receiver<Rollouts>) {
+        for skipped in 0.. {
+            ticks.tick().await;
+
+            // A step of another rollout, or a change of a person, can bring the version back.
+            let catalogue = self.context.cluster.log().catalogue();
+            let is_replaced = rollouts.has_changed().is_ok_and(|has_changed| !has_changed)
+                && changed_base(catalogue.objects_by_id(), &self.run.state).is_some();
+            let rest = self.rest.lock().filter(|_| is_replaced);
+            if !rest.is_some_and(|rest| rest.allows_skip(skipped, clock::now())) {
+                return;
+            }
+        }
+    }
+
+    /// Returns the rest that a judgement allows.
+    fn plan_rest(&self, judgement: &Judgement) -> Option<Rest> {
+        let evidence = &judgement.evidence;
+        let is_waiting = self.run.state.awaits_labels()
+            && evidence.successors > 0
+            && matches!(judgement.verdict, StepVerdict::Hold { .. });
+        if !is_waiting || !self.is_complete(judgement) {
+            return None;
+        }
+
+        let rollouts = self.context.rollouts.borrow();
+        let states = rollouts.values().filter_map(|rollout| rollout.live_state());
+        Some(Rest {
+            until: TimestampMs(self.run.state.since.0.saturating_add(evidence.label_delay.0)),
+            watches: states.filter(|state| state.awaits_labels()).count(),
+        })
+    }
+
+    fn is_complete(&self, Judgement { evidence, .. }: &Judgement) -> bool {
+        evidence.silent.is_empty()
+            && evidence.nodes.iter().all(|node| node.incomplete.is_none())
+            && evidence.experiment.is_some() == self.run.definition.experiment.is_some()
     }
 
     async fn poll_experiment(&self) {
@@ -131,6 +176,8 @@ impl Controller<'_> {
 
     async fn guard_once(&self, reports: Reports) -> Result<(), StepError> {
         let judgement = self.judge(reports).await?;
+        *self.rest.lock() = self.plan_rest(&judgement);
+
         let transition = judgement.verdict.transition(judgement.now);
         let is_due = transition.as_ref().is_some_and(|it| !it.action.is_withdrawal());
         self.is_due.send_replace(is_due);
@@ -159,9 +206,7 @@ impl Controller<'_> {
     /// Missing reports can raise a suspicion or an alert, but never end one.
     fn record_conditions(&self, judgement: &Judgement) {
         let (Judgement { evidence, verdict, frozen_harm, now, .. }, run) = (judgement, &self.run);
-        let is_complete = evidence.silent.is_empty()
-            && evidence.nodes.iter().all(|node| node.incomplete.is_none())
-            && evidence.experiment.is_some() == run.definition.experiment.is_some();
+        let is_complete = self.is_complete(judgement);
         if is_complete || !verdict.clears_suspicion() {
             self.was_clear.store(verdict.clears_suspicion(), Ordering::Relaxed);
         }

@@ -11,18 +11,31 @@ use super::staging::model_error;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Models;
+use crate::publisher::retired_models;
 
 /// Read rate of a check in bytes per second. It is limited so that decisions are hardly affected.
 const CHECK_BYTES_PER_S: f64 = (32 << 20) as f64;
+/// The versions that one check reads of those that nothing uses. Each promotion leaves another one.
+const RETIRED_PER_CHECK: usize = 4;
 
 impl Models<'_> {
     /// Verifies the blobs of this node at a limited rate, and repairs corrupted ones. Returns the
     /// number of blobs that are still corrupted because no node provided them.
     ///
+    /// Unused versions from learning jobs take turns. Without a `turn`, the check reads all of them.
+    ///
     /// # Errors
     /// A disk error.
-    pub async fn check_blobs(self) -> Result<usize, RuntimeError> {
-        let hashes = self.handle.blocking("list blobs", list_checked);
+    pub async fn check_blobs(self, turn: Option<usize>) -> Result<usize, RuntimeError> {
+        let state = self.handle.serving();
+        let hashes = self.handle.blocking("list blobs", move |core| {
+            let mut hashes = list_checked(core)?;
+            if let Some(turn) = turn {
+                keep_turn(&mut hashes, &retired_models(&state), turn);
+            }
+            Ok(hashes)
+        });
+
         let mut damaged = 0;
         for hash in hashes.await? {
             let checking = self.handle.blocking("check a blob", move |core| Ok(check(core, &hash)));
@@ -62,6 +75,17 @@ fn list_checked(core: &RuntimeCore) -> Result<BTreeSet<String>, RuntimeError> {
     let mut hashes = core.blobs.hashes().map_err(model_error)?;
     hashes.retain(|hash| known.contains(hash) || !core.blobs.contains_object(hash));
     Ok(hashes)
+}
+
+/// Removes the retired versions whose turn it is not.
+fn keep_turn(hashes: &mut BTreeSet<String>, retired: &BTreeSet<Arc<str>>, turn: usize) {
+    let turns = retired.len().div_ceil(RETIRED_PER_CHECK);
+
+    for (position, hash) in retired.iter().enumerate() {
+        if position / RETIRED_PER_CHECK != turn % turns {
+            hashes.remove(&**hash);
+        }
+    }
 }
 
 /// Verifies a blob, and repairs a corrupted one. Returns the bytes read, and whether it is intact
@@ -106,5 +130,29 @@ fn repair_object(core: &RuntimeCore, hash: &str) -> Result<(), BlobError> {
     match (fetched, in_memory) {
         (Err(BlobError::Absent(_)), Some(body)) => core.blobs.restore_object(hash, &body),
         (fetched, _) => fetched,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_check_reads_few_retired_versions_and_all_get_their_turn() {
+        let retired: BTreeSet<Arc<str>> =
+            (0..200).map(|number| number.to_string().into()).collect();
+        let mut all: BTreeSet<String> = retired.iter().map(ToString::to_string).collect();
+        all.insert("served".to_owned());
+
+        let mut checked = BTreeSet::new();
+        for turn in 7..7 + retired.len() / RETIRED_PER_CHECK {
+            let mut hashes = all.clone();
+            keep_turn(&mut hashes, &retired, turn);
+
+            assert!(hashes.contains("served"));
+            assert_eq!(hashes.len(), 1 + RETIRED_PER_CHECK);
+            checked.extend(hashes);
+        }
+        assert_eq!(checked, all);
     }
 }

@@ -12,23 +12,23 @@ use crate::error::RuntimeError;
 use crate::handle::parts::Rollouts;
 use crate::labels::{label_of, retention_warning};
 use crate::rollouts::copy_progress::CopyProgress;
-use crate::rollouts::tallies::{NodeTally, Recount};
+use crate::rollouts::tallies::{Activity, NodeTally, Recount};
 
 impl Rollouts<'_> {
     /// Lets the tally of each live rollout follow the journals for a moment, and writes the
-    /// checkpoints that are due. Returns whether a tally is still behind.
+    /// checkpoints that are due. Returns the highest activity of a tally.
     ///
     /// # Errors
     /// The journal has failed.
-    pub async fn advance_tallies(self) -> Result<bool, RuntimeError> {
-        let mut is_behind = false;
+    pub async fn advance_tallies(self) -> Result<Activity, RuntimeError> {
+        let mut activity = Activity::Idle;
         for journal in self.core.journals.owned() {
-            is_behind |= self.advance_journal(journal).await?;
+            activity = activity.max(self.advance_journal(journal).await?);
         }
-        Ok(is_behind)
+        Ok(activity)
     }
 
-    async fn advance_journal(self, journal: Journal) -> Result<bool, RuntimeError> {
+    async fn advance_journal(self, journal: Journal) -> Result<Activity, RuntimeError> {
         let counted = journal.clone();
         let counting = self.handle.blocking("tallies", move |core| {
             core.tallies.keep_only(&core.journals.owned());
@@ -36,13 +36,13 @@ impl Rollouts<'_> {
         });
         let round = counting.await?;
         if !round.has_checkpoints() {
-            return Ok(round.is_behind);
+            return Ok(round.activity);
         }
         journal.sync_all_written().await?;
         self.handle
             .blocking("tallies", move |_| {
                 round.save(&journal)?;
-                Ok(round.is_behind)
+                Ok(round.activity)
             })
             .await
     }

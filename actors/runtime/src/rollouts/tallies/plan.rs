@@ -36,12 +36,14 @@ fn parse<T: FromText>(catalogue: &Catalogue, kind: ObjectKind, name: &str) -> Op
 
 impl Plan {
     /// Returns the plan of a rollout, if it is live.
-    pub(super) fn of(catalogue: &Catalogue, key: &str) -> Option<Self> {
-        let state = parse::<RolloutState>(catalogue, ObjectKind::RolloutState, key)
-            .filter(|state| !state.phase.is_terminal())?;
+    pub(super) fn of(catalogue: &Catalogue, key: &str, state: &RolloutState) -> Option<Self> {
+        if state.phase.is_terminal() {
+            return None;
+        }
+
         let definition: RolloutDefinition = parse(catalogue, ObjectKind::Rollout, key)?;
-        let guardrails = definition.guardrails(&state).into_owned();
-        let counts_young = definition.judges_model(&state);
+        let guardrails = definition.guardrails(state).into_owned();
+        let counts_young = definition.judges_model(state);
         let label = (definition.flow)
             .filter(|_| guardrails.iter().any(|guardrail| needs_labels(&guardrail.measure)))
             .and_then(|flow| parse::<FlowDefinition>(catalogue, ObjectKind::Flow, &flow)?.label)

@@ -303,3 +303,31 @@ async fn a_corrupted_plan_and_checkpoint_are_built_again() {
     assert_eq!(node.count(5_000, MISSED), (0, 2));
     assert_eq!(recount_all(&node.journal, node.counter.progress.cursor).1, 2);
 }
+
+#[tokio::test]
+async fn a_watch_that_waits_for_labels_needs_no_rounds_and_few_checkpoints() {
+    let node = Node::new();
+    let count = Arc::new(Mutex::new(LiveCount::open(&node.journal, plan())));
+    let advance = |awaits_labels| {
+        let run = CountedRun { plan_id: plan().id(), awaits_labels, count: Arc::clone(&count) };
+        loop {
+            let mut round = Round::default();
+            run.advance(&node.journal, &mut round);
+            if round.activity != Activity::Behind {
+                return (round.activity, round.checkpoints.len());
+            }
+        }
+    };
+
+    node.decide(RUN, 1_000, 1, None);
+    advance(true);
+    count.lock().saved.0 -= CHECKPOINT_INTERVAL;
+
+    assert_eq!(advance(true), (Activity::Idle, 0));
+    assert_eq!(advance(false), (Activity::Counting, 1));
+
+    node.report(1_000, "report", json!(1)).await;
+    advance(true);
+    let tally = count.lock().counter.progress.tally.counts(1..=1);
+    assert_eq!(tally.measure(MISSED, None)[0].total().count, 1);
+}
