@@ -84,6 +84,9 @@ pub struct RuntimeStatus {
     pub inference: InferenceStatus,
     /// Decisions of the last hour, by flow.
     pub flows: BTreeMap<String, FlowCounts>,
+    /// Processor time of each duty and background service since the process started, in seconds.
+    #[serde(default)]
+    pub duty_cpu_seconds: BTreeMap<String, f64>,
     /// The supervision tree.
     pub tree: Actor,
 }

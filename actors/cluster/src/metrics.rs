@@ -134,7 +134,8 @@ pub fn describe() {
     describe_counter!("verdict_raft_syncs_total", Unit::Count, "Syncs of the log since the start.");
 }
 
-fn record_rollouts(catalogue: &Catalogue) {
+/// Updates the gauges that follow from the states of all rollouts.
+pub(crate) fn record_rollouts(catalogue: &Catalogue) {
     use RolloutPhase as P;
     #[derive(serde::Deserialize)]
     struct State {
@@ -157,6 +158,9 @@ fn record_rollouts(catalogue: &Catalogue) {
     for action in [RolloutAction::Rollback, RolloutAction::Fail].map(RolloutAction::as_str) {
         metrics::counter!("verdict_rollout_transitions_total", "action" => action).increment(0);
     }
+}
+
+fn record_automation(catalogue: &Catalogue) {
     let (automation, now) = (read_automation(catalogue), verdict_supervision::clock::now());
     gauge!("verdict_automation_frozen").set(f64::from(automation.is_frozen()));
     gauge!("verdict_automation_budget_left").set(automation.budget_left(now));
@@ -225,7 +229,7 @@ pub fn record(cluster: &Cluster) {
     set("verdict_members_other_protocol", refusals.len() as f64);
     metrics::counter!("verdict_raft_syncs_total").absolute(status.syncs);
     record_alerts(cluster);
-    record_rollouts(&cluster.log().catalogue());
+    record_automation(&cluster.log().catalogue());
     let outbox = cluster.outbox().status();
     set("verdict_outbox_entries", outbox.entries as f64);
     set("verdict_outbox_bytes", outbox.bytes as f64);

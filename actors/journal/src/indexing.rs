@@ -47,6 +47,7 @@ impl JournalCore {
                 );
             }
             has_failed = indexed.is_err();
+            verdict_supervision::cpu_time::flush();
         }
 
         *self.indexing_states.lock() = Default::default();

@@ -113,6 +113,7 @@ use verdict_config::{TimestampMs, Value};
 use verdict_experiments::event::Event;
 use verdict_rules::WindowRead;
 use verdict_rules::window::WindowReading;
+use verdict_supervision::cpu_time::CpuMeter;
 use verdict_supervision::spawn;
 use verdict_windows::Query;
 
@@ -308,19 +309,26 @@ impl Journal {
             core.seal_unsealed();
         }
         let journal = Self { handle: Arc::new(JournalHandle { core }) };
-        journal.start("verdict-sync", |core| core.sync.run(&core.folder, &core.keys))?;
-        journal.start("verdict-ids", JournalCore::run_indexing)?;
+        journal.start("verdict-sync", "journal_sync", |core| {
+            core.sync.run(&core.folder, &core.keys)
+        })?;
+        journal.start("verdict-ids", "journal_index", JournalCore::run_indexing)?;
         if role != JournalRole::Copy {
-            journal.start("verdict-keeper", |core| core.run_maintenance())?;
+            journal.start("verdict-keeper", "journal_upkeep", |core| core.run_maintenance())?;
         }
         Ok((journal, recovered.report))
     }
 
-    fn start(&self, name: &str, work: fn(&JournalCore)) -> Result<(), JournalError> {
+    fn start(
+        &self,
+        name: &str,
+        meter: &'static str,
+        work: fn(&JournalCore),
+    ) -> Result<(), JournalError> {
         let core = Arc::clone(self.core());
         let thread = std::thread::Builder::new()
             .name(name.to_owned())
-            .spawn(move || work(&core))
+            .spawn(move || CpuMeter::named(meter).measure(|| work(&core)))
             .map_err(|error| JournalError::io(&self.core().folder, &error))?;
         self.core().threads.lock().push(thread);
         Ok(())

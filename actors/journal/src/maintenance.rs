@@ -46,6 +46,7 @@ impl JournalCore {
             pause = if maintained.is_ok() { interval } else { interval.min(RETRY_INTERVAL) };
             self.record_pass(maintained.err());
             is_short = self.warn_of_small_disk(is_short);
+            verdict_supervision::cpu_time::flush();
         }
     }
 

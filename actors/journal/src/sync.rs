@@ -198,6 +198,7 @@ impl GroupCommit {
             state.oldest = (state.written > group.position).then_some(started);
             drop(state);
             self.synced.send_modify(|synced| synced.position = group.position);
+            verdict_supervision::cpu_time::flush();
         }
         self.synced.send_modify(|synced| {
             synced.ended.get_or_insert(JournalError::Closed);

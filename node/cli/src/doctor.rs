@@ -4,10 +4,13 @@
 //! have the findings.
 
 mod backups;
+mod cpu_time;
 mod duties;
 mod lists;
 mod machine;
 mod secrets;
+
+use std::collections::BTreeMap;
 
 use serde::Serialize;
 use verdict_admin::Request;
@@ -59,6 +62,9 @@ pub struct Report {
     failures: usize,
     warnings: usize,
     findings: Vec<Finding>,
+    /// The processor time of each duty, if a running node was checked.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    duty_cpu_seconds: BTreeMap<String, f64>,
 }
 
 impl Report {
@@ -156,6 +162,7 @@ pub fn check_node(client: &mut dyn Client) -> Report {
     };
     check_status(&status, &mut report);
     duties::check_duties(&status.runtime.tree, &mut report);
+    cpu_time::show_cpu_time(&status.runtime.duty_cpu_seconds, &mut report);
     let asked_at = now();
     let members =
         call_route(client, MEMBERS.call(&MembersParameters { machine: Some(true), health: None }))

@@ -181,8 +181,14 @@ fn runtime_status(status: RuntimeStatus) -> api::RuntimeStatus {
         blobs: blob_counts(blobs),
         inference: inference_status(inference),
         flows: flows.into_iter().map(|(flow, counts)| (flow, flow_counts(counts))).collect(),
+        duty_cpu_seconds: duty_cpu_seconds(),
         tree: actor(tree),
     }
+}
+
+fn duty_cpu_seconds() -> std::collections::BTreeMap<String, f64> {
+    let totals = verdict_supervision::cpu_time::totals().into_iter();
+    totals.map(|(duty, used)| (duty, used.as_secs_f64())).collect()
 }
 
 /// Returns a part of the supervision tree.

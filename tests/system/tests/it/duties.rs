@@ -157,3 +157,22 @@ fn monitoring_that_cannot_save_raises_an_alert() {
 
     assert_eq!(wait_for_alert(&cluster, 0, "duty_failing"), ["node/1/monitor"]);
 }
+
+#[test]
+fn metrics_and_doctor_show_the_processor_time_of_duties() {
+    let cluster = Cluster::up(1, &["--empty"]);
+    let doctor = ["doctor", "--url", &cluster.nodes[0].http, "--api-key", &cluster.key];
+
+    for duty in ["status_metrics", "publisher", "journal_index"] {
+        let series = format!("verdict_duty_cpu_microseconds_total{{duty=\"{duty}\"}} ");
+        until_blocking(duty, || {
+            let metrics = cluster.get(0, "/metrics", 0).unwrap().text;
+            metrics.lines().filter_map(|line| line.strip_prefix(&series)).any(|used| used != "0")
+        });
+    }
+
+    let json = run(&[&doctor[..], &["--json"]].concat());
+    let report: Json = serde_json::from_str(&json).unwrap();
+    assert!(report["duty_cpu_seconds"]["status_metrics"].as_f64().unwrap() > 0.0, "{report}");
+    assert!(run(&doctor).contains("duties have used"));
+}
