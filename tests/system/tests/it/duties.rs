@@ -7,6 +7,7 @@ use verdict_test_support::{TIMEOUT, until_blocking};
 
 use crate::admin::Operator;
 use crate::cluster::harness::{Cluster, Program};
+use crate::process::{KEY, Node};
 
 /// Returns the subjects of the alerts with a name.
 fn subjects(alerts: &Json, name: &str) -> Vec<String> {
@@ -160,13 +161,13 @@ fn monitoring_that_cannot_save_raises_an_alert() {
 
 #[test]
 fn metrics_and_doctor_show_the_processor_time_of_duties() {
-    let cluster = Cluster::up(1, &["--empty"]);
-    let doctor = ["doctor", "--url", &cluster.nodes[0].http, "--api-key", &cluster.key];
+    let node = Node::start(&[]);
+    let doctor = ["doctor", "--url", &node.address, "--api-key", KEY];
 
     for duty in ["status_metrics", "publisher", "journal_index"] {
         let series = format!("verdict_duty_cpu_microseconds_total{{duty=\"{duty}\"}} ");
         until_blocking(duty, || {
-            let metrics = cluster.get(0, "/metrics", 0).unwrap().text;
+            let metrics = node.get("/metrics").text;
             metrics.lines().filter_map(|line| line.strip_prefix(&series)).any(|used| used != "0")
         });
     }
