@@ -1,8 +1,6 @@
 //! The features of a member. A new one is a crate above `verdict-cluster`, and a line in each function here.
 
 #[cfg(test)]
-mod release_tests;
-#[cfg(test)]
 mod tests;
 
 use std::sync::Arc;

@@ -32,5 +32,4 @@ pub const TABLES: Tables<Automation> = Tables {
         row::<rollouts::trips::ControllerRequest>(),
         row::<rollouts::unit_outcomes::UnitOutcomesRequest>(),
     ],
-    older: None,
 };

@@ -189,7 +189,7 @@ impl Topic for BlobRequest {
 
     fn senders(&self) -> Senders {
         match self {
-            Self::Prepare { .. } => Senders::VotersOnceProofsApply,
+            Self::Prepare { .. } => Senders::Voters,
             Self::DescribeFolder { .. }
             | Self::FolderChunk { .. }
             | Self::ObjectChunk { .. }

@@ -208,7 +208,7 @@ impl Cluster {
         source: Source,
         request: &T,
     ) -> Result<T::Response, ClusterError> {
-        let request = wire::encode_request(T::NAME, T::VERSION, request)?;
+        let request = wire::encode_request(T::NAME, request)?;
         let bytes = [&wire::JOURNAL_MAGIC[..], &source.journal.0.to_le_bytes(), &request].concat();
         wire::decode_response(&self.exchange(source.member, T::CHANNEL, bytes).await?)
     }

@@ -2,8 +2,6 @@
 
 use futures::future::{BoxFuture, join_all};
 use verdict_actors::Handle;
-use verdict_actors::journals::JOURNALS_SINCE;
-use verdict_consensus::Log;
 use verdict_journal::{JournalId, JournalRole};
 
 use crate::journals::{Source, Sources, listings};
@@ -71,11 +69,6 @@ pub fn has_records_of(parts: &[Part], node_id: u64) -> bool {
 }
 
 impl Cluster {
-    /// Returns whether all members serve copies and inherited journals.
-    pub fn serves_any_journal(&self) -> bool {
-        self.log().command_version() >= JOURNALS_SINCE
-    }
-
     /// Returns whether a request to a member would only wait for its timeout. For a member that
     /// responds, it sends nothing.
     pub async fn is_known_away(&self, node_id: u64) -> bool {

@@ -2,38 +2,26 @@
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
 
 use crate::duties::DUTIES;
 use crate::duty::{Agent, DutyRow};
-use crate::legacy::{NodeRequest, NodeResponse};
 use crate::topic::{Incoming, ResponseFuture, TopicInfo, TopicRow};
 use crate::topics::TOPICS;
-use crate::{Cluster, ClusterError, Feature};
-
-/// The response to a request of cluster version 4 or before.
-pub type OlderFuture<'a> = BoxFuture<'a, Result<NodeResponse, ClusterError>>;
+use crate::{Cluster, Feature};
 
 /// What a feature adds to a node.
 pub struct Tables<F: Feature> {
     /// Its duties.
     pub duties: &'static [DutyRow<F>],
-    /// Its topics, in each version that this program reads.
+    /// Its topics.
     pub topics: &'static [TopicRow<F>],
-    /// Its handler of the requests of [`crate::legacy`] that are not about members. One feature has it.
-    pub older: Option<for<'a> fn(Incoming<'a, F>, NodeRequest) -> OlderFuture<'a>>,
 }
 
 /// A feature with its tables, without its type.
 trait Registered: Send + Sync {
     fn duties(&self, agent: &Agent) -> Vec<ChildSpec>;
     fn serve<'a>(&'a self, row: usize, of: Incoming<'a>, payload: &'a [u8]) -> ResponseFuture<'a>;
-    fn serve_older<'a>(
-        &'a self,
-        of: Incoming<'a>,
-        request: &NodeRequest,
-    ) -> Option<OlderFuture<'a>>;
 }
 
 impl<F: Feature> Registered for (F, Tables<F>) {
@@ -46,15 +34,6 @@ impl<F: Feature> Registered for (F, Tables<F>) {
     fn serve<'a>(&'a self, row: usize, of: Incoming<'a>, payload: &'a [u8]) -> ResponseFuture<'a> {
         let (feature, tables) = self;
         (tables.topics[row].serve)(of.with(feature), payload)
-    }
-
-    fn serve_older<'a>(
-        &'a self,
-        of: Incoming<'a>,
-        request: &NodeRequest,
-    ) -> Option<OlderFuture<'a>> {
-        let (feature, tables) = self;
-        tables.older.map(|serve| serve(of.with(feature), request.clone()))
     }
 }
 
@@ -84,7 +63,7 @@ impl Registry {
     #[must_use]
     pub fn new(cluster: Cluster) -> Self {
         let empty = Self { features: Vec::new(), duty_names: Vec::new(), topics: Vec::new() };
-        empty.with(cluster, Tables { duties: DUTIES, topics: TOPICS, older: None })
+        empty.with(cluster, Tables { duties: DUTIES, topics: TOPICS })
     }
 
     /// Adds a feature.
@@ -119,15 +98,5 @@ impl Registry {
     #[must_use]
     pub fn topics(&self) -> &[RegisteredTopic] {
         &self.topics
-    }
-
-    /// Has a feature handle a request of cluster version 4 or before.
-    pub(crate) async fn serve_older(
-        &self,
-        incoming: Incoming<'_>,
-        request: NodeRequest,
-    ) -> Result<NodeResponse, ClusterError> {
-        let serving = self.features.iter().find_map(|it| it.serve_older(incoming, &request));
-        serving.ok_or_else(ClusterError::unexpected_response)?.await
     }
 }

@@ -19,7 +19,7 @@ use crate::reading::open_journal;
 use crate::registry::Registry;
 use crate::topic::{Incoming, Senders};
 use crate::wire::{self, RawRequest};
-use crate::{Cluster, ClusterError, legacy};
+use crate::{Cluster, ClusterError};
 
 async fn serve_by_topic(
     registry: &Registry,
@@ -29,12 +29,11 @@ async fn serve_by_topic(
     // This node decodes nothing for a node that is no member.
     incoming.check_sender(Senders::Members)?;
     let named = request.strip_prefix(&wire::JOURNAL_MAGIC).and_then(<[u8]>::split_first_chunk);
-    let RawRequest { topic, version, payload } =
-        RawRequest::read(named.map_or(request, |it| it.1))?;
+    let RawRequest { topic, payload } = RawRequest::read(named.map_or(request, |it| it.1))?;
     let mut rows =
         registry.topics().iter().filter(|row| row.info.for_any_journal || named.is_none());
-    let Some(row) = rows.find(|row| row.info.name == topic && row.info.version == version) else {
-        let detail = format!("this node does not know version {version} of the topic {topic:?}");
+    let Some(row) = rows.find(|row| row.info.name == topic) else {
+        let detail = format!("this node does not know the topic {topic:?}");
         return Err(ClusterError::new(Code::PeerTopicUnknown, detail, false));
     };
     let Some((id, _)) = named else { return row.serve(incoming, payload).await };
@@ -63,17 +62,9 @@ impl ClusterService {
         Self { cluster, registry, runtime, tasks }
     }
 
-    /// Responds in the form of the request. Members learn of a new cluster version at different
-    /// times, so this node reads both forms at every version.
     async fn handle_request(&self, from: u64, request: &[u8]) -> Vec<u8> {
         let incoming = Incoming { from, cluster: &self.cluster, runtime: &self.runtime };
-        if request.starts_with(&wire::REQUEST_MAGIC) || request.starts_with(&wire::JOURNAL_MAGIC) {
-            let served = serve_by_topic(&self.registry, incoming, request).await;
-            served.unwrap_or_else(wire::encode_error)
-        } else {
-            let by_feature = |request| self.registry.serve_older(incoming, request);
-            legacy::serve(incoming, request, by_feature).await
-        }
+        serve_by_topic(&self.registry, incoming, request).await.unwrap_or_else(wire::encode_error)
     }
 }
 

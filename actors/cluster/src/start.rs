@@ -375,7 +375,6 @@ fn log_options(settings: &Settings, blobs: &BlobStore, compiled: LastCompiled) -
     let limits =
         RuleLimits { cost_units_max: settings.rules.cost_units_max, ..RuleLimits::default() };
     options.validator = Arc::new(CompilingValidator::new(limits, compiled));
-    options.version = crate::program_version::get();
     options.snapshot_entries = settings.cluster.snapshot_entries;
     options.entries_kept = settings.cluster.entries_kept;
     options.clock_bound = Duration::from_secs(settings.cluster.clock_bound_s);
@@ -453,7 +452,7 @@ impl LogOpening {
             return create_raft_folder(&self.raft_dir, identity, start);
         }
         let catalogue = Catalogue::new(options.limits);
-        let seed = Seed { version: options.version, ..Seed::new(attributes.clone(), catalogue) };
+        let seed = Seed::new(attributes.clone(), catalogue);
         create_raft_folder(&self.raft_dir, identity, FolderStart::Bootstrap(Box::new(seed)))
     }
 }

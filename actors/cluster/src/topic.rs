@@ -1,35 +1,28 @@
 //! Topics: the kinds of requests between members, apart from those of the log.
 //!
-//! A topic is an enum of requests in the module that owns the work. It has a name and a version, and
-//! declares who may send each request. Every request passes [`Incoming::serve`], whatever its
-//! encoding, so no encoding can avoid a check.
+//! A topic is an enum of requests in the module that owns the work. It has a name, and declares who
+//! may send each request. A change of its requests or responses needs a new
+//! [`PROTOCOL`](verdict_consensus::peers::PROTOCOL).
 
 use futures::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use verdict_actors::Handle;
-use verdict_config::Code;
 use verdict_consensus::{Log, PeerChannel, PeerError, PeerTransport};
 
 use crate::cluster::REQUEST_TIMEOUT;
-use crate::wire::{self, RawRequest};
+use crate::wire;
 use crate::{Cluster, ClusterError, Feature};
 
-/// The first cluster version in which nodes send messages by topic.
-pub const TOPICS_VERSION: u16 = 5;
 /// Maximum number of attempts for a request if the connection breaks.
 const ATTEMPTS_MAX: u32 = 3;
 
-/// The requests of a topic. They must be safe to repeat, and new variants go at the end.
+/// The requests of a topic. They must be safe to repeat.
 pub trait Topic: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The feature that handles the requests.
     type Feature: Feature;
     /// Name in messages and in metrics.
     const NAME: &'static str;
-    /// Version of the requests and responses. Another version is another type with the same name.
-    const VERSION: u16 = 1;
-    /// The first cluster version in which every member knows this version of the topic.
-    const SINCE: u16 = 0;
     /// The connection for the requests. Urgent topics have their own, which no blob delays.
     const CHANNEL: PeerChannel = PeerChannel::Blob;
     /// Whether a member handles the requests also for a copy or an inherited journal.
@@ -52,28 +45,6 @@ pub trait Topic: Serialize + DeserializeOwned + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Self::Response, ClusterError>> + Send;
 }
 
-/// The form of a topic's messages below [`Topic::SINCE`]. A topic that older programs do not have
-/// implements it without methods: its requests then fail with a code until the version is raised.
-pub trait OlderForm: Topic {
-    /// Encodes the request for an older program.
-    ///
-    /// # Errors
-    /// Older programs have no such request.
-    fn encode_older(&self) -> Result<Vec<u8>, ClusterError> {
-        let detail =
-            format!("the topic {} needs version {} of the cluster", Self::NAME, Self::SINCE);
-        Err(ClusterError::new(Code::PeerTopicUnknown, detail, false))
-    }
-
-    /// Decodes the response of an older program.
-    ///
-    /// # Errors
-    /// The error that the other node sent, or the bytes are no response.
-    fn decode_older(_response: &[u8]) -> Result<Self::Response, ClusterError> {
-        Err(ClusterError::unexpected_response())
-    }
-}
-
 /// The members that may send a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Senders {
@@ -81,10 +52,6 @@ pub enum Senders {
     Members,
     /// Voters.
     Voters,
-    /// Voters, and also learners until the cluster's version requires proofs.
-    VotersOnceProofsApply,
-    /// Every member until the cluster's version requires proofs, and then none.
-    MembersUntilProofsApply,
 }
 
 /// The sender of a request, and the parts of this node that handle it.
@@ -131,17 +98,8 @@ impl<'a, F: Feature> Incoming<'a, F> {
         };
         match senders {
             Senders::Members => Ok(()),
-            Senders::Voters | Senders::VotersOnceProofsApply if voter => Ok(()),
+            Senders::Voters if voter => Ok(()),
             Senders::Voters => Err(ClusterError::refused("only voters may send this request")),
-            _ if !log.needs_proof() => Ok(()),
-            Senders::VotersOnceProofsApply | Senders::MembersUntilProofsApply => {
-                tracing::warn!(
-                    from,
-                    "a request of a node is refused: it has no proof of who asked for it"
-                );
-                let detail = format!("node {from} may not ask for this without a person's proof");
-                Err(ClusterError::new(Code::ProofMissing, detail, false))
-            }
         }
     }
 }
@@ -153,11 +111,7 @@ pub(crate) type ResponseFuture<'a> = BoxFuture<'a, Result<Vec<u8>, ClusterError>
 pub struct TopicInfo {
     /// [`Topic::NAME`].
     pub name: &'static str,
-    /// [`Topic::VERSION`].
-    pub version: u16,
     pub(crate) for_any_journal: bool,
-    /// Decodes a request or a response, and encodes it again. Tests give it the messages of releases.
-    pub encode_again: fn(&[u8]) -> Result<Vec<u8>, ClusterError>,
 }
 
 /// A row of a table of topics.
@@ -169,12 +123,7 @@ pub struct TopicRow<F> {
 /// Returns the row of a topic.
 #[must_use]
 pub const fn row<T: Topic>() -> TopicRow<T::Feature> {
-    let info = TopicInfo {
-        name: T::NAME,
-        version: T::VERSION,
-        for_any_journal: T::FOR_ANY_JOURNAL,
-        encode_again: encode_again::<T>,
-    };
+    let info = TopicInfo { name: T::NAME, for_any_journal: T::FOR_ANY_JOURNAL };
     TopicRow { info, serve: serve_payload::<T> }
 }
 
@@ -188,14 +137,6 @@ fn serve_payload<'a, T: Topic>(
     })
 }
 
-fn encode_again<T: Topic>(bytes: &[u8]) -> Result<Vec<u8>, ClusterError> {
-    if bytes.starts_with(&wire::REQUEST_MAGIC) {
-        let request: T = wire::decode_payload(RawRequest::read(bytes)?.payload)?;
-        return wire::encode_request(T::NAME, T::VERSION, &request);
-    }
-    wire::encode_response(&wire::decode_response::<T::Response>(bytes)?)
-}
-
 impl Cluster {
     /// Sends a request to another member.
     pub async fn request<T: Topic>(
@@ -204,7 +145,7 @@ impl Cluster {
         request: &T,
     ) -> Result<T::Response, ClusterError> {
         metrics::counter!("verdict_peer_requests_total", "topic" => T::NAME).increment(1);
-        let bytes = wire::encode_request(T::NAME, T::VERSION, request)?;
+        let bytes = wire::encode_request(T::NAME, request)?;
         let response = self.exchange(node_id, request.channel(), bytes).await?;
 
         wire::decode_response(&response).map_err(|error| error.at_member(node_id))

@@ -1,12 +1,9 @@
 //! The bytes of messages between members.
 //!
 //! ```text
-//!  request:   VDTQ [1 u16] [length u8] [topic] [version of the topic u16] [bincode of the request]
+//!  request:   VDTQ [1 u16] [length u8] [topic] [bincode of the request]
 //!  response:  VDTR [1 u16] [bincode of Ok(response) or Err(coded error)]
 //! ```
-//!
-//! The head of a request and the error have one form in all topics and versions. So a node can
-//! reject what it does not know with an error that the sender can read.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -18,7 +15,7 @@ use verdict_consensus::peers::PEER_FRAME_BYTES_MAX;
 use crate::ClusterError;
 
 /// The first bytes of every request by topic.
-pub(crate) const REQUEST_MAGIC: [u8; 4] = *b"VDTQ";
+const REQUEST_MAGIC: [u8; 4] = *b"VDTQ";
 /// The start of a request for another journal of the called node. Its id and the request follow.
 pub(crate) const JOURNAL_MAGIC: [u8; 4] = *b"VDTJ";
 const RESPONSE_MAGIC: [u8; 4] = *b"VDTR";
@@ -52,43 +49,33 @@ pub fn decode_payload<T: DeserializeOwned>(payload: &[u8]) -> Result<T, ClusterE
 ///
 /// # Errors
 /// The request is too long.
-pub fn encode_request(
-    topic: &str,
-    version: u16,
-    request: &impl Serialize,
-) -> Result<Vec<u8>, ClusterError> {
-    encode(REQUEST_MAGIC, &(topic, version.to_le_bytes(), request))
+pub fn encode_request(topic: &str, request: &impl Serialize) -> Result<Vec<u8>, ClusterError> {
+    encode(REQUEST_MAGIC, &(topic, request))
 }
 
 /// A request whose payload is not decoded yet.
-pub struct RawRequest<'a> {
+pub(crate) struct RawRequest<'a> {
     pub(crate) topic: &'a str,
-    pub(crate) version: u16,
     /// The encoded request.
-    pub payload: &'a [u8],
+    pub(crate) payload: &'a [u8],
 }
 
 impl<'a> RawRequest<'a> {
     /// Reads the head of a request.
-    pub fn read(bytes: &'a [u8]) -> Result<Self, ClusterError> {
+    pub(crate) fn read(bytes: &'a [u8]) -> Result<Self, ClusterError> {
         let (_, rest) = open(REQUEST_MAGIC, ENVELOPE_VERSION, PEER_FRAME_BYTES_MAX, bytes)?;
-        let no_head = || EnvelopeError::Payload("it has no topic and version".to_owned()).into();
+        let no_head = || EnvelopeError::Payload("it has no topic".to_owned()).into();
         Self::split_head(rest).ok_or_else(no_head)
     }
 
     fn split_head(bytes: &'a [u8]) -> Option<Self> {
         let (length, rest) = bytes.split_first()?;
-        let (topic, rest) = rest.split_at_checked(usize::from(*length))?;
-        let (version, payload) = rest.split_first_chunk()?;
-        Some(Self {
-            topic: str::from_utf8(topic).ok()?,
-            version: u16::from_le_bytes(*version),
-            payload,
-        })
+        let (topic, payload) = rest.split_at_checked(usize::from(*length))?;
+        Some(Self { topic: str::from_utf8(topic).ok()?, payload })
     }
 }
 
-/// An error between nodes. Codes are texts, because a newer program may know more of them.
+/// An error between nodes. Codes are texts, so that a new one needs no new protocol.
 #[derive(Serialize, Deserialize)]
 struct CodedError {
     code: String,
@@ -99,14 +86,14 @@ struct CodedError {
 
 /// A fault of a request, as nodes send it.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct CodedFault {
+struct CodedFault {
     path: String,
     code: String,
     message: String,
 }
 
 impl CodedFault {
-    pub(crate) fn new(fault: &Fault) -> Self {
+    fn new(fault: &Fault) -> Self {
         Self {
             path: fault.path.clone(),
             code: fault.code.as_str().to_owned(),
@@ -115,7 +102,7 @@ impl CodedFault {
     }
 
     /// Returns the fault, or `None` if this program does not know its code.
-    pub(crate) fn into_fault(self) -> Option<Fault> {
+    fn into_fault(self) -> Option<Fault> {
         Some(Fault::new(Code::from_text(&self.code)?, self.path, self.message))
     }
 }

@@ -30,5 +30,4 @@ pub const TABLES: Tables<Experiments> = Tables {
         row::<homes::RegionalRequest>(),
         row::<homes::RowRequest>(),
     ],
-    older: None,
 };

@@ -42,5 +42,4 @@ pub const TABLES: Tables<People> = Tables {
         row::<cases::terminations::LinkRequest>(),
         row::<leader_calls::LeaderRequest>(),
     ],
-    older: None,
 };

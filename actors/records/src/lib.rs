@@ -75,5 +75,4 @@ pub const TABLES: Tables<Records> = Tables {
         row::<streams::StreamRequest>(),
         row::<units::UnitRequest>(),
     ],
-    older: None,
 };

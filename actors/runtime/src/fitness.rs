@@ -14,13 +14,15 @@ use verdict_config::Code;
 use verdict_decisions::decision::{CLOCK_IN_DOUBT, DISK_STALLED};
 use verdict_supervision::clock;
 
-/// Why a node cannot be trusted. Nodes send it to each other, so new variants go at the end.
+/// Why a node cannot be trusted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Cause {
     /// The node is no member any more.
     Retired,
-    /// Raft or the journal has stopped on this node.
+    /// Raft has stopped on this node.
     LogStopped,
+    /// The journal has stopped on this node.
+    JournalStopped,
     /// An earlier process has this node's identity.
     Cloned,
     /// The node belongs to another cluster than its peers.
@@ -40,6 +42,7 @@ impl Cause {
         match self {
             Self::Retired => "retired",
             Self::LogStopped => "log_stopped",
+            Self::JournalStopped => "journal_stopped",
             Self::Cloned => "cloned",
             Self::OtherCluster => "other_cluster",
             Self::StalledDisk => DISK_STALLED,
@@ -113,7 +116,7 @@ impl Fitness {
     /// with its own code.
     pub(crate) fn describe_stopped_journal(&self, failure: &str) -> Unfit {
         let describe = || Unfit {
-            cause: Cause::LogStopped,
+            cause: Cause::JournalStopped,
             detail: format!("its journal has stopped: {failure}"),
             has_left: true,
             since_ms: clock::now().0,

@@ -70,15 +70,11 @@ async fn a_panic_in_any_duty_is_counted_and_restarts_this_duty_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn topics_are_unique_and_keep_their_names() {
+async fn topics_have_unique_names() {
     let folder = tempfile::tempdir().unwrap();
     let (_, runtime, registry) = start_node(folder.path()).await;
     let topics = registry.topics();
-    let rows: BTreeSet<_> = topics.iter().map(|row| (row.info.name, row.info.version)).collect();
+    let rows: BTreeSet<_> = topics.iter().map(|row| row.info.name).collect();
     assert_eq!(rows.len(), topics.len());
-    for name in "blobs certificates decisions erasures members operators orders outcomes".split(' ')
-    {
-        assert!(rows.contains(&(name, 1)), "{name}");
-    }
     assert!(runtime.drain(Duration::from_secs(20)).await);
 }

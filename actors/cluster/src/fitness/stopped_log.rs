@@ -24,7 +24,7 @@ use crate::alerts::silence_filter;
 use crate::duty::{Agent, Duty, DutyResult, Next};
 use crate::webhooks::send_batch;
 
-/// The beginning of the cause's detail. Reports have no other difference from a stopped journal.
+/// The beginning of the cause's detail.
 pub(super) const LOG_STOPPED: &str = "its log has stopped";
 
 /// The files of an alert whose end is still to be sent, without and with the label `page`.
@@ -215,7 +215,7 @@ fn replace_file(
 }
 
 fn is_stopped_log(unfit: &Unfit) -> bool {
-    unfit.cause == Cause::LogStopped && unfit.detail.starts_with(LOG_STOPPED)
+    unfit.cause == Cause::LogStopped
 }
 
 /// Returns whether every target has got an open page of the same name.
@@ -263,17 +263,26 @@ fn choose_sender(reports: &BTreeMap<u64, Vec<Unfit>>, voter_count: usize) -> Opt
 mod tests {
     use super::*;
 
-    fn stopped(store: &str, since_ms: i64) -> Vec<Unfit> {
-        let detail = format!("its {store} has stopped");
-        vec![Unfit { cause: Cause::LogStopped, detail, has_left: true, since_ms }]
+    fn stopped(cause: Cause, since_ms: i64) -> Vec<Unfit> {
+        vec![Unfit { cause, detail: String::new(), has_left: true, since_ms }]
     }
 
     #[test]
     fn the_first_stopped_voter_sends_only_without_a_majority() {
         let choose = |causes: Vec<Vec<Unfit>>| choose_sender(&(1..).zip(causes).collect(), 3);
 
-        assert_eq!(choose(vec![stopped("log", 5), stopped("journal", 1), vec![]]), None);
-        assert_eq!(choose(vec![stopped("log", 5), stopped("log", 4), vec![]]), Some(2));
-        assert_eq!(choose(vec![stopped("log", 5), vec![]]), Some(1), "the third one is down");
+        assert_eq!(
+            choose(vec![stopped(Cause::LogStopped, 5), stopped(Cause::JournalStopped, 1), vec![]]),
+            None
+        );
+        assert_eq!(
+            choose(vec![stopped(Cause::LogStopped, 5), stopped(Cause::LogStopped, 4), vec![]]),
+            Some(2)
+        );
+        assert_eq!(
+            choose(vec![stopped(Cause::LogStopped, 5), vec![]]),
+            Some(1),
+            "the third one is down"
+        );
     }
 }

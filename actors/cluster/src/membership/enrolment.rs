@@ -348,13 +348,17 @@ impl Cluster {
         public_key: &[u8],
         proof: Option<&Proof>,
     ) -> Result<Vec<u8>, ClusterError> {
-        let (name, public_key) = (name.to_owned(), public_key.to_vec());
-        let request = match proof {
-            Some(proof) if self.log().needs_proof() => {
-                OperatorRequest::Certify { name, public_key, proof: proof.into() }
-            }
-            _ => OperatorRequest::CertifyUnproved { name, public_key },
+        let Some(proof) = proof else {
+            let detail =
+                "this node has no key of the CA, and a voter signs only with a person's proof";
+            return Err(ClusterError::new(Code::ProofMissing, detail, false));
         };
+        let request = OperatorRequest {
+            name: name.to_owned(),
+            public_key: public_key.to_vec(),
+            proof: proof.into(),
+        };
+
         let voters = self.log().members().members.into_iter().filter(|member| member.voter);
         let mut last = failed(&"no voter has the authority's key");
         for voter in voters.filter(|voter| voter.node_id != self.node_id()) {
@@ -367,25 +371,15 @@ impl Cluster {
     }
 }
 
-/// The requests for an operator's certificate. The response is the certificate, DER.
+/// The request to sign an operator's public key. The response is the certificate, DER.
 #[derive(Clone, Serialize, Deserialize)]
-pub enum OperatorRequest {
-    /// Signs an operator's public key, on behalf of a person with this proof.
-    Certify {
-        /// The name of the operator's key object.
-        name: String,
-        /// The Ed25519 public key, 32 bytes, which must equal the one in the object.
-        public_key: Vec<u8>,
-        /// The person's proof.
-        proof: ProofV1,
-    },
-    /// Signs an operator's public key, because the calling node does not have the CA's key.
-    CertifyUnproved {
-        /// The name of the operator's key object.
-        name: String,
-        /// The Ed25519 public key, 32 bytes, which must equal the one in the object.
-        public_key: Vec<u8>,
-    },
+pub struct OperatorRequest {
+    /// The name of the operator's key object.
+    pub name: String,
+    /// The Ed25519 public key, 32 bytes, which must equal the one in the object.
+    pub public_key: Vec<u8>,
+    /// The proof of the person who asks.
+    pub proof: ProofV1,
 }
 
 impl Topic for OperatorRequest {
@@ -394,23 +388,12 @@ impl Topic for OperatorRequest {
     type Response = Vec<u8>;
 
     fn senders(&self) -> Senders {
-        match self {
-            Self::Certify { .. } => Senders::Members,
-            Self::CertifyUnproved { .. } => Senders::MembersUntilProofsApply,
-        }
+        Senders::Members
     }
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
         let Incoming { from, cluster, .. } = incoming;
-        match self {
-            Self::Certify { name, public_key, proof } => {
-                cluster.certify_for(from, &name, &public_key, &proof.into())
-            }
-            Self::CertifyUnproved { name, public_key } => {
-                let signed = cluster.sign_operator(&name, &public_key);
-                signed.unwrap_or_else(|| Err(failed(&"this node has no key of the authority")))
-            }
-        }
+        cluster.certify_for(from, &self.name, &self.public_key, &self.proof.into())
     }
 }
 

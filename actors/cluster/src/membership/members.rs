@@ -360,9 +360,7 @@ impl Topic for MemberRequest {
     type Response = ();
 
     fn senders(&self) -> Senders {
-        match self {
-            Self::StandForElection => Senders::VotersOnceProofsApply,
-        }
+        Senders::Voters
     }
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {

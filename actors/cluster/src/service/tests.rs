@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use verdict_consensus::CLUSTER_VERSION;
 
 use super::*;
-use crate::blobs::BlobRequest;
 use crate::registry::Tables;
 use crate::test_node::start_node;
-use crate::topic::{OlderForm, Topic, TopicRow, row};
+use crate::topic::{Topic, TopicRow, row};
 
 const TOPICS: &[TopicRow<Cluster>] = &[row::<DummyRequest>()];
 
@@ -18,13 +16,9 @@ enum DummyRequest {
     Echo(String),
 }
 
-impl OlderForm for DummyRequest {}
-
 impl Topic for DummyRequest {
     type Feature = Cluster;
     const NAME: &'static str = "dummy";
-    const VERSION: u16 = 1;
-    const SINCE: u16 = CLUSTER_VERSION + 1;
     type Response = String;
 
     fn senders(&self) -> Senders {
@@ -38,10 +32,10 @@ impl Topic for DummyRequest {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_topic_is_served_to_members_and_not_sent_below_its_version() {
+async fn a_new_topic_is_served_to_members_only() {
     let folder = tempfile::tempdir().unwrap();
     let (cluster, runtime) = start_node(folder.path()).await.unwrap();
-    let tables = Tables { duties: &[], topics: TOPICS, older: None };
+    let tables = Tables { duties: &[], topics: TOPICS };
     let registry = Registry::new(cluster.clone()).with(cluster.clone(), tables);
     let service =
         ClusterService::new(cluster.clone(), registry, runtime.clone(), TaskTracker::new());
@@ -50,16 +44,12 @@ async fn a_new_topic_is_served_to_members_and_not_sent_below_its_version() {
         wire::decode_response::<String>(&response).map_err(|error| error.code)
     };
     let (member, request) = (cluster.node_id(), DummyRequest::Echo(text()));
-    let bytes = wire::encode_request("dummy", 1, &request).unwrap();
+    let bytes = wire::encode_request("dummy", &request).unwrap();
     assert_eq!(ask(member, &bytes).await, Ok(text()));
-    for length in 4..bytes.len() {
+    for length in 0..bytes.len() {
         assert_eq!(ask(member, &bytes[..length]).await, Err(Code::PeerMessageInvalid));
     }
     assert_eq!(ask(member + 1, &bytes).await, Err(Code::MembershipRefused));
-    let older = BlobRequest::ListBlobs.encode_older().unwrap();
-    let refused = BlobRequest::decode_older(&service.handle_request(member + 1, &older).await);
-    assert_eq!(refused.unwrap_err().code, Code::MembershipRefused);
-    assert_eq!(cluster.request(member, &request).await.unwrap_err().code, Code::PeerTopicUnknown);
     assert!(runtime.drain(Duration::from_secs(20)).await);
 }
 

@@ -103,7 +103,7 @@ impl<'a> Health<'a> {
         for Unfit { cause, detail, has_left, .. } in self.causes() {
             match cause {
                 // The statuses of the log and the journal have named these above.
-                Cause::Retired | Cause::LogStopped => {}
+                Cause::Retired | Cause::LogStopped | Cause::JournalStopped => {}
                 _ if has_left => reasons.push(format!("{} {detail}", cause.code())),
                 _ => marked.push(detail),
             }

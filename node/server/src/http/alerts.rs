@@ -28,7 +28,8 @@ pub(super) async fn list(State(services): SharedServices, request: Incoming) -> 
     let mut firing: Vec<(Alert, TimestampMs, bool)> = known.collect();
     // A node that is retired, or alone with a stalled disk, gets no alert into the log.
     for unfit in services.runtime.health().causes() {
-        let is_disk = matches!(unfit.cause, Cause::LogStopped | Cause::StalledDisk);
+        let is_disk =
+            matches!(unfit.cause, Cause::LogStopped | Cause::JournalStopped | Cause::StalledDisk);
         let page = is_disk && now.0.saturating_sub(unfit.since_ms) >= OWN_PAGE_AFTER_MS;
         for alert in alerts_of(cluster.node_id(), std::slice::from_ref(&unfit)) {
             if !firing.iter().any(|(known, ..)| known.is_same(&alert)) {

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use verdict_cluster::legacy::NodeRequest;
+use verdict_cluster::blobs::BlobRequest;
+use verdict_cluster::topic::Topic;
+use verdict_cluster::wire;
 use verdict_consensus::peers::{JoinRequest, PeerClients, PeerClientsOptions, StoredIdentity};
 use verdict_consensus::{
     Author, Change, ChangeSet, NodeAttributes, Peer, PeerChannel, PeerError, PeerTransport, Propose,
@@ -24,6 +26,11 @@ pub struct Attacker {
     pub identity: StoredIdentity,
     clients: PeerClients,
     runtime: tokio::runtime::Runtime,
+}
+
+/// Encodes a request of a topic.
+pub fn encode<T: Topic>(request: &T) -> Vec<u8> {
+    wire::encode_request(T::NAME, request).unwrap()
 }
 
 /// Encodes a number as in messages between nodes.
@@ -213,7 +220,7 @@ fn a_learner_cannot_lead_and_a_removed_one_can_do_nothing() {
     assert_no_effect(&cluster, &[0, 1, 2], &before, "after-1");
     // A learner may send these requests. Its connections are open at the time of its removal.
     let ask = |target: &(u64, String)| {
-        let request = NodeRequest::CommandVersion.encode().unwrap();
+        let request = encode(&BlobRequest::ListBlobs);
         attacker.call((target.0, &target.1), PeerChannel::Blob, request)
     };
     targets.iter().for_each(|target| assert!(ask(target).is_ok()));

@@ -3,15 +3,21 @@
 
 use serde_json::{Value as Json, json};
 use verdict_admin::NodeSigner;
-use verdict_cluster::legacy::NodeRequest;
+use verdict_cluster::blobs::BlobRequest;
+use verdict_cluster::membership::certificate_authority::CertificateRequest;
+use verdict_cluster::membership::enrolment::OperatorRequest;
 use verdict_cluster::order_format::Order;
+use verdict_cluster::orders::OrderRequest;
 use verdict_config::ObjectKind;
 use verdict_config::model::sha256_hex;
 use verdict_consensus::command::Change;
 use verdict_consensus::peers::{NodeKey, Secret, StoredIdentity};
 use verdict_consensus::{ChangeSet, PeerChannel, ProofV1};
+use verdict_records::erasures::ErasureRequest;
 
-use crate::attacks::{Attacker, NO_VOTER, cluster_state, number, numbers, place, remove_member};
+use crate::attacks::{
+    Attacker, NO_VOTER, cluster_state, encode, number, numbers, place, remove_member,
+};
 use crate::attacks_proof::{Hostile, forged, holds, member, proved};
 use crate::cluster::harness::Cluster;
 use crate::process::eventually;
@@ -63,13 +69,10 @@ fn a_learner_gets_only_the_permissions_of_a_key() {
         }
         let proof = || ProofV1::ApiKey(Secret(name.to_owned()));
         let order = Order::EraseUnit { unit: "card-1".to_owned(), issued_ms: 0 };
-        let certify = NodeRequest::CertifyProved {
-            name: "x".to_owned(),
-            public_key: vec![1; 32],
-            proof: proof(),
-        };
-        for request in [NodeRequest::SignOrder { order, proof: proof() }, certify] {
-            let response = hostile.ask(hostile.leader, &request);
+        let certify =
+            OperatorRequest { name: "x".to_owned(), public_key: vec![1; 32], proof: proof() };
+        for request in [encode(&OrderRequest::Sign { order, proof: proof() }), encode(&certify)] {
+            let response = hostile.ask_encoded(hostile.leader, request.clone());
             assert!(holds(&response, code), "{name} {request:?} {code}: {response:?}");
         }
     }
@@ -118,16 +121,16 @@ fn a_learner_that_speaks_as_another_is_not_heard(hostile: &Hostile) {
         // Request the authority's keys, and what only a voter may request.
         let certificate = own.authorities[0].clone();
         let requests = [
-            NodeRequest::StoreCaKey { key_pem: "k".to_owned() },
-            NodeRequest::StoreNextCaKey {
+            CertificateRequest::StoreCaKey { key_pem: Secret("k".to_owned()) },
+            CertificateRequest::StoreNextCaKey {
                 certificate: certificate.clone(),
                 key_pem: Secret("k".to_owned()),
             },
-            NodeRequest::CaKey { certificate },
+            CertificateRequest::CaKey { certificate },
         ];
         for request in requests {
             let response = hostile.ask(node, &request);
-            assert!(holds(&response, "only"), "{request:?}: {response:?}");
+            assert!(holds(&response, "only"), "{response:?}");
         }
     }
     hostile.assert_no_effect();
@@ -182,7 +185,7 @@ fn an_order_of_a_removed_voter_or_an_unknown_node_erases_nothing() {
     let order = Order::EraseUnit { unit: "card-1".to_owned(), issued_ms: 0 }.encode().unwrap();
     let sealed = signer.sign_statement(&voter.cluster_id, voter.node_id, order).unwrap();
     let ask = |node: usize, sealed: &[u8]| {
-        hostile.ask(node, &NodeRequest::ExecuteOrder { sealed: sealed.to_vec() })
+        hostile.ask(node, &ErasureRequest::Erase { sealed: sealed.to_vec() })
     };
     // The signed bytes are changed at several positions.
     for at in [sealed.len() / 4, sealed.len() / 2, sealed.len() - 1] {
@@ -208,7 +211,7 @@ fn an_order_of_a_removed_voter_or_an_unknown_node_erases_nothing() {
         [PeerChannel::Raft, PeerChannel::Snapshot, PeerChannel::Forward, PeerChannel::Blob]
     {
         let request = match channel {
-            PeerChannel::Blob => NodeRequest::ListBlobs.encode().unwrap(),
+            PeerChannel::Blob => encode(&BlobRequest::ListBlobs),
             _ => {
                 let mut request = b"VDPQ\x01\x00".to_vec();
                 let (to, cluster_id) = (hostile.target(hostile.leader).0, &voter.cluster_id);

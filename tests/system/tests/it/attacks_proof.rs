@@ -4,14 +4,18 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
 use verdict_admin::{KeyFile, NodeSigner, RequestEnvelope};
-use verdict_cluster::legacy::NodeRequest;
+use verdict_cluster::blobs::BlobRequest;
+use verdict_cluster::membership::members::MemberRequest;
 use verdict_cluster::order_format::{DecisionRead, Order};
+use verdict_cluster::topic::Topic;
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::command::Change;
 use verdict_consensus::peers::{NodeKey, Secret, StoredIdentity};
 use verdict_consensus::{Author, ChangeSet, Command, PeerChannel, ProofV1, Propose};
+use verdict_records::decisions::DecisionRequest;
+use verdict_records::erasures::ErasureRequest;
 
-use crate::attacks::{Attacker, number, numbers};
+use crate::attacks::{Attacker, encode, number, numbers};
 use crate::cluster::harness::{Cluster, read_response};
 use crate::process::{KEY, Node, eventually};
 
@@ -112,8 +116,11 @@ impl Hostile {
         self.attacker.raft(self.target(self.leader), body).expect("the leader sends a response")
     }
 
-    pub fn ask(&self, node: usize, request: &NodeRequest) -> Vec<u8> {
-        let request = request.encode().unwrap();
+    pub fn ask(&self, node: usize, request: &impl Topic) -> Vec<u8> {
+        self.ask_encoded(node, encode(request))
+    }
+
+    pub fn ask_encoded(&self, node: usize, request: Vec<u8>) -> Vec<u8> {
         let asked = self.attacker.call(self.target(node), PeerChannel::Blob, request);
         asked.expect("a member sends a response")
     }
@@ -280,7 +287,7 @@ fn a_person_at_the_learner_is_believed_by_the_key(hostile: &Hostile) {
 }
 
 #[test]
-fn a_learner_cannot_erase_read_or_certify_without_proof() {
+fn a_learner_cannot_erase_or_read_without_proof() {
     let hostile = Hostile::new();
     let unit = || "card-1".to_owned();
     let id = || "01J00000000000000000000000".to_owned();
@@ -298,31 +305,27 @@ fn a_learner_cannot_erase_read_or_certify_without_proof() {
         order(Order::ReadDecision { id: id(), read, reader: own.node_id, expires_ms: i64::MAX });
     let nodes = vec![1, 2, 3];
     let requests = [
-        (NodeRequest::EraseUnit { unit: unit() }, "VD0819"),
-        (NodeRequest::StoreErasure { unit: unit(), nodes: nodes.clone() }, "VD0819"),
-        (NodeRequest::Decision { id: id(), read }, "VD0819"),
+        (encode(&MemberRequest::StandForElection), "only voters"),
         (
-            NodeRequest::CertifyOperator { name: "operator".to_owned(), public_key: vec![1; 32] },
-            "VD0819",
+            encode(&BlobRequest::Prepare { models: vec!["0".repeat(64)], objects: Vec::new() }),
+            "only voters",
         ),
-        (NodeRequest::StandForElection, "VD0819"),
-        (NodeRequest::Prepare { models: vec!["0".repeat(64)], objects: Vec::new() }, "VD0819"),
         (
-            NodeRequest::PrepareProved {
+            encode(&BlobRequest::PrepareProved {
                 models: vec!["0".repeat(64)],
                 objects: Vec::new(),
                 proof: ProofV1::ApiKey(Secret(LOCAL_KEY.to_owned())),
-            },
+            }),
             "VD0820",
         ),
-        (NodeRequest::ExecuteOrder { sealed: erasure.clone() }, "VD0821"),
-        (NodeRequest::StoreSignedErasure { sealed: erasure, nodes }, "VD0821"),
-        (NodeRequest::ExecuteOrder { sealed: reading }, "VD0821"),
-        (NodeRequest::ExecuteOrder { sealed: b"nothing".to_vec() }, "VD0821"),
+        (encode(&ErasureRequest::Erase { sealed: erasure.clone() }), "VD0821"),
+        (encode(&ErasureRequest::Store { sealed: erasure, nodes }), "VD0821"),
+        (encode(&DecisionRequest { sealed: reading }), "VD0821"),
+        (encode(&ErasureRequest::Erase { sealed: b"nothing".to_vec() }), "VD0821"),
     ];
     for node in 0..3 {
         for (request, code) in &requests {
-            let response = hostile.ask(node, request);
+            let response = hostile.ask_encoded(node, request.clone());
             assert!(holds(&response, code), "{request:?} {code}: {response:?}");
         }
     }

@@ -28,7 +28,7 @@ impl Hostile {
     }
 
     fn error_by_topic<T: Topic>(&self, request: &T) -> Option<Code> {
-        let response = self.send(wire::encode_request(T::NAME, T::VERSION, request).unwrap());
+        let response = self.send(wire::encode_request(T::NAME, request).unwrap());
         wire::decode_response::<T::Response>(&response).err().map(|error| error.code)
     }
 
@@ -67,11 +67,7 @@ fn a_learner_gains_nothing_by_the_form_of_a_request() {
 }
 
 fn attack_without_proof(hostile: &Hostile) {
-    let (code, name) = (Code::ProofMissing, || "operator".to_owned());
-    hostile.assert_fails(
-        &OperatorRequest::CertifyUnproved { name: name(), public_key: vec![1; 32] },
-        code,
-    );
+    let code = Code::MembershipRefused;
     hostile.assert_fails(&MemberRequest::StandForElection, code);
     hostile.assert_fails(&BlobRequest::Prepare { models: vec![], objects: vec![] }, code);
     let (code, proof) = (Code::KeyNotInCatalogue, || ProofV1::ApiKey(Secret(LOCAL_KEY.into())));
@@ -81,7 +77,7 @@ fn attack_without_proof(hostile: &Hostile) {
         code,
     );
     hostile.assert_fails(
-        &OperatorRequest::Certify { name: name(), public_key: vec![1; 32], proof: proof() },
+        &OperatorRequest { name: "operator".into(), public_key: vec![1; 32], proof: proof() },
         code,
     );
 }
@@ -166,16 +162,11 @@ fn attack_exports(hostile: &Hostile) {
 
 fn send_unknown_messages(hostile: &Hostile) {
     for (bytes, code) in [
-        (wire::encode_request("weather", 1, &()), Code::PeerTopicUnknown),
-        (wire::encode_request("blobs", 0, &BlobRequest::ListBlobs), Code::PeerTopicUnknown),
-        (wire::encode_request("blobs", 999, &BlobRequest::ListBlobs), Code::PeerTopicUnknown),
+        (wire::encode_request("weather", &()), Code::PeerTopicUnknown),
         // An unknown variant, a surplus byte, and a text with a forged length.
-        (wire::encode_request("blobs", 1, &99_u8), Code::PeerMessageInvalid),
-        (
-            wire::encode_request("blobs", 1, &(BlobRequest::ListBlobs, 0_u8)),
-            Code::PeerMessageInvalid,
-        ),
-        (wire::encode_request("blobs", 1, &(0_u8, u64::MAX)), Code::PeerMessageInvalid),
+        (wire::encode_request("blobs", &99_u8), Code::PeerMessageInvalid),
+        (wire::encode_request("blobs", &(BlobRequest::ListBlobs, 0_u8)), Code::PeerMessageInvalid),
+        (wire::encode_request("blobs", &(0_u8, u64::MAX)), Code::PeerMessageInvalid),
     ] {
         let error = wire::decode_response::<()>(&hostile.send(bytes.unwrap())).unwrap_err();
         assert_eq!(error.code, code, "{error}");

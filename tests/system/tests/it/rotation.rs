@@ -7,7 +7,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use verdict_cluster::legacy::{NodeRequest, NodeResponse};
+use verdict_cluster::blobs::{BlobRequest, BlobResponse};
+use verdict_cluster::wire;
 use verdict_consensus::peers::{PeerClients, PeerClientsOptions, StoredIdentity};
 use verdict_consensus::{NodeAttributes, Peer, PeerChannel, PeerError, PeerTransport};
 
@@ -64,13 +65,18 @@ impl Writes {
 }
 
 /// Sends a request to a node as another node, with an identity from its disk.
-fn ask_as(identity: &StoredIdentity, folder: &Path, id: u64, http: &str) -> Result<u16, PeerError> {
+fn ask_as(
+    identity: &StoredIdentity,
+    folder: &Path,
+    id: u64,
+    http: &str,
+) -> Result<BlobResponse, PeerError> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     let (host, port) = http.trim_start_matches("http://").rsplit_once(':').unwrap();
     let peer_address = format!("{host}:{}", port.parse::<u16>().unwrap() + 1);
     let attributes = Arc::new(NodeAttributes { peer_address, ..NodeAttributes::default() });
     let peer = Peer { node_id: id, attributes };
-    let request = NodeRequest::CommandVersion.encode().unwrap();
+    let request = crate::attacks::encode(&BlobRequest::ListBlobs);
     let answer = runtime.block_on(async {
         let clients = PeerClients::new(
             identity.peer_identity(folder).unwrap(),
@@ -78,10 +84,7 @@ fn ask_as(identity: &StoredIdentity, folder: &Path, id: u64, http: &str) -> Resu
         );
         clients.call(peer, PeerChannel::Blob, request, Duration::from_secs(10)).await
     });
-    match NodeResponse::decode(&answer?).expect("an answer") {
-        NodeResponse::CommandVersion(version) => Ok(version),
-        other => panic!("{other:?}"),
-    }
+    Ok(wire::decode_response(&answer?).expect("an answer"))
 }
 
 fn digits(file: &Path) -> Vec<String> {

@@ -194,7 +194,7 @@ fn ask_as_a_client_outside(cluster: &Regions, id: &str) {
 fn ask_as_a_member_outside(cluster: &Regions, id: &str) {
     fn send(cluster: &Regions, topic: &str, request: &impl Serialize) -> Vec<u8> {
         let attacker = Attacker::with(&cluster.dir(3).join("data/identity"));
-        let bytes = wire::encode_request(topic, 1, request).unwrap();
+        let bytes = wire::encode_request(topic, request).unwrap();
         attacker.call((2, &cluster.address(2)), PeerChannel::Blob, bytes).unwrap()
     }
     let code = |response: Vec<u8>| wire::decode_response::<()>(&response).unwrap_err().code;
