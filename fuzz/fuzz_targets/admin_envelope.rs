@@ -2,20 +2,20 @@
 //! admitted.
 #![no_main]
 
-use verdict_admin::{Admission, NodeIdentity, OperatorKey, Request};
+use verdict_admin::{
+    Admission, NodeIdentity, OperatorKey, decode_request, may_be_repeated, writes,
+};
 use verdict_config::TimestampMs;
 use verdict_config::settings::Role;
 
 libfuzzer_sys::fuzz_target!(|input: (bool, &[u8])| {
     let (with_magic, bytes) = input;
-    if let Ok(request) = serde_json::from_slice::<Request>(bytes) {
-        // Every parsed request has a route with a valid path.
-        assert!(request.route().path.is_ascii());
+    if let Ok(call) = decode_request(bytes) {
+        assert!(writes(&call) || may_be_repeated(&call));
     }
     let mut sealed = if with_magic { b"VDAS\x01\x00".to_vec() } else { Vec::new() };
     sealed.extend_from_slice(bytes);
-    let (cluster_id, started_at) = ("c".to_owned(), TimestampMs(0));
-    let mut admission = Admission::new(NodeIdentity { cluster_id, node_id: 1, started_at });
+    let mut admission = Admission::new(NodeIdentity { cluster_id: "c".to_owned(), node_id: 1 }, 1);
     // Every name has a known key here, but that key has signed nothing.
     let find = |name: &str| {
         Some(OperatorKey {

@@ -7,7 +7,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
@@ -16,19 +16,21 @@ use verdict_config::Code;
 
 use crate::admission::{Admission, NodeIdentity, RejectedRequest};
 use crate::envelope::{EnvelopeFault, NodeSigner, ResponseEnvelope, generate_random};
-use crate::request::Request;
+use crate::request::decode_request;
 use crate::service::{AdminService, Refusal, RequestOrigin, ResponseBody};
 use crate::tls::SharedAdminIdentity;
 
 /// Timeout of a request's work, whatever timeout the caller has set.
 const WORK_TIMEOUT: Duration = Duration::from_secs(50);
 
-/// A message to the admin actor.
-pub enum AdminMessage {
-    /// A sealed request, the port for its response, and the client's address from the guard.
-    Request(Vec<u8>, RpcReplyPort<Vec<u8>>, Option<IpAddr>),
-    /// A message that is not a request.
-    Unexpected,
+/// A call of the admin actor.
+pub struct AdminMessage {
+    /// The sealed request.
+    pub sealed: Vec<u8>,
+    /// The port for the sealed response.
+    pub reply: RpcReplyPort<Vec<u8>>,
+    /// Address of the client, from the guard.
+    pub from: IpAddr,
 }
 
 /// The actor that started last, and its boot id.
@@ -58,7 +60,6 @@ pub struct AdminActor {
 /// State of the actor between messages.
 pub struct AdminState {
     admission: Admission,
-    started: Instant,
     tasks: JoinSet<()>,
 }
 
@@ -74,10 +75,8 @@ impl Actor for AdminActor {
     ) -> Result<Self::State, ActorProcessingErr> {
         let boot_id = u32::from_be_bytes(generate_random()?);
         *self.current.lock() = Some((myself, boot_id));
-        let started_at = self.options.service.now();
-        let node = NodeIdentity { started_at, ..self.options.node.clone() };
-        let admission = Admission::new(node).with_boot_id(boot_id);
-        Ok(AdminState { admission, started: Instant::now(), tasks: JoinSet::new() })
+        let admission = Admission::new(self.options.node.clone(), boot_id);
+        Ok(AdminState { admission, tasks: JoinSet::new() })
     }
 
     async fn handle(
@@ -87,16 +86,7 @@ impl Actor for AdminActor {
         state: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
         while state.tasks.try_join_next().is_some() {}
-        match message {
-            AdminMessage::Request(bytes, reply, from) => {
-                self.handle_request(&bytes, reply, from, state);
-            }
-            AdminMessage::Unexpected => self.options.service.report_rejection(
-                None,
-                Code::EnvelopeInvalid,
-                "the message is no request of an operator",
-            ),
-        }
+        self.handle_request(message, state);
         Ok(())
     }
 }
@@ -118,31 +108,20 @@ impl Drop for RequestInProgress {
 }
 
 impl AdminActor {
-    fn handle_request(
-        &self,
-        bytes: &[u8],
-        reply: RpcReplyPort<Vec<u8>>,
-        from: Option<IpAddr>,
-        state: &mut AdminState,
-    ) {
+    fn handle_request(&self, message: AdminMessage, state: &mut AdminState) {
+        let AdminMessage { sealed, reply, from } = message;
         let AdminActorOptions { service, identity, node } = &self.options;
         let now = service.now();
-        state.admission.update_start_time(state.started.elapsed(), now);
-        let admitted = state.admission.admit(bytes, now, |name| service.operator(name));
+        let admitted = state.admission.admit(&sealed, now, |name| service.operator(name));
         let admitted = match admitted {
             Ok(admitted) => admitted,
             Err(rejected) => return self.reject(&rejected, reply),
         };
         let nonce = admitted.envelope.nonce;
-        let origin = RequestOrigin { from, sealed: bytes.into() };
-        let request: Request = match serde_json::from_slice(&admitted.envelope.body) {
+        let origin = RequestOrigin { from, sealed: sealed.into() };
+        let request = match decode_request(&admitted.envelope.body) {
             Ok(request) => request,
-            Err(error) => {
-                let detail = format!(
-                    "the request cannot be read by this program: {}",
-                    verdict_config::error_messages::plain_json_error(&error)
-                );
-                let fault = EnvelopeFault::new(Code::EnvelopeInvalid, detail);
+            Err(fault) => {
                 let key = Some(admitted.key.name);
                 return self.reject(&RejectedRequest { fault, key, nonce }, reply);
             }

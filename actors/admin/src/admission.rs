@@ -8,7 +8,6 @@
 //! so that unknown clients cannot fill its memory.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use verdict_config::settings::Role;
 use verdict_config::{Code, TimestampMs};
@@ -39,15 +38,13 @@ pub struct OperatorKey {
     pub expires: Option<TimestampMs>,
 }
 
-/// Identity and start time of the node that responds.
+/// Identity of the node that responds.
 #[derive(Debug, Clone)]
 pub struct NodeIdentity {
     /// Id of the cluster.
     pub cluster_id: String,
     /// Id of the node.
     pub node_id: u64,
-    /// Start time of the node. It replaces the boot id for requests of older clients.
-    pub started_at: TimestampMs,
 }
 
 /// A request that passed every check.
@@ -79,26 +76,11 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Creates an admission without any nonce.
+    /// Creates an admission without any nonce. `boot_id` is the random id of this run. The nonces of
+    /// other runs are lost, so their requests fail.
     #[must_use]
-    pub fn new(node: NodeIdentity) -> Self {
-        Self { node, boot_id: 0, nonces: NonceMemory::default() }
-    }
-
-    /// Sets the random id of this run. The nonces of other runs are lost, so their requests fail.
-    #[must_use]
-    pub fn with_boot_id(self, boot_id: u32) -> Self {
-        Self { boot_id, ..self }
-    }
-
-    /// Updates the node's start time from its uptime. A clock that was ahead at the start may have
-    /// been corrected since, and the node would reject every operator.
-    pub fn update_start_time(&mut self, uptime: Duration, now: TimestampMs) {
-        let uptime = i64::try_from(uptime.as_millis()).unwrap_or(i64::MAX);
-        let started = now.0.saturating_sub(uptime);
-        if self.node.started_at.0.saturating_sub(started) > VALID_MS_MAX {
-            self.node.started_at = TimestampMs(started);
-        }
+    pub fn new(node: NodeIdentity, boot_id: u32) -> Self {
+        Self { node, boot_id, nonces: NonceMemory::default() }
     }
 
     /// Checks a request at the time `now`. `find` returns the key of a name from the present
@@ -144,7 +126,7 @@ impl Admission {
                 format!("this is node {} of the cluster {}", node.node_id, node.cluster_id);
             return Err(EnvelopeFault::new(Code::EnvelopeForeign, detail));
         }
-        if claims.boot_id().is_some_and(|boot_id| boot_id != self.boot_id) {
+        if claims.boot_id != self.boot_id {
             let detail = "the request was signed for an earlier run of this node";
             return Err(EnvelopeFault::new(Code::EnvelopeReplayed, detail));
         }
@@ -158,9 +140,6 @@ impl Admission {
         }
         if issued > now.0.saturating_add(CLOCK_SLACK_MS) {
             return expired("the request was signed in the future: the clocks differ");
-        }
-        if claims.boot_id().is_none() && issued < node.started_at.0 {
-            return expired("the request was signed before this node started");
         }
         Ok(())
     }

@@ -11,16 +11,19 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::{self, CertificateError};
+use tokio_rustls::rustls::{self, AlertDescription, CertificateError};
+use verdict_api::{RENEW_CERTIFICATE, RouteCall};
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::peers::node_of_certificate;
 
 use crate::envelope::{
-    EnvelopeFault, OperatorSigner, RequestEnvelope, Trust, unverified_response_body,
+    EnvelopeFault, OperatorSigner, RequestEnvelope, Trust, generate_random,
+    unverified_response_body,
 };
+use crate::frame::PROTOCOL;
 use crate::key_file::{DecryptedKey, KeyFile};
 use crate::renewal::trust_digest;
-use crate::request::Request;
+use crate::request::{continues_transfer, encode_request, may_be_repeated, writes};
 use crate::service::{Refusal, ResponseBody};
 use crate::session::Session;
 use crate::tls::{build_connector, ca_server_name, connector};
@@ -72,6 +75,12 @@ pub enum CallError {
     /// The client sent the request and does not know whether a node executed it.
     #[error("it may or may not have been done: {0}")]
     Unknown(String),
+    /// No node took the request, and the node at this address has another admin protocol.
+    #[error(
+        "the node at {0} has another admin protocol than this command line: use the same program as \
+         the node, or call its HTTP port with --url and an API key"
+    )]
+    OtherProtocol(String),
     /// The key cannot be used.
     #[error(transparent)]
     Key(#[from] EnvelopeFault),
@@ -85,6 +94,7 @@ impl CallError {
             Self::Refused(refusal) => Code::from_text(&refusal.code).unwrap_or(Code::Internal),
             Self::Unreachable(_) => Code::PeerUnreachable,
             Self::Unknown(_) => Code::OutcomeUnknown,
+            Self::OtherProtocol(_) => Code::EnvelopeInvalid,
             Self::Key(fault) => fault.code,
         }
     }
@@ -94,19 +104,25 @@ impl CallError {
 enum FailedAttempt {
     NotSent(String),
     Sent(String),
-    Rejected(Refusal),
+    /// The node refused the request or the protocol.
+    Rejected(CallError),
 }
 
 /// Reason for which a connection failed.
-struct ConnectError {
-    detail: String,
-    /// Whether no CA of the key file has signed the node's certificate.
-    has_unknown_issuer: bool,
+#[derive(Debug, thiserror::Error)]
+enum ConnectError {
+    /// No CA of the key file has signed the node's certificate.
+    #[error("{0}")]
+    UnknownIssuer(String),
+    #[error("the node runs a program with another admin protocol")]
+    OtherProtocol,
+    #[error("{0}")]
+    Failed(String),
 }
 
 impl From<String> for ConnectError {
     fn from(detail: String) -> Self {
-        Self { detail, has_unknown_issuer: false }
+        Self::Failed(detail)
     }
 }
 
@@ -185,11 +201,11 @@ impl Client {
     ///
     /// # Errors
     /// A rejection, or no response from any node.
-    pub async fn call(&mut self, request: &Request) -> Result<AdminResponse, CallError> {
+    pub async fn call(&mut self, request: &RouteCall) -> Result<AdminResponse, CallError> {
         let (mut sent, mut last) = (false, String::new());
         let mut refused = None;
         let addresses = match &self.last_address {
-            Some(address) if request.continues_transfer() => vec![address.clone()],
+            Some(address) if continues_transfer(request) => vec![address.clone()],
             _ => self.addresses.clone(),
         };
         for attempt in 0..self.options.attempts_per_address.max(1) as usize * self.addresses.len() {
@@ -201,19 +217,19 @@ impl Client {
                 }
                 Err(FailedAttempt::NotSent(detail)) => last = format!("{address}: {detail}"),
                 Err(FailedAttempt::Sent(detail)) => {
-                    sent = request.writes();
+                    sent = writes(request);
                     last = format!("{address}: {detail}");
-                    if sent && !request.may_be_repeated() {
+                    if sent && !may_be_repeated(request) {
                         break;
                     }
                 }
-                Err(FailedAttempt::Rejected(refusal)) => refused = Some(refusal),
+                Err(FailedAttempt::Rejected(error)) => refused = Some(error),
             }
             self.connection = None;
         }
         match refused {
             _ if sent => Err(CallError::Unknown(last)),
-            Some(refusal) => Err(CallError::Refused(refusal)),
+            Some(error) => Err(error),
             None => Err(CallError::Unreachable(last)),
         }
     }
@@ -248,9 +264,9 @@ impl Client {
     ) -> Result<KeyFile, Box<dyn std::error::Error + Send + Sync>> {
         let connecting = timeout(self.options.connect_timeout, self.connect(connector, address));
         let connected = connecting.await.map_err(|_| "no connection in time")?;
-        let Connection { node_id, mut session, .. } = connected.map_err(|error| error.detail)?;
-        let nonce = RequestEnvelope::generate_nonce(session.boot_id())?;
-        let sealed = self.seal(node_id, nonce, &Request::Renew {})?;
+        let Connection { node_id, mut session, .. } = connected?;
+        let nonce = generate_random()?;
+        let sealed = self.seal(node_id, session.boot_id(), nonce, &RENEW_CERTIFICATE.call(&()))?;
         let bytes = session.call(sealed).await.map_err(|_| "the connection ended")?;
         match serde_json::from_slice(&unverified_response_body(&bytes)?)? {
             ResponseBody::Done { answer, .. } => file.renew(serde_json::from_value(answer)?)?,
@@ -273,15 +289,19 @@ impl Client {
     async fn try_call(
         &mut self,
         address: &str,
-        request: &Request,
+        request: &RouteCall,
     ) -> Result<Result<AdminResponse, FailedAttempt>, CallError> {
         if self.connection.is_none() {
             let limit = self.options.connect_timeout;
             match timeout(limit, self.connect(&self.connector, address)).await {
                 Ok(Ok(connection)) => self.connection = Some(connection),
-                Ok(Err(ConnectError { detail, has_unknown_issuer })) => {
-                    self.outdated |= has_unknown_issuer;
-                    return Ok(Err(FailedAttempt::NotSent(detail)));
+                Ok(Err(ConnectError::OtherProtocol)) => {
+                    let error = CallError::OtherProtocol(address.to_owned());
+                    return Ok(Err(FailedAttempt::Rejected(error)));
+                }
+                Ok(Err(error)) => {
+                    self.outdated |= matches!(error, ConnectError::UnknownIssuer(_));
+                    return Ok(Err(FailedAttempt::NotSent(error.to_string())));
                 }
                 Err(_) => {
                     return Ok(Err(FailedAttempt::NotSent("no connection in time".to_owned())));
@@ -295,8 +315,8 @@ impl Client {
             return Ok(Err(FailedAttempt::NotSent("the connection is gone".to_owned())));
         }
         let node_id = connection.node_id;
-        let nonce = RequestEnvelope::generate_nonce(connection.session.boot_id())?;
-        let sealed = self.seal(node_id, nonce, request)?;
+        let nonce = generate_random()?;
+        let sealed = self.seal(node_id, connection.session.boot_id(), nonce, request)?;
         let call = connection.session.call(sealed);
         let bytes = match timeout(self.options.response_timeout, call).await {
             Ok(Ok(bytes)) => bytes,
@@ -319,11 +339,11 @@ impl Client {
         })?;
         Ok(match response {
             ResponseBody::Done { revision, answer, trust } => {
-                self.outdated = !trust.is_empty() && trust != self.trust;
+                self.outdated = trust != self.trust;
                 Ok(AdminResponse { node_id, revision, answer })
             }
             ResponseBody::Refused(refusal) if is_retryable_elsewhere(&refusal) => {
-                Err(FailedAttempt::Rejected(refusal))
+                Err(FailedAttempt::Rejected(CallError::Refused(refusal)))
             }
             ResponseBody::Refused(refusal) => return Err(CallError::Refused(refusal)),
         })
@@ -332,12 +352,11 @@ impl Client {
     fn seal(
         &self,
         node_id: u64,
+        boot_id: u32,
         nonce: [u8; 16],
-        request: &Request,
+        request: &RouteCall,
     ) -> Result<Vec<u8>, EnvelopeFault> {
         let issued_at = now();
-        let body = serde_json::to_vec(request)
-            .map_err(|error| EnvelopeFault::new(Code::EnvelopeInvalid, error.to_string()))?;
         self.signer.seal(&RequestEnvelope {
             cluster_id: self.cluster_id.clone(),
             node_id,
@@ -345,7 +364,8 @@ impl Client {
             nonce,
             issued_at,
             expires_at: TimestampMs(issued_at.0 + VALID_MS),
-            body,
+            body: encode_request(request)?,
+            boot_id,
         })
     }
 
@@ -368,9 +388,19 @@ impl Client {
         let name = ServerName::try_from(name).map_err(|error| describe(&error))?;
         let stream = connector.connect(name, stream).await.map_err(|error| {
             let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
-            let has_unknown_issuer = cause == Some(&CertificateError::UnknownIssuer.into());
-            ConnectError { detail: describe_io(error), has_unknown_issuer }
+            match cause {
+                Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+                    ConnectError::UnknownIssuer(describe_io(error))
+                }
+                Some(rustls::Error::AlertReceived(AlertDescription::NoApplicationProtocol)) => {
+                    ConnectError::OtherProtocol
+                }
+                _ => ConnectError::Failed(describe_io(error)),
+            }
         })?;
+        if stream.get_ref().1.alpn_protocol() != Some(PROTOCOL) {
+            return Err(ConnectError::OtherProtocol);
+        }
         let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         let node_id = certificate
             .and_then(|certificate| node_of_certificate(certificate, &self.cluster_id))

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! request  = "VDAS" version { signed, signature }
-//!   signed = "VDAQ" version { cluster, node, key, nonce, times, body }
+//!   signed = "VDAQ" version { cluster, node, key, nonce, times, body, boot id }
 //! response = "VDAT" version { signed, signature }
 //!   signed = "VDAA" version { cluster, node, nonce, time, chain, body }
 //! ```
@@ -10,9 +10,6 @@
 //! Operators sign requests with Ed25519 keys. Nodes sign responses with their TLS key (ECDSA on
 //! P-256). Verification uses the received bytes, never a second encoding of their meaning. Both
 //! formats are versioned bincode, and tests compare them with fixed bytes.
-//!
-//! The nonce is `"boot"`, the node's boot id, and eight random bytes. A field of its own would need a
-//! new version, which older nodes and leaders reject. The nonces of older clients are all random.
 
 use ring::rand::{SecureRandom, SystemRandom};
 use ring::signature::{
@@ -34,8 +31,6 @@ const SEALED_RESPONSE_MAGIC: [u8; 4] = *b"VDAT";
 const RESPONSE_MAGIC: [u8; 4] = *b"VDAA";
 const SEALED_STATEMENT_MAGIC: [u8; 4] = *b"VDAU";
 const STATEMENT_MAGIC: [u8; 4] = *b"VDAW";
-/// The first bytes of a nonce that has a boot id.
-const BOOT_MAGIC: [u8; 4] = *b"boot";
 /// Newest version of both envelopes.
 pub const ENVELOPE_VERSION: u16 = 1;
 /// Maximum length of a request in bytes.
@@ -94,32 +89,16 @@ pub struct RequestEnvelope {
     pub node_id: u64,
     /// Name of the operator's key.
     pub key: String,
-    /// Bytes that a key never uses twice, from [`Self::generate_nonce`].
+    /// Random bytes that a key never uses twice.
     pub nonce: [u8; 16],
     /// Time of signing.
     pub issued_at: TimestampMs,
     /// Time from which on nodes reject the request.
     pub expires_at: TimestampMs,
-    /// The request as JSON of [`Request`](crate::Request).
+    /// The call, from [`encode_request`](crate::encode_request).
     pub body: Vec<u8>,
-}
-
-impl RequestEnvelope {
-    /// Returns a new nonce that a node accepts only during the run with this boot id.
-    ///
-    /// # Errors
-    /// The system has no randomness.
-    pub fn generate_nonce(boot_id: u32) -> Result<[u8; 16], EnvelopeFault> {
-        let mut nonce: [u8; 16] = generate_random()?;
-        nonce[..4].copy_from_slice(&BOOT_MAGIC);
-        nonce[4..8].copy_from_slice(&boot_id.to_be_bytes());
-        Ok(nonce)
-    }
-
-    /// Returns the boot id that the request was signed for. An older client names none.
-    pub(crate) fn boot_id(&self) -> Option<u32> {
-        self.nonce.strip_prefix(&BOOT_MAGIC)?.first_chunk().copied().map(u32::from_be_bytes)
-    }
+    /// Id of the node's run, from its greeting. Another run rejects the request.
+    pub boot_id: u32,
 }
 
 pub(crate) fn generate_random<const N: usize>() -> Result<[u8; N], EnvelopeFault> {

@@ -6,18 +6,19 @@
 //!    signed response: node's signature and certificates     <──  AdminService (the node)
 //! ```
 //!
-//! A connection needs a certificate of the cluster's certificate authority (CA). Its guard accepts
-//! only a greeting, pings, and calls of the admin actor. Each request proves its author, its target
-//! node and its expiry, and is accepted once.
+//! A connection needs a certificate of the cluster's certificate authority (CA). Its guard passes
+//! one request at a time to the admin actor. Each request is a call of an HTTP route. It proves its
+//! author, its target node and its expiry, and is accepted once.
 //!
 //! # Example
 //! ```no_run
-//! use verdict_admin::{Client, ClientOptions, KeyFile, Request};
+//! use verdict_admin::{Client, ClientOptions, KeyFile};
+//! use verdict_api::STATUS;
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let key = KeyFile::load("operator.key".as_ref())?.open(None)?;
 //! let mut client = Client::new(&key, Vec::new(), ClientOptions::default()).await?;
-//! let status = client.call(&Request::Status {}).await?;
+//! let status = client.call(&STATUS.call(&Default::default())).await?;
 //! println!("node {} serves revision {}", status.node_id, status.revision);
 //! # Ok(())
 //! # }
@@ -27,10 +28,10 @@ mod actor;
 mod admission;
 mod client;
 mod envelope;
-mod examples;
 mod forwarded;
 mod frame;
 mod guard;
+mod intents;
 mod key_file;
 mod renewal;
 mod request;
@@ -38,7 +39,6 @@ mod server;
 mod service;
 mod session;
 mod tls;
-mod transfer;
 
 pub use actor::{AdminActor, AdminActorOptions, AdminMessage};
 pub use admission::{
@@ -50,18 +50,16 @@ pub use envelope::{
     RESPONSE_BYTES_MAX, RequestEnvelope, ResponseEnvelope, Statement, Trust, UnverifiedRequest,
     VALID_MS_MAX,
 };
-pub use examples::every_request;
 pub use forwarded::{FORWARD_TIMEOUT_MS, ForwardContext, verify_forwarded};
-pub use guard::{GuardEnd, GuardLimits};
+pub use frame::GuardEnd;
+pub use guard::GuardLimits;
+pub use intents::{
+    AnswerRequest, ChangeRequest, ExperimentRequest, LearningRequest, ObjectChange, RolloutRequest,
+};
 pub use key_file::{AdminAddress, DecryptedKey, KeyFile, KeyFileError};
 pub use renewal::{Enrolment, trust_digest};
-pub use request::{
-    AnswerRequest, CallMethod, ChangeRequest, ExperimentRequest, GeneralCall, LearningRequest,
-    MemberRequest, ObjectChange, ObjectName, Request, ResetTimeRequest, RollbackRequest,
-    RolloutRequest, RotateRequest, RotationStep, RouteCall,
-};
+pub use request::{decode_request, encode_request, is_transfer, may_be_repeated, writes};
 pub use server::{AdminCounts, AdminServer, AdminServerError, AdminServerOptions};
 pub use service::{AdminService, Refusal, RequestOrigin, ResponseBody, ResponseFuture};
 pub use session::Session;
 pub use tls::{AdminIdentity, IsEnrolled, SharedAdminIdentity, TlsError, connector};
-pub use transfer::{Transfer, TransferPurpose};

@@ -61,12 +61,10 @@ impl KeyFile {
         Ok(())
     }
 
-    /// Updates the certificates from a node's response to [`Request::Renew`].
+    /// Updates the certificates from a node's response to a renewal.
     ///
     /// # Errors
     /// The response is for another key or cluster, or contains a CA that no trusted one has signed.
-    ///
-    /// [`Request::Renew`]: crate::Request::Renew
     pub fn renew(&mut self, enrolment: Enrolment) -> Result<(), EnvelopeFault> {
         if enrolment.cluster_id != self.cluster_id || enrolment.chain.is_empty() {
             let detail = "the renewal is of another cluster";

@@ -15,13 +15,14 @@ use parking_lot::Mutex;
 use ractor::{Actor, ActorRef};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use verdict_config::Code;
 use verdict_consensus::peers::{node_of_certificate, set_socket_options};
 
 use crate::actor::{AdminActor, AdminActorOptions, AdminMessage, CurrentActor};
-use crate::guard::{Guard, GuardEnd, GuardLimits};
+use crate::frame::{GuardEnd, PROTOCOL};
+use crate::guard::{Guard, GuardLimits};
 use crate::tls::{SharedAdminIdentity, key_of_certificate, wait_until_distrusted};
 
 /// Pause after a failed accept, because the system lacks some resource.
@@ -107,7 +108,6 @@ impl AdminServer {
         let identity = actor.identity.clone();
         let counts = Arc::new(AdminCounts::default());
         let state = Arc::new(ServerState {
-            name: format!("node-{}@{}", actor.node.node_id, actor.node.cluster_id),
             listener,
             actor,
             requests_in_progress: Arc::default(),
@@ -155,11 +155,10 @@ impl AdminServer {
         (max.saturating_sub(free) as u64, max as u64)
     }
 
-    /// Returns the number of requests in progress, and the maximum that the guards allow.
+    /// Returns the number of requests in progress, and its maximum: one for each connection.
     #[must_use]
     pub fn requests(&self) -> (u64, u64) {
-        let AdminServerOptions { connections_max, guard, .. } = &self.state.options;
-        let max = connections_max.saturating_mul(guard.calls_max);
+        let max = self.state.options.connections_max;
         (self.state.requests_in_progress.load(Ordering::Relaxed), max as u64)
     }
 
@@ -190,7 +189,6 @@ impl AdminServer {
 
 /// State that all connections share.
 struct ServerState {
-    name: String,
     listener: TcpListener,
     actor: AdminActorOptions,
     /// Number of requests in progress.
@@ -253,12 +251,17 @@ impl ServerState {
         if node_of_certificate(certificate, cluster_id).is_some() {
             return Err(GuardEnd::Refused("a certificate of a node, not of an operator"));
         }
+        if stream.get_ref().1.alpn_protocol() != Some(PROTOCOL) {
+            let detail =
+                "a command line of another admin protocol: use the same program as the node";
+            self.actor.service.report_rejection(None, Code::EnvelopeInvalid, detail);
+            return Err(GuardEnd::Refused(detail));
+        }
         let _connection = self.reserve_connection(key_of_certificate(certificate))?;
         let (actor, boot_id) = self.current_actor.lock().clone().ok_or(GuardEnd::Closed)?;
-        let guard = Guard::new(self.options.guard.clone(), self.name.clone(), Instant::now())
-            .with_boot_id(boot_id);
+        let guard = Guard { limits: self.options.guard.clone(), actor, boot_id, from };
         let end = tokio::select! {
-            served = guard.serve(stream, from, &actor) => served.err().unwrap_or(GuardEnd::Closed),
+            served = guard.serve(stream) => served.err().unwrap_or(GuardEnd::Closed),
             () = wait_until_distrusted(identities, chain) => {
                 GuardEnd::Refused("a certificate of an authority that is gone")
             }

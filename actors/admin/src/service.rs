@@ -7,10 +7,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use verdict_api::RouteCall;
 use verdict_config::{Code, TimestampMs};
 
 use crate::admission::OperatorKey;
-use crate::request::Request;
 
 /// A rejected request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -43,8 +43,7 @@ pub enum ResponseBody {
         /// The result as JSON.
         answer: serde_json::Value,
         /// [`trust_digest`](crate::trust_digest) of the CAs that the node trusts, by which a client
-        /// detects an outdated key file. Empty from older programs.
-        #[serde(default, skip_serializing_if = "String::is_empty")]
+        /// detects an outdated key file.
         trust: String,
     },
     /// The request was rejected.
@@ -58,7 +57,7 @@ pub type ResponseFuture<'a> = Pin<Box<dyn Future<Output = ResponseBody> + Send +
 #[derive(Debug, Clone)]
 pub struct RequestOrigin {
     /// Address of the client.
-    pub from: Option<IpAddr>,
+    pub from: IpAddr,
     /// The sealed request as received, which proves its author to the leader.
     pub sealed: Arc<[u8]>,
 }
@@ -73,7 +72,7 @@ pub trait AdminService: Send + Sync + 'static {
         &self,
         operator: OperatorKey,
         origin: RequestOrigin,
-        request: Request,
+        request: RouteCall,
     ) -> ResponseFuture<'_>;
 
     /// Reports a request that was rejected before its execution.

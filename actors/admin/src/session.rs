@@ -7,55 +7,30 @@ use std::time::Duration;
 use futures::FutureExt;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::frame::{
-    CALL, CHALLENGE, Call, Frame, FrameStream, Name, Proof, REPLY_BYTES_MAX, digest_challenge,
-};
-use crate::guard::GuardEnd;
-
-/// Error for a frame that is out of order.
-const UNEXPECTED: GuardEnd = GuardEnd::Refused("the node sent an unexpected frame");
+use crate::envelope::RESPONSE_BYTES_MAX;
+use crate::frame::{FrameStream, GuardEnd};
 
 /// A greeted connection to an admin actor. Drop it after a call that failed or was cancelled.
 #[derive(Debug)]
 pub struct Session<S> {
     frames: FrameStream<S>,
-    /// Id of the admin actor.
-    actor: u64,
     boot_id: u32,
-    /// Tag of the last call.
-    tag: u64,
-    call_timeout: Duration,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
-    /// Greets a node. The node drops a call after `call_timeout`. The caller sets a timeout for
-    /// the greeting and for each call.
+    /// Reads a node's greeting. The caller sets a timeout for the greeting and for each call.
     ///
     /// # Errors
-    /// The connection ends, or the node has no admin actor.
-    pub async fn open(stream: S, call_timeout: Duration) -> Result<Self, GuardEnd> {
-        let frames = FrameStream::new(stream, call_timeout);
-        let mut session = Self { frames, actor: 0, boot_id: 0, tag: 0, call_timeout };
-        session.frames.send(&[Frame::Name(Name { name: "operator".to_owned() })]).await?;
-        let Frame::Accepted = session.receive().await? else { return Err(UNEXPECTED) };
-        let Frame::Challenge(node) = session.receive().await? else { return Err(UNEXPECTED) };
-        session.boot_id = node.challenge;
-        let proof = Proof { challenge: CHALLENGE, digest: digest_challenge(node.challenge) };
-        session.frames.send(&[Frame::Proof(proof)]).await?;
-        match session.receive().await? {
-            Frame::Confirmation(node) if node.digest == digest_challenge(CHALLENGE) => {}
-            _ => return Err(UNEXPECTED),
-        }
-        let Frame::Announcement(announcement) = session.receive().await? else {
-            return Err(GuardEnd::Refused("the node takes no requests of operators"));
-        };
-        session.actor = announcement.actor.id;
-        let Frame::Ready = session.receive().await? else { return Err(UNEXPECTED) };
-        session.frames.send(&[Frame::Ready]).await?;
-        Ok(session)
+    /// The connection ends.
+    pub async fn open(stream: S, frame_timeout: Duration) -> Result<Self, GuardEnd> {
+        let mut frames = FrameStream::new(stream, frame_timeout);
+        let greeting = frames.receive(size_of::<u32>()).await?;
+        let boot_id = greeting.try_into().map(u32::from_be_bytes);
+        let boot_id = boot_id.map_err(|_| GuardEnd::Refused("the node sent no greeting"))?;
+        Ok(Self { frames, boot_id })
     }
 
-    /// Returns the id of the node's present run. An older node sends a number that it never checks.
+    /// Returns the id of the node's present run.
     pub const fn boot_id(&self) -> u32 {
         self.boot_id
     }
@@ -65,20 +40,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
     /// # Errors
     /// The connection ends. The node may have executed the request.
     pub async fn call(&mut self, sealed: Vec<u8>) -> Result<Vec<u8>, GuardEnd> {
-        self.tag += 1;
-        let call = Call {
-            actor: self.actor,
-            sealed,
-            tag: self.tag,
-            timeout_ms: u64::try_from(self.call_timeout.as_millis()).ok(),
-            name: CALL.to_owned(),
-            metadata: Vec::new(),
-        };
-        self.frames.send(&[Frame::Call(call)]).await?;
-        match self.receive().await? {
-            Frame::Reply(reply) if reply.tag == self.tag => Ok(reply.sealed),
-            _ => Err(UNEXPECTED),
-        }
+        self.frames.send(sealed).await?;
+        self.frames.receive(RESPONSE_BYTES_MAX).await
     }
 
     /// Checks whether the node has closed the connection, or stopped its actor, since the last
@@ -86,16 +49,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
     pub(crate) async fn has_ended(&mut self) -> bool {
         // The runtime may not have polled the socket since the last call.
         tokio::task::yield_now().await;
-        self.receive().now_or_never().is_some()
-    }
-
-    /// Receives the next frame that matters. Older nodes send pings, but do not wait for pongs.
-    async fn receive(&mut self) -> Result<Frame, GuardEnd> {
-        loop {
-            match self.frames.receive(REPLY_BYTES_MAX).await? {
-                Frame::Ping(_) | Frame::Actors => {}
-                frame => return Ok(frame),
-            }
-        }
+        self.frames.wait_for_frame().now_or_never().is_some()
     }
 }

@@ -29,6 +29,7 @@ use verdict_config::model::sha256_hex;
 use verdict_consensus::peers::{TlsClock, node_of_certificate};
 
 use crate::envelope::{NodeSigner, Trust};
+use crate::frame::PROTOCOL;
 
 /// Error of a certificate or key that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -112,7 +113,7 @@ impl AdminIdentity {
             current: certified(chain)?,
             previous: if previous.is_empty() { None } else { Some(certified(previous)?) },
         };
-        let server = ServerConfig::builder_with_details(provider, Arc::new(TlsClock))
+        let mut server = ServerConfig::builder_with_details(provider, Arc::new(TlsClock))
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
             .with_client_cert_verifier(Arc::new(enrolled::EnrolledVerifier {
@@ -120,6 +121,7 @@ impl AdminIdentity {
                 is_enrolled,
             }))
             .with_cert_resolver(Arc::new(resolver));
+        server.alpn_protocols = vec![PROTOCOL.to_vec()];
         let both = previous.iter().chain(chain).cloned().collect();
         let signer = NodeSigner::new(key_pkcs8, both).map_err(unusable)?;
         let acceptor = TlsAcceptor::from(Arc::new(server));
@@ -223,13 +225,14 @@ pub(crate) fn build_connector(
         authorities: authorities.map(<[_]>::to_vec),
         provider: Arc::clone(&provider),
     };
-    let client = ClientConfig::builder_with_details(provider, Arc::new(TlsClock))
+    let mut client = ClientConfig::builder_with_details(provider, Arc::new(TlsClock))
         .with_protocol_versions(&[&TLS13])
         .map_err(unusable)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_client_auth_cert(certificates(chain), private_key(key_pkcs8))
         .map_err(unusable)?;
+    client.alpn_protocols = vec![PROTOCOL.to_vec()];
     Ok(TlsConnector::from(Arc::new(client)))
 }
 

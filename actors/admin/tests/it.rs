@@ -21,5 +21,3 @@ mod key_file;
 mod process;
 #[path = "it/requests.rs"]
 mod requests;
-#[path = "it/roles.rs"]
-mod roles;

@@ -3,7 +3,9 @@
 use std::marker::PhantomData;
 use std::ops::Deref;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Json};
 
 use crate::{Route, Typed};
@@ -68,6 +70,40 @@ impl Route {
         self.address(serde_json::to_value(parameters).unwrap_or_default())
     }
 
+    /// Checks whether a call has the method and the path of this route, with any query.
+    #[must_use]
+    pub fn matches(&self, call: &RouteCall) -> bool {
+        self.key(call).is_some()
+    }
+
+    /// Returns the decoded parameter in the path of a call of this route, or an empty text if the
+    /// path has none. A route with several parameters in its path matches no call.
+    #[must_use]
+    pub fn key(&self, call: &RouteCall) -> Option<String> {
+        if call.method != self.method.as_str() {
+            return None;
+        }
+
+        let path = call.path.split('?').next()?;
+        let Some((prefix, rest)) = self.path.split_once('{') else {
+            return (path == self.path).then(String::new);
+        };
+        let (_, suffix) = rest.split_once('}')?;
+        let segment = path.strip_prefix(prefix)?.strip_suffix(suffix)?;
+        if segment.is_empty() || segment.contains('/') {
+            return None;
+        }
+        Some(percent_decode_str(segment).decode_utf8().ok()?.into_owned())
+    }
+
+    /// Returns the key and the verb of a call such as `/v1/admin/members/3:promote`.
+    #[must_use]
+    pub fn key_and_verb(&self, call: &RouteCall) -> Option<(String, String)> {
+        let target = self.key(call)?;
+        let (key, verb) = target.rsplit_once(':')?;
+        Some((key.to_owned(), verb.to_owned()))
+    }
+
     fn address(&self, parameters: Json) -> RouteCall {
         let parameters = match parameters {
             Json::Object(parameters) => parameters,
@@ -110,19 +146,47 @@ impl RouteCall {
         // The types of this crate always serialize.
         Self { body: Some(serde_json::to_vec(body).unwrap_or_default()), ..self }
     }
+
+    /// Reads the body, if it is a `T`. An absent body reads like an empty object.
+    #[must_use]
+    pub fn read_body<T: DeserializeOwned>(&self) -> Option<T> {
+        serde_json::from_slice(self.body.as_deref().unwrap_or(b"{}")).ok()
+    }
 }
 
 /// Percent-encodes everything but the unreserved characters of RFC 3986.
 #[must_use]
 pub fn percent_encode(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
-                encoded.push(char::from(byte));
-            }
-            _ => encoded.push_str(&format!("%{byte:02X}")),
+    const RESERVED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, RESERVED).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ANSWER_GATE, CHANGE, CHANGE_ROLLOUT, RolloutVerbParameters};
+
+    fn post(path: &str) -> RouteCall {
+        RouteCall { method: "POST", path: path.to_owned(), body: None }
+    }
+
+    #[test]
+    fn a_route_reads_the_key_and_the_verb_of_its_own_calls() {
+        let key = "a/b:c é-._~".to_owned();
+        let call = CHANGE_ROLLOUT.call(&RolloutVerbParameters { key: key.clone() }).verb("pause");
+        assert_eq!(call.path, "/v1/rollouts/a%2Fb%3Ac%20%C3%A9-._~:pause");
+        assert_eq!(CHANGE_ROLLOUT.key_and_verb(&call), Some((key, "pause".to_owned())));
+        assert_eq!(ANSWER_GATE.key(&post("/v1/rollouts/r/answers?x=1")).as_deref(), Some("r"));
+    }
+
+    #[test]
+    fn a_route_matches_no_other_method_or_path() {
+        assert!(CHANGE.matches(&post("/v1/changes")));
+        assert!(!CHANGE.matches(&RouteCall { method: "GET", ..post("/v1/changes") }));
+        assert!(!CHANGE.matches(&post("/v1/changes/more")));
+        for path in ["/v1/rollouts/", "/v1/rollouts/r/answers", "/v1/rollouts/%ff"] {
+            assert!(!CHANGE_ROLLOUT.matches(&post(path)), "{path}");
         }
     }
-    encoded
 }

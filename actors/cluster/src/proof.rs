@@ -12,8 +12,11 @@
 
 use std::net::IpAddr;
 
-use verdict_admin::{ForwardContext, Request, verify_forwarded};
-use verdict_api::{EXPORT_EXPERIMENT, GET_EXPOSURE, Route};
+use verdict_admin::{ForwardContext, decode_request, verify_forwarded};
+use verdict_api::{
+    CERTIFY, CertificateRequest, EXPORT_EXPERIMENT, GET_DECISION, GET_EXPOSURE, RENEW_CERTIFICATE,
+    Route, RouteCall,
+};
 use verdict_config::Code;
 use verdict_config::settings::Role;
 use verdict_consensus::permissions::{
@@ -29,11 +32,12 @@ use crate::order_format::{DecisionRead, Order};
 use crate::request_ids::signed_request_name;
 
 mod expected_changes;
-
+mod signed_change;
 mod signed_request;
 mod used_nonces;
 
 use expected_changes::CheckedCluster;
+use signed_change::SignedChange;
 use used_nonces::UsedNonces;
 
 /// Authorisation of forwarded requests on one node.
@@ -53,7 +57,9 @@ struct Person {
 
 /// A request signed by an operator.
 struct SignedRequest {
-    request: Request,
+    request: RouteCall,
+    /// The change that the call asks for, if it asks for one.
+    change: Option<SignedChange>,
     nonce: [u8; 16],
     /// Name for the change set or token that results from the request.
     name: String,
@@ -106,13 +112,12 @@ impl ForwardedRequestAuthoriser {
                 let by = ForwardContext { cluster_id: &self.own.id, node_id: from, now };
                 let admitted = verify_forwarded(sealed, by, |name| operator_key(catalogue, name));
                 let admitted = admitted.map_err(|fault| Denied::new(fault.code, fault.detail))?;
-                let request = serde_json::from_slice(&admitted.envelope.body);
-                let request = request.map_err(|error| {
-                    Denied::new(Code::EnvelopeInvalid, format!("the signed request: {error}"))
-                })?;
+                let request = decode_request(&admitted.envelope.body);
+                let request = request.map_err(|fault| Denied::new(fault.code, fault.detail))?;
+                let change = SignedChange::read(&request, &admitted.key.name, &self.own.id);
                 let nonce = admitted.envelope.nonce;
                 let name = signed_request_name(&admitted.envelope.key, &nonce);
-                let signed = SignedRequest { request, nonce, name };
+                let signed = SignedRequest { request, change, nonce, name };
                 let caller = Caller::operator(admitted.key, None).with_stated_scopes(catalogue);
                 Ok(Person { caller, signed: Some(signed) })
             }
@@ -145,15 +150,7 @@ impl ForwardedRequestAuthoriser {
                     caller.require_whole_scope()?;
                     return check_signed_read(signed, &GET_EXPOSURE, id);
                 }
-                match signed {
-                    None => Ok(()),
-                    Some(SignedRequest { request: Request::Explain { id: signed }, .. })
-                        if signed == *id =>
-                    {
-                        Ok(())
-                    }
-                    Some(_) => Err(invalid("the signed request does not read this decision")),
-                }
+                check_signed_read(signed, &GET_DECISION, id)
             }
             Order::ReadBacktests { grant, reader, .. } => {
                 require_role(&caller, Role::Viewer, "a backtest")?;
@@ -193,7 +190,7 @@ impl ForwardedRequestAuthoriser {
             self.identify(sender.from, sender.proof, sender.catalogue)?;
         let Some(SignedRequest { request, name, .. }) = signed else { return Ok((caller, None)) };
         let key = Some(key).filter(|_| route.path.contains("{key}"));
-        let (signed, asked) = (request.route(), route.call(&serde_json::json!({ "key": key })));
+        let (signed, asked) = (request, route.call(&serde_json::json!({ "key": key })));
         let json = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).ok();
         let is_signed = (signed.method, &signed.path) == (asked.method, &asked.path)
             && json(signed.body.as_deref().unwrap_or(b"{}")) == json(body.as_bytes());
@@ -223,17 +220,17 @@ impl ForwardedRequestAuthoriser {
     ) -> Result<(), Denied> {
         let Person { caller, signed } =
             self.identify(sender.from, sender.proof, sender.catalogue)?;
-        match signed {
-            // Operators may renew their own certificate.
-            Some(SignedRequest { request: Request::Renew {}, .. }) if caller.name == name => Ok(()),
-            Some(SignedRequest { request: Request::Certify { name: signed }, .. })
-                if signed == name =>
-            {
-                require_operator(&caller)
-            }
-            Some(_) => Err(invalid("the signed request asks for no certificate of this key")),
-            None => require_operator(&caller),
+        let Some(SignedRequest { request, .. }) = signed else { return require_operator(&caller) };
+
+        // Operators may renew their own certificate.
+        if RENEW_CERTIFICATE.matches(&request) && caller.name == name {
+            return Ok(());
         }
+        let wanted = request.read_body::<CertificateRequest>();
+        if CERTIFY.matches(&request) && wanted.is_some_and(|wanted| wanted.name == name) {
+            return require_operator(&caller);
+        }
+        Err(invalid("the signed request asks for no certificate of this key"))
     }
 }
 
@@ -271,14 +268,9 @@ fn check_signed_read(
     route: &Route,
     key: &str,
 ) -> Result<(), Denied> {
-    let path = route.call(&serde_json::json!({ "key": key })).path;
-    match signed.map(|signed| signed.request) {
+    match signed {
         None => Ok(()),
-        Some(Request::Call(call))
-            if call.is_read() && call.path.split('?').next() == Some(&path) =>
-        {
-            Ok(())
-        }
+        Some(signed) if route.key(&signed.request).as_deref() == Some(key) => Ok(()),
         Some(_) => Err(invalid("the signed request does not read these records")),
     }
 }
@@ -306,7 +298,7 @@ impl ForwardedRequestAuthoriser {
             return Err(invalid("the answer was signed for another cluster"));
         }
         match &person.signed {
-            Some(signed) => signed.check_change_set(&self.own, &caller.name, forwarded, set)?,
+            Some(signed) => signed.check_change_set(&self.own, forwarded, set)?,
             None => self.own.check_cluster_objects(forwarded, set)?,
         }
         Ok(person)
@@ -320,12 +312,8 @@ impl ProofCheck for ForwardedRequestAuthoriser {
         if let Some(signed) = &signed {
             // One signed request permits one change set. A node may plan it again after a conflict,
             // and the log applies the signed request id once.
-            let content = match signed.request {
-                Request::Change(_)
-                | Request::Experiment(_)
-                | Request::Rollout(_)
-                | Request::Learning(_)
-                | Request::Answer(_) => ContentHash::of(set.request_id.as_bytes()),
+            let content = match signed.change {
+                Some(SignedChange::Planned(_)) => ContentHash::of(set.request_id.as_bytes()),
                 _ => set.digest(),
             };
             self.nonces.bind(&caller.name, signed.nonce, content)?;

@@ -18,9 +18,8 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
-use verdict_admin::{CallMethod, GeneralCall, Request, RouteCall};
-use verdict_api::Call;
-use verdict_config::{Code, Fault};
+use verdict_api::{self as api, Call, RouteCall};
+use verdict_config::{Code, Fault, ObjectKind};
 
 use super::{CommandResult, EXIT_OK, Failure};
 use crate::output::Output;
@@ -34,11 +33,11 @@ pub use http::{ApiResponse, HttpClient, require_success};
 
 /// A connection to a node.
 pub trait Client {
-    /// Sends a request.
+    /// Calls a route.
     ///
     /// # Errors
     /// No node responds, or one rejects the request.
-    fn call(&mut self, request: &Request) -> Result<Response, Failure>;
+    fn call(&mut self, request: &RouteCall) -> Result<Response, Failure>;
 
     /// Uploads the files of a model. The response describes the model as the value of a catalogue
     /// object.
@@ -60,22 +59,42 @@ pub trait Client {
     /// Waits until the key of this client is renewed for a new certificate authority. API keys need
     /// no renewal.
     fn follow_rotation(&mut self, _output: &Output) {}
+
+    /// Reads the node's status.
+    fn status(&mut self) -> Result<Response, Failure> {
+        self.call(&api::STATUS.call(&Default::default()))
+    }
+
+    /// Reads an object at a revision, or at the present one.
+    fn object(
+        &mut self,
+        kind: ObjectKind,
+        name: &str,
+        revision: Option<u64>,
+    ) -> Result<Response, Failure> {
+        let parameters = api::ObjectParameters { kind, name: name.to_owned(), revision };
+        self.call(&api::GET_OBJECT.call(&parameters))
+    }
+
+    /// Lists the objects of a kind with their values.
+    fn objects(&mut self, kind: ObjectKind) -> Result<Response, Failure> {
+        self.call(&list_objects(kind, None))
+    }
+
+    /// Lists the objects of a kind without their values.
+    fn object_names(&mut self, kind: ObjectKind) -> Result<Response, Failure> {
+        self.call(&list_objects(kind, Some(false)))
+    }
 }
 
-/// Calls a route that has no request of its own.
+fn list_objects(kind: ObjectKind, bodies: Option<bool>) -> RouteCall {
+    let parameters = api::ObjectListParameters { kind, revision: None, bodies, export: None };
+    api::LIST_OBJECTS.call(&parameters).into()
+}
+
+/// Calls a route, and keeps the type of its response.
 pub fn call_route<R>(client: &mut dyn Client, call: Call<(), R>) -> Result<Reply<R>, Failure> {
-    call_any_route(client, call.into()).map(Reply::new)
-}
-
-/// Calls a route whose response is only passed on.
-pub fn call_any_route(client: &mut dyn Client, call: RouteCall) -> Result<Response, Failure> {
-    let method = match call.method {
-        "GET" => CallMethod::Get,
-        "DELETE" => CallMethod::Delete,
-        _ => CallMethod::Post,
-    };
-    let body = call.body.and_then(|body| serde_json::from_slice(&body).ok());
-    client.call(&Request::Call(GeneralCall { method, path: call.path, body }))
+    client.call(&RouteCall::from(call)).map(Reply::new)
 }
 
 /// Calls a route over HTTP, and again while the node is busy.
@@ -300,11 +319,11 @@ pub(crate) mod tests {
     /// A node that responds to each request with a given text, and stores the requests.
     pub struct FakeNode<'a> {
         pub responses: Vec<Json>,
-        pub requests: &'a mut Vec<Request>,
+        pub requests: &'a mut Vec<RouteCall>,
     }
 
     impl Client for FakeNode<'_> {
-        fn call(&mut self, request: &Request) -> Result<Response, Failure> {
+        fn call(&mut self, request: &RouteCall) -> Result<Response, Failure> {
             self.requests.push(request.clone());
             Ok(Response { node_id: Some(1), json: self.responses.remove(0) })
         }

@@ -12,7 +12,6 @@ use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Map;
-use verdict_admin::Request;
 use verdict_api::ObjectList;
 use verdict_config::{ObjectKind, ObjectType};
 
@@ -99,7 +98,7 @@ fn fetch_candidates(
 
 fn fetch(kind: ObjectKind) -> Option<Vec<String>> {
     let mut client = target(std::env::args_os()).connect_without_prompt()?;
-    let response = client.call(&Request::Objects { kind, names_only: true }).ok()?;
+    let response = client.object_names(kind).ok()?;
     let ObjectList { objects } = response.read().ok()?;
     Some(objects.into_iter().map(|object| object.name).collect())
 }

@@ -13,7 +13,6 @@ mod secrets;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use verdict_admin::Request;
 use verdict_api::{ALERTS, BACKUPS, MEMBERS, MembersParameters, MembersResponse, NodeStatus};
 use verdict_config::settings::AlertSeverity;
 use verdict_config::time::HOUR_MS;
@@ -146,7 +145,7 @@ pub(crate) fn code_of(failure: &Failure) -> Option<Code> {
 /// Checks the node that a client reaches.
 pub fn check_node(client: &mut dyn Client) -> Report {
     let mut report = Report::default();
-    let status = client.call(&Request::Status {}).and_then(|response| response.read());
+    let status = client.status().and_then(|response| response.read());
     let status: NodeStatus = match status {
         Ok(status) => status,
         Err(failure) => {

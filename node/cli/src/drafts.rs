@@ -4,7 +4,6 @@ pub mod evidence;
 mod saving;
 
 use clap::{Args, Subcommand};
-use verdict_admin::Request;
 use verdict_api::{
     self as api, BacktestRequest, Call, DraftList, DraftState, DraftView, Object, PublishDraft,
     Typed,
@@ -274,9 +273,8 @@ fn show(client: &mut dyn Client, found: &DraftView, output: &Output) {
         }
         let revision = Some(*expected_revision)
             .filter(|_| found.state == DraftState::Published || !found.conflicts.is_empty());
-        let request = Request::Object { kind: *kind, name: name.clone(), revision };
         let before = (*expected_revision > 0)
-            .then(|| client.call(&request).and_then(|it| it.read::<Object>()));
+            .then(|| client.object(*kind, name, revision).and_then(|it| it.read::<Object>()));
         if matches!(before, Some(Err(_))) {
             output.warn(format!(
                 "the earlier value of {kind}/{name} cannot be read, so all its lines look new"

@@ -3,9 +3,9 @@
 use clap::Args;
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
-use verdict_admin::Request;
 use verdict_api::{
-    DecisionFilter, ModelContributions, ReportedOutcome, SearchParameters, SearchScope,
+    DecisionFilter, DecisionParameters, GET_DECISION, ModelContributions, ReportedOutcome,
+    RouteCall, SearchParameters, SearchScope,
 };
 use verdict_config::Code;
 use verdict_decisions::decision::{ExperimentArm, LevelCode, PrincipalReason};
@@ -181,7 +181,7 @@ pub fn explain(arguments: &ExplainArgs, client: &mut dyn Client, output: &Output
     let (id, code) = (&arguments.id, Code::DecisionNotFound);
     let mut by_id = None;
     if id.len() == DECISION_ID_CHARS && id.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-        match client.call(&Request::Explain { id: id.clone() }) {
+        match client.call(&decision_call(id)) {
             Ok(response) => return response.show(output, |explained| show(&explained, output)),
             Err(failure) => by_id = Some(failure),
         }
@@ -208,7 +208,7 @@ pub fn explain(arguments: &ExplainArgs, client: &mut dyn Client, output: &Output
             ))
         })),
         [found] => {
-            let response = client.call(&Request::Explain { id: found.decision_id.clone() })?;
+            let response = client.call(&decision_call(&found.decision_id))?;
             response.show(output, |explained| show(&explained, output))
         }
         several => {
@@ -453,6 +453,10 @@ fn show_misses(misses: &[Rule], output: &Output) {
         let more = misses.len() - MISSES_SHOWN;
         output.print(output.styled(FAINT, &format!("and {more} misses more (--json shows all)")));
     }
+}
+
+fn decision_call(id: &str) -> RouteCall {
+    GET_DECISION.call(&DecisionParameters { key: id.to_owned(), detail: None }).into()
 }
 
 #[cfg(test)]

@@ -9,7 +9,6 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use verdict_admin::Request;
 use verdict_api::{
     EXPORT_DECISIONS, NodeStatus, SearchCoverage, SearchParameters, UnreadableRecord,
 };
@@ -183,7 +182,7 @@ fn report_gaps(
     client: &mut HttpClient,
     output: &Output,
 ) -> Result<Vec<u64>, Failure> {
-    let status: NodeStatus = client.call(&Request::Status {})?.read()?;
+    let status: NodeStatus = client.status()?.read()?;
     if let Some(flow) = arguments.filters.flow.as_ref().filter(|flow| !status.flows.contains(flow))
     {
         output.warn(format!(

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use verdict_admin::{ChangeRequest, ObjectChange, Request};
+use verdict_admin::{ChangeRequest, ObjectChange};
 use verdict_api::ObjectList;
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::Change;
@@ -123,7 +123,7 @@ pub(crate) fn fetch_kinds(
 ) -> Result<BTreeMap<ObjectId, PresentObject>, Failure> {
     let mut present = BTreeMap::new();
     for kind in changes::kinds_of_cluster(client)?.into_iter().filter(|kind| is_wanted(*kind)) {
-        let response = client.call(&Request::Objects { kind, names_only: false })?;
+        let response = client.objects(kind)?;
         for object in response.read::<ObjectList>()?.objects {
             let name = ObjectName::new(kind, object.name.as_str()).map_err(|fault| vec![fault])?;
             let object = PresentObject { revision: object.revision, body: object.body };
@@ -147,12 +147,13 @@ pub(super) fn propose(
         expected_revision: change.expected_revision,
         body: change.body.as_deref().and_then(|body| serde_json::from_slice(body).ok()),
     });
-    client.call(&Request::Change(ChangeRequest {
+    let request = ChangeRequest {
         request_id: format!("{APPLY_PREFIX}{}", changes::request_id()),
         why: why.to_owned(),
         dry_run,
         changes: changes.collect(),
-    }))
+    };
+    client.call(&request.route())
 }
 
 fn read_catalogue(dir: &Path) -> Result<BTreeMap<String, Vec<u8>>, Failure> {

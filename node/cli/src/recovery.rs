@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::{Deserialize, Serialize};
-use verdict_admin::Request;
 use verdict_consensus::BackupInfo;
 use verdict_disk::{Access, PendingFile};
 
@@ -178,7 +177,7 @@ pub fn backup(arguments: &BackupArgs, client: &mut dyn Client, output: &Output) 
     let Some(path) = arguments.file.as_ref().filter(|_| !arguments.verify) else {
         return store::backup(arguments, client, output);
     };
-    let status = client.call(&Request::Status {})?.read()?;
+    let status = client.status()?.read()?;
     if let Some(warning) = stale_backup_warning(&status) {
         output.warn(warning);
     }

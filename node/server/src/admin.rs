@@ -83,11 +83,8 @@ pub async fn start(
     let following = ChildSpec::background("identity", move || {
         follow_identity(following.clone(), followed.clone())
     });
-    let node_identity = NodeIdentity {
-        cluster_id: cluster.cluster_id(),
-        node_id: cluster.node_id(),
-        started_at: verdict_supervision::clock::now(),
-    };
+    let node_identity =
+        NodeIdentity { cluster_id: cluster.cluster_id(), node_id: cluster.node_id() };
     let service = NodeAdmin::new(Arc::clone(gateway), Arc::clone(rejections), cluster.clone());
     let actor = AdminActorOptions { node: node_identity, identity, service: Arc::new(service) };
     let server = AdminServer::new(listener, actor, AdminServerOptions::default());

@@ -15,8 +15,8 @@ use std::process::Child;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use serde_json::Map;
-use verdict_admin::{AdminAddress, KeyFile, Request};
-use verdict_api::{IssuedToken, MembersResponse, NodeStatus};
+use verdict_admin::{AdminAddress, KeyFile};
+use verdict_api::{IssuedToken, MAKE_TOKEN, MEMBERS, MembersResponse, NodeStatus, TokenRequest};
 use verdict_cli::client::{Client, HttpClient};
 use verdict_cli::connect::Target;
 use verdict_cli::objects::{self, ApplyArgs};
@@ -323,7 +323,8 @@ impl ClusterStart<'_> {
 
     fn token(&self, member: &Member, id: u16) -> Result<String, Failure> {
         let voter = self.plan.node(id).is_voter;
-        let request = Request::Token { valid_s: 3_600, voter, why: None, dry_run: false };
+        let body = TokenRequest { voter, ..TokenRequest::default() };
+        let request = MAKE_TOKEN.call(&Default::default()).body(&body);
         let IssuedToken { token, .. } = self.client(member)?.call(&request)?.read()?;
         Ok(token)
     }
@@ -345,7 +346,8 @@ impl ClusterStart<'_> {
         let bar = self.output.progress(0, "nodes become voters");
         let mut client = self.client(&members[0])?;
         wait_until("not every node votes", || {
-            let MembersResponse { cluster, .. } = client.call(&Request::Members {})?.read()?;
+            let MembersResponse { cluster, .. } =
+                client.call(&MEMBERS.call(&Default::default()))?.read()?;
             let voters = cluster.peers.iter().filter(|peer| peer.member.voter);
             Ok(voters.count() >= self.plan.voter_count())
         })?;
@@ -387,7 +389,7 @@ impl ClusterStart<'_> {
 }
 
 fn read_status(client: &mut dyn Client) -> Result<NodeStatus, Failure> {
-    client.call(&Request::Status {})?.read()
+    client.status()?.read()
 }
 
 fn down(dir: &Path, output: &Output) -> CommandResult {

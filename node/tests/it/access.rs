@@ -6,7 +6,6 @@
 use axum::body::Body;
 use axum::http::{Method, Request};
 use serde_json::json;
-use verdict_admin::every_request;
 use verdict_api::{Access, Route};
 use verdict_cluster::keys::digest;
 use verdict_config::settings::Role;
@@ -193,29 +192,6 @@ fn new_routes_are_guarded() {
             WholeScope(_) => true,
         };
         assert!(is_known || is_strict, "{} needs a row in MATRIX", route.operation);
-    }
-}
-
-#[test]
-fn every_admin_command_needs_the_role_of_its_route() {
-    for request in every_request() {
-        let call = request.route();
-        let path = call.path.split('?').next().unwrap_or_default();
-        let matches = |route: &str| {
-            let parts = (route.split('/'), path.split('/'));
-            route.split('/').count() == path.split('/').count()
-                && parts.0.zip(parts.1).all(|(known, part)| known.starts_with('{') || known == part)
-        };
-        let routes = declarations().into_iter();
-        let mut routes =
-            routes.filter(|route| route.method.as_str() == call.method && matches(route.path));
-        // A route without parameters takes precedence over one with parameters.
-        let fixed = routes.clone().find(|route| !route.path.contains('{'));
-        let route = fixed.or_else(|| routes.next());
-        let route = route.unwrap_or_else(|| panic!("{} {path}", request.name()));
-        let at_least = route.access.role().unwrap_or(Decider);
-        // A command may need a higher role than its route, but not a lower one.
-        assert!(request.required_role() >= at_least, "{} by {}", request.name(), route.path);
     }
 }
 

@@ -1,7 +1,5 @@
 //! Tests of admission.
 
-use std::time::Duration;
-
 use verdict_admin::{
     Admission, DecryptedKey, NodeIdentity, OperatorKey, RequestEnvelope, VALID_MS_MAX,
 };
@@ -11,10 +9,10 @@ use verdict_config::{Code, TimestampMs};
 use crate::fixture::{CLUSTER, NODE, World, operator_key};
 
 const START: i64 = 1_000_000;
+const BOOT_ID: u32 = 5;
 
 fn admission() -> Admission {
-    let started_at = TimestampMs(START);
-    Admission::new(NodeIdentity { cluster_id: CLUSTER.to_owned(), node_id: NODE, started_at })
+    Admission::new(NodeIdentity { cluster_id: CLUSTER.to_owned(), node_id: NODE }, BOOT_ID)
 }
 
 fn request(number: u8) -> RequestEnvelope {
@@ -26,6 +24,7 @@ fn request(number: u8) -> RequestEnvelope {
         issued_at: TimestampMs(START + 10),
         expires_at: TimestampMs(START + 60_010),
         body: Vec::new(),
+        boot_id: BOOT_ID,
     }
 }
 
@@ -63,7 +62,7 @@ fn check(change: impl Fn(&mut RequestEnvelope), now: i64, expected: Result<&str,
 }
 
 #[test]
-fn a_request_is_admitted_only_for_its_cluster_node_and_key() {
+fn a_request_is_admitted_only_for_its_cluster_node_run_and_key() {
     check(|_| {}, START + 20, Ok("alice"));
     check(
         |request| "other".clone_into(&mut request.cluster_id),
@@ -71,6 +70,7 @@ fn a_request_is_admitted_only_for_its_cluster_node_and_key() {
         Err(Code::EnvelopeForeign),
     );
     check(|request| request.node_id += 1, START + 20, Err(Code::EnvelopeForeign));
+    check(|request| request.boot_id += 1, START + 20, Err(Code::EnvelopeReplayed));
     check(|request| "bob".clone_into(&mut request.key), START + 20, Err(Code::OperatorUnknown));
 }
 
@@ -81,12 +81,6 @@ fn requests_are_admitted_only_within_their_validity() {
     // The node's clock is behind the client's, by little and by much.
     check(|_| {}, START + 10 - 30_000, Ok("alice"));
     check(|_| {}, START + 9 - 30_000, Err(Code::EnvelopeExpired));
-    // The request was signed before the node started, so its nonce would be lost.
-    check(
-        |request| request.issued_at = TimestampMs(START - 1),
-        START + 20,
-        Err(Code::EnvelopeExpired),
-    );
     // Validity of too much time, and of none.
     let long = |request: &mut RequestEnvelope| {
         request.expires_at = TimestampMs(request.issued_at.0 + VALID_MS_MAX + 1);
@@ -103,25 +97,6 @@ fn requests_are_admitted_only_within_their_validity() {
         START + 20,
         Err(Code::EnvelopeExpired),
     );
-}
-
-#[test]
-fn operators_are_admitted_after_a_clock_correction() {
-    const DAY: i64 = 86_400_000;
-    let (operators, mut admission) = (operators(), admission());
-    let signed = |number: u8, issued: i64| RequestEnvelope {
-        issued_at: TimestampMs(issued),
-        expires_at: TimestampMs(issued + 60_000),
-        ..request(number)
-    };
-    let now = START - DAY;
-    let early = operators.admit(&mut admission, &signed(1, now), now);
-    assert_eq!(early, Err(Code::EnvelopeExpired));
-    // The node has run for ten seconds: it still rejects requests signed before its start.
-    admission.update_start_time(Duration::from_secs(10), TimestampMs(now));
-    let before = operators.admit(&mut admission, &signed(2, now - 10_001), now);
-    assert_eq!(before, Err(Code::EnvelopeExpired));
-    assert!(operators.admit(&mut admission, &signed(3, now - 10_000), now).is_ok());
 }
 
 #[test]

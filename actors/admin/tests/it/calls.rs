@@ -8,10 +8,13 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
+use tokio_rustls::rustls::{ServerConfig, crypto::ring};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 use verdict_admin::{
-    AdminAddress, CallError, ChangeRequest, Client, ClientOptions, DecryptedKey, Refusal, Request,
-    ResponseBody, Transfer, connector,
+    AdminAddress, CallError, ChangeRequest, Client, ClientOptions, DecryptedKey, Refusal,
+    ResponseBody, connector,
 };
+use verdict_api::{DownloadParameters, READ_PIECE, RouteCall, STATUS};
 use verdict_config::Code;
 use verdict_config::settings::Role;
 use verdict_consensus::peers::NodeKey;
@@ -23,13 +26,18 @@ async fn client(key: &DecryptedKey) -> Client {
     Client::new(key, Vec::new(), ClientOptions::default()).await.unwrap()
 }
 
-fn change() -> Request {
-    Request::Change(ChangeRequest {
+fn status() -> RouteCall {
+    STATUS.call(&Default::default()).into()
+}
+
+fn change() -> RouteCall {
+    ChangeRequest {
         request_id: "r".to_owned(),
         why: "w".to_owned(),
         dry_run: false,
         changes: Vec::new(),
-    })
+    }
+    .route()
 }
 
 /// Starts a server and an operator whose key it knows.
@@ -45,7 +53,7 @@ async fn a_client_receives_the_response_of_its_node() {
     let (mut server, key) = start_with_operator(Role::Operator);
     let mut client = client(&key).await;
     for _ in 0..3 {
-        let answered = client.call(&Request::Status {}).await.unwrap();
+        let answered = client.call(&status()).await.unwrap();
         assert_eq!((answered.node_id, answered.revision), (NODE, 17));
         assert_eq!(answered.answer["by"], "alice");
         assert_eq!(answered.answer["from"], "127.0.0.1");
@@ -60,19 +68,19 @@ async fn an_unknown_or_weak_key_gets_an_error_code() {
     let code = |error: CallError| error.code();
     // The key is not enrolled in the catalogue.
     let mut client = client(&key).await;
-    assert_eq!(code(client.call(&Request::Status {}).await.unwrap_err()), Code::OperatorUnknown);
+    assert_eq!(code(client.call(&status()).await.unwrap_err()), Code::OperatorUnknown);
     assert_eq!(server.send(&ServerCommand::Report)["refusals"], json!([[null, "VD0817"]]));
     // The key is enrolled with too weak a role, then revoked while a connection is open.
     server.enrol([operator_key(&key, Role::Viewer)]);
     assert_eq!(code(client.call(&change()).await.unwrap_err()), Code::Forbidden);
-    client.call(&Request::Status {}).await.unwrap();
+    client.call(&status()).await.unwrap();
     server.enrol([]);
-    assert_eq!(code(client.call(&Request::Status {}).await.unwrap_err()), Code::OperatorUnknown);
+    assert_eq!(code(client.call(&status()).await.unwrap_err()), Code::OperatorUnknown);
     // Another key under a known name.
     let impostor = server.world.enrol_operator("alice", server.addresses());
     server.enrol([operator_key(&key, Role::Operator)]);
     let mut client = self::client(&impostor).await;
-    assert_eq!(code(client.call(&Request::Status {}).await.unwrap_err()), Code::OperatorUnknown);
+    assert_eq!(code(client.call(&status()).await.unwrap_err()), Code::OperatorUnknown);
     let report = server.send(&ServerCommand::Report);
     assert_eq!(report["refusals"][2], json!(["alice", "VD0817"]));
     assert_eq!(report["asked"].as_array().unwrap().len(), 1);
@@ -84,7 +92,7 @@ async fn clusters_do_not_trust_each_other() {
     let foreign_operator = World::new().enrol_operator("alice", server.addresses());
     let options = ClientOptions { attempts_per_address: 1, ..ClientOptions::default() };
     let mut client = Client::new(&foreign_operator, Vec::new(), options).await.unwrap();
-    let error = client.call(&Request::Status {}).await.unwrap_err();
+    let error = client.call(&status()).await.unwrap_err();
     assert!(matches!(error, CallError::Unreachable(_)), "{error}");
 }
 
@@ -126,7 +134,7 @@ async fn a_transfer_continues_at_its_node() {
     let key = server.world.enrol_operator("alice", addresses);
     server.enrol([operator_key(&key, Role::Operator)]);
     let mut client = client(&key).await;
-    client.call(&Request::Status {}).await.unwrap();
+    client.call(&status()).await.unwrap();
     assert_eq!(received.load(Ordering::SeqCst), 1);
     for _ in 0..2 {
         server.send(&ServerCommand::SetNextResponse(ResponseBody::Refused(Refusal::new(
@@ -134,7 +142,7 @@ async fn a_transfer_continues_at_its_node() {
             "work",
         ))));
     }
-    let state = Request::Transfer(Transfer::State { id: "t".to_owned() });
+    let state = READ_PIECE.call(&DownloadParameters { id: "t".to_owned(), offset: None });
     client.call(&state).await.unwrap();
     assert_eq!(received.load(Ordering::SeqCst), 1, "nobody else can go on with it");
 }
@@ -143,7 +151,7 @@ async fn a_transfer_continues_at_its_node() {
 async fn a_large_clock_difference_is_reported() {
     let (mut server, key) = start_with_operator(Role::Operator);
     server.send(&ServerCommand::SetClockAheadMs(600_000));
-    let error = client(&key).await.call(&Request::Status {}).await.unwrap_err();
+    let error = client(&key).await.call(&status()).await.unwrap_err();
     assert_eq!(error.code(), Code::EnvelopeExpired);
 }
 
@@ -151,14 +159,14 @@ async fn a_large_clock_difference_is_reported() {
 async fn clients_follow_a_restart_of_the_actors_whatever_the_clock_showed() {
     let (mut server, key) = start_with_operator(Role::Operator);
     let mut client = client(&key).await;
-    client.call(&Request::Status {}).await.unwrap();
+    client.call(&status()).await.unwrap();
     server.send(&ServerCommand::RestartActors);
-    client.call(&Request::Status {}).await.unwrap();
+    client.call(&status()).await.unwrap();
     // The boot id tells the runs apart, so a start time in the future locks nobody out.
     server.send(&ServerCommand::SetClockAheadMs(20_000));
     server.send(&ServerCommand::RestartActors);
     server.send(&ServerCommand::SetClockAheadMs(0));
-    assert_eq!(client.call(&Request::Status {}).await.unwrap().answer["by"], "alice");
+    assert_eq!(client.call(&status()).await.unwrap().answer["by"], "alice");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -174,10 +182,10 @@ async fn hostile_connections_do_not_block_operators() {
         }
         held.push(stream);
         if number % 25 == 0 {
-            client(&key).await.call(&Request::Status {}).await.unwrap();
+            client(&key).await.call(&status()).await.unwrap();
         }
     }
-    client(&key).await.call(&Request::Status {}).await.unwrap();
+    client(&key).await.call(&status()).await.unwrap();
     let mut read = Vec::new();
     let closed = tokio::time::timeout(Duration::from_secs(30), held[1].read_to_end(&mut read));
     drop(closed.await.expect("a silent connection is closed"));
@@ -198,29 +206,76 @@ async fn node_certificates_use_no_operator_connections() {
         let closed = tokio::time::timeout(Duration::from_secs(30), stream.read_to_end(&mut read));
         drop(closed.await.expect("the connection is closed"));
     }
-    client(&key).await.call(&Request::Status {}).await.unwrap();
+    client(&key).await.call(&status()).await.unwrap();
     assert_eq!(server.send(&ServerCommand::Report)["asked"].as_array().map(Vec::len), Some(1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn forbidden_frames_end_the_connection() {
+async fn an_oversized_frame_ends_the_connection() {
     let (mut server, key) = start_with_operator(Role::Operator);
     let tls = connector(CLUSTER, &key.chain(), key.pkcs8(), &key.authorities()).unwrap();
-    // control { spawn { actors { pid: 1 } } }: a list of actors, which only nodes send.
-    let spawn = [0x1a, 0x06, 0x0a, 0x04, 0x0a, 0x02, 0x08, 0x01];
-    let oversized = u64::MAX.to_be_bytes();
-    for bytes in [[&8u64.to_be_bytes()[..], &spawn].concat(), oversized.to_vec()] {
-        let stream = TcpStream::connect(&server.address).await.unwrap();
-        let name = "node.verdict.internal".try_into().unwrap();
-        let mut stream = tls.connect(name, stream).await.unwrap();
-        stream.write_all(&bytes).await.unwrap();
-        let mut read = Vec::new();
-        let closed = tokio::time::timeout(Duration::from_secs(30), stream.read_to_end(&mut read));
-        drop(closed.await.expect("the guard ends the connection"));
-    }
+    let stream = TcpStream::connect(&server.address).await.unwrap();
+    let name = "node.verdict.internal".try_into().unwrap();
+    let mut stream = tls.connect(name, stream).await.unwrap();
+
+    stream.write_u32(u32::MAX).await.unwrap();
+    let mut read = Vec::new();
+    let closed = tokio::time::timeout(Duration::from_secs(30), stream.read_to_end(&mut read));
+    drop(closed.await.expect("the guard ends the connection"));
+
     let until = Instant::now() + Duration::from_secs(30);
-    while server.send(&ServerCommand::Report)["guarded"] != 2 {
+    while server.send(&ServerCommand::Report)["guarded"] != 1 {
         assert!(Instant::now() < until, "a guard counts what it ends");
         tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_names_no_protocol_is_refused_and_listed() {
+    let (mut server, key) = start_with_operator(Role::Operator);
+    let tls = connector(CLUSTER, &key.chain(), key.pkcs8(), &key.authorities()).unwrap();
+    let mut config = tls.config().as_ref().clone();
+    config.alpn_protocols.clear();
+
+    let stream = TcpStream::connect(&server.address).await.unwrap();
+    let name = "node.verdict.internal".try_into().unwrap();
+    let mut stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await.unwrap();
+    let mut read = Vec::new();
+    let closed = tokio::time::timeout(Duration::from_secs(30), stream.read_to_end(&mut read));
+    drop(closed.await.expect("the node ends the connection"));
+
+    assert!(read.is_empty(), "it gets no greeting");
+    assert_eq!(server.send(&ServerCommand::Report)["refusals"], json!([[null, "VD0813"]]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_of_another_protocol_is_named_with_the_remedy() {
+    let world = World::new();
+    for protocols in [Vec::new(), vec![b"verdict-admin/999".to_vec()]] {
+        let chain = world.node_chain.iter().cloned().map(Into::into).collect();
+        let node_key = world.node_key.pkcs8().to_vec().try_into().unwrap();
+        let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(chain, node_key)
+            .unwrap();
+        config.alpn_protocols = protocols;
+        let acceptor = TlsAcceptor::from(Arc::new(config));
+
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let mut accepting = JoinSet::new();
+        accepting.spawn(async move {
+            let mut open = Vec::new();
+            while let Ok((stream, _)) = listener.accept().await {
+                open.push(acceptor.accept(stream).into_fallible().await);
+            }
+        });
+
+        let key = world.enrol_operator("alice", vec![AdminAddress { node_id: NODE, address }]);
+        let error = client(&key).await.call(&change()).await.unwrap_err();
+        assert_eq!(error.code(), Code::EnvelopeInvalid, "{error}");
+        assert!(error.to_string().contains("use the same program as the node"), "{error}");
     }
 }

@@ -25,15 +25,17 @@ fn request() -> RequestEnvelope {
         nonce: *b"0123456789abcdef",
         issued_at: TimestampMs(1_000),
         expires_at: TimestampMs(2_000),
-        body: br#"{"command":"status"}"#.to_vec(),
+        body: b"{}".to_vec(),
+        boot_id: 9,
     }
 }
 
 #[test]
 fn the_encoding_of_a_request_is_stable() {
-    // The signed content: magic, version 1, then cluster, node, key, nonce, times, body.
+    // The signed content: magic, version 1, then cluster, node, key, nonce, times, body, boot id.
+    // A change of these bytes needs a new number in `PROTOCOL`.
     let signed = format!(
-        "56444151{}{}{}{}{}{}{}{}",
+        "56444151{}{}{}{}{}{}{}{}{}",
         "0100",
         "0163",
         "03",
@@ -41,7 +43,8 @@ fn the_encoding_of_a_request_is_stable() {
         "30313233343536373839616263646566",
         "fbd007",
         "fba00f",
-        "147b22636f6d6d616e64223a22737461747573227d"
+        "027b7d",
+        "09"
     );
     let length = signed.len() / 2;
     let sealed = hex::encode(signer().seal(&request()).unwrap());

@@ -14,8 +14,9 @@ use serde_json::{Value as Json, json};
 use tokio::net::TcpListener;
 use verdict_admin::{
     AdminActorOptions, AdminAddress, AdminIdentity, AdminServer, AdminServerOptions, AdminService,
-    NodeIdentity, OperatorKey, Refusal, Request, RequestOrigin, ResponseBody, ResponseFuture,
+    NodeIdentity, OperatorKey, Refusal, RequestOrigin, ResponseBody, ResponseFuture,
 };
+use verdict_api::RouteCall;
 use verdict_config::settings::Role;
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::peers::CertificateAuthority;
@@ -70,16 +71,15 @@ impl AdminService for Node {
         &self,
         operator: OperatorKey,
         origin: RequestOrigin,
-        request: Request,
+        request: RouteCall,
     ) -> ResponseFuture<'_> {
         Box::pin(async move {
-            if operator.role < request.required_role() {
-                let detail = format!("this needs the role {}", request.required_role());
+            if verdict_admin::writes(&request) && operator.role < Role::Editor {
+                let detail = "this needs the role editor";
                 return ResponseBody::Refused(Refusal::new(Code::Forbidden, detail));
             }
-            let answer =
-                json!({ "asked": request.name(), "by": operator.name, "from": origin.from });
-            self.asked.lock().push(serde_json::to_value(&request).unwrap());
+            let answer = json!({ "by": operator.name, "from": origin.from });
+            self.asked.lock().push(json!([request.path, request.read_body::<Json>()]));
             let first = self.first.lock().pop();
             first.unwrap_or(ResponseBody::Done { revision: 17, answer, trust: String::new() })
         })
@@ -107,8 +107,7 @@ async fn a_new_server_has_no_connections() {
 async fn run_server_process(handshakes_max: usize) {
     let world = World::new();
     let node = Arc::new(Node::default());
-    let node_identity =
-        NodeIdentity { cluster_id: CLUSTER.to_owned(), node_id: NODE, started_at: real_now() };
+    let node_identity = NodeIdentity { cluster_id: CLUSTER.to_owned(), node_id: NODE };
     let identity = AdminIdentity::new(
         &world.node_chain,
         &[],

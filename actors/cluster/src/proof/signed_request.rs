@@ -1,8 +1,6 @@
 //! Comparison of forwarded requests with what the operator signed.
 
-use verdict_admin::{
-    ChangeRequest, MemberRequest, Request, ResetTimeRequest, RollbackRequest, RotateRequest,
-};
+use verdict_api::{MemberAction, RollbackRequest, RotationRequest, TimeResetRequest, TokenRequest};
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::experiments::{Intent, PlanTime};
 use verdict_consensus::permissions::{cluster_objects, is_planned};
@@ -11,6 +9,7 @@ use verdict_consensus::{
 };
 
 use super::expected_changes::{CheckedCluster, check_rotation_step, check_time_reset};
+use super::signed_change::{MemberChange, SignedChange};
 use super::{SignedRequest, invalid};
 use crate::membership::token::{StoredToken, token_object_name};
 use crate::request_ids::{TOKEN_REASON, audit_request_id, member_change_reason, token_request_id};
@@ -19,19 +18,6 @@ use crate::request_ids::{TOKEN_REASON, audit_request_id, member_change_reason, t
 const CLOCK_DIFFERENCE_MS_MAX: i64 = 120_000;
 /// Validity of a token for a replacement, in seconds.
 const REPLACEMENT_VALIDITY_S: u64 = 86_400;
-
-/// Builds the change set that an operator requested.
-fn requested_changes(change: &ChangeRequest) -> ChangeSet {
-    let changes = change.changes.iter().map(|change| Change {
-        kind: change.kind,
-        name: change.name.clone(),
-        op: change.op,
-        expected_revision: change.expected_revision,
-        body: change.body.as_ref().map(|body| body.to_string().into_bytes()),
-        blob: None,
-    });
-    ChangeSet::new(change.request_id.as_str(), change.why.as_str(), changes.collect())
-}
 
 /// Returns whether two change sets make the same changes. Missing large values are compared by
 /// their hashes.
@@ -51,66 +37,44 @@ impl SignedRequest {
     pub(super) fn check_change_set(
         &self,
         own: &CheckedCluster,
-        author: &str,
         forwarded: &Forwarded<'_>,
         set: &ChangeSet,
     ) -> Result<(), Denied> {
-        match &self.request {
-            Request::Change(change) if !change.dry_run => {
-                check_plan(&Intent::Changes(requested_changes(change)), forwarded, set)
-            }
-            Request::Experiment(step) if !step.body.dry_run => {
-                check_plan(&step.intent(), forwarded, set)
-            }
-            Request::Rollout(verb) if !verb.body.dry_run => {
-                check_plan(&verb.intent(author), forwarded, set)
-            }
-            Request::Learning(verb) if !verb.is_dry_run() => {
-                check_plan(&verb.intent(author), forwarded, set)
-            }
-            Request::Answer(answer) if !answer.body.dry_run => {
-                check_plan(&answer.intent(author, &own.id), forwarded, set)
-            }
-            Request::Rollback(rollback) => check_rollback(rollback, forwarded, set),
-            Request::Token { valid_s, voter, why, dry_run: false } => {
+        let Some(change) = &self.change else {
+            return Err(invalid("the signed request changes nothing"));
+        };
+        match change {
+            SignedChange::Planned(intent) => check_plan(intent, forwarded, set),
+            SignedChange::Rollback(rollback) => check_rollback(rollback, forwarded, set),
+            SignedChange::Token(TokenRequest { valid_s, voter, why, .. }) => {
                 self.check_name_and_reason(set, None, why.as_deref().unwrap_or(TOKEN_REASON))?;
                 self.check_token(set, *voter, None, *valid_s)
             }
-            Request::Replace(requested) if !requested.dry_run => {
-                let voter =
-                    forwarded.members.get(requested.node_id).is_some_and(|member| member.voter);
-                let why = member_change_reason("replace", requested.node_id);
-                self.check_name_and_reason(
-                    set,
-                    requested.request_id.as_deref(),
-                    requested.why.as_deref().unwrap_or(&why),
-                )?;
-                self.check_token(set, voter, Some(requested.node_id), REPLACEMENT_VALIDITY_S)
-            }
-            Request::Promote(requested)
-            | Request::Remove(requested)
-            | Request::Retire(requested)
-                if !requested.dry_run =>
-            {
-                self.check_audit_entry(requested, forwarded, set)?;
-                own.check_member_change(forwarded, &self.member_command(requested.node_id), set)
-            }
-            Request::Rotate(requested) if !requested.dry_run => {
-                check_rotation_request(requested, forwarded, set)
-            }
-            Request::ResetTime(requested) if !requested.dry_run => {
-                check_reset_request(requested, set)
-            }
-            other => Err(invalid(format!("the signed request {} changes nothing", other.name()))),
+            SignedChange::Member(change) => match member_command(change) {
+                Some(command) => {
+                    self.check_audit_entry(change, forwarded, set)?;
+                    own.check_member_change(forwarded, &command, set)
+                }
+                None => self.check_replacement(change, forwarded, set),
+            },
+            SignedChange::Rotation(requested) => check_rotation_request(requested, forwarded, set),
+            SignedChange::TimeReset(requested) => check_reset_request(requested, set),
         }
     }
 
-    /// Returns the membership change that promotes or removes a node.
-    const fn member_command(&self, node_id: u64) -> MemberCommand {
-        match self.request {
-            Request::Promote(_) => MemberCommand::Promote { node_id },
-            _ => MemberCommand::Remove { node_id },
-        }
+    /// Checks the token for a node that replaces a member.
+    fn check_replacement(
+        &self,
+        change: &MemberChange,
+        forwarded: &Forwarded<'_>,
+        set: &ChangeSet,
+    ) -> Result<(), Denied> {
+        let default_why = member_change_reason(change.action.as_str(), change.node_id);
+        let why = change.request.why.as_deref().unwrap_or(&default_why);
+        self.check_name_and_reason(set, change.request.request_id.as_deref(), why)?;
+
+        let voter = forwarded.members.get(change.node_id).is_some_and(|member| member.voter);
+        self.check_token(set, voter, Some(change.node_id), REPLACEMENT_VALIDITY_S)
     }
 
     /// Checks the name and the reason of a token's change set. Unless the request contains a name,
@@ -158,16 +122,12 @@ impl SignedRequest {
     /// Checks the name and the reason of an entry in the membership audit.
     fn check_audit_entry(
         &self,
-        requested: &MemberRequest,
+        change: &MemberChange,
         forwarded: &Forwarded<'_>,
         set: &ChangeSet,
     ) -> Result<(), Denied> {
-        let verb = match self.request {
-            Request::Promote(_) => "promote",
-            Request::Retire(_) => "drain",
-            _ => "remove",
-        };
-        let why = member_change_reason(verb, requested.node_id);
+        let requested = &change.request;
+        let why = member_change_reason(change.action.as_str(), change.node_id);
         let why = requested.why.as_deref().unwrap_or(&why);
         // If the leader has corrected an audit entry, a new attempt needs another name.
         let used = |id: &str| {
@@ -190,19 +150,18 @@ impl SignedRequest {
     /// # Errors
     /// [`Code::ProofInvalid`].
     pub(super) fn check_member_command(&self, command: &MemberCommand) -> Result<(), Denied> {
-        let covered = match (&self.request, command) {
-            (Request::Promote(requested), MemberCommand::Promote { node_id })
-            | (
-                Request::Remove(requested) | Request::Retire(requested),
-                MemberCommand::Remove { node_id },
-            ) => requested.node_id == *node_id && !requested.dry_run,
+        let covered = match (&self.change, command) {
             // If the operator provides the certificates, a token reserves a node id. Only the token
             // of this request may do so.
-            (Request::Token { dry_run, .. }, MemberCommand::Allocate { request_id }) => {
-                !dry_run && *request_id == self.name
-            }
-            (Request::Replace(requested), MemberCommand::Allocate { request_id }) => {
-                !requested.dry_run && *request_id == self.name
+            (
+                Some(
+                    SignedChange::Token(_)
+                    | SignedChange::Member(MemberChange { action: MemberAction::Replace, .. }),
+                ),
+                MemberCommand::Allocate { request_id },
+            ) => *request_id == self.name,
+            (Some(SignedChange::Member(change)), _) => {
+                member_command(change).as_ref() == Some(command)
             }
             _ => false,
         };
@@ -210,6 +169,17 @@ impl SignedRequest {
             return Ok(());
         }
         Err(invalid("the signed request asks for another change of the members"))
+    }
+}
+
+/// Returns the membership change that promotes or removes a node. A replacement has none, because
+/// it only issues a token.
+const fn member_command(change: &MemberChange) -> Option<MemberCommand> {
+    let node_id = change.node_id;
+    match change.action {
+        MemberAction::Promote => Some(MemberCommand::Promote { node_id }),
+        MemberAction::Remove | MemberAction::Drain => Some(MemberCommand::Remove { node_id }),
+        MemberAction::Replace => None,
     }
 }
 
@@ -261,14 +231,13 @@ fn check_rollback(
         let name = name.map_err(|fault| invalid(fault.message))?;
         objects.push(ObjectId { kind: object.kind, name });
     }
-    let RollbackRequest { request_id, why, to_revision, dry_run, .. } = rollback;
+    let RollbackRequest { request_id, why, to_revision, .. } = rollback;
     let planned =
         plan_rollback(forwarded.catalogue, request_id.clone(), why.clone(), *to_revision, &objects);
     let planned = planned.map_err(|refused| Denied::new(refused.code(), refused.to_string()))?;
     let planned = planned.normalised();
     let planned = planned.map_err(|_| invalid("the rollback cannot be planned"))?;
-    let same = !dry_run
-        && set.restores == planned.restores
+    let same = set.restores == planned.restores
         && set.request_id == planned.request_id
         && set.why == planned.why;
     if !same {
@@ -296,7 +265,7 @@ fn is_cluster_object(change: &Change) -> bool {
 }
 
 fn check_rotation_request(
-    requested: &RotateRequest,
+    requested: &RotationRequest,
     forwarded: &Forwarded<'_>,
     set: &ChangeSet,
 ) -> Result<(), Denied> {
@@ -307,7 +276,7 @@ fn check_rotation_request(
     Err(invalid("the signed request is another step of a rotation"))
 }
 
-fn check_reset_request(requested: &ResetTimeRequest, set: &ChangeSet) -> Result<(), Denied> {
+fn check_reset_request(requested: &TimeResetRequest, set: &ChangeSet) -> Result<(), Denied> {
     check_time_reset(set)?;
     if set.request_id == requested.request_id && set.why == requested.why {
         return Ok(());

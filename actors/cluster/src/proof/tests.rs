@@ -108,6 +108,7 @@ impl TestLeader {
             issued_at: now,
             expires_at: TimestampMs(now.0 + 60_000),
             body: body.to_string().into_bytes(),
+            boot_id: 1,
         };
         Proof::Envelope(self.key.signer().unwrap().seal(&envelope).unwrap().into())
     }
@@ -134,6 +135,10 @@ impl TestLeader {
     }
 }
 
+fn post(path: &str, body: &Json) -> Json {
+    json!({ "method": "POST", "path": path, "body": body })
+}
+
 fn request_name(nonce: u8) -> String {
     signed_request_name("ann", &[nonce; 16])
 }
@@ -147,7 +152,7 @@ const INVALID: Result<(), Code> = Err(Code::ProofInvalid);
 #[test]
 fn a_signed_promotion_permits_only_its_own_audit_entry() {
     let leader = TestLeader::rotating();
-    let proof = leader.signed(LEARNER, 1, &json!({ "command": "promote", "node_id": LEARNER }));
+    let proof = leader.signed(LEARNER, 1, &post("/v1/admin/members/4:promote", &json!({})));
     let why = "promote node 4";
     let promoted = || put("standing-4", &standing(LEARNER, MembershipState::Voter)).expecting(0);
     let check = |expected: Result<(), Code>, why: &str, changes: Vec<Change>| {
@@ -188,9 +193,32 @@ fn a_signed_promotion_permits_only_its_own_audit_entry() {
 }
 
 #[test]
+fn a_dry_run_a_read_or_another_member_permits_no_promotion() {
+    let leader = TestLeader::new();
+    let promote = |call: &Json| {
+        let command = MemberCommand::Promote { node_id: LEARNER };
+        let proof = leader.signed(LEARNER, 1, call);
+        code(leader.forwarded(LEARNER, &proof, |forwarded| leader.gate.member(forwarded, &command)))
+    };
+
+    let path = "/v1/admin/members/4:promote";
+    assert_eq!(promote(&post(path, &json!({}))), Ok(()));
+    for call in [
+        post(path, &json!({ "dry_run": true })),
+        post(&format!("{path}?dry_run=true"), &json!({})),
+        json!({ "method": "GET", "path": path }),
+        post("/v1/admin/members/3:promote", &json!({})),
+        post("/v1/admin/members/4:remove", &json!({})),
+        post("/v1/admin/members/4:replace", &json!({})),
+    ] {
+        assert_eq!(promote(&call), INVALID, "{call}");
+    }
+}
+
+#[test]
 fn removing_a_voter_must_start_the_rotation_that_the_leader_expects() {
     let leader = TestLeader::rotating();
-    let body = json!({ "command": "remove", "node_id": 3, "request_id": "r", "why": "gone" });
+    let body = post("/v1/admin/members/3:remove", &json!({ "request_id": "r", "why": "gone" }));
     let proof = leader.signed(LEARNER, 1, &body);
     let removed = || put("standing-3", &standing(3, MembershipState::Removed)).expecting(0);
     let check = |expected: Result<(), Code>, rotation: Option<Change>| {
@@ -209,7 +237,7 @@ fn removing_a_voter_must_start_the_rotation_that_the_leader_expects() {
     check(INVALID, Some(Change::delete(ObjectKind::Member, "rotation").expecting(2)));
     check(Ok(()), rotation(&[3, 9], &[FIRST, "gone"]));
     // A learner had no key of the certificate authority, so its removal starts no rotation.
-    let learner = json!({ "command": "remove", "node_id": LEARNER });
+    let learner = post("/v1/admin/members/4:remove", &json!({}));
     let proof = leader.signed(LEARNER, 2, &learner);
     let removed = put("standing-4", &standing(LEARNER, MembershipState::Removed)).expecting(0);
     let both = vec![removed.clone(), rotation(&[4, 9], &[FIRST, "gone"]).unwrap()];
@@ -221,7 +249,7 @@ fn removing_a_voter_must_start_the_rotation_that_the_leader_expects() {
 #[test]
 fn a_signed_request_permits_one_change_set() {
     let mut leader = TestLeader::new();
-    let body = json!({ "command": "promote", "node_id": LEARNER });
+    let body = post("/v1/admin/members/4:promote", &json!({}));
     let proof = leader.signed(LEARNER, 1, &body);
     let promoted = put("standing-4", &standing(LEARNER, MembershipState::Voter)).expecting(0);
     let set = audit_set(1, "promote node 4", vec![promoted]);
@@ -260,7 +288,7 @@ fn token(expires_in_s: i64) -> StoredToken {
 #[test]
 fn a_signed_token_request_permits_one_token_and_one_node_id() {
     let mut leader = TestLeader::new();
-    let body = json!({ "command": "token", "valid_s": 60, "voter": false });
+    let body = post("/v1/admin/tokens", &json!({ "valid_s": 60, "voter": false }));
     let proof = leader.signed(LEARNER, 1, &body);
     let name = request_name(1);
     let why = REASON;
@@ -333,7 +361,7 @@ fn signed_changes_cannot_touch_cluster_objects() {
     for name in ["rotation", "authority", "standing-4"] {
         let change = json!({ "kind": "member", "name": name, "op": "delete" });
         let body =
-            json!({ "command": "change", "request_id": "r", "why": "w", "changes": [change] });
+            post("/v1/changes", &json!({ "request_id": "r", "why": "w", "changes": [change] }));
         let proof = leader.signed(LEARNER, 1, &body);
         let set = ChangeSet::new("r", "w", vec![Change::delete(ObjectKind::Member, name)]);
         assert_eq!(leader.change(LEARNER, &proof, set), INVALID, "{name}");
@@ -345,7 +373,7 @@ fn missing_large_values_are_compared_by_hash() {
     let leader = TestLeader::new();
     let body = json!({ "entries": ["a"] });
     let change = json!({ "kind": "list", "name": "l", "op": "put", "body": body });
-    let asked = json!({ "command": "change", "request_id": "r", "why": "w", "changes": [change] });
+    let asked = post("/v1/changes", &json!({ "request_id": "r", "why": "w", "changes": [change] }));
     let proof = leader.signed(LEARNER, 1, &asked);
     let admits = |proof: &Proof, stored: BlobRef| {
         let change =

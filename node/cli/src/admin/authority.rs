@@ -2,8 +2,9 @@
 //! without downtime.
 
 use clap::Subcommand;
-use verdict_admin::{Request, RotateRequest, RotationStep};
-use verdict_api::AuthorityStatus;
+use verdict_api::{
+    AUTHORITY, AuthorityStatus, ROTATE_AUTHORITY, RotationParameters, RotationRequest, RotationStep,
+};
 
 use super::changes::{self, WriteArgs};
 use crate::CommandResult;
@@ -47,10 +48,9 @@ pub fn run(command: &AuthorityCommand, client: &mut dyn Client, output: &Output)
     };
     // The connection must not use a certificate of the removed authority, or the response would be
     // cut off. This first request renews the certificate of this key.
-    client.call(&Request::Authority {})?;
+    client.call(&AUTHORITY.call(&()))?;
     let why = write.why.clone();
-    let request = Request::Rotate(RotateRequest {
-        step,
+    let request = ROTATE_AUTHORITY.call(&RotationParameters { step }).body(&RotationRequest {
         request_id: changes::request_id(),
         why: why.unwrap_or_else(|| format!("{} the authority", step.as_str())),
         dry_run: write.dry_run,
@@ -70,7 +70,7 @@ pub fn run(command: &AuthorityCommand, client: &mut dyn Client, output: &Output)
 }
 
 fn show(client: &mut dyn Client, output: &Output) -> CommandResult {
-    client.call(&Request::Authority {})?.show(output, |status| show_status(&status, output))
+    client.call(&AUTHORITY.call(&()))?.show(output, |status| show_status(&status, output))
 }
 
 fn show_status(status: &AuthorityStatus, output: &Output) {

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use similar::{Algorithm, DiffTag, capture_diff_slices_deadline};
-use verdict_admin::{ChangeRequest, ObjectChange, Request};
+use verdict_admin::{ChangeRequest, ObjectChange};
 use verdict_api::{ChangeResponse, Object, ObjectDifference, ObjectFinding, Operation};
 use verdict_config::ObjectKind;
 use verdict_consensus::Op;
@@ -38,7 +38,7 @@ pub fn request_id() -> String {
 
 /// Reads an object.
 pub fn read(client: &mut dyn Client, kind: ObjectKind, name: &str) -> Result<Object, Failure> {
-    client.call(&Request::Object { kind, name: name.to_owned(), revision: None })?.read()
+    client.object(kind, name, None)?.read()
 }
 
 /// Reads an object's value into a type.
@@ -151,12 +151,13 @@ pub fn send(
     write: &WriteArgs,
     default_why: &str,
 ) -> Result<Response, Failure> {
-    client.call(&Request::Change(ChangeRequest {
+    let request = ChangeRequest {
         request_id: request_id(),
         why: write.why.clone().unwrap_or_else(|| default_why.to_owned()),
         dry_run: write.dry_run,
         changes,
-    }))
+    };
+    client.call(&request.route())
 }
 
 /// Reads the response to a change or a rollback.
@@ -298,7 +299,7 @@ pub fn show_object(
 
 /// Returns the kinds that the cluster can have. An older program rejects a request for a newer kind.
 pub fn kinds_of_cluster(client: &mut dyn Client) -> Result<Vec<ObjectKind>, Failure> {
-    let version = client.call(&Request::Status {})?.json["cluster"]["version"].as_u64();
+    let version = client.status()?.json["cluster"]["version"].as_u64();
     let exists =
         |kind: &ObjectKind| version.is_none_or(|version| version >= u64::from(kind.since()));
     Ok(ObjectKind::ALL.into_iter().filter(exists).collect())
@@ -311,7 +312,7 @@ pub fn list(client: &mut dyn Client, kind: ObjectKind) -> Result<Vec<Sent<Object
     struct Listed {
         objects: Vec<Sent<Object>>,
     }
-    let response = client.call(&Request::Objects { kind, names_only: false })?;
+    let response = client.objects(kind)?;
     Ok(response.read::<Listed>()?.objects)
 }
 

@@ -13,7 +13,7 @@ use verdict_api::{
 use verdict_config::Code;
 use verdict_disk::{Access, PendingFile};
 
-use crate::client::{Client, call_any_route, call_route};
+use crate::client::{Client, call_route};
 use crate::output::Output;
 use crate::{CommandResult, EXIT_OK, Failure, data, doctor, settings};
 
@@ -115,7 +115,7 @@ fn collect(client: &mut dyn Client) -> (Vec<(&'static str, Json)>, Vec<String>) 
         ("backups", BACKUPS.call(&()).into()),
         ("history", HISTORY.call(&history).into()),
     ] {
-        match call_any_route(client, call) {
+        match client.call(&call) {
             Ok(response) => parts.push((name, response.json)),
             Err(failure) => {
                 let cause = match doctor::code_of(&failure) {

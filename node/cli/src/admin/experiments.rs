@@ -8,7 +8,7 @@ mod results;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use verdict_admin::{ExperimentRequest, Request};
+use verdict_admin::ExperimentRequest;
 use verdict_api::{ExperimentVerb, ExperimentVerbRequest};
 
 use super::changes::{self, WriteArgs};
@@ -141,5 +141,5 @@ pub fn run(command: &ExperimentCommand, client: &mut dyn Client, output: &Output
 }
 
 fn send(request: ExperimentRequest, client: &mut dyn Client, output: &Output) -> CommandResult {
-    changes::show_applied(&client.call(&Request::Experiment(request))?, output)
+    changes::show_applied(&client.call(&request.route())?, output)
 }

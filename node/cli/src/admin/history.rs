@@ -12,8 +12,10 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
-use verdict_admin::{ObjectName, Request, RollbackRequest};
-use verdict_api::{HISTORY, HistoryEntry, HistoryFilter, Operation, RevisionDifferences};
+use verdict_api::{
+    DIFFERENCES, DifferenceParameters, HISTORY, HistoryEntry, HistoryFilter, ObjectReference,
+    Operation, ROLLBACK, RevisionDifferences, RollbackRequest,
+};
 use verdict_config::ObjectKind;
 use verdict_config::definition::{
     AUTOMATION_FREEZE_NAME, DRAFT_PREFIX, SESSION_PREFIX, is_cluster_author,
@@ -127,7 +129,7 @@ pub struct RollbackArgs {
     /// Restore only these objects, as KIND/NAME; default: all. A publisher's list returns to an older
     /// edition only if you name it.
     #[arg(long = "object", value_name = "KIND/NAME", value_parser = object_name)]
-    objects: Vec<ObjectName>,
+    objects: Vec<ObjectReference>,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -160,9 +162,9 @@ fn kind(text: &str) -> Result<ObjectKind, String> {
 }
 
 /// Parses an object's kind and name.
-fn object_name(text: &str) -> Result<ObjectName, String> {
+fn object_name(text: &str) -> Result<ObjectReference, String> {
     let (kind, name) = text.split_once('/').ok_or("expected KIND/NAME, like flag/new-checkout")?;
-    Ok(ObjectName { kind: self::kind(kind)?, name: name.to_owned() })
+    Ok(ObjectReference { kind: self::kind(kind)?, name: name.to_owned() })
 }
 
 /// A page of the history, whose entries are printed as the node sent them.
@@ -176,16 +178,7 @@ fn read_page(
     client: &mut dyn Client,
     filter: &HistoryFilter,
 ) -> Result<export::Page<Sent<HistoryEntry>>, Failure> {
-    if filter.bodies == Some(false)
-        && let Ok(reply) = call_route(client, HISTORY.call(filter))
-    {
-        return reply.untyped().read();
-    }
-
-    // An earlier release has only this request.
-    let HistoryFilter { kind, name, limit, cursor, .. } = filter.clone();
-    let limit = limit.and_then(|limit| u32::try_from(limit).ok());
-    client.call(&Request::History { kind, name, limit, cursor })?.read()
+    client.call(&HISTORY.call(filter))?.read()
 }
 
 /// Returns the changes before a revision. A page of a long history may be short, so it reads on.
@@ -317,7 +310,8 @@ pub fn history(arguments: &HistoryArgs, client: &mut dyn Client, output: &Output
 
 /// Shows the differences between two revisions.
 pub fn diff(arguments: &DiffArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let request = Request::Diff { from: arguments.from, to: arguments.to };
+    let request =
+        DIFFERENCES.call(&DifferenceParameters { from: arguments.from, to: arguments.to });
     client.call(&request)?.show(output, |found| show_differences(&found, output))
 }
 
@@ -351,7 +345,7 @@ pub fn rollback(
     let names_list = arguments.objects.iter().any(|object| object.kind == ObjectKind::List);
     let scope = if names_list { ", with the named lists" } else { "" };
     let why = arguments.write.why.clone();
-    let request = Request::Rollback(RollbackRequest {
+    let request = ROLLBACK.call(&()).body(&RollbackRequest {
         request_id: changes::request_id(),
         why: why.unwrap_or_else(|| format!("{ROLLBACK_REASON}{to_revision}{scope}")),
         dry_run: arguments.write.dry_run,
@@ -370,9 +364,9 @@ pub fn rollback(
 /// Returns the objects of a person's last change set, and the revision before it.
 fn last_change(
     client: &mut dyn Client,
-    only: &[ObjectName],
+    only: &[ObjectReference],
     output: &Output,
-) -> Result<(u64, Vec<ObjectName>), Failure> {
+) -> Result<(u64, Vec<ObjectReference>), Failure> {
     let found = read_past_last_change(client, only)?;
     let (before, objects) = choose_last_change(&found, only)?;
 
@@ -385,7 +379,7 @@ fn last_change(
 /// Reads the history up to the revision before a person's last change. Thousands of blocks may follow it.
 fn read_past_last_change(
     client: &mut dyn Client,
-    only: &[ObjectName],
+    only: &[ObjectReference],
 ) -> Result<Vec<Sent<HistoryEntry>>, Failure> {
     let mut found: Vec<Sent<HistoryEntry>> = Vec::new();
     let mut filter = HistoryFilter {
@@ -413,8 +407,8 @@ fn read_past_last_change(
 /// The revision before comes from the history too, because a restored cluster skips revisions.
 fn choose_last_change(
     found: &[Sent<HistoryEntry>],
-    only: &[ObjectName],
-) -> Result<(u64, Vec<ObjectName>), Failure> {
+    only: &[ObjectReference],
+) -> Result<(u64, Vec<ObjectReference>), Failure> {
     let last = revision_of(found.iter().find(|entry| is_candidate(entry, only)));
     if last == 0 {
         return Err(Failure::new("nobody has changed anything lately: name a revision with --to"));
@@ -440,7 +434,7 @@ fn choose_last_change(
     let skipped = skipped_lists(found, last, only);
     let mut objects = Vec::new();
     for entry in touched.filter(|entry| is_undoable(entry) && !is_skipped_copy(entry, only)) {
-        let object = ObjectName { kind: entry.kind, name: entry.name.clone() };
+        let object = ObjectReference { kind: entry.kind, name: entry.name.clone() };
         let is_skipped = entry.kind == ObjectKind::List && skipped.contains(entry.name.as_str());
         if (only.is_empty() && !is_skipped) || only.contains(&object) {
             objects.push(object);
@@ -462,22 +456,22 @@ fn choose_last_change(
 }
 
 /// Returns whether a change is the work of a publisher or a reviewer in a list that is not named.
-fn is_skipped_fact(entry: &HistoryEntry, only: &[ObjectName]) -> bool {
+fn is_skipped_fact(entry: &HistoryEntry, only: &[ObjectReference]) -> bool {
     entry.is_fact && !is_named(entry, only)
 }
 
 /// Returns whether a change concerns a rule set's working copy that is not named.
-fn is_skipped_copy(entry: &HistoryEntry, only: &[ObjectName]) -> bool {
+fn is_skipped_copy(entry: &HistoryEntry, only: &[ObjectReference]) -> bool {
     entry.kind == ObjectKind::Setting
         && entry.name.starts_with(DRAFT_PREFIX)
         && !is_named(entry, only)
 }
 
-fn is_named(entry: &HistoryEntry, only: &[ObjectName]) -> bool {
+fn is_named(entry: &HistoryEntry, only: &[ObjectReference]) -> bool {
     only.iter().any(|named| named.kind == entry.kind && named.name == entry.name)
 }
 
-fn is_candidate(entry: &HistoryEntry, only: &[ObjectName]) -> bool {
+fn is_candidate(entry: &HistoryEntry, only: &[ObjectReference]) -> bool {
     !is_cluster_author(&entry.author)
         && is_undoable(entry)
         && !is_skipped_fact(entry, only)
@@ -488,7 +482,7 @@ fn is_candidate(entry: &HistoryEntry, only: &[ObjectName]) -> bool {
 fn skipped_lists<'a>(
     found: &'a [Sent<HistoryEntry>],
     revision: u64,
-    only: &[ObjectName],
+    only: &[ObjectReference],
 ) -> BTreeSet<&'a str> {
     let skipped =
         found.iter().filter(|entry| entry.revision >= revision && is_skipped_fact(entry, only));

@@ -5,7 +5,6 @@ use std::cmp::Reverse;
 
 use clap::Args;
 use serde::Serialize;
-use verdict_admin::Request;
 use verdict_api::ObjectList;
 use verdict_config::kinds::{Ownership, OwnershipPlace};
 use verdict_config::{ObjectKind, ObjectType, TimestampMs};
@@ -89,8 +88,7 @@ fn fetch(client: &mut dyn Client, now: TimestampMs) -> Result<Vec<InventoryItem>
         if !ObjectType::ALL.iter().any(|row| row.kind() == kind && has_owner(row)) {
             continue;
         }
-        let listed: ObjectList =
-            client.call(&Request::Objects { kind, names_only: true })?.read()?;
+        let listed: ObjectList = client.object_names(kind)?.read()?;
         let owned = listed.objects.into_iter();
         items.extend(owned.filter(|object| has_owner(&ObjectType::of(kind, &object.name))).map(
             |object| {

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
 use serde::{Deserialize, Serialize};
-use verdict_admin::{Enrolment, KeyFile, Request};
-use verdict_api::Object;
+use verdict_admin::{Enrolment, KeyFile};
+use verdict_api::{CERTIFY, CertificateRequest, Object};
 use verdict_cluster::keys::digest;
 use verdict_config::ObjectKind;
 use verdict_config::definition::SESSION_PREFIX;
@@ -391,7 +391,8 @@ fn enrol(arguments: &EnrolArgs, client: &mut dyn Client, output: &Output) -> Com
 
 /// Requests a certificate and writes the enrolment file for the key's owner.
 fn certify(name: &str, out: &Path, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let enrolment = client.call(&Request::Certify { name: name.to_owned() })?;
+    let request = CertificateRequest { name: name.to_owned() };
+    let enrolment = client.call(&CERTIFY.call(&()).body(&request))?;
     let text = serde_json::to_vec_pretty(&enrolment.json).map_err(anyhow::Error::from)?;
     data::write_bytes(out, &text)?;
     output.print(format!("{} {}: send it to {name}.", output.styled(GOOD, "Wrote"), out.display()));

@@ -6,7 +6,7 @@ mod registry;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
-use verdict_admin::{LearningRequest, Request};
+use verdict_admin::LearningRequest;
 use verdict_api::{
     ChangeResponse, GET_JOB, JobParameters, JobStartRequest, JobVerb, JobVerbRequest, LIST_JOBS,
 };
@@ -163,7 +163,7 @@ pub fn run(command: &LearningCommand, client: &mut dyn Client, output: &Output) 
         .clone()
         .unwrap_or_else(|| format!("verdict admin learning {} {id}", verb.as_str()));
     let body = JobVerbRequest { request_id: changes::request_id(), why, dry_run: write.dry_run };
-    let request = Request::Learning(LearningRequest::Job { id: id.clone(), verb, body });
+    let request = LearningRequest::Job { id: id.clone(), verb, body }.route();
     changes::show_applied(&client.call(&request)?, output)
 }
 
@@ -182,7 +182,7 @@ fn start(
         model: model.clone(),
         rebuild,
     };
-    let response = client.call(&Request::Learning(LearningRequest::Start { body }))?;
+    let response = client.call(&LearningRequest::Start { body }.route())?;
     match changes::read_change(&response)? {
         ChangeResponse::Applied(done) if wait.wait => {
             let id = done.applied.first().map(|it| it.name.as_str()).unwrap_or_default();

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use clap::Subcommand;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json, json};
-use verdict_admin::{ObjectChange, Request};
+use verdict_admin::ObjectChange;
 use verdict_api::DryRun;
 use verdict_config::ObjectKind;
 use verdict_config::TimestampMs;
@@ -190,7 +190,7 @@ fn keep_expiries(patch: &mut ListPatch, present: &ListDefinition) {
 }
 
 fn lacks_patches(client: &mut dyn Client) -> bool {
-    let status = client.call(&Request::Status {});
+    let status = client.status();
     status.is_ok_and(|it| it.json["cluster"]["version"].as_u64() < Some(PATCHES_SINCE.into()))
 }
 

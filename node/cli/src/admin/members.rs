@@ -2,8 +2,10 @@
 
 use clap::{Args, Subcommand};
 use serde::Deserialize;
-use verdict_admin::{MemberRequest, Request};
-use verdict_api::{IssuedToken, MemberHomes, MemberSet, MembersResponse};
+use verdict_api::{
+    CHANGE_MEMBER, IssuedToken, MAKE_TOKEN, MEMBERS, MemberAction, MemberHomes, MemberParameters,
+    MemberRequest, MemberSet, MembersResponse, RouteCall, TokenRequest,
+};
 
 use super::changes::{self, WriteArgs};
 use super::operations;
@@ -54,13 +56,14 @@ pub struct MemberArgs {
 }
 
 impl MemberArgs {
-    fn request(&self) -> MemberRequest {
-        MemberRequest {
-            node_id: self.node_id,
+    fn request(&self, action: MemberAction) -> RouteCall {
+        let parameters = MemberParameters { key: self.node_id.to_string(), dry_run: None };
+        let body = MemberRequest {
             request_id: Some(changes::request_id()),
             why: self.write.why.clone(),
             dry_run: self.write.dry_run,
-        }
+        };
+        CHANGE_MEMBER.call(&parameters).verb(action.as_str()).body(&body).into()
     }
 }
 
@@ -72,15 +75,15 @@ pub fn run(command: &MembersCommand, client: &mut dyn Client, output: &Output) -
         C::List => return list(client, output),
         C::Token { valid_s, learner, write } => {
             let WriteArgs { why, dry_run } = write.clone();
-            let request = Request::Token { valid_s: *valid_s, voter: !learner, why, dry_run };
-            (request, write, None)
+            let body = TokenRequest { valid_s: *valid_s, voter: !learner, why, dry_run };
+            (MAKE_TOKEN.call(&Default::default()).body(&body).into(), write, None)
         }
-        C::Replace(of) => (Request::Replace(of.request()), &of.write, None),
-        C::Retire(of) => (Request::Retire(of.request()), &of.write, Some(gone(of))),
-        C::Remove(of) => (Request::Remove(of.request()), &of.write, Some(gone(of))),
+        C::Replace(of) => (of.request(MemberAction::Replace), &of.write, None),
+        C::Retire(of) => (of.request(MemberAction::Drain), &of.write, Some(gone(of))),
+        C::Remove(of) => (of.request(MemberAction::Remove), &of.write, Some(gone(of))),
         C::Promote(of) => {
             let done = format!("Node {} is a voter.", of.node_id);
-            (Request::Promote(of.request()), &of.write, Some(done))
+            (of.request(MemberAction::Promote), &of.write, Some(done))
         }
     };
     let response = client.call(&request)?;
@@ -182,7 +185,9 @@ fn show_token(response: &Response, output: &Output) -> CommandResult {
 }
 
 fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
-    client.call(&Request::Members {})?.show(output, |members| show_members(&members, output))
+    client
+        .call(&MEMBERS.call(&Default::default()))?
+        .show(output, |members| show_members(&members, output))
 }
 
 fn show_members(MembersResponse { cluster, members, .. }: &MembersResponse, output: &Output) {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
-use verdict_admin::{ObjectChange, Request};
-use verdict_api::{ChangeResponse, ModelReadiness, Object};
+use verdict_admin::ObjectChange;
+use verdict_api::{ChangeResponse, GET_MODEL, ModelParameters, ModelReadiness, Object};
 use verdict_config::ObjectKind;
 use verdict_config::kinds::Ownership;
 
@@ -157,7 +157,8 @@ pub fn wait_until_loaded(
     for _ in 0..POLLS_MAX {
         let (mut ready, mut reachable) = (0, 0);
         for content_hash in content_hashes {
-            let request = Request::Readiness { content_hash: content_hash.clone() };
+            let request =
+                GET_MODEL.call(&ModelParameters { name: content_hash.clone() }).verb("readiness");
             let ModelReadiness { nodes, .. } = client.call(&request)?.read()?;
             for node in nodes.iter().filter(|node| node.reachable) {
                 reachable += 1;
@@ -235,15 +236,10 @@ mod tests {
             conversion: ConversionArgs::default(),
         };
         assert_eq!(push(&arguments, &mut client, &Output::silent()).ok(), Some(EXIT_OK));
-        let [
-            Request::Readiness { .. },
-            Request::Readiness { .. },
-            Request::Objects { .. },
-            Request::Change(change),
-        ] = &requests[..]
-        else {
-            panic!("{requests:?}");
-        };
+        let paths: Vec<&str> = requests.iter().map(|request| request.path.as_str()).collect();
+        let readiness = "/v1/models/ab:readiness";
+        assert_eq!(paths, [readiness, readiness, "/v1/objects/model", "/v1/changes"]);
+        let change: verdict_admin::ChangeRequest = requests[3].read_body().unwrap();
         // The value is what the node sent, with the members that this program does not know, and the
         // owner of the model that it replaces.
         let expected = json!({ "content_hash": "ab", "new": 1, "owner": "fraud" });

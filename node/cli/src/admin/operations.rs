@@ -1,9 +1,10 @@
 //! The commands `verdict admin status`, `drain`, `loglevel`, `blobs`, `actors` and `refusals`.
 
-use verdict_admin::{Request, ResetTimeRequest};
 use verdict_api::{
-    Actor, ActorState, BlobDistribution, ClockStatus, DrainDryRun, DutyStatus, LogLevelDryRun,
-    NodeStatus, RejectionReport, TimeResetResponse,
+    ACTORS, Actor, ActorState, BLOBS, BlobDistribution, CONFIRM_CLOCK, ClockStatus, DRAIN,
+    DrainDryRun, DrainRequest, DryRunParameters, DutyStatus, LogLevelDryRun, LogLevelRequest,
+    NodeStatus, REFUSALS, RESET_TIME, RejectionReport, SET_LOG_LEVEL, TimeResetRequest,
+    TimeResetResponse,
 };
 
 use super::changes;
@@ -35,14 +36,14 @@ fn node_name(response: &Response) -> String {
 
 /// Shows the nodes as seen by the responding one.
 pub fn status(client: &mut dyn Client, output: &Output) -> CommandResult {
-    let response = client.call(&Request::Status {})?;
+    let response = client.status()?;
     let title = node_name(&response);
     response.show(output, |status: NodeStatus| node_status::show(&title, &status, output))
 }
 
 /// Drains and stops the node, or shows the effect.
 pub fn drain(dry_run: bool, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let response = client.call(&Request::Drain { dry_run })?;
+    let response = client.call(&DRAIN.call(&Default::default()).body(&DrainRequest { dry_run }))?;
     let mut node = node_name(&response);
     node[..1].make_ascii_uppercase();
     if !dry_run {
@@ -97,7 +98,8 @@ pub fn clock(command: &ClockCommand, client: &mut dyn Client, output: &Output) -
         ClockCommand::Confirm { dry_run } => confirm_clock(*dry_run, client, output),
         ClockCommand::Reset { why, dry_run } => {
             let (request_id, why, dry_run) = (changes::request_id(), why.clone(), *dry_run);
-            let request = Request::ResetTime(ResetTimeRequest { request_id, why, dry_run });
+            let body = TimeResetRequest { request_id, why, dry_run };
+            let request = RESET_TIME.call(&Default::default()).body(&body);
             client.call(&request)?.show(output, |reset| output.print(describe_reset(&reset)))
         }
     }
@@ -116,7 +118,8 @@ fn describe_reset(reset: &TimeResetResponse) -> String {
 }
 
 fn confirm_clock(dry_run: bool, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let response = client.call(&Request::ConfirmClock { dry_run })?;
+    let parameters = DryRunParameters { dry_run: dry_run.then_some(true) };
+    let response = client.call(&CONFIRM_CLOCK.call(&parameters))?;
     let node = node_name(&response);
     response.show(output, |ClockStatus { now, doubted, doubt, .. }| {
         output.print(match (doubted, dry_run) {
@@ -138,7 +141,8 @@ pub fn log_level(
     client: &mut dyn Client,
     output: &Output,
 ) -> CommandResult {
-    let response = client.call(&Request::LogLevel { directives, for_s: Some(for_s), dry_run })?;
+    let body = LogLevelRequest { directives, for_s: Some(for_s), dry_run };
+    let response = client.call(&SET_LOG_LEVEL.call(&Default::default()).body(&body))?;
     if !dry_run {
         return report_done(&response, "The node logs so now.", output);
     }
@@ -153,7 +157,7 @@ pub fn log_level(
 
 /// Shows the blobs on each node.
 pub fn blobs(client: &mut dyn Client, output: &Output) -> CommandResult {
-    client.call(&Request::Blobs {})?.show(output, |blobs| show_blobs(&blobs, output))
+    client.call(&BLOBS.call(&()))?.show(output, |blobs| show_blobs(&blobs, output))
 }
 
 fn show_blobs(blobs: &BlobDistribution, output: &Output) {
@@ -196,7 +200,7 @@ fn megabytes(bytes: u64) -> String {
 
 /// Shows the supervision tree.
 pub fn actors(client: &mut dyn Client, output: &Output) -> CommandResult {
-    let response = client.call(&Request::Actors {})?;
+    let response = client.call(&ACTORS.call(&()))?;
     let node = node_name(&response);
     response.show(output, |tree| {
         output.print(output.styled(FAINT, &node));
@@ -250,7 +254,7 @@ fn describe_duty(duty: &DutyStatus, output: &Output) -> String {
 
 /// Shows the rejected admin requests.
 pub fn refusals(client: &mut dyn Client, output: &Output) -> CommandResult {
-    client.call(&Request::Refusals {})?.show(output, |RejectionReport { total, refusals }| {
+    client.call(&REFUSALS.call(&()))?.show(output, |RejectionReport { total, refusals }| {
         let rows = refusals.into_iter().map(|refusal| {
             vec![as_text(&refusal.at), as_text(&refusal.key), refusal.code, refusal.detail]
         });

@@ -7,7 +7,7 @@ pub(crate) mod reports;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use serde_json::Value as Json;
-use verdict_admin::{Request, RolloutRequest};
+use verdict_admin::RolloutRequest;
 use verdict_api::{ChangeResponse, ObjectVersion, RolloutVerbRequest};
 use verdict_config::ObjectKind;
 use verdict_config::definition::{RollbackStrategy, RolloutAction, RolloutMode, RolloutState};
@@ -155,8 +155,8 @@ pub(super) fn send(
     client: &mut dyn Client,
     output: &Output,
 ) -> CommandResult {
-    let key = request.key.clone();
-    let response = client.call(&Request::Rollout(request))?;
+    let response = client.call(&request.route())?;
+    let key = request.key;
     if output.is_json() {
         return changes::show_applied(&response, output);
     }
@@ -165,7 +165,7 @@ pub(super) fn send(
         ChangeResponse::Applied(done) => {
             let (kind, revision) = (ObjectKind::RolloutState, Some(done.revision));
             // The verb has succeeded, also if this node cannot show its result yet.
-            if let Ok(state) = client.call(&Request::Object { kind, name: key.clone(), revision }) {
+            if let Ok(state) = client.object(kind, &key, revision) {
                 output.print(format!("{key}: {}", describe_state(Some(&state.json["body"]))));
             }
             return changes::show_applied(&response, output);

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
-use verdict_admin::Request;
 use verdict_api::Object;
 use verdict_compiler::{CatalogueObjects, check_catalogue};
 use verdict_config::catalogue::{plan_files, read_files, read_yaml};
@@ -236,9 +235,8 @@ fn merge_copy(
     revision: u64,
     present: &Json,
 ) -> Option<MergedCopy> {
-    let request =
-        Request::Object { kind: id.kind, name: id.name.to_string(), revision: Some(revision) };
-    let earlier: Object = client.call(&request).ok()?.read().ok()?;
+    let earlier: Object =
+        client.object(id.kind, id.name.as_str(), Some(revision)).ok()?.read().ok()?;
     let base = base_of(id, &earlier.body);
     let merged = FolderSide { id, base: Some(&base), value: Some(copy) }.merge(Some(present));
 

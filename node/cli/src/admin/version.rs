@@ -1,7 +1,6 @@
 //! The command `verdict admin version`.
 
 use serde_json::json;
-use verdict_admin::Request;
 use verdict_api::{ClusterStatus, NodeStatus};
 
 use crate::client::Client;
@@ -20,6 +19,6 @@ pub fn run(client: &mut dyn Client, output: &Output) -> CommandResult {
 }
 
 pub(super) fn cluster(client: &mut dyn Client) -> Result<ClusterStatus, Failure> {
-    let status: NodeStatus = client.call(&Request::Status {})?.read()?;
+    let status: NodeStatus = client.status()?.read()?;
     status.cluster.ok_or_else(|| Failure::new("the node has no cluster".to_owned()))
 }

@@ -1,7 +1,6 @@
 //! The command `cases open`.
 
 use clap::Args;
-use verdict_admin::Request;
 use verdict_api::{
     BacktestRequest, GET_QUEUE, OPEN_CASES, OpenCases, OpenedCases, QueueParameters,
     ReportParameters, SearchParameters,
@@ -155,7 +154,7 @@ fn open_again(
 ) -> Result<(), Failure> {
     // Ids sort by their time.
     let Some(newest) = all.known.iter().max().cloned() else { return Ok(()) };
-    let status = client.call(&Request::Status {});
+    let status = client.status();
     let version = status.ok().and_then(|status| status.json["cluster"]["version"].as_u64());
     if version.is_some_and(|version| version < u64::from(FATES_SINCE)) {
         output.warn(format!(

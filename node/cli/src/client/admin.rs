@@ -4,8 +4,8 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use verdict_admin::{CallError, ClientOptions, DecryptedKey, KeyFile, Request};
-use verdict_api::{AuthorityStatus, RotationStep};
+use verdict_admin::{CallError, ClientOptions, DecryptedKey, KeyFile};
+use verdict_api::{AUTHORITY, AuthorityStatus, RotationStep, RouteCall};
 
 use super::{Client, Response, WrittenFile, faults_of, pieces};
 use crate::advice::without_empty_advice;
@@ -29,7 +29,7 @@ pub struct AdminClient {
 }
 
 impl Client for AdminClient {
-    fn call(&mut self, request: &Request) -> Result<Response, Failure> {
+    fn call(&mut self, request: &RouteCall) -> Result<Response, Failure> {
         let mut response = self.runtime.block_on(self.client.call(request));
         if self.client.is_outdated() && !self.renewed {
             self.renewed = true;
@@ -68,7 +68,7 @@ impl Client for AdminClient {
         while Instant::now() < deadline {
             std::thread::sleep(ROTATION_POLL_INTERVAL);
             self.renewed = false;
-            let Ok(response) = self.call(&Request::Authority {}) else { continue };
+            let Ok(response) = self.call(&AUTHORITY.call(&())) else { continue };
             let Ok(authority) = response.read::<AuthorityStatus>() else { continue };
             let follows = authority.next == RotationStep::Remove && !self.client.is_outdated();
             if authority.pending.is_none() || follows {
@@ -168,6 +168,7 @@ fn to_failure(error: CallError) -> Failure {
                  {RENEWAL_ADVICE}"
             )
         }
+        CallError::OtherProtocol(_) => format!("{code} {error}."),
         CallError::Unreachable(_) | CallError::Unknown(_) | CallError::Key(_) => {
             with_advice(&format!("{code} {error}"), code.advice())
         }

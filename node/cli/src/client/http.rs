@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::Value as Json;
-use verdict_admin::Request;
 use verdict_api::{self as api, Problem, RouteCall};
 use verdict_config::Code;
 use verdict_outbound::{
@@ -48,8 +47,8 @@ pub struct ApiResponse {
 }
 
 impl Client for HttpClient {
-    fn call(&mut self, request: &Request) -> Result<Response, Failure> {
-        let json = require_success(self.send(&request.route())?)?;
+    fn call(&mut self, request: &RouteCall) -> Result<Response, Failure> {
+        let json = require_success(self.send(request)?)?;
         Ok(Response { node_id: None, json })
     }
 

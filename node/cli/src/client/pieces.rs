@@ -8,8 +8,9 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::de::DeserializeOwned;
-use verdict_admin::{Request, Transfer, TransferPurpose};
-use verdict_api::{BackupSummary, BegunTransfer, DownloadedPiece};
+use verdict_api::{
+    self as api, BackupSummary, BegunTransfer, DownloadedPiece, RouteCall, TransferPurpose,
+};
 
 use super::{Client, HashingWriter, Response, WrittenFile};
 use crate::Failure;
@@ -48,19 +49,33 @@ impl<'client> OpenTransfer<'client> {
         purpose: TransferPurpose,
         bytes: Option<u64>,
     ) -> Result<Self, Failure> {
-        let begun = client.call(&Request::Transfer(Transfer::Begin { purpose, bytes }))?;
+        let request = api::TransferRequest { purpose, bytes };
+        let begun = client.call(&api::BEGIN_TRANSFER.call(&()).body(&request))?;
         let BegunTransfer { id, piece_bytes_max, .. } = begun.read()?;
         Ok(Self { client, id, piece_bytes_max: piece_bytes_max.clamp(1, PIECE_BYTES_MAX) })
     }
 
-    fn call(&mut self, step: impl FnOnce(String) -> Transfer) -> Result<Response, Failure> {
-        self.client.call(&Request::Transfer(step(self.id.clone())))
+    fn send(&mut self, offset: u64, data: String) -> Result<Response, Failure> {
+        let call = api::SEND_PIECE.call(&api::UploadParameters { id: self.id.clone() });
+        self.client.call(&call.body(&api::TransferPiece { offset, data }))
+    }
+
+    /// Has the node prepare the sent data, so that a change set can refer to it.
+    fn stage(&mut self) -> Result<Response, Failure> {
+        let call = api::SEND_PIECE.call(&api::UploadParameters { id: self.id.clone() });
+        self.client.call(&RouteCall::from(call.verb("stage")).body(&serde_json::Map::new()))
+    }
+
+    /// Reads the piece at an offset. Without an offset, it reads the progress.
+    fn read(&mut self, offset: Option<u64>) -> Result<Response, Failure> {
+        let parameters = api::DownloadParameters { id: self.id.clone(), offset };
+        self.client.call(&api::READ_PIECE.call(&parameters))
     }
 
     /// Waits until the node has finished its work, and returns the result.
     fn wait_until_done<T: DeserializeOwned>(&mut self) -> Result<Finished<T>, Failure> {
         for _ in 0..POLLS_MAX {
-            let response = self.call(|id| Transfer::State { id })?;
+            let response = self.read(None)?;
             if response.read::<Progress>()?.state == "done" {
                 return response.read();
             }
@@ -70,8 +85,9 @@ impl<'client> OpenTransfer<'client> {
     }
 
     /// Ends the transfer and frees its slot, also after an error.
-    fn finish_with<T>(mut self, worked: Result<T, Failure>) -> Result<T, Failure> {
-        let ended = self.call(|id| Transfer::End { id });
+    fn finish_with<T>(self, worked: Result<T, Failure>) -> Result<T, Failure> {
+        let ended =
+            self.client.call(&api::END_TRANSFER.call(&api::TransferParameters { id: self.id }));
         let output = worked?;
         ended.map(|_| output)
     }
@@ -108,11 +124,11 @@ fn send_pieces(
             return Err(Failure::new("the packed folder became shorter"));
         }
         let data = BASE64.encode(&piece);
-        transfer.call(|id| Transfer::Send { id, offset, data })?;
+        transfer.send(offset, data)?;
         offset += read as u64;
         bar.set_position(offset);
     }
-    transfer.call(|id| Transfer::Stage { id })?;
+    transfer.stage()?;
     let json = transfer.wait_until_done()?.result;
     bar.finish_and_clear();
     Ok(Response { node_id: None, json })
@@ -142,7 +158,7 @@ fn fetch_pieces(
     let bar = output.progress(bytes, "fetching the backup");
     let mut offset = 0;
     while offset < bytes {
-        let piece: DownloadedPiece = transfer.call(|id| Transfer::Read { id, offset })?.read()?;
+        let piece: DownloadedPiece = transfer.read(Some(offset))?.read()?;
         let data = BASE64.decode(piece.data).ok().filter(|data| !data.is_empty());
         let data = data.ok_or_else(|| Failure::new("the node sent a piece that is empty"))?;
         writer.write_all(&data).map_err(unwritable)?;

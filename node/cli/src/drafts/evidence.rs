@@ -7,7 +7,6 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::json;
-use verdict_admin::Request;
 use verdict_api::{AUDIT, AuditFilter, Object};
 use verdict_config::ObjectKind;
 use verdict_consensus::audit::Entry;
@@ -80,12 +79,7 @@ fn export(
     let mut draft = None;
     if let Some(entry) = chain.draft {
         let mut read = |revision| {
-            let request = Request::Object {
-                kind: ObjectKind::ChangeDraft,
-                name: entry.name.clone(),
-                revision,
-            };
-            client.call(&request)?.read::<Object>()
+            client.object(ObjectKind::ChangeDraft, &entry.name, revision)?.read::<Object>()
         };
         let present = read(None).ok().filter(|object| object.revision == entry.revision);
         draft = Some(present.map_or_else(|| read(Some(entry.revision)), Ok)?.body.to_string());

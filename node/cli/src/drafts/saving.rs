@@ -3,14 +3,13 @@
 use std::fs::File;
 use std::path::PathBuf;
 
-use serde_json::json;
 use serde_json::value::to_raw_value;
-use verdict_admin::Request;
+use serde_json::{Map, Value as Json, json};
+use verdict_admin::{is_transfer, writes};
 use verdict_api::{
-    DraftParameters, DraftView, DryRun, GET_DRAFT, ObjectChange, ObjectDifference, Operation,
-    SAVE_DRAFT, SaveDraft,
+    CHANGE, CHANGE_EXPERIMENT, ChangeRequest, DraftParameters, DraftView, DryRun, GET_DRAFT,
+    ObjectChange, ObjectDifference, ROLLBACK, RouteCall, SAVE_DRAFT, SaveDraft,
 };
-use verdict_consensus::Op;
 use verdict_consensus::lists::{OLDER_EDITION, OLDER_EDITION_PREFIX};
 
 use super::CONTENT_CHARS;
@@ -75,7 +74,7 @@ impl<'a> Drafting<'a> {
     /// reason must ask for an older edition.
     fn planned(
         &mut self,
-        dry_run: &Request,
+        dry_run: &RouteCall,
         why: &mut String,
     ) -> Result<Vec<ObjectChange>, Failure> {
         let change = |ObjectDifference { kind, name, op, before, after }: ObjectDifference| {
@@ -101,40 +100,27 @@ fn refuses_base(failure: &Failure) -> bool {
     }
 }
 
-/// Converts a change of a signed request to a change of a draft.
-fn drafted(change: &verdict_admin::ObjectChange) -> ObjectChange {
-    ObjectChange {
-        kind: change.kind,
-        name: change.name.clone(),
-        op: match change.op {
-            Op::Put => Operation::Put,
-            Op::Delete => Operation::Delete,
-            Op::Patch => Operation::Patch,
-        },
-        expected_revision: change.expected_revision,
-        body: change.body.as_ref().and_then(|body| to_raw_value(body).ok()),
-    }
-}
-
 impl Client for Drafting<'_> {
-    fn call(&mut self, request: &Request) -> Result<Response, Failure> {
-        let mut dry_run = request.clone();
-        let (is_dry, mut why) = match &mut dry_run {
-            Request::Change(it) => (&mut it.dry_run, it.why.clone()),
-            Request::Rollback(it) => (&mut it.dry_run, it.why.clone()),
-            Request::Experiment(it) => (&mut it.body.dry_run, it.body.why.clone()),
-            // A model is uploaded in a transfer, which changes no object.
-            other if !other.writes() || matches!(other, Request::Transfer(_)) => {
-                return self.client.call(request);
-            }
-            _ => return Err(Failure::new("this command makes no draft: leave out --as-draft")),
-        };
-        if std::mem::replace(is_dry, true) {
+    fn call(&mut self, request: &RouteCall) -> Result<Response, Failure> {
+        // A model is uploaded in a transfer, which changes no object.
+        if !writes(request) || is_transfer(request) {
             return self.client.call(request);
         }
-        let changes = match request {
-            Request::Change(set) => set.changes.iter().map(drafted).collect(),
-            _ => self.planned(&dry_run, &mut why)?,
+
+        let makes_draft = CHANGE.matches(request)
+            || ROLLBACK.matches(request)
+            || CHANGE_EXPERIMENT.matches(request);
+        let body = request.read_body::<Map<String, Json>>().filter(|_| makes_draft);
+        let mut body =
+            body.ok_or_else(|| Failure::new("this command makes no draft: leave out --as-draft"))?;
+        if body.insert("dry_run".to_owned(), json!(true)) == Some(json!(true)) {
+            return self.client.call(request);
+        }
+
+        let mut why = body.get("why").and_then(Json::as_str).unwrap_or_default().to_owned();
+        let changes = match request.read_body::<ChangeRequest>() {
+            Some(set) => set.changes,
+            None => self.planned(&request.clone().body(&body), &mut why)?,
         };
         self.changes.extend(changes);
         let saved = self.save(why)?;

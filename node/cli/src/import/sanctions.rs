@@ -18,7 +18,7 @@ use std::time::UNIX_EPOCH;
 
 use clap::Args;
 use serde::Serialize;
-use verdict_admin::{ChangeRequest, ObjectChange, Request};
+use verdict_admin::{ChangeRequest, ObjectChange};
 use verdict_api::ChangeResponse;
 use verdict_config::catalogue::{read_files, write_files};
 use verdict_config::csv::decode_table;
@@ -283,12 +283,13 @@ fn send_edition(
     let prefix = if arguments.allow_older { OLDER_EDITION_PREFIX } else { "" };
     let reason = arguments.write.why.as_deref().unwrap_or(IMPORT_REASON);
     let suffix = time.map(EditionTime::to_suffix).unwrap_or_default();
-    let response = client.call(&Request::Change(ChangeRequest {
+    let request = ChangeRequest {
         request_id: format!("{EDITION_PREFIX}{}{suffix}", changes::request_id()),
         why: format!("{prefix}{reason}"),
         dry_run: arguments.write.dry_run,
         changes: vec![change],
-    }))?;
+    };
+    let response = client.call(&request.route())?;
 
     let mut findings = match changes::read_change(&response)? {
         ChangeResponse::Applied(done) => done.findings,

@@ -1,7 +1,7 @@
 //! The commands `verdict model lineage` and `verdict model validate`.
 
 use clap::{ArgGroup, Args};
-use verdict_admin::{LearningRequest, Request};
+use verdict_admin::LearningRequest;
 use verdict_api::{
     GET_LINEAGE, LineageParameters, UNIT_LINEAGE, UnitLineageParameters, ValidationRequest,
     VersionOrigin,
@@ -68,10 +68,7 @@ pub fn validate(
         until: *until,
         findings: findings.clone(),
     };
-    changes::show_applied(
-        &client.call(&Request::Learning(LearningRequest::Validate { body }))?,
-        output,
-    )
+    changes::show_applied(&client.call(&LearningRequest::Validate { body }.route())?, output)
 }
 
 /// Draws a version with its ancestors, or the versions of a unit.

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Map, Value as Json, json};
-use verdict_admin::Request;
 use verdict_api::{
     AppliedFolder, FolderBase, FolderParameters, LIST_FOLDERS, SAVE_FOLDER, UNNAMED_FOLDER,
 };
@@ -36,7 +35,7 @@ pub(super) struct ClusterState {
 
 impl ClusterState {
     pub fn fetch(client: &mut HttpClient) -> Result<Self, Failure> {
-        let status = client.call(&Request::Status {})?.json;
+        let status = client.status()?.json;
         Ok(Self {
             id: status["cluster"]["cluster_id"].as_str().unwrap_or_default().to_owned(),
             revision: status["runtime"]["log"]["revision"].as_u64().unwrap_or_default(),

@@ -6,8 +6,9 @@ use axum::body::Body;
 use axum::http::{Request as HttpRequest, header};
 use serde_json::Value as Json;
 use verdict_admin::{
-    AdminService, OperatorKey, Refusal, Request, RequestOrigin, ResponseBody, ResponseFuture,
+    AdminService, OperatorKey, Refusal, RequestOrigin, ResponseBody, ResponseFuture,
 };
+use verdict_api::RouteCall;
 use verdict_config::{Code, TimestampMs};
 
 use verdict_cluster::Cluster;
@@ -40,22 +41,11 @@ impl NodeAdmin {
         &self,
         operator: OperatorKey,
         origin: RequestOrigin,
-        request: &Request,
+        route: RouteCall,
     ) -> ResponseBody {
-        let needs = request.required_role();
-        if operator.role < needs {
-            let detail = format!(
-                "{} needs the role {needs}; the key {} has the role {}",
-                request.name(),
-                operator.name,
-                operator.role
-            );
-            self.rejections.add(self.now(), Some(&operator.name), Code::Forbidden, &detail);
-            return ResponseBody::Refused(Refusal::new(Code::Forbidden, detail));
-        }
         let name = operator.name.clone();
-        tracing::debug!(by = name, command = request.name(), "an admin request");
-        let route = request.route();
+        // The path may name a customer, so the log omits it.
+        tracing::debug!(by = name, method = route.method, "an admin request");
         let call = HttpRequest::builder()
             .method(route.method)
             .uri(&route.path)
@@ -65,7 +55,8 @@ impl NodeAdmin {
             let refusal = Refusal::new(Code::RequestInvalid, "a name that is no part of a path");
             return ResponseBody::Refused(refusal);
         };
-        let caller = Caller::operator(operator, Some(origin.sealed)).with_address(origin.from);
+        let caller =
+            Caller::operator(operator, Some(origin.sealed)).with_address(Some(origin.from));
         let response = self.gateway.perform(caller, call).await;
         let (parts, body) = response.into_parts();
         let media_type = parts.headers.get(header::CONTENT_TYPE);
@@ -109,10 +100,10 @@ impl AdminService for NodeAdmin {
         &self,
         operator: OperatorKey,
         origin: RequestOrigin,
-        request: Request,
+        request: RouteCall,
     ) -> ResponseFuture<'_> {
         // A response of megabytes is parsed again here.
-        let handling = Box::pin(async move { self.handle(operator, origin, &request).await });
+        let handling = Box::pin(async move { self.handle(operator, origin, request).await });
         Box::pin(verdict_supervision::spawn::aside(handling))
     }
 

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde_json::{Value as Json, json};
-use verdict_admin::{CallError, Client, ClientOptions, KeyFile, Request, every_request};
+use verdict_admin::{CallError, Client, ClientOptions, KeyFile};
+use verdict_api::RouteCall;
 use verdict_config::settings::Role;
 use verdict_test_support::until_blocking;
 
@@ -305,9 +306,30 @@ fn a_model_and_a_backup_go_through_admin_calls() {
     assert!(!operator.path("other.tar").exists());
 }
 
+/// Returns calls that change no object, each with the weakest role that may send it.
+fn guarded_calls() -> Vec<(RouteCall, Role)> {
+    let post = |path: &str| RouteCall { method: "POST", path: path.to_owned(), body: None };
+    let get = |path: &str| RouteCall { method: "GET", ..post(path) };
+    let unreadable = |path: &str| post(path).body(&json!([1]));
+    vec![
+        (get("/v1/status"), Role::Viewer),
+        (get("/v1/history?limit=1"), Role::Viewer),
+        (get("/v1/admin/refusals"), Role::Operator),
+        (unreadable("/v1/changes"), Role::Editor),
+        (unreadable("/v1/rollback"), Role::Releaser),
+        (unreadable("/v1/admin/tokens"), Role::Operator),
+        (unreadable("/v1/admin/members/999:remove"), Role::Operator),
+        (unreadable("/v1/admin/certificates"), Role::Operator),
+        (unreadable("/v1/admin/authority/install"), Role::Operator),
+        (post("/v1/admin/drain").body(&json!({ "dry_run": true })), Role::Operator),
+        (post("/v1/admin/transfers").body(&json!({ "purpose": "backup" })), Role::Operator),
+    ]
+}
+
+/// The admin port checks roles in the gateway, whose own test tries every route.
 #[test]
 #[ignore = "long: a wide sweep"]
-fn every_role_is_tried_against_every_command() {
+fn every_role_is_tried_on_the_admin_port() {
     let operator = Operator::new(1);
     let address = operator.admin_address(0);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -316,27 +338,20 @@ fn every_role_is_tried_against_every_command() {
         let name = format!("a-{role}");
         let file = operator.enrol_operator(&name, &["--role", role.as_str()]);
         let key = KeyFile::load(&file).expect("a key file").open(None).expect("no passphrase");
-        let call = |request: &Request| {
+        let call = |request: &RouteCall| {
             runtime.block_on(async {
                 let nodes = vec![address.clone()];
                 let client = Client::new(&key, nodes, ClientOptions::default()).await;
                 client.expect("a client").call(request).await
             })
         };
-        for request in every_request() {
-            let is_reviewers_answer =
-                role == Role::Reviewer && matches!(request, Request::Answer(_));
-            let allowed = role >= request.required_role() && !is_reviewers_answer;
-            if allowed && request == (Request::Drain { dry_run: false }) {
-                // A drain would stop the node. Another test covers it.
-                continue;
-            }
+        for (request, needs) in guarded_calls() {
             let forbidden = match call(&request) {
                 Ok(_) => false,
                 Err(CallError::Refused(refusal)) => refusal.code == "VD0802",
-                Err(error) => panic!("{role} {}: {error}", request.name()),
+                Err(error) => panic!("{role} {}: {error}", request.path),
             };
-            assert_eq!(forbidden, !allowed, "{role} {}", request.name());
+            assert_eq!(forbidden, role < needs, "{role} {}", request.path);
             refused += u64::from(forbidden);
         }
     }

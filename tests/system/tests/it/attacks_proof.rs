@@ -160,6 +160,7 @@ pub fn signed(folder: &Path, node_id: u64, body: &Json) -> Vec<u8> {
         issued_at: now,
         expires_at: TimestampMs(now.0 + 60_000),
         body: body.to_string().into_bytes(),
+        boot_id: 1,
     };
     key.signer().unwrap().seal(&envelope).unwrap()
 }
@@ -208,8 +209,8 @@ fn an_operators_request_is_good_for_itself_alone(hostile: &Hostile) {
     let learner = hostile.cluster.nodes[hostile.learner].id;
     let entries = json!({ "entries": [] });
     let change = json!({ "kind": "list", "name": "meant", "op": "put", "body": entries });
-    let meant =
-        json!({ "command": "change", "request_id": "meant", "why": "w", "changes": [change] });
+    let body = json!({ "request_id": "meant", "why": "w", "changes": [change] });
+    let meant = json!({ "method": "POST", "path": "/v1/changes", "body": body });
     let folder = hostile.cluster.folder.path();
     let set = || {
         let change = Change::put(ObjectKind::List, "meant", entries.to_string());
@@ -243,7 +244,8 @@ fn an_operators_request_is_good_for_itself_alone(hostile: &Hostile) {
 /// pending rotation or another member's audit entry, or allocate node ids.
 fn what_follows_the_cluster_stays(hostile: &Hostile) {
     let learner = hostile.cluster.nodes[hostile.learner].id;
-    let promote = json!({ "command": "promote", "node_id": learner });
+    let promote =
+        json!({ "method": "POST", "path": format!("/v1/admin/members/{learner}:promote") });
     let promote = signed(hostile.cluster.folder.path(), learner, &promote);
     let kind = ObjectKind::Member;
     let voter = json!({ "cluster_id": "c", "node_id": learner, "standing": "voter" });

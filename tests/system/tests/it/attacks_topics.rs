@@ -1,7 +1,7 @@
 //! Attacks by a learner on every topic.
 
 use verdict_actors::EventQuery;
-use verdict_admin::{CallMethod, GeneralCall, NodeSigner, Request};
+use verdict_admin::NodeSigner;
 use verdict_cluster::blobs::BlobRequest;
 use verdict_cluster::membership::certificate_authority::CertificateRequest;
 use verdict_cluster::membership::enrolment::OperatorRequest;
@@ -150,8 +150,8 @@ fn attack_exports(hostile: &Hostile) {
     // A voter signs only what the operator's request asks for.
     for (key, code) in [("absent", None), ("other", Some(invalid))] {
         let path = format!("/v1/experiments/{key}/export?limit=1");
-        let call = Request::Call(GeneralCall { method: CallMethod::Get, path, body: None });
-        let envelope = signed(hostile.cluster.folder.path(), own, &serde_json::json!(call));
+        let call = serde_json::json!({ "method": "GET", "path": path });
+        let envelope = signed(hostile.cluster.folder.path(), own, &call);
         let proof = (&Proof::Envelope(envelope.into())).into();
         assert_eq!(
             hostile.error_by_topic(&OrderRequest::Sign { order: order(own, 0), proof }),

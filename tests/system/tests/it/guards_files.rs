@@ -251,7 +251,8 @@ async fn a_signed_request_is_refused_after_a_restart() {
     };
     // The client's clock is ahead, so the time of signing is after the next start.
     let issued_at = TimestampMs(now().0 + 25_000);
-    let send = async |nonce: [u8; 16]| {
+    let nonce = [7; 16];
+    let send = async |boot_id: u32| {
         let request = RequestEnvelope {
             cluster_id: cluster_id.clone(),
             node_id: 1,
@@ -259,7 +260,8 @@ async fn a_signed_request_is_refused_after_a_restart() {
             nonce,
             issued_at,
             expires_at: TimestampMs(issued_at.0 + 120_000),
-            body: br#"{"command":"status"}"#.to_vec(),
+            body: br#"{"method":"GET","path":"/v1/status"}"#.to_vec(),
+            boot_id,
         };
         let sealed = key.signer().unwrap().seal(&request).unwrap();
         let response = connect().await.call(sealed).await.unwrap();
@@ -269,13 +271,11 @@ async fn a_signed_request_is_refused_after_a_restart() {
             ResponseBody::Refused(refusal) => Err(Code::from_text(&refusal.code).unwrap()),
         }
     };
-    let nonce = RequestEnvelope::generate_nonce(connect().await.boot_id()).unwrap();
-    assert_eq!(send(nonce).await, Ok(json!(false)));
-    // The nonce of an older client has no boot id.
-    assert_eq!(send([7; 16]).await, Ok(json!(false)));
+    let boot_id = connect().await.boot_id();
+    assert_eq!(send(boot_id).await, Ok(json!(false)));
 
     node.kill();
     let node = Node::spawn(folder.path(), address);
-    assert_eq!(send(nonce).await, Err(Code::EnvelopeReplayed));
+    assert_eq!(send(boot_id).await, Err(Code::EnvelopeReplayed));
     admin(&node, &["status"]);
 }

@@ -11,7 +11,7 @@ use verdict_config::{Code, ObjectKind};
 
 use super::seal::Seal;
 use super::{PAGE_ENTRIES, audit};
-use crate::client::{Client, call_any_route};
+use crate::client::Client;
 use crate::output::Output;
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, data};
 
@@ -53,7 +53,7 @@ impl Pages {
         let Some(mut filter) = self.next.take() else { return Ok(None) };
         loop {
             let limit = *filter.limit.get_or_insert(PAGE_ENTRIES.into());
-            match call_any_route(client, self.call(&filter)) {
+            match client.call(&self.call(&filter)) {
                 Err(Failure::Failed(text))
                     if text.contains(Code::BodyTooLarge.as_str()) && filter.bodies.is_none() =>
                 {

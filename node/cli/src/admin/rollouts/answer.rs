@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
-use verdict_admin::{AnswerRequest, KeyFile, Request};
+use verdict_admin::{AnswerRequest, KeyFile};
 use verdict_api::{GateAnswerRequest, SignedAnswer};
 use verdict_config::ObjectKind;
 use verdict_config::definition::GateAnswer;
@@ -56,7 +56,7 @@ pub(super) fn run(
         value: *value,
         signed: sign_with.as_ref().map(|file| sign(arguments, file, client)).transpose()?,
     };
-    let request = Request::Answer(AnswerRequest { key: target.key.clone(), body });
+    let request = AnswerRequest { key: target.key.clone(), body }.route();
     changes::show_applied(&client.call(&request)?, output)
 }
 
@@ -71,7 +71,7 @@ fn sign(
     let signer = signer.map_err(|error| Failure::new(error.to_string()))?;
     let key = &arguments.target.key;
     let state = changes::value(&changes::read(client, ObjectKind::RolloutState, key)?)?;
-    let status = client.call(&Request::Status {})?.json;
+    let status = client.status()?.json;
     let cluster = status["cluster"]["cluster_id"].as_str().map(str::to_owned);
     let (gate, passed, at) =
         (arguments.gate.clone(), arguments.pass, verdict_supervision::clock::now());

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value as Json};
 use sha2::{Digest, Sha256};
-use verdict_admin::Request;
 use verdict_api::{NodeStatus, ReportedOutcome};
 use verdict_config::cell::{Spelling, parse_label};
 use verdict_config::csv::quote_excerpt;
@@ -230,7 +229,7 @@ fn read_value(cell: &Json, spelling: &Spelling) -> Result<Json, String> {
 fn read_positive(flow: Option<&str>, client: &mut HttpClient) -> Result<Observation, Failure> {
     let flows = match flow {
         Some(flow) => vec![flow.to_owned()],
-        None => client.call(&Request::Status {})?.read::<NodeStatus>()?.flows,
+        None => client.status()?.read::<NodeStatus>()?.flows,
     };
     let mut found: Vec<Observation> = Vec::new();
     for flow in &flows {

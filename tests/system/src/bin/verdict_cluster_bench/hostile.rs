@@ -20,9 +20,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use verdict_admin::{
-    CallError, Client, ClientOptions, DecryptedKey, KeyFile, Request, RequestEnvelope, Session,
-    connector,
+    CallError, Client, ClientOptions, DecryptedKey, KeyFile, RequestEnvelope, Session, connector,
+    encode_request,
 };
+use verdict_api::{RouteCall, STATUS};
 use verdict_config::TimestampMs;
 use verdict_consensus::peers::{CertificateAuthority, node_of_certificate};
 
@@ -162,9 +163,9 @@ impl Hostile {
                     *most = most.max(now);
                 }
                 let mut fresh = client(key, address).await?;
-                (fresh.call(&Request::Status {}).await, &mut fresh_ms)
+                (fresh.call(&status()).await, &mut fresh_ms)
             } else {
-                (standing.call(&Request::Status {}).await, &mut standing_ms)
+                (standing.call(&status()).await, &mut standing_ms)
             };
             match answered {
                 Ok(_) => into.push(begun.elapsed().as_secs_f64() * 1_000.0),
@@ -297,14 +298,14 @@ impl HostileClient {
             Kind::ForeignCertificate => call_rejected(&self.keys.foreign, &self.keys.address).await,
             Kind::RevokedKey => call_rejected(&self.keys.revoked, &self.keys.address).await,
             Kind::Replayed => {
-                let sealed = self.seal_request()?;
+                let sealed = self.seal_request().await?;
                 let first = send(&self.keys, sealed.clone()).await?;
                 ensure!(!first.is_empty(), "the first time it is answered");
                 let again = send(&self.keys, sealed).await?;
                 Ok(self.find_success(&again)?)
             }
             Kind::BitFlipped => {
-                let mut sealed = self.seal_request()?;
+                let mut sealed = self.seal_request().await?;
                 let bit = self.random.random_range(0..sealed.len() * 8);
                 sealed[bit / 8] ^= 1 << (bit % 8);
                 let answer = send(&self.keys, sealed).await?;
@@ -324,7 +325,8 @@ impl HostileClient {
     }
 
     /// Returns a valid envelope of the viewer.
-    fn seal_request(&mut self) -> Result<Vec<u8>> {
+    async fn seal_request(&mut self) -> Result<Vec<u8>> {
+        let boot_id = open_session(&self.keys).await?.boot_id();
         let mut nonce = [0; 16];
         self.random.fill(&mut nonce[..]);
         let issued_at = now();
@@ -336,7 +338,8 @@ impl HostileClient {
             nonce,
             issued_at,
             expires_at: TimestampMs(issued_at.0 + 60_000),
-            body: serde_json::to_vec(&Request::Status {})?,
+            body: encode_request(&status())?,
+            boot_id,
         })?)
     }
 
@@ -350,7 +353,7 @@ impl HostileClient {
 
 /// Sends a request with a key that must be rejected.
 async fn call_rejected(key: &DecryptedKey, address: &str) -> Result<Option<String>> {
-    match client(key, address).await?.call(&Request::Status {}).await {
+    match client(key, address).await?.call(&status()).await {
         Ok(_) => Ok(Some("a status".to_owned())),
         Err(CallError::Refused(refusal)) if refusal.code == "VD0817" => Ok(None),
         Err(CallError::Refused(refusal)) => Ok(Some(refusal.code)),
@@ -368,13 +371,23 @@ async fn tls(key: &DecryptedKey, address: &str) -> Result<Tls> {
     Ok(connector.connect(name, stream).await?)
 }
 
-/// Sends an envelope unchanged. Returns the signed response.
-async fn send(keys: &AttackKeys, sealed: Vec<u8>) -> Result<Vec<u8>> {
+fn status() -> RouteCall {
+    STATUS.call(&Default::default()).into()
+}
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Connects with the viewer's key.
+async fn open_session(keys: &AttackKeys) -> Result<Session<Tls>> {
     let stream = tls(&keys.viewer, &keys.address).await?;
     let peer = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
     let node = peer.and_then(|peer| node_of_certificate(peer, &keys.viewer.file.cluster_id));
     ensure!(node == Some(keys.node_id), "another node");
-    let call_timeout = Duration::from_secs(10);
-    let mut session = Session::open(stream, call_timeout).await?;
-    Ok(tokio::time::timeout(call_timeout, session.call(sealed)).await??)
+    Ok(tokio::time::timeout(CALL_TIMEOUT, Session::open(stream, CALL_TIMEOUT)).await??)
+}
+
+/// Sends an envelope unchanged. Returns the signed response.
+async fn send(keys: &AttackKeys, sealed: Vec<u8>) -> Result<Vec<u8>> {
+    let mut session = open_session(keys).await?;
+    Ok(tokio::time::timeout(CALL_TIMEOUT, session.call(sealed)).await??)
 }

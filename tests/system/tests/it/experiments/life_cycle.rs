@@ -83,7 +83,7 @@ fn a_follower_gets_no_more_from_a_proof_than_its_owner_asked_for() {
     assert_eq!(cluster.post(0, "/v1/experiments/e:stop", &start, 0).unwrap().status, 409);
 
     let identity = cluster.nodes[follower].dir.join("data/identity");
-    let pause = json!({ "command": "experiment", "key": "e", "verb": "pause",
+    let pause = json!({ "method": "POST", "path": "/v1/experiments/e:pause",
         "body": { "request_id": "pause", "why": "w" } });
     let signed = signed(cluster.folder.path(), cluster.nodes[follower].id, &pause);
     let attacker = Attacker::with(&identity);

@@ -1,14 +1,12 @@
 //! Requests for the verbs of rollouts and for answers to their gates.
 
-use serde::{Deserialize, Serialize};
 use verdict_api::{self as api, RouteCall};
 use verdict_config::definition::{GateAnswer, RolloutAction, Transition};
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::rollouts::RolloutChange;
 
 /// A verb of a rollout.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RolloutRequest {
     /// Key of the rollout.
     pub key: String,
@@ -36,15 +34,16 @@ impl RolloutRequest {
         Intent::Rollout(Box::new(RolloutChange { request_id, key, expected_revision, transition }))
     }
 
-    pub(super) fn route(&self) -> RouteCall {
+    /// Returns the call of the route.
+    #[must_use]
+    pub fn route(&self) -> RouteCall {
         let parameters = api::RolloutVerbParameters { key: self.key.clone() };
         api::CHANGE_ROLLOUT.call(&parameters).verb(self.verb.as_str()).body(&self.body).into()
     }
 }
 
 /// An answer to a gate of a rollout.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct AnswerRequest {
     /// Key of the rollout.
     pub key: String,
@@ -73,7 +72,9 @@ impl AnswerRequest {
         Intent::Rollout(Box::new(RolloutChange { request_id, key, expected_revision, transition }))
     }
 
-    pub(super) fn route(&self) -> RouteCall {
+    /// Returns the call of the route.
+    #[must_use]
+    pub fn route(&self) -> RouteCall {
         api::ANSWER_GATE
             .call(&api::GateAnswerParameters { key: self.key.clone() })
             .body(&self.body)

@@ -1,13 +1,11 @@
 //! Requests for the verbs of learning jobs and for validations.
 
-use serde::{Deserialize, Serialize};
-use verdict_api::{self as api, JobVerb, Route, RouteCall};
+use verdict_api::{self as api, JobVerb, RouteCall};
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::learning::{LearningChange, Verb};
 
 /// A request that changes a job or a validation. Each `body` is as over HTTP.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "action", rename_all = "snake_case", deny_unknown_fields)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LearningRequest {
     /// Starts a job.
     Start {
@@ -69,15 +67,9 @@ impl LearningRequest {
         Intent::Learning(Box::new(LearningChange { request_id, why, by: author.to_owned(), verb }))
     }
 
-    pub(super) const fn declaration(&self) -> &'static Route {
-        match self {
-            Self::Start { .. } => &api::START_JOB.route,
-            Self::Job { .. } => &api::CHANGE_JOB.route,
-            Self::Validate { .. } => &api::VALIDATE_MODEL.route,
-        }
-    }
-
-    pub(super) fn route(&self) -> RouteCall {
+    /// Returns the call of the route.
+    #[must_use]
+    pub fn route(&self) -> RouteCall {
         match self {
             Self::Start { body } => api::START_JOB.call(&()).body(body).into(),
             Self::Job { id, verb, body } => api::CHANGE_JOB
