@@ -413,8 +413,8 @@ def test_the_rights_of_the_manual_suffice_and_a_missing_one_is_named(stage, kind
     assert f"READ on the {kind} {stage.name(name)}:" in stage.log()
 
 
-def test_an_older_cluster_decides_a_recreated_topic_too(stage):
-    with Server(lambda it: NO_ROUTE if "/offsets/" in it.path or ":batch?" in it.path else stage.forward(it)) as node:
+def test_a_recreated_topic_is_decided_behind_a_proxy_that_blocks_offsets(stage):
+    with Server(lambda it: NO_ROUTE if "/offsets/" in it.path else stage.forward(it)) as node:
         for count in (3, 5):
             stage.delete("requests")
             stage.create("requests")

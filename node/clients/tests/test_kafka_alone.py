@@ -3,7 +3,6 @@
 import io
 import json
 import threading
-from argparse import Namespace
 from unittest.mock import Mock
 
 import fastavro
@@ -11,7 +10,7 @@ import pytest
 from confluent_kafka import KafkaException, Message
 
 from verdict import errors
-from verdict.kafka.__main__ import add_defaults, parse_options
+from verdict.kafka.__main__ import parse_options
 from verdict.kafka._decoding import Decoder, FieldMap
 from verdict.kafka._health import Status, show_metrics
 from verdict.kafka._lag import Lag
@@ -23,8 +22,8 @@ from verdict.kafka._pending import FAILURE_PAUSE_MS, PendingOutcomes
 from verdict.kafka._requests import Requests
 from verdict.kafka._values import extend_avro
 
-RELEASED = ["brokers", "flow", "requests", "decisions", "outcomes", "faults", "resolutions", "records"]
-RELEASED += ["group", "config", "batch", "timeout", "ca"]
+OPTIONS = ["brokers", "flow", "requests", "decisions", "outcomes", "faults", "resolutions", "records"]
+OPTIONS += ["group", "config", "batch", "timeout", "ca"]
 NOW_MS = 1_700_000_000_000
 
 
@@ -56,22 +55,9 @@ def observer(monkeypatch):
 
 @pytest.fixture
 def options(monkeypatch):
-    options = parse(monkeypatch, RELEASED)
+    options = parse(monkeypatch, OPTIONS)
     options.registry = {}
     return options
-
-
-@pytest.mark.parametrize("name", RELEASED)
-def test_each_released_abbreviation_keeps_its_meaning(monkeypatch, name):
-    expected = parse(monkeypatch, RELEASED)
-    for prefix in (name[:end] for end in range(1, len(name))):
-        if sum(other.startswith(prefix) for other in RELEASED) == 1:
-            assert parse(monkeypatch, [prefix if other == name else other for other in RELEASED]) == expected
-
-
-def test_a_caller_may_set_only_the_released_options(monkeypatch):
-    parsed = parse(monkeypatch, RELEASED)
-    assert add_defaults(Namespace(**{name: getattr(parsed, name) for name in RELEASED})) == parsed
 
 
 def test_a_client_that_hangs_does_not_keep_the_bridge_from_ending(observer, options, monkeypatch, caplog):
@@ -89,7 +75,6 @@ def test_a_batch_is_split_and_marked_where_outcomes_may_be_pending(observer, opt
     client = Mock()
     client.decide_in_order.return_value = [errors.InvalidRequest("refused")]
     requests = Requests("requests", client, options, {})
-    requests.memory.is_supported = True
 
     items = [request_at(NOW_MS - 70_000), request_at(NOW_MS - 50_000)]
     assert requests.count_next(items) == 1
@@ -106,7 +91,7 @@ def test_a_batch_is_split_and_marked_where_outcomes_may_be_pending(observer, opt
 
 
 def test_the_size_of_a_call_follows_the_time_of_the_last(observer, options, monkeypatch):
-    client = Mock(decide_in_order=lambda _, bodies: [errors.InvalidRequest("refused")] * len(bodies))
+    client = Mock(decide_in_order=lambda _, bodies, **options: [errors.InvalidRequest("refused")] * len(bodies))
     requests = Requests("requests", client, options, {})
     items = [request_at(NOW_MS) for _ in range(500)]
 
@@ -166,7 +151,6 @@ def test_a_decision_is_marked_if_another_bridge_went_on_during_its_call(observer
         return [{"request_id": "r", "degraded": [], "reasons": [], "windows": {"lag_ms": 0}}]
 
     requests = Requests("requests", Mock(decide_in_order=decide), options, {})
-    requests.memory.is_supported = True
     requests.observer = observer
     requests.publish = Mock()
     observer.read_commits.return_value = {0: Commit(2, time_ms=NOW_MS)}

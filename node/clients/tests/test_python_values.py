@@ -1,4 +1,4 @@
-"""What only the client for Python must get right: its types, its resolver, mocks, and nodes of an older release."""
+"""What only the client for Python must get right: its types, its resolver, and mocks."""
 
 import asyncio
 import datetime

@@ -287,16 +287,14 @@ def test_known_outcomes_are_recorded_and_the_others_are_named(call, card):
     assert [it["id"] for it in call("explain", decision["decision_id"])["observed"]] == [card]
 
 
-def test_outcomes_reach_an_older_node_and_wait_for_an_absent_one(connect):
-    fault = {"path": "partial", "code": "VD0808", "message": "unknown"}
-    older = 400, {}, json.dumps({"status": 400, "code": "VD0808", "detail": "no", "faults": [fault]}).encode()
+def test_outcomes_wait_for_an_absent_node(connect):
     refusal = {"index": 0, "code": "VD0609", "message": "away", "retryable": True}
     away = 200, {}, json.dumps({"outcomes": [], "unread": [], "refused": [refusal]}).encode()
     recorded = 200, {}, b'{"outcomes":[{"id":"o","state":"recorded"}],"unread":[]}'
-    with Server(in_turn(older, recorded, away, recorded)) as node:
+    with Server(in_turn(recorded, away, recorded)) as node:
         call = connect([node.url])
         assert [call("report_outcomes", [{"id": "o"}])["outcomes"][0]["state"] for _ in range(2)] == ["recorded"] * 2
-    assert [it.path.endswith("?partial=true") for it in node.seen] == [True, False, True, True]
+    assert [it.path.endswith("?partial=true") for it in node.seen] == [True, True, True]
 
 
 def test_a_refused_outcome_makes_its_report_invalid_whatever_its_own_code(connect):

@@ -214,20 +214,14 @@ export class Client {
   async reportOutcomes(outcomes: readonly ReportedOutcome[]): Promise<Api["OutcomesResponse"]> {
     const items = outcomes.map((outcome) => ({ ...outcome, id: outcome.id ?? newId() }));
     const ids = items.map(({ id }) => id);
-    const call = {
+    return this.#nodes.send({
       method: "POST",
+      path: "/v1/outcomes?partial=true",
       body: { outcomes: items },
       until: performance.now() + this.#timeoutMs,
       isRepeatable: true,
       read: (value: unknown) => readOutcomes(ids, value),
-    };
-    try {
-      return await this.#nodes.send({ ...call, path: "/v1/outcomes?partial=true" });
-    } catch (error) {
-      // A node of an older release refuses the parameter.
-      if (!(error instanceof InvalidRequest && error.faults.some((fault) => fault.path === "partial"))) throw error;
-      return this.#nodes.send({ ...call, path: "/v1/outcomes" });
-    }
+    });
   }
 
   /** Returns a stored decision with its explanation and its outcomes. */

@@ -206,15 +206,9 @@ class Calls:
         items = [_with_id(outcome, "id") for outcome in outcomes]
         read = functools.partial(_replies.read_outcomes, [item["id"] for item in items])
         body, until = {"outcomes": items}, time.monotonic() + self._timeout
-        try:
-            result: types.OutcomesResponse = yield from self._nodes.send(
-                "POST", "/v1/outcomes?partial=true", body, until, read
-            )
-        except errors.InvalidRequest as error:
-            # A node of an older release refuses the parameter.
-            if not any(fault["path"] == "partial" for fault in error.faults):
-                raise
-            result = yield from self._nodes.send("POST", "/v1/outcomes", body, until, read)
+        result: types.OutcomesResponse = yield from self._nodes.send(
+            "POST", "/v1/outcomes?partial=true", body, until, read
+        )
         return result
 
     @operation

@@ -73,14 +73,6 @@ def add_reading_options(parser: argparse.ArgumentParser) -> None:
     add("--resend-all", action="store_true", help="in a replay, also send messages that are older than 23 hours")
 
 
-def keep_abbreviations(parser: argparse.ArgumentParser) -> None:
-    """Adds the prefixes that a release accepted, and that newer options share."""
-    hidden: dict[str, Any] = {"default": argparse.SUPPRESS, "help": argparse.SUPPRESS}
-    parser.add_argument("--ba", dest="batch", type=int, **hidden)
-    parser.add_argument("--d", "--de", "--dec", dest="decisions", **hidden)
-    parser.add_argument("--res", dest="resolutions", **hidden)
-
-
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         "python -m verdict.kafka", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -96,7 +88,6 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--ca", metavar="FILE", help="certificate of the CA that signed the nodes")
     parser.add_argument("--listen", metavar="HOST:PORT", help="address for /healthz and /metrics")
     add_reading_options(parser)
-    keep_abbreviations(parser)
 
     options = parser.parse_args()
     topics = [getattr(options, name) for name in TOPICS if getattr(options, name)]
@@ -140,17 +131,8 @@ def take_registry_settings(settings: dict[str, Any], url: str | None) -> dict[st
     return {**taken, "url": url} if url else taken
 
 
-def add_defaults(options: argparse.Namespace) -> argparse.Namespace:
-    """Returns a complete copy. A program that calls `run` may set only the options of an earlier release."""
-    parser = argparse.ArgumentParser()
-    add_reading_options(parser)
-    parser.set_defaults(listen=None)
-    return parser.parse_args([], argparse.Namespace(**vars(options)))
-
-
 def run(options: argparse.Namespace) -> None:
     """Gives each direction a thread, so that one that waits delays no other. The first failure ends all."""
-    options = add_defaults(options)
     settings = {**read_settings(options.config), "bootstrap.servers": options.brokers}
     options.registry = take_registry_settings(settings, options.schema_registry)
     options.decoder = options.decoder and load_function(options.decoder)

@@ -15,8 +15,8 @@ from verdict.kafka._observer import CLUSTER_PREFIX, Commit, is_other_topic
 # Nodes decide without a leader, so the bridge does not wait long for one.
 SAVE_TIMEOUT_S = 2
 SAVE_PAUSE_S = 10
-UPGRADE_CHECK_S = 60
-# The responses of an older node, and of a proxy that passes only some routes.
+ROUTE_CHECK_S = 60
+# The responses of a proxy that passes only some routes.
 NO_ROUTE = (403, 404, 405)
 
 
@@ -42,7 +42,7 @@ class BridgeClient(Client):
 
 
 class Memory:
-    """The offsets of one topic in Verdict. A cluster below version 13 has none."""
+    """The offsets of one topic in Verdict. A proxy may block their route."""
 
     def __init__(self, client: BridgeClient, flow: str, topic_id: str, status: Status) -> None:
         self.topic_id = topic_id
@@ -65,7 +65,7 @@ class Memory:
             if error.status not in NO_ROUTE:
                 raise
             self._status.log.warning("Verdict stores no offsets, so a replay can count twice: %s", error)
-            self._paused_until = time.monotonic() + UPGRADE_CHECK_S
+            self._paused_until = time.monotonic() + ROUTE_CHECK_S
             return {}
 
         self.is_supported = True

@@ -110,7 +110,7 @@ class Requests(Input):
         }
         bodies = [item.body for item in items]
         started = time.monotonic()
-        results = self.client.decide_in_order(self.options.flow, bodies, **options if self.memory.is_supported else {})
+        results = self.client.decide_in_order(self.options.flow, bodies, **options)
         took_s = time.monotonic() - started
 
         waiting = []
@@ -140,15 +140,11 @@ class Requests(Input):
     def _publish_decision(self, item: Item, decision: Any) -> None:
         shown = {**show_decision(decision), "message": item.place}
 
-        # The record lacks the mark in an older cluster, and if the call itself took too long.
-        is_whole = item.is_in_order and not item.may_lack_outcomes
-        needs_mark = not (is_whole or self.memory.is_supported)
+        # The record lacks the mark if the call itself took too long.
         if item.is_in_order and self._horizon.may_be_overtaken(item, read_clock()):
-            needs_mark = True
             self.status.values["out_of_order_total"] += 1
-
-        if needs_mark and PARTIAL not in shown["degraded"] and decision["windows"]["lag_ms"] is not None:
-            shown["degraded"].append(PARTIAL)
+            if PARTIAL not in shown["degraded"] and decision["windows"]["lag_ms"] is not None:
+                shown["degraded"].append(PARTIAL)
 
         # The message's own key may be a card's number.
         self.publish(self.options.decisions, decision["request_id"], shown)
