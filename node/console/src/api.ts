@@ -42,14 +42,6 @@ export class Failure extends Error {
   }
 }
 
-/** Returns a handler that runs `older` if a leader of an older release has refused a field. */
-export const unlessUnknown =
-  <T>(field: string, older: () => Promise<T>) =>
-  (error: unknown): Promise<T> => {
-    if (!failureOf(error).message.includes(`unknown field \`${field}\``)) throw error;
-    return older();
-  };
-
 export function failureOf(error: unknown): Failure {
   return error instanceof Failure
     ? error

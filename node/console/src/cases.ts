@@ -1,7 +1,7 @@
 // A reviewer's way through a queue: taking the next case, and keeping its lease.
 import { signal } from "@preact/signals";
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { type Api, type Failure, failureOf, get, newId, post, session, unlessUnknown } from "./api";
+import { type Api, type Failure, failureOf, get, newId, post, session } from "./api";
 import { groupBy, sum } from "./format";
 import { amountOf, currencyOf } from "./money";
 import { flowOf, moneyField } from "./objects";
@@ -36,10 +36,7 @@ export async function takeNext(queue: string, before = "", isAfterReview = false
   try {
     // The person still holds the case of a waiting review, and must not get that one.
     if (!isAfterReview) await flush();
-    const request = { queue, request_id: requestId };
-    const next = await post("/v1/cases:next", { ...request, resume: !pending.peek() }).catch(
-      unlessUnknown("resume", () => post("/v1/cases:next", request)),
-    );
+    const next = await post("/v1/cases:next", { queue, request_id: requestId, resume: !pending.peek() });
     requestId = newId();
     if (next.case) goWithNotice(caseLink(next.case), before);
     else goWithNotice(link(["cases", queue]), `${before} No case waits for you.`.trim());

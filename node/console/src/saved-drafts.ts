@@ -10,7 +10,6 @@ import {
   post,
   session,
   unlessMissing,
-  unlessUnknown,
 } from "./api";
 import { asText, check, type Content, type Edit, readOriginal, setDraft } from "./draft";
 import { isEditedAsValue } from "./kinds";
@@ -50,9 +49,7 @@ export function noteSaved(saved: Api["DraftView"]): Saved {
 
 /** Saves a draft, unless it now has other content than `base`. A new draft has the base "". */
 export function storeDraft(name: string, why: string, changes: Change[], base?: string): Promise<Saved> {
-  return post("/v1/drafts/{key}", { why, changes, base }, { key: name })
-    .catch(unlessUnknown("base", () => post("/v1/drafts/{key}", { why, changes }, { key: name })))
-    .then(noteSaved);
+  return post("/v1/drafts/{key}", { why, changes, base }, { key: name }).then(noteSaved);
 }
 
 /** Saves a draft, and shows its page. It replaces only the draft from which the edit came. */

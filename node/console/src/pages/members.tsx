@@ -1,6 +1,6 @@
 // The members of the cluster: who is up, their traffic and latency, and the last backup.
 import type { VNode } from "preact";
-import { type Api, failureOf, get } from "../api";
+import { type Api, get } from "../api";
 import { count, duration, latency, NONE, plural, sum, UNKNOWN } from "../format";
 import { useLoad } from "../load";
 import { Badge, Card, type Child, Data, Note, Rows, Stats, Time } from "../ui/basics";
@@ -17,14 +17,8 @@ interface Row {
 
 const REFRESH_MS = 5_000;
 
-async function loadMembers(): Promise<View> {
-  try {
-    return await get("/v1/admin/members", { health: true });
-  } catch (error) {
-    // During an upgrade, a load balancer may choose an older node, which rejects the parameter.
-    if (![400, 422].includes(failureOf(error).status)) throw error;
-    return get("/v1/admin/members");
-  }
+function loadMembers(): Promise<View> {
+  return get("/v1/admin/members", { health: true });
 }
 
 function rowsOf({ peers, members, health }: View): Row[] {
