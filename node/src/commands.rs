@@ -360,11 +360,8 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
         Command::Explain(OverHttp { arguments, target }) => {
             explanation::explain(&arguments, &mut target.connect()?, output)
         }
-        Command::Backup(OverHttp { arguments, target }) => {
-            match arguments.run_without_node(output) {
-                Some(result) => result,
-                None => recovery::backup(&arguments, &mut target.connect()?, output),
-            }
+        Command::Backup(over) => {
+            recovery::backup(&over.arguments, || Ok(Box::new(over.target.connect()?)), output)
         }
         Command::Restore(arguments) => recovery::restore(&arguments, output),
         Command::Import(command) => import::run(&command, output),

@@ -211,7 +211,7 @@ pub fn status(target: &AdminTarget, output: &Output) -> CommandResult {
 pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
     use AdminCommand as C;
     let is_direct = matches!(&arguments.command, C::Rollback(it) if it.verify()?.is_some())
-        || matches!(arguments.command, C::Restore(_));
+        || matches!(arguments.command, C::Backup(_) | C::Restore(_));
     if is_direct && arguments.as_draft.is_some() {
         return Err(crate::Failure::new("this command makes no draft: leave out --as-draft"));
     }
@@ -232,10 +232,8 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
     {
         return history::audit::verify_file(file, output);
     }
-    if let C::Backup(backup) = &arguments.command
-        && let Some(result) = backup.run_without_node(output)
-    {
-        return result;
+    if let C::Backup(backup) = &arguments.command {
+        return recovery::backup(backup, || arguments.target.connect(), output);
     }
     if let C::Restore(restore) = &arguments.command {
         return recovery::restore(restore, output);
@@ -261,7 +259,9 @@ fn send(command: &AdminCommand, client: &mut dyn Client, output: &Output) -> Com
     use AdminCommand as C;
     match command {
         C::Drafts(command) => drafts::run(command, client, output),
-        C::Evidence(_) => Err(crate::Failure::new("this command opens its own connection")),
+        C::Evidence(_) | C::Backup(_) | C::Restore(_) => {
+            Err(crate::Failure::new("this command opens its own connection"))
+        }
         C::Status => operations::status(client, output),
         C::Doctor => crate::doctor::check_node_and_alerts(client).show(output),
         C::Debug(arguments) => debug::run(arguments, client, output),
@@ -293,8 +293,6 @@ fn send(command: &AdminCommand, client: &mut dyn Client, output: &Output) -> Com
         C::Windows(arguments) => windows::run(arguments, client, output),
         C::Version => version::run(client, output),
         C::Drain { dry_run } => operations::drain(*dry_run, client, output),
-        C::Restore(restore) => recovery::restore(restore, output),
-        C::Backup(backup) => recovery::backup(backup, client, output),
         C::Blobs => operations::blobs(client, output),
         C::Actors => operations::actors(client, output),
         C::Refusals => operations::refusals(client, output),

@@ -57,7 +57,7 @@ pub struct BacktestArgs {
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
     /// Field or feature with the money; default: amount, or the flow's money.
-    #[arg(long, alias = "amount", value_name = "COLUMN", help_heading = HEADING)]
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
     money: Option<String>,
     /// Columns to segment by; default: the money, and the fields with few values.
     #[arg(long, value_name = "COLUMN", value_delimiter = ',', help_heading = HEADING)]

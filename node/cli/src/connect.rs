@@ -24,7 +24,7 @@ pub struct OverHttp<Arguments: Args> {
 #[derive(Debug, Clone, Args)]
 pub struct Target {
     /// URL of the node; default: the node of ./verdict-dev or ./verdict-cluster, or of your login.
-    #[arg(long, alias = "node", env = "VERDICT_URL", value_name = "URL")]
+    #[arg(long, env = "VERDICT_URL", value_name = "URL")]
     pub url: Option<String>,
     /// File with the API key.
     #[arg(long, value_name = "FILE")]

@@ -75,16 +75,6 @@ pub struct BackupArgs {
     config: Option<PathBuf>,
 }
 
-impl BackupArgs {
-    /// Runs the command if it needs no node.
-    #[must_use]
-    pub fn run_without_node(&self, output: &Output) -> Option<CommandResult> {
-        let is_file = self.file.is_some() && store::backup_id(self.file.as_deref()).is_none();
-        (self.verify && (is_file || self.config.is_some()))
-            .then(|| store::verify_here(self, output))
-    }
-}
-
 /// Arguments of `restore`.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
@@ -173,7 +163,18 @@ struct WrittenBackup<'a> {
 }
 
 /// Makes, lists or verifies backups.
-pub fn backup(arguments: &BackupArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
+pub fn backup(
+    arguments: &BackupArgs,
+    connect: impl FnOnce() -> Result<Box<dyn Client>, Failure>,
+    output: &Output,
+) -> CommandResult {
+    let is_file = arguments.file.is_some() && store::backup_id(arguments.file.as_deref()).is_none();
+    if arguments.verify && (is_file || arguments.config.is_some()) {
+        return store::verify_here(arguments, output);
+    }
+
+    let mut connection = connect()?;
+    let client = &mut *connection;
     let Some(path) = arguments.file.as_ref().filter(|_| !arguments.verify) else {
         return store::backup(arguments, client, output);
     };

@@ -79,50 +79,6 @@ const DIRECTIVES_BYTES_MAX: usize = 1_024;
 /// node's own lines cover what matters. Directives that name a library turn its lines on.
 const LIBRARIES: [&str; 2] = ["openraft", "ractor"];
 
-/// Names of modules in released programs, with the modules that have their code now. Filters in the
-/// settings of users still name them.
-const MOVED: &[(&str, &[&str])] = &[
-    (
-        "verdict_actors",
-        &[
-            "verdict_blobs",
-            "verdict_compiler",
-            "verdict_inference",
-            "verdict_journal",
-            "verdict_sets",
-            "verdict_supervision",
-        ],
-    ),
-    ("verdict_node", &["verdict_cli", "verdict_gateway", "verdict_server"]),
-    ("verdict_server", &["verdict_gateway"]),
-    ("verdict_neural", &["verdict_engines", "verdict_training"]),
-    ("verdict_cluster::experiments", &["verdict_experiment_runs"]),
-    (
-        "verdict_cluster",
-        &[
-            "verdict_automation",
-            "verdict_cluster::membership",
-            "verdict_experiment_runs",
-            "verdict_people",
-            "verdict_records",
-        ],
-    ),
-];
-
-/// Returns the directives that give moved code the level of its earlier name.
-fn for_moved_code(directive: &str) -> Vec<String> {
-    let Some((old, crates)) = MOVED.iter().find(|(old, _)| directive.starts_with(old)) else {
-        return Vec::new();
-    };
-    let rest = &directive[old.len()..];
-    let rename = |new: &&str| {
-        // A module such as `verdict_actors::journal` may now be a whole crate.
-        let as_module = new.replace("verdict_", "::");
-        format!("{new}{}", rest.strip_prefix(&as_module).unwrap_or(rest))
-    };
-    crates.iter().map(rename).collect()
-}
-
 /// Returns whether a directive is a level, a level for a module, or one of Verdict's modules.
 /// `EnvFilter` takes any other word for a module and then logs nothing else.
 fn is_directive(text: &str) -> bool {
@@ -146,10 +102,7 @@ fn filter(directives: &str) -> Result<EnvFilter, String> {
     if directives.contains("ureq") {
         return Err(format!("{directives:?} would log the secrets of webhooks: remove ureq"));
     }
-    // A later directive for the same module wins, so the user's own come last.
-    let mut all: Vec<_> = directives.split(',').map(str::trim).flat_map(for_moved_code).collect();
-    all.push(format!("{directives},ureq=off"));
-    let mut all = all.join(",");
+    let mut all = format!("{directives},ureq=off");
     for library in LIBRARIES {
         if !directives.contains(library) {
             all.push_str(&format!(",{library}=off"));
@@ -260,29 +213,20 @@ mod tests {
 
     #[test]
     fn misspelled_log_levels_are_rejected() {
-        for directives in ["info", "WARN", "off", "", "info,hyper=debug", "verdict_consensus"] {
+        for directives in [
+            "info",
+            "WARN",
+            "off",
+            "",
+            "info,hyper=debug",
+            "verdict_consensus",
+            "verdict_neural=debug",
+        ] {
             assert!(filter(directives).is_ok(), "{directives}");
         }
         for directives in ["inof", "foo bar", "info,debgu", "verdict_consensus=debgu"] {
             let refused = filter(directives).unwrap_err();
             assert!(refused.contains("write a level"), "{refused}");
-        }
-    }
-
-    #[test]
-    fn a_filter_of_a_release_reaches_moved_code() {
-        for (old, new) in [
-            ("warn,verdict_actors=debug", "verdict_journal=debug"),
-            ("verdict_actors::journal::sync=trace", "verdict_journal::sync=trace"),
-            ("verdict_node::http=debug", "verdict_server::http=debug"),
-            ("verdict_server::listener=debug", "verdict_gateway::listener=debug"),
-            ("verdict_cluster::experiments::homes=info", "verdict_experiment_runs::homes=info"),
-            ("verdict_cluster::outbox=debug", "verdict_records::outbox=debug"),
-            ("verdict_cluster::join", "verdict_cluster::membership::join"),
-            ("verdict_actors=debug,verdict_blobs=warn", "verdict_blobs=warn"),
-        ] {
-            let found = filter(old).unwrap().to_string();
-            assert!(found.contains(new), "{found}");
         }
     }
 }

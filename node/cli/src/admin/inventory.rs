@@ -84,7 +84,7 @@ fn sort_by_urgency(items: &mut [InventoryItem]) {
 fn fetch(client: &mut dyn Client, now: TimestampMs) -> Result<Vec<InventoryItem>, Failure> {
     let mut items = Vec::new();
     let has_owner = |row: &ObjectType| row.properties().ownership != OwnershipPlace::Nowhere;
-    for kind in super::changes::kinds_of_cluster(client)? {
+    for kind in ObjectKind::ALL {
         if !ObjectType::ALL.iter().any(|row| row.kind() == kind && has_owner(row)) {
             continue;
         }

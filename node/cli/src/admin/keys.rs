@@ -14,10 +14,8 @@ use verdict_cluster::keys::digest;
 use verdict_config::ObjectKind;
 use verdict_config::definition::SESSION_PREFIX;
 use verdict_config::settings::Role;
-use verdict_consensus::LEARNING_SINCE;
 
 use super::changes::{self, Edit, WriteArgs};
-use super::version;
 use crate::client::{Client, ask_passphrase, read_passphrase};
 use crate::output::{GOOD, Output, as_text};
 use crate::{CommandResult, EXIT_OK, Failure, completion, data};
@@ -401,19 +399,11 @@ fn certify(name: &str, out: &Path, client: &mut dyn Client, output: &Output) -> 
 
 fn api(arguments: &ApiArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
     let ApiArgs { name, labels, requests_per_s, person, rights, write } = arguments;
-    let knows_scope = version::cluster(client)?.version >= LEARNING_SINCE;
-    if !knows_scope && !labels {
-        output.warn(format!(
-            "below version {LEARNING_SINCE} of the cluster every key may send labels: after the \
-             upgrade, run `verdict admin keys labels {name} deny`."
-        ));
-    }
-    let labels = knows_scope.then_some(*labels);
     let key = format!("vk_{}", hex::encode(rand::random::<[u8; 24]>()));
     let hash = Some(hex::encode(digest(&key)));
     let value = Key {
         hash,
-        labels,
+        labels: Some(*labels),
         requests_per_s: *requests_per_s,
         person: person.clone(),
         ..rights.key()

@@ -196,7 +196,6 @@ fn show_members(MembersResponse { cluster, members, .. }: &MembersResponse, outp
         let (member, attributes) = (&peer.member, &peer.member.attributes);
         let role = if member.voter { "voter" } else { "learner" };
         let leads = Some(member.node_id) == cluster.leader;
-        // An older node sends no summaries.
         let summary = members.iter().find(|summary| summary.node_id == member.node_id);
         let windows_lag_ms = summary.and_then(|summary| summary.windows_lag_ms);
         vec![

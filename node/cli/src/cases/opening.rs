@@ -5,11 +5,10 @@ use verdict_api::{
     BacktestRequest, GET_QUEUE, OPEN_CASES, OpenCases, OpenedCases, QueueParameters,
     ReportParameters, SearchParameters,
 };
-use verdict_consensus::FATES_SINCE;
 
 use super::QueueName;
 use crate::backtest::records::{read_rows, run_job};
-use crate::client::{Client, HttpClient, call_route};
+use crate::client::{HttpClient, call_route};
 use crate::decisions::filters::{FilterArgs, report_coverage};
 use crate::output::Output;
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, decisions};
@@ -140,28 +139,15 @@ fn open_found(
     bar.finish_and_clear();
 
     if all.cases.is_empty() && arguments.filters.to_filter(true)?.unit.is_some() {
-        open_again(&arguments.name.queue, all, client, output)?;
+        open_again(&arguments.name.queue, all, client)?;
     }
     Ok((ids.len(), is_whole))
 }
 
 /// Gives a unit's newest decision another case, if its last one is resolved.
-fn open_again(
-    queue: &str,
-    all: &mut OpenedCases,
-    client: &mut HttpClient,
-    output: &Output,
-) -> Result<(), Failure> {
+fn open_again(queue: &str, all: &mut OpenedCases, client: &mut HttpClient) -> Result<(), Failure> {
     // Ids sort by their time.
     let Some(newest) = all.known.iter().max().cloned() else { return Ok(()) };
-    let status = client.status();
-    let version = status.ok().and_then(|status| status.json["cluster"]["version"].as_u64());
-    if version.is_some_and(|version| version < u64::from(FATES_SINCE)) {
-        output.warn(format!(
-            "a case after a resolved one needs version {FATES_SINCE} of the cluster"
-        ));
-        return Ok(());
-    }
 
     let request = OpenCases { decision_ids: vec![newest.clone()], again: true };
     let call = OPEN_CASES.call(&QueueParameters { key: queue.to_owned() });

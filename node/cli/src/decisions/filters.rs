@@ -112,7 +112,6 @@ impl FilterArgs {
     /// Returns the filters of a request.
     pub(crate) fn to_filter(&self, is_cluster: bool) -> Result<DecisionFilter, Failure> {
         let filter = DecisionFilter {
-            // A node of an earlier release has no such parameter.
             scope: is_cluster.then_some(SearchScope::Cluster),
             flow: self.flow.clone(),
             outcome: self.outcome,

@@ -47,7 +47,7 @@ pub struct EventsArgs {
     #[arg(long, value_name = "NAME")]
     flow: Option<String>,
     /// Column with the time of the event; default: as_of, at, time or timestamp.
-    #[arg(long, value_name = "COLUMN", alias = "as-of")]
+    #[arg(long, value_name = "COLUMN")]
     time: Option<String>,
     /// Column with a unique id; default: request_id or id, else the content of the row.
     #[arg(long, value_name = "COLUMN")]

@@ -16,7 +16,7 @@ pub(super) struct StatusChangeArgs {
     /// The merchant or customer (unit), as requests send it.
     unit: String,
     /// The reason. It outlives an erasure, so name nobody in it.
-    #[arg(long, alias = "why", value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
 }
 

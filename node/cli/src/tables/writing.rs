@@ -25,7 +25,6 @@ pub struct OutArgs {
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum FormatName {
     Csv,
-    #[value(alias = "ndjson")]
     Jsonl,
     Parquet,
 }

@@ -25,7 +25,7 @@ pub struct LevelArgs {
     #[arg(long, value_name = "SHARE", value_parser = |text: &str| parse(text, 1.0), help_heading = "History")]
     review_share: Option<f64>,
     /// Cost of declining a good request, in the flow's money; default: that of four frauds.
-    #[arg(long, alias = "cost-false-alarm", value_name = "SUM", value_parser = |text: &str| parse(text, 1e15), help_heading = "History")]
+    #[arg(long, value_name = "SUM", value_parser = |text: &str| parse(text, 1e15), help_heading = "History")]
     cost_false_decline: Option<f64>,
 }
 

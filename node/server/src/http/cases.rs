@@ -1,7 +1,6 @@
 //! The routes of cases that have parameters or read records, and the streams.
 
 use axum::extract::State;
-use serde_json::Value as Json;
 use verdict_actors::search::StreamKind;
 use verdict_api as api;
 use verdict_cluster::ClusterError;
@@ -37,15 +36,6 @@ pub(super) async fn list(
         parameters.limit = parameters.limit.map(|limit| limit.min(SUMMARIES_MAX));
     }
     let page = target.ask(&services, &parameters).await?;
-    // An older leader ignores the cursor, and responds with the first page.
-    let lacks_next =
-        || serde_json::from_str::<Json>(&page).is_ok_and(|it| it.get("next").is_none());
-    let is_filtered = parameters.only.is_some() || parameters.decisions.is_some();
-    if (parameters.cursor.is_some() || is_filtered) && lacks_next() {
-        let detail =
-            "The leader runs an older program, which has no `cursor` and no filter: upgrade it.";
-        return Err(ClusterError::new(Code::RouteNotFound, detail, false).into());
-    }
     if !has_summaries {
         return Ok(Reply::written(page.into()));
     }

@@ -82,7 +82,7 @@ pub(super) async fn post_sign_in(
     if !is_plain || !path.starts_with('/') || path.len() > PATH_BYTES_MAX {
         return Err(Problem::new(Code::RequestInvalid, "Send a `path` such as / or /verdict/."));
     }
-    let no_secret = "Sessions need a newer version of the cluster: finish its upgrade.";
+    let no_secret = "The cluster has no secret for sessions yet: try again once it has a leader.";
     let seal = seal_of(&services).ok_or_else(|| Problem::new(Code::Forbidden, no_secret))?;
     let key = match (key, token) {
         (Some(key), None) if key.len() <= KEY_BYTES_MAX => key,

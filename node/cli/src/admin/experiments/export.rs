@@ -49,7 +49,6 @@ pub struct ExportArgs {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Format {
     /// One JSON object a line.
-    #[value(alias = "ndjson")]
     Jsonl,
     /// Apache Parquet.
     Parquet,

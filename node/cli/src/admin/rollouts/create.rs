@@ -63,10 +63,6 @@ pub(super) fn run(
     output: &Output,
 ) -> CommandResult {
     let CreateArgs { flow, experiment, write, .. } = arguments;
-    if !arguments.draft && !changes::kinds_of_cluster(client)?.contains(&ObjectKind::RolloutState) {
-        // An older program would store the value, and the upgrade would start it by surprise.
-        return Err(Failure::new("the cluster cannot run rollouts: upgrade it, or use --draft"));
-    }
     let (key, mut value) = read_source(arguments)?;
     let mut patch = Map::new();
     for (member, name) in [("flow", flow), ("experiment", experiment)] {

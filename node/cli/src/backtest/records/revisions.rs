@@ -142,10 +142,11 @@ pub(super) fn recall(
         .iter()
         .map(|(currency, sum)| format!("{sum:.2} {currency}").trim_end().to_owned())
         .collect();
-    // An older node gives only the plain amount.
-    let sums =
-        if sums.is_empty() { amount.map(|sum| format!("{sum:.2}")) } else { Some(sums.join(", ")) };
-    let money = sums.map(|sums| format!(", with an amount of {sums}")).unwrap_or_default();
+    let money = if sums.is_empty() {
+        String::new()
+    } else {
+        format!(", with an amount of {}", sums.join(", "))
+    };
     show(
         &format!("{}\nIt altered {changed} of {decisions} decisions{money}.", describe(&cause)),
         &notes,
