@@ -216,7 +216,7 @@ impl FolderSync {
         }
         self.settled = None;
         match FolderSettings::read(&files.files) {
-            Ok(settings) => self.merges = settings.merge,
+            Ok(settings) => self.merges = !settings.asks_to_overwrite,
             Err(faults) => return Ok(self.reject(fingerprint, faults)),
         }
         let text = match blocking(move || files.parse()).await? {

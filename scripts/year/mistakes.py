@@ -75,10 +75,10 @@ def commit_conflict(firm: Firm) -> None:
     node = firm.any_node()
     node.transcript(DIFFERS, "apply", firm.repository, "--merge", "--dry-run", "--exit-code")
 
-    later = json.loads(node.run("apply", firm.repository, "--dry-run", "--json")).get("later_changes", [])
+    later = json.loads(node.run("apply", firm.repository, "--no-merge", "--dry-run", "--json")).get("later_changes", [])
     replaced = {(edit["object"], edit["author"]) for edit in later if not edit["kept"]}
     edited = {("rule_set/desk", "firm"), ("list/watched_merchants", "firm")}
-    expect("the edits that a plain apply would replace", replaced, edited)
+    expect("the edits that --no-merge would replace", replaced, edited)
 
     team.replace_in(firm.repository / "rules/desk.yaml", r"(?<=&& amount > )\d+", 4_000)
     printed = node.transcript(DIFFERS, "apply", firm.repository, "--merge")

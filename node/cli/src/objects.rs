@@ -5,6 +5,7 @@ mod authors;
 mod bases;
 mod editions;
 mod exporting;
+mod guessed_base;
 mod later_changes;
 pub(crate) mod overwrites;
 mod plan;
@@ -34,15 +35,15 @@ pub(crate) use plan::merge_learnt;
 const APPLY_PREFIX: &str = "apply-";
 
 /// The text below the options of `apply`.
-pub const APPLY_HELP: &str = "Without --merge, the folder replaces what others have changed since it was last \
-applied, and the command names each such change. A version that learning has promoted from the \
-folder's model stays, with its thresholds.
+pub const APPLY_HELP: &str = "The command merges: it keeps what others have changed since the folder was last \
+applied or exported. After a conflict it applies nothing, and exits with 3. A version that learning \
+has promoted from the folder's model stays, with its thresholds.
 
 With --from, the command shows the difference and asks. Members, keys, \
 experiments, rollouts and snoozes stay as they are.
 
 Examples:
-  verdict apply ./catalogue --merge --why \"stricter gambling rules\"
+  verdict apply ./catalogue --why \"stricter gambling rules\"
   verdict apply ./catalogue --dry-run --exit-code
   verdict apply --from https://staging:7700 --from-key staging.key --url https://prod:7700 --key prod.key";
 
@@ -57,14 +58,14 @@ pub struct ApplyArgs {
     /// Reason for the history.
     #[arg(long, value_name = "TEXT", default_value = "verdict apply")]
     why: String,
-    /// Delete objects that the folder, or the cluster of --from, does not have.
+    /// Delete objects that the folder, or the cluster of --from, no longer has. With --no-merge,
+    /// delete all objects that it lacks.
     #[arg(long)]
     prune: bool,
-    /// Keep what others have changed since the folder was last applied or exported, and refuse
-    /// conflicts; default: as the folder's verdict-folder.yaml says.
+    /// Keep what others have changed, and refuse conflicts. This is the default.
     #[arg(long)]
     merge: bool,
-    /// Replace those changes, also if the folder merges by default.
+    /// Overwrite what others have changed, and name each such change.
     #[arg(long, conflicts_with_all = ["merge", "prefer_folder"])]
     no_merge: bool,
     /// Merge, and take the folder's side in each conflict.
@@ -122,7 +123,7 @@ pub(crate) fn fetch_kinds(
     is_wanted: fn(ObjectKind) -> bool,
 ) -> Result<BTreeMap<ObjectId, PresentObject>, Failure> {
     let mut present = BTreeMap::new();
-    for kind in changes::kinds_of_cluster(client)?.into_iter().filter(|kind| is_wanted(*kind)) {
+    for kind in ObjectKind::ALL.into_iter().filter(|kind| is_wanted(*kind)) {
         let response = client.objects(kind)?;
         for object in response.read::<ObjectList>()?.objects {
             let name = ObjectName::new(kind, object.name.as_str()).map_err(|fault| vec![fault])?;

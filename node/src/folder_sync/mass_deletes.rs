@@ -34,7 +34,7 @@ pub(super) fn reject_mass_deletes(
         let message = format!(
             "the folder no longer has {} of the {has} objects of kind {kind} ({}{more}), and they \
              would be deleted: put the files back, or delete the objects on purpose with `verdict \
-             apply DIR --prune`",
+             apply DIR --no-merge --prune`",
             names.len(),
             examples.join(", "),
         );

@@ -13,7 +13,7 @@ use verdict_config::ObjectKind;
 use verdict_config::TimestampMs;
 use verdict_config::definition::{ListDefinition, ListPatch, SIGNATURE_COLUMNS};
 use verdict_config::time::parse_duration_ms;
-use verdict_consensus::{Op, PATCHES_SINCE};
+use verdict_consensus::Op;
 
 use super::changes::{self, Edit, WriteArgs};
 use crate::client::Client;
@@ -149,11 +149,7 @@ fn send_patch(
         Ok::<_, Failure>(vec![ObjectChange { op: Op::Patch, ..change }])
     };
     let trial = WriteArgs { dry_run: true, ..edit.write.clone() };
-    let effect: DryRun = match changes::send(client, to_changes(&patch)?, &trial, &edit.why) {
-        Ok(response) => response.read()?,
-        Err(_) if lacks_patches(client) => return put_whole(client, name, patch, edit, output),
-        Err(failure) => return Err(failure),
-    };
+    let effect: DryRun = changes::send(client, to_changes(&patch)?, &trial, &edit.why)?.read()?;
     if let Some((before, after)) =
         effect.differences.into_iter().find_map(|it| it.before.zip(it.after))
     {
@@ -187,29 +183,6 @@ fn keep_expiries(patch: &mut ListPatch, present: &ListDefinition) {
     patch
         .add
         .retain(|it| it.expires.is_some() || it.comment.is_some() || !lasting.contains(&it.value));
-}
-
-fn lacks_patches(client: &mut dyn Client) -> bool {
-    let status = client.status();
-    status.is_ok_and(|it| it.json["cluster"]["version"].as_u64() < Some(PATCHES_SINCE.into()))
-}
-
-/// Applies a patch here, for a cluster of an earlier version.
-fn put_whole(
-    client: &mut dyn Client,
-    name: &str,
-    mut patch: ListPatch,
-    edit: &Edit<'_>,
-    output: &Output,
-) -> CommandResult {
-    let object = changes::read(client, ObjectKind::List, name)?;
-    let list: ListDefinition = changes::value(&object)?;
-    keep_expiries(&mut patch, &list);
-    if patch == ListPatch::default() {
-        return changes::show_unchanged(ObjectKind::List, name, object.revision, output);
-    }
-    let delta = patch.delta(&list.entries)?;
-    changes::replace(client, &object, changes::to_value(&list.patched(&delta).0)?, edit, output)
 }
 
 fn show_all(client: &mut dyn Client, output: &Output) -> CommandResult {

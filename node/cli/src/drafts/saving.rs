@@ -53,13 +53,8 @@ impl<'a> Drafting<'a> {
             (None, Some(hash)) if hash.len() < CONTENT_CHARS || !present.starts_with(hash) => hash,
             (None, _) => present,
         };
-        let mut draft = SaveDraft { why, changes: self.changes.clone(), base: Some(base.into()) };
-        let mut result = call_route(self.client, SAVE_DRAFT.call(&parameters).body(&draft));
-        if self.named_base.is_none() && result.as_ref().is_err_and(refuses_base) {
-            draft.base = None;
-            result = call_route(self.client, SAVE_DRAFT.call(&parameters).body(&draft));
-        }
-        let reply = result?;
+        let draft = SaveDraft { why, changes: self.changes.clone(), base: Some(base.into()) };
+        let reply = call_route(self.client, SAVE_DRAFT.call(&parameters).body(&draft))?;
         let content = reply.read()?.draft.content;
         if let Some(old) = replaced.filter(|old| old.content != content) {
             let (hash, authors) = (old.content, old.authors.join(", "));
@@ -87,16 +82,6 @@ impl<'a> Drafting<'a> {
             why.insert_str(0, OLDER_EDITION_PREFIX);
         }
         Ok(effect.differences.into_iter().map(change).collect())
-    }
-}
-
-/// Returns whether a node of an older release has refused the field `base`.
-fn refuses_base(failure: &Failure) -> bool {
-    let is_about_base =
-        |text: &str| text.contains("no key `base`") || text.contains("unknown field `base`");
-    match failure {
-        Failure::Failed(text) => is_about_base(text),
-        Failure::Faults(faults) => faults.iter().any(|fault| is_about_base(&fault.message)),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The file in which a folder has its name, and its default for `apply`.
+//! The file in which a folder has its name.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,8 @@ use verdict_config::{Code, Fault, Faults};
 pub struct FolderSettings {
     /// The name under which a cluster stores the folder's base.
     pub name: Option<String>,
-    /// Whether `apply` merges by default.
-    pub merge: bool,
+    /// Whether the file says `merge: false`. Exports have written that line, so it is no error.
+    pub asks_to_overwrite: bool,
 }
 
 impl FolderSettings {
@@ -28,8 +28,7 @@ impl FolderSettings {
         let json = read_yaml(FOLDER_FILE, text)?.json;
 
         let invalid = |field: &str| {
-            let message = "the fields are `name`, with up to 64 of a-z, 0-9, `.`, `_` and `-`, \
-                           and `merge`, which is true or false";
+            let message = "the only field is `name`, with up to 64 of a-z, 0-9, `.`, `_` and `-`";
             let line = text.lines().position(|line| line.starts_with(field)).unwrap_or(0);
             vec![Fault::new(Code::InvalidValue, field, message).at(FOLDER_FILE, line as u32 + 1, 1)]
         };
@@ -38,7 +37,7 @@ impl FolderSettings {
                 ("name", Json::String(name)) if is_plain_name(name) => {
                     settings.name = Some(name.clone());
                 }
-                ("merge", Json::Bool(merge)) => settings.merge = *merge,
+                ("merge", Json::Bool(merge)) => settings.asks_to_overwrite = !merge,
                 _ => return Err(invalid(field)),
             }
         }
@@ -46,12 +45,10 @@ impl FolderSettings {
     }
 
     /// Returns the text of a new file.
-    pub(crate) fn text(name: &str, merge: bool) -> String {
+    pub(crate) fn text(name: &str) -> String {
         format!(
             "# The cluster remembers under this name what the folder last applied.\n\
-             name: {name:?}\n\
-             # With true, `verdict apply` keeps what others have changed in the cluster since.\n\
-             merge: {merge}\n"
+             name: {name:?}\n"
         )
     }
 }

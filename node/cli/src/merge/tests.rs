@@ -123,7 +123,7 @@ fn each_rule_keeps_its_comments() {
 #[test]
 fn a_misspelt_setting_is_an_error() {
     let read = |text: &str| FolderSettings::read(&[(FOLDER_FILE.to_owned(), text.into())].into());
-    assert!(read(&FolderSettings::text("007", true)).unwrap().merge);
+    assert_eq!(read(&FolderSettings::text("007")).unwrap().name.unwrap(), "007");
     assert_eq!(read("name: shop\nmerg: true\n").unwrap_err()[0].line, Some(2));
     assert!(read("merge: yes\n").is_err() && read("name: A/b\n").is_err());
 }

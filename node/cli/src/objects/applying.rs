@@ -3,7 +3,7 @@
 use serde_json::{Value as Json, json};
 use verdict_api::{ChangeResponse, GET_SESSION, Role};
 use verdict_config::ObjectKind;
-use verdict_config::catalogue::{EXPORT_FILE, read_files};
+use verdict_config::catalogue::{EXPORT_FILE, FOLDER_FILE, read_files};
 use verdict_config::definition::DRAFT_PREFIX;
 use verdict_consensus::{Change, Op};
 
@@ -31,11 +31,16 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
         output.note(remark.to_string());
     }
     let settings = FolderSettings::read(&files)?;
+    if settings.asks_to_overwrite && !arguments.no_merge {
+        output.note(format!(
+            "`merge: false` in {FOLDER_FILE} has no effect: remove it. Only --no-merge overwrites."
+        ));
+    }
     let export_note = files.get(EXPORT_FILE).map(Vec::as_slice);
     let identity = Identity { name: settings.name, path_hash: hash_path(dir), export_note };
 
     let mut client = arguments.target.connect()?;
-    let folder = Folder::open(&mut client, &text, &identity, settings.merge, arguments, output)?;
+    let folder = Folder::open(&mut client, &text, &identity, arguments, output)?;
     let present = fetch_kinds(&mut client, shapes_files)?;
     let plan = folder.plan(&mut client, &present, arguments, output)?;
     if plan.is_empty() {

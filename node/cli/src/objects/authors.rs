@@ -80,6 +80,11 @@ impl LaterChange {
         !self.certain && self.author.as_ref() == Some(&entry.author)
     }
 
+    /// Returns whether the author is known, and is not this person.
+    pub fn is_by_other(&self, name: &str) -> bool {
+        self.author.as_deref().is_some_and(|author| author != name)
+    }
+
     pub fn describe_author(&self) -> String {
         let Some((author, revision)) = self.author.as_ref().zip(self.revision) else {
             return "by an author whom `verdict admin log` may show".to_owned();

@@ -10,7 +10,6 @@ use verdict_api::{
 use verdict_config::ObjectId;
 use verdict_config::catalogue::{CatalogueText, EXPORT_FILE};
 use verdict_config::model::sha256_hex;
-use verdict_consensus::FATES_SINCE;
 
 use crate::Failure;
 use crate::client::{Client, HttpClient, call_with_retries};
@@ -30,7 +29,6 @@ pub(super) type Outlines = Map<String, Json>;
 pub(super) struct ClusterState {
     pub id: String,
     pub revision: u64,
-    pub stores_bases: bool,
 }
 
 impl ClusterState {
@@ -39,7 +37,6 @@ impl ClusterState {
         Ok(Self {
             id: status["cluster"]["cluster_id"].as_str().unwrap_or_default().to_owned(),
             revision: status["runtime"]["log"]["revision"].as_u64().unwrap_or_default(),
-            stores_bases: status["cluster"]["version"].as_u64() >= Some(FATES_SINCE.into()),
         })
     }
 }
@@ -159,7 +156,7 @@ fn recognise<'a>(
 /// What is known about the past of one folder in one cluster.
 #[derive(Default)]
 pub(super) struct Bases {
-    /// The name under which the next base is stored, if the cluster stores any.
+    /// The name under which the next base is stored, unless the present one could not be read.
     name: Option<String>,
     applied: Option<AppliedFolder>,
     /// An export from this cluster that the folder has not applied yet.
@@ -188,10 +185,7 @@ impl Bases {
             identity.export_note.map(|note| ExportNote::parse(note).ok_or_else(unreadable));
         let export = export.transpose()?;
 
-        let mut folders = Vec::new();
-        if cluster.stores_bases {
-            folders = call_with_retries(client, &LIST_FOLDERS.call(&()))?.read()?.folders;
-        }
+        let folders = call_with_retries(client, &LIST_FOLDERS.call(&()))?.read()?.folders;
 
         // A folder that gets a name keeps its base. A new export is a new folder.
         let next = outline_folder(folder);
@@ -227,9 +221,8 @@ impl Bases {
             folder.base.objects.retain(|id, _| next.contains_key(id));
         }
 
-        let name = cluster.stores_bases.then_some(name);
         let is_borrowed = is_borrowed && export.is_none();
-        Ok(Self { name, applied, export, next, is_borrowed, lacks_export })
+        Ok(Self { name: Some(name), applied, export, next, is_borrowed, lacks_export })
     }
 
     /// Returns the base from which the folder's files descend.

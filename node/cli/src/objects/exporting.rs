@@ -53,7 +53,7 @@ fn reject_mass_deletes(deleted: usize, files: usize, dir: &Path) -> Result<(), F
     )))
 }
 
-/// Puts an export into the audit. An older node has none, and rejects the parameter.
+/// Puts an export into the audit.
 pub(super) fn record_export(client: &HttpClient) -> Result<(), Failure> {
     let audited = verdict_api::ObjectListParameters {
         kind: ObjectKind::Flow,
@@ -128,7 +128,7 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
 
     if text.objects.is_empty() && !stored_files.contains_key(FOLDER_FILE) {
         let name = format!("{EXPORTED}{}-{}", hash_path(&arguments.dir), cluster.revision);
-        let settings = FolderSettings::text(&name, false);
+        let settings = FolderSettings::text(&name);
         data::write_bytes(&arguments.dir.join(FOLDER_FILE), settings.as_bytes())?;
     }
     drop((present, objects, stored_files, text));

@@ -50,7 +50,7 @@ pub(super) struct Reconciled {
 }
 
 impl Comparison<'_> {
-    /// Compares each change of a plain `apply` with its object's base.
+    /// Compares each change of a folder with its object's base.
     pub fn reconcile(&self, client: &HttpClient, changes: Vec<Change>) -> Reconciled {
         let mut result = Reconciled::default();
         for mut change in changes {

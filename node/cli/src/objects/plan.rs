@@ -9,7 +9,7 @@ use verdict_consensus::Change;
 use super::authors::LaterChange;
 use super::bases::{Bases, ClusterState, Identity};
 use super::later_changes::{Comparison, Strategy};
-use super::{ApplyArgs, editions, fetch_kinds, reversals, texts};
+use super::{ApplyArgs, editions, fetch_kinds, guessed_base, reversals, texts};
 use crate::Failure;
 use crate::catalogue_dir::{self, LearntNote, PresentObject};
 use crate::client::{Client, HttpClient};
@@ -18,7 +18,8 @@ use crate::output::Output;
 /// A folder that is about to be applied.
 pub(super) struct Folder<'a> {
     text: &'a CatalogueText,
-    merges_by_default: bool,
+    /// Whether the objects come from files, and not from another cluster.
+    has_files: bool,
     pub strategy: Strategy,
     pub bases: Bases,
 }
@@ -43,21 +44,20 @@ impl Plan<'_> {
 }
 
 impl<'a> Folder<'a> {
-    /// Chooses the strategy, and fetches the base. A plain `apply` also works without one.
+    /// Chooses the strategy, and fetches the base. `--no-merge` also works without one.
     pub fn open(
         client: &mut HttpClient,
         text: &'a CatalogueText,
         identity: &Identity<'_>,
-        merges_by_default: bool,
         arguments: &ApplyArgs,
         output: &Output,
     ) -> Result<Self, Failure> {
         let strategy = if arguments.prefer_folder {
             Strategy::PreferFolder
-        } else if arguments.merge || (merges_by_default && !arguments.no_merge) {
-            Strategy::Merge
-        } else {
+        } else if arguments.no_merge {
             Strategy::Replace
+        } else {
+            Strategy::Merge
         };
 
         let cluster = ClusterState::fetch(client)?;
@@ -68,17 +68,13 @@ impl<'a> Folder<'a> {
             }
             fetched => fetched?,
         };
-        if !cluster.stores_bases && strategy != Strategy::Replace {
-            output
-                .warn("until its upgrade, the cluster does not remember what a folder has applied");
-        }
         if bases.is_borrowed && strategy != Strategy::Replace {
             output.warn(format!(
                 "the merge takes this folder for a clone of a similar one without a name, and \
-                 deletes no object: give each folder its `name` in {FOLDER_FILE}"
+                 removes nothing: give each folder its `name` in {FOLDER_FILE}"
             ));
         }
-        Ok(Self { text, merges_by_default, strategy, bases })
+        Ok(Self { text, has_files: arguments.dir.is_some(), strategy, bases })
     }
 
     /// Compares the folder with the cluster's objects.
@@ -113,20 +109,21 @@ impl<'a> Folder<'a> {
             bases: &self.bases,
             strategy: self.strategy,
             force_models,
-            may_be_watched: self.merges_by_default && is_merge,
+            may_be_watched: self.has_files && is_merge,
         };
         let mut reconciled = comparison.reconcile(client, changes);
+        let mut reversed = Vec::new();
+        if reconciled.conflicts.is_empty() {
+            reversed = reversals::find(client, &comparison, &reconciled);
+            reconciled.conflicts =
+                guessed_base::find_conflicts(client, &comparison, &reconciled.changes, &reversed)?;
+        }
         if !reconciled.conflicts.is_empty() {
             output.note("Nothing is applied, because of conflicts.");
             return Err(reconciled.conflicts.into());
         }
 
         reconciled.later.iter().for_each(|change| output.warn(change.describe()));
-        if !is_merge && !reconciled.later.is_empty() {
-            output.note("`verdict apply --merge` keeps what others have changed.");
-        }
-
-        let reversed = reversals::find(client, &comparison, &reconciled);
         reversed.iter().for_each(|change| output.warn(change.describe()));
         reconciled.later.extend(reversed);
 

@@ -88,7 +88,7 @@ fn read_source(client: &mut HttpClient) -> Result<Source, Failure> {
     record_export(client)?;
     let revision = &status["runtime"]["log"]["revision"];
     let mut objects = BTreeMap::new();
-    for kind in changes::kinds_of_cluster(client)? {
+    for kind in ObjectKind::ALL {
         if !catalogue_dir::has_files(kind) {
             continue;
         }
@@ -239,7 +239,7 @@ pub(super) fn promote(arguments: &ApplyArgs, url: &str, output: &Output) -> Comm
     }
     let text = as_folder(&mut source, objects, output)?;
     let identity = Identity { name: Some(name), ..Identity::default() };
-    let folder = Folder::open(&mut target, &text, &identity, false, arguments, output)?;
+    let folder = Folder::open(&mut target, &text, &identity, arguments, output)?;
     let mut plan = folder.plan(&mut target, &present, arguments, output)?;
 
     // An object that is left out keeps its base for the next promotion.

@@ -27,6 +27,29 @@ pub(super) fn find(
     changes.flat_map(|change| examine(client, comparison, change, &reconciled.later)).collect()
 }
 
+/// The parts of the cluster's object that a change replaces.
+pub(super) struct Replaced {
+    /// The new value, and its base.
+    value: Option<Json>,
+    base: Json,
+    pub edits: Vec<Edit>,
+}
+
+pub(super) fn list_replaced(
+    comparison: &Comparison<'_>,
+    id: &ObjectId,
+    change: &Change,
+) -> Replaced {
+    // With the new value as the base, every part that will change is an edit of the cluster.
+    let present = comparison.present.get(id).map(|object| &object.body);
+    let value = wanted_value(id, change, present);
+    let base = value.as_ref().map(|value| base_of(id, value)).unwrap_or_default();
+
+    let side = FolderSide { id, base: Some(&base), value: value.as_ref() };
+    let edits = side.merge_with(present, |id| comparison.stored(id)).edits;
+    Replaced { value, base, edits }
+}
+
 fn examine(
     client: &HttpClient,
     comparison: &Comparison<'_>,
@@ -44,12 +67,8 @@ fn examine(
         return Vec::new();
     }
 
-    // With the new value as the base, every part that will change is an edit of the cluster.
-    let present = comparison.present.get(&id).map(|object| &object.body);
-    let value = wanted_value(&id, change, present);
-    let base = value.as_ref().map(|value| base_of(&id, value)).unwrap_or_default();
+    let Replaced { value, base, mut edits } = list_replaced(comparison, &id, change);
     let side = FolderSide { id: &id, base: Some(&base), value: value.as_ref() };
-    let mut edits = side.merge_with(present, |id| comparison.stored(id)).edits;
 
     let object = id.to_string();
     drop_named(&mut edits, named.iter().filter(|change| change.object == object));

@@ -7,14 +7,13 @@ use verdict_api::{GET_SESSION, LIST_FILES, ObjectFile};
 use verdict_config::catalogue::{CatalogueText, FilePlan, fit_text, plain_text};
 use verdict_config::definition::{SOURCE_BYTES_MAX, SourceValue};
 use verdict_config::model::sha256_hex;
-use verdict_config::{ObjectId, ObjectKind, ObjectName};
+use verdict_config::{ObjectId, ObjectName};
 use verdict_consensus::Change;
 use verdict_consensus::sources::put_source;
 
 use super::bases::Bases;
 use super::later_changes::Reconciled;
 use crate::Failure;
-use crate::admin::changes::kinds_of_cluster;
 use crate::catalogue_dir::{accompanies, source_change, source_deletes};
 use crate::client::{HttpClient, call_route};
 use crate::merge::merge_texts;
@@ -22,17 +21,14 @@ use crate::output::Output;
 
 type StoredTexts = BTreeMap<ObjectId, ObjectFile>;
 
-/// Returns the texts that a cluster has, or `None` if its version stores none.
-fn fetch(client: &mut HttpClient) -> Result<Option<StoredTexts>, Failure> {
-    if !kinds_of_cluster(client)?.contains(&ObjectKind::Source) {
-        return Ok(None);
-    }
+/// Returns the texts that a cluster has.
+fn fetch(client: &mut HttpClient) -> Result<StoredTexts, Failure> {
     let listed = call_route(client, LIST_FILES.call(&()))?.read()?;
     let with_id = |file: ObjectFile| {
         let name = ObjectName::new(file.kind, &file.name).ok()?;
         Some((ObjectId { kind: file.kind, name }, file))
     };
-    Ok(Some(listed.files.into_iter().filter_map(with_id).collect()))
+    Ok(listed.files.into_iter().filter_map(with_id).collect())
 }
 
 /// Returns the changes that make the stored texts those of a folder. A merge gives its `bases`, and
@@ -44,7 +40,7 @@ pub(super) fn changes(
     bases: Option<&Bases>,
     output: &Output,
 ) -> Result<Vec<Change>, Failure> {
-    let Some(stored) = fetch(client)? else { return Ok(Vec::new()) };
+    let stored = fetch(client)?;
     let of_objects = reconciled.changes.as_slice();
     let mut changes = source_deletes(of_objects, |id| stored.contains_key(id));
     for (id, object) in &folder.objects {
@@ -100,7 +96,7 @@ pub(crate) fn plan(
     plan: &mut FilePlan,
     output: &Output,
 ) -> Result<(), Failure> {
-    for (id, file) in fetch(client)?.unwrap_or_default() {
+    for (id, file) in fetch(client)? {
         let Some(body) = objects.get(&id) else { continue };
         let Some(text) = fit_text(&id, body, &[file.text]) else { continue };
         let is_own = |local: &str| {

@@ -10,7 +10,7 @@ use verdict_config::catalogue::{CatalogueText, are_equivalent, file_path, read_f
 use verdict_config::kinds::{FileFormat, Ownership};
 use verdict_config::{Code, Fault, ObjectId, ObjectName};
 use verdict_consensus::experiments::Intent;
-use verdict_consensus::sources::{SOURCES_SINCE, put_source};
+use verdict_consensus::sources::put_source;
 use verdict_consensus::{Catalogue, Change, ChangeSet, split_fault_path};
 use verdict_supervision::spawn;
 
@@ -79,7 +79,7 @@ impl Draft {
             self.result.changes.push(into_request(change.clone().expecting(expected)));
         }
         let is_new = |text: &String| catalogue.text_of(&id).as_ref() != Some(text);
-        let text = text.filter(|text| catalogue.version() >= SOURCES_SINCE && is_new(text));
+        let text = text.filter(is_new);
         if let Some(source) = text.and_then(|text| put_source(&id, &text)) {
             let expected = catalogue.source_of(&id).map_or(0, |source| source.revision);
             self.result.changes.push(into_request(source.expecting(expected)));

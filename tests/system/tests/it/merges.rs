@@ -1,4 +1,4 @@
-//! Tests of `apply --merge` beside other writers. `readme.rs` runs the pipeline of the guide.
+//! Tests of `apply` beside other writers. `readme.rs` runs the pipeline of the guide.
 
 use std::process::Command;
 
@@ -72,7 +72,7 @@ fn a_merge_keeps_the_edits_of_an_inline_experiment() {
 
     for own in [10, 25, 20] {
         commit(own, "off");
-        run(&node, "apply git --merge", 0);
+        run(&node, "apply git", 0);
         assert_eq!(share(), Some(own.into()));
     }
 
@@ -80,12 +80,12 @@ fn a_merge_keeps_the_edits_of_an_inline_experiment() {
     experiment["allocation"] = 30.into();
     put(&node, "experiment/e", &experiment, "ramp");
     commit(20, "on");
-    assert_prints(&node, "apply git --merge", 0, "(\"ramp\"): experiment");
+    assert_prints(&node, "apply git", 0, "(\"ramp\"): experiment");
     assert_eq!(read(&node, "flag/f")["defaultVariant"], "on");
 
     commit(40, "on");
-    assert_prints(&node, "apply git --merge", CONFLICT, "\"ramp\"");
-    assert_prints(&node, "apply git --dry-run", 0, "\"ramp\"");
+    assert_prints(&node, "apply git", CONFLICT, "\"ramp\"");
+    assert_prints(&node, "apply git --no-merge --dry-run", 0, "\"ramp\"");
     assert_eq!(share(), Some(30.0));
     run(&node, "apply git --prefer-folder", 0);
     assert_eq!(share(), Some(40.0));
@@ -95,14 +95,14 @@ fn a_merge_keeps_the_edits_of_an_inline_experiment() {
     experiment["state"] = "paused".into();
     put(&node, "experiment/e", &experiment, "incident");
     commit(50, "on");
-    assert_prints(&node, "apply git --merge", CONFLICT, "\"incident\"");
+    assert_prints(&node, "apply git", CONFLICT, "\"incident\"");
 }
 
 #[test]
 fn an_old_checkout_names_what_it_takes_back_after_many_changes() {
     let node = start();
     write_rules(&node, "git", &rules(100, 1));
-    run(&node, "apply git --merge", 0);
+    run(&node, "apply git", 0);
 
     put(&node, "rule_set/pay", &rules(200, 1), "first");
     put(&node, "rule_set/pay", &rules(300, 1), "second");
@@ -110,17 +110,17 @@ fn an_old_checkout_names_what_it_takes_back_after_many_changes() {
         put(&node, "rule_set/pay", &rules(300, small), &format!("other-{small}"));
     }
     write_rules(&node, "git", &rules(300, 32));
-    run(&node, "apply git --merge", 0);
+    run(&node, "apply git", 0);
 
     write_rules(&node, "git", &rules(400, 32));
-    assert!(!run(&node, "apply git --merge --dry-run", 0).contains("replaces"));
+    assert!(!run(&node, "apply git --dry-run", 0).contains("replaces"));
 
     write_rules(&node, "git", &rules(100, 32));
     for number in 0..100 {
         let flow = FLOW.replace("pay", &format!("f{number}"));
         write_files(&node.folder, &[(&format!("git/flows/f{number}.yaml"), &flow)]);
     }
-    assert_prints(&node, "apply git --merge --dry-run", 0, "(\"second\"): rule large");
+    assert_prints(&node, "apply git --dry-run", 0, "(\"second\"): rule large");
 }
 
 #[test]
@@ -128,22 +128,81 @@ fn similar_folders_without_a_name_have_their_own_bases() {
     let node = start();
     write_rules(&node, "one", &rules(100, 1));
     write_files(&node.folder, &[("one/lists/own.csv", "value\nx\n")]);
-    run(&node, "apply one --merge --why of-one", 0);
+    run(&node, "apply one --why of-one", 0);
 
     write_rules(&node, "two", &rules(200, 1));
-    assert_prints(&node, "apply two --merge --prune", 0, "(\"of-one\"): rule large");
-    run(&node, "apply two --merge --prune", 0);
+    assert_prints(&node, "apply two --prune", 0, "(\"of-one\"): rule large");
+    run(&node, "apply two --prune", 0);
     assert!(read(&node, "list/own").is_object());
 
     run(&node, "apply one --merge", 0);
     assert_eq!(read(&node, "rule_set/pay")["rules"][0]["when"], "amount > 200");
 }
 
+fn rule_ids(node: &Node) -> Vec<Json> {
+    let set = read(node, "rule_set/pay");
+    set["rules"].as_array().unwrap().iter().map(|rule| rule["id"].clone()).collect()
+}
+
+fn with_third_rule(mut set: Json) -> Json {
+    set["rules"].as_array_mut().unwrap().push(json!({ "id": "hers", "when": "amount == 7" }));
+    set
+}
+
+#[test]
+fn only_no_merge_overwrites() {
+    let node = start();
+    write_rules(&node, "git", &rules(100, 1));
+    write_files(&node.folder, &[("git/verdict-folder.yaml", "name: shop\nmerge: false\n")]);
+    run(&node, "apply git", 0);
+
+    put(&node, "rule_set/pay", &with_third_rule(rules(100, 1)), "attack");
+    write_rules(&node, "git", &rules(200, 1));
+    assert_prints(&node, "apply git", 0, "has no effect");
+    assert_eq!(rule_ids(&node), ["large", "small", "hers"]);
+    assert_eq!(read(&node, "rule_set/pay")["rules"][0]["when"], "amount > 200");
+
+    assert_prints(&node, "apply git --no-merge", 0, "(\"attack\"): rule hers");
+    assert_eq!(rule_ids(&node), ["large", "small"]);
+}
+
+#[test]
+fn an_unknown_folder_removes_no_work() {
+    let node = start();
+    put(&node, "rule_set/pay", &with_third_rule(rules(100, 1)), "attack");
+    put(&node, "list/hers", &json!({ "entries": [{ "value": "x" }] }), "list");
+
+    write_rules(&node, "git", &rules(200, 1));
+    assert_prints(&node, "apply git --prune", CONFLICT, "no record");
+
+    write_rules(&node, "git", &rules(100, 1));
+    run(&node, "apply git --prune", 0);
+    assert_eq!(rule_ids(&node), ["large", "small", "hers"]);
+    assert!(read(&node, "list/hers").is_object());
+}
+
+#[test]
+fn a_guessed_base_removes_no_rule() {
+    let hers = with_third_rule(rules(100, 1));
+    let node = Node::start(&[("flows/pay.yaml", FLOW), ("rules/pay.yaml", &hers.to_string())]);
+
+    // The first guess is the watched folder, and the second is the similar folder.
+    write_rules(&node, "mine", &rules(100, 1));
+    assert_prints(&node, "apply mine", CONFLICT, "would remove rule hers");
+    write_rules(&node, "hers", &hers);
+    run(&node, "apply hers", 0);
+    assert_prints(&node, "apply mine", CONFLICT, "would remove rule hers");
+    assert_eq!(rule_ids(&node), ["large", "small", "hers"]);
+
+    run(&node, "apply mine --prefer-folder", 0);
+    assert_eq!(rule_ids(&node), ["large", "small"]);
+}
+
 #[test]
 fn a_promotion_merges_with_the_changes_of_its_target() {
     let staging = start();
     let production = start();
-    let promote = format!("apply --from {} --merge --yes", staging.address);
+    let promote = format!("apply --from {} --yes", staging.address);
     put(&staging, "rule_set/pay", &rules(100, 1), "first");
     put(&staging, "flag/f", &flag(), "flag");
 

@@ -245,8 +245,9 @@ fn a_catalogue_is_promoted_with_its_model_and_without_what_runs() {
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         (output.status.success(), text)
     };
-    let with_key =
-        |more: &[&str]| promote(&[&["--from-key", "staging.key", "--prune"], more].concat());
+    let with_key = |more: &[&str]| {
+        promote(&[&["--from-key", "staging.key", "--no-merge", "--prune"], more].concat())
+    };
     // Staging would accept the target's key, so this shows that it does not get it.
     assert_has(&promote(&["--yes"]).1, &["needs its own API key"]);
     let (is_done, shown) = with_key(&[]);
