@@ -1,14 +1,14 @@
 //! Two-way synchronisation between a catalogue folder and the catalogue.
 //!
 //! ```text
-//! saved files       -> differ from the last agreed state -> one change set, or the faults
+//! saved files       -> differ from the last agreed state -> merge -> one change set, or the faults
 //! catalogue change  -> differs from the last agreed state -> files of the changed objects
 //! ```
 //!
 //! One task does both in turn, so that its own writes and change sets show up as "nothing differs".
-//! The last agreed state is stored as two hashes per object (of the folder's text and of the
-//! catalogue's value) in a file beside the state. So a restart neither reverts changes made through
-//! the API nor misses files saved in the meantime.
+//! A file beside the node's state has the last agreed state: for each object, the hash of its file and
+//! its base. So a restart neither reverts changes made through the API nor misses files saved in the
+//! meantime.
 
 mod contents;
 mod disk;
@@ -18,7 +18,7 @@ mod lists;
 mod mass_deletes;
 mod merging;
 mod messages;
-mod patches;
+mod migrations;
 mod texts;
 mod write_back;
 
@@ -31,14 +31,13 @@ use tokio::runtime::RuntimeFlavor;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use verdict_actors::{Handle, Proposal, RuntimeError};
-use verdict_cli::catalogue_dir;
 use verdict_cli::catalogue_dir::{FolderError, accompanies, batches_with_sources};
 use verdict_cli::merge::{FolderSettings, WATCHED_REASON};
 use verdict_config::catalogue::{CatalogueText, relax_flag_files};
 use verdict_config::model::{ModelObject, sha256_hex};
 use verdict_config::{Code, Fault, Faults, FromText, ObjectKind};
 use verdict_consensus::experiments::Intent;
-use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
+use verdict_consensus::{Change, ChangeSet, Op};
 use verdict_disk::parse_json;
 use verdict_disk::state_files::FOLDER_SYNC;
 use verdict_supervision::spawn;
@@ -97,11 +96,9 @@ impl From<Faults> for ApplyError {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct AgreedHashes {
     folder: String,
+    /// Empty for an object whose file may lack changes of the catalogue.
     catalogue: String,
-    /// The variant that the file of a killed flag had.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    off: Option<String>,
-    /// The base for merges, if the folder is read-only.
+    /// The base for merges. The text of a file has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     base: Option<serde_json::Value>,
 }
@@ -123,8 +120,6 @@ pub struct FolderSync {
     is_waiting: bool,
     /// Whether the folder refused the last write.
     is_read_only: bool,
-    /// Whether the folder asks for merges.
-    merges: bool,
     /// Whether flags must match flagd's schema.
     flags_strict: bool,
     /// Findings about files that were already logged.
@@ -136,20 +131,19 @@ impl FolderSync {
     /// Creates the synchronisation of a folder. The file `memory` stores the last agreed state.
     #[must_use]
     pub fn new(dir: PathBuf, state_file: PathBuf, runtime: Handle) -> Self {
-        let agreed = FOLDER_SYNC.read_at(&state_file, parse_json).intact();
-        let (agreed, key) = (agreed.unwrap_or_default(), FolderKey::default());
+        let stored = FOLDER_SYNC.read_at(&state_file, parse_json).intact();
+        let agreed = migrations::add_bases(stored.unwrap_or_default(), &runtime.log().catalogue());
         Self {
             dir,
             state_file,
             runtime,
             agreed,
-            key,
+            key: FolderKey::default(),
             checked_key: None,
             rejected: None,
             settled: None,
             is_waiting: false,
             is_read_only: false,
-            merges: false,
             flags_strict: true,
             logged_remarks: HashSet::new(),
             known_hashes: KnownHashes::new(),
@@ -205,19 +199,15 @@ impl FolderSync {
         let files = self.read().await?;
         // Files that were rejected under one revision may be valid under the next.
         let (of_files, log) = (files.fingerprint(), Arc::clone(self.runtime.log()));
-        let of_both = || {
-            let catalogue = log.catalogue();
-            format!("{} {} {of_files}", catalogue.revision(), catalogue.version())
-        };
+        let of_both = || format!("{} {of_files}", log.catalogue().revision());
         let fingerprint = of_both();
         if [&self.rejected, &self.settled].iter().any(|known| known.as_ref() == Some(&fingerprint))
         {
             return Ok(Synced::Unchanged);
         }
         self.settled = None;
-        match FolderSettings::read(&files.files) {
-            Ok(settings) => self.merges = !settings.asks_to_overwrite,
-            Err(faults) => return Ok(self.reject(fingerprint, faults)),
+        if let Err(faults) = FolderSettings::read(&files.files) {
+            return Ok(self.reject(fingerprint, faults));
         }
         let text = match blocking(move || files.parse()).await? {
             Ok(text) => text,
@@ -288,14 +278,12 @@ impl FolderSync {
         text: &CatalogueText,
     ) -> Result<Option<(u64, Vec<String>)>, ApplyError> {
         let catalogue = self.runtime.log().catalogue();
-        let mut changes = aside(|| self.saved_changes(text, &catalogue));
-        aside(|| self.keep_later_changes(text, &catalogue, &mut changes))?;
+        let changes = aside(|| self.merge_saves(text, &catalogue))?;
         let mut sources = self.saved_texts(text, &catalogue, &changes);
         // Comments alone are no reason to refuse a folder whose key may not store them.
         sources.retain(|source| {
             let alone = || ChangeSet::new("text", "text", vec![source.clone()]);
-            accompanies(source, &changes)
-                || self.key.author(&**self.runtime.log(), &alone(), &catalogue).is_ok()
+            accompanies(source, &changes) || self.key.author(&alone(), &catalogue).is_ok()
         });
         if changes.is_empty() && sources.is_empty() {
             return Ok(None);
@@ -329,54 +317,10 @@ impl FolderSync {
         };
         let (set, catalogue) =
             self.runtime.changes().plan(Intent::Changes(set)).await.map_err(locate)?;
-        let author = self.key.author(&**self.runtime.log(), &set, &catalogue);
+        let author = self.key.author(&set, &catalogue);
         let author = author.map_err(|fault| ApplyError::from(vec![fault]))?;
         let proposal = Proposal { change_set: set, author };
         Ok(self.runtime.changes().propose(proposal).await.map_err(locate)?.applied.revision)
-    }
-
-    /// Returns changes for files that differ from the last agreed state and from the catalogue.
-    fn saved_changes(&self, text: &CatalogueText, catalogue: &Catalogue) -> Vec<Change> {
-        let mut changes = Vec::new();
-        for (id, object) in &text.objects {
-            let agreed = self.agreed.get(&id.to_string());
-            let body = object.body.to_string();
-            if agreed.is_some_and(|agreed| agreed.folder == sha256_hex(body.as_bytes())) {
-                continue;
-            }
-            let found = catalogue.get(id);
-            // Only a save that changes `off` itself lifts a kill.
-            let off = catalogue_dir::killed_variant(id, &object.body);
-            let keeps_off = off == agreed.and_then(|agreed| agreed.off.as_deref());
-            let present = found.filter(|_| keeps_off && id.kind == ObjectKind::Flag);
-            let held =
-                present.and_then(|it| catalogue_dir::hold_kill(id, &object.body, &it.json().ok()?));
-            if held.is_some() {
-                tracing::warn!(flag = %id.name, "a flag stays killed, although its file differs");
-            }
-            let merged = agreed
-                .and_then(|it| patches::keep_patches(id, &object.body, &it.catalogue, catalogue));
-            let wanted = held.as_ref().or(merged.as_ref()).unwrap_or(&object.body);
-            let same = catalogue_dir::is_applied(id, wanted, |id| catalogue.get(id)?.json().ok());
-            // A folder that is older than the end of a snooze must remain usable.
-            let is_over = found.is_none() && catalogue_dir::is_expired_snooze(id, &object.body);
-            if !same && !is_over {
-                let revision = found.map_or(0, |found| found.revision);
-                let change = Change::put(id.kind, id.name.as_str(), wanted.to_string());
-                changes.push(change.expecting(revision));
-            }
-        }
-        for object in catalogue.objects() {
-            let known = self.agreed.contains_key(&object.id.to_string());
-            let gone = known && !text.objects.contains_key(&object.id);
-            if gone && catalogue_dir::has_files(object.id.kind) {
-                let change = Change::delete(object.id.kind, object.id.name.as_str());
-                changes.push(change.expecting(object.revision));
-            }
-        }
-        lists::keep_facts(catalogue, &mut changes);
-        learning::keep_promotions(text, catalogue, &mut changes);
-        changes
     }
 
     /// Copies the files that a model's object lists into the blob store. Others, such as a README, are

@@ -22,8 +22,8 @@ use verdict_consensus::Change;
 pub use batches::batches;
 pub(crate) use experiments::experiment_id;
 pub use experiments::is_applied;
-pub(crate) use kills::describe_held_kills;
-pub use kills::{hold_kill, killed_variant};
+use kills::hold_kill;
+pub(crate) use kills::{describe_held_kills, killed_variant};
 pub use learning::{LearntNote, keep_learnt, keep_versions, shapes_learning};
 pub use listed::{
     describe_held_lists, drop_reviewed_entries, has_foreign_entries, hold_listed, is_kept_list,

@@ -3,6 +3,7 @@
 //! *Ours* is the folder, *theirs* the cluster, and the *base* what the folder last applied. A merge only
 //! asks whether a part still equals the base, so the base has hashes and no values.
 
+mod changes;
 mod experiments;
 mod hashes;
 mod rule_texts;
@@ -18,6 +19,8 @@ use verdict_config::catalogue::read_yaml;
 use verdict_config::kinds::ObjectValue;
 use verdict_config::{ObjectId, ObjectKind};
 
+pub(crate) use changes::wanted_value;
+pub use changes::{FolderObject, MergedChange, Strategy};
 pub(crate) use experiments::inline_form;
 pub(crate) use hashes::{digest, matches, rebase};
 pub(crate) use rule_texts::merge_texts;
@@ -69,17 +72,6 @@ fn normalise<'a>(id: &ObjectId, body: &'a Json) -> Cow<'a, Json> {
         _ => None,
     };
     normal.map_or(Cow::Borrowed(body), Cow::Owned)
-}
-
-/// Makes two lists agree in what a publisher or reviewers maintain, because that is never merged.
-pub fn copy_facts(from: &Json, to: &mut Json) {
-    let Some(fields) = to.as_object_mut() else { return };
-    for field in ["entries", "published", "shrinks_to"] {
-        match from.get(field) {
-            Some(value) => fields.insert(field.to_owned(), value.clone()),
-            None => fields.shift_remove(field),
-        };
-    }
 }
 
 /// The folder's side of a merge. `None` stands for an absent object.

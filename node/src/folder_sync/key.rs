@@ -9,9 +9,9 @@ use std::path::PathBuf;
 use verdict_cluster::keys::KeyRing;
 use verdict_config::{Code, Fault};
 use verdict_consensus::permissions::Action;
-use verdict_consensus::{Author, Catalogue, ChangeSet, Denied, Log, PROOF_FROM_VERSION};
+use verdict_consensus::{Author, Catalogue, ChangeSet, Denied};
 
-/// Author of a folder's changes while the cluster's version is too old to require a key.
+/// Author of a folder's changes in a runtime without API keys.
 const AUTHOR: &str = "catalogue-folder";
 
 /// The source of a folder's API key.
@@ -31,11 +31,11 @@ impl Secret {
     }
 }
 
-/// The API key of a folder.
+/// The API key of a folder. The default suits a runtime without API keys, as that of `verdict decide`.
 #[derive(Clone, Default)]
 pub struct FolderKey {
     /// The API keys that the node accepts.
-    keys: KeyRing,
+    keys: Option<KeyRing>,
     /// The key, or `None` if the settings contain none.
     secret: Option<Secret>,
 }
@@ -49,7 +49,7 @@ impl std::fmt::Debug for FolderKey {
 impl FolderKey {
     /// Creates a folder key, which is checked against the node's keys.
     pub(crate) fn new(keys: KeyRing, secret: Option<Secret>) -> Self {
-        Self { keys, secret }
+        Self { keys: Some(keys), secret }
     }
 
     /// Returns the key as it is at present, if it can be read.
@@ -61,17 +61,11 @@ impl FolderKey {
     ///
     /// # Errors
     /// The key is missing or unknown, or it lacks the permission.
-    pub(super) fn author(
-        &self,
-        log: &dyn Log,
-        set: &ChangeSet,
-        catalogue: &Catalogue,
-    ) -> Result<Author, Fault> {
+    pub(super) fn author(&self, set: &ChangeSet, catalogue: &Catalogue) -> Result<Author, Fault> {
+        let Some(keys) = &self.keys else { return Ok(Author::named(AUTHOR)) };
+
         let fault = |code, message: String| Fault::new(code, "", message);
         let Some(secret) = &self.secret else {
-            if log.command_version() < PROOF_FROM_VERSION {
-                return Ok(Author::named(AUTHOR));
-            }
             let message = "saves in the catalogue folder need an API key: name a file that holds one \
                            in node.catalogue_key_file";
             return Err(fault(Code::ProofMissing, message.to_owned()));
@@ -80,7 +74,7 @@ impl FolderKey {
             let message = format!("node.catalogue_key_file cannot be read: {}", error.kind());
             fault(Code::ProofMissing, message)
         })?;
-        let caller = self.keys.caller(&secret).ok_or_else(|| {
+        let caller = keys.caller(&secret).ok_or_else(|| {
             let message = "the API key in node.catalogue_key_file is not known here";
             fault(Code::Unauthenticated, message.to_owned())
         })?;

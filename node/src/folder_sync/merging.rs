@@ -1,85 +1,98 @@
-//! The merge of a read-only folder with the changes that it could not get as files.
+//! The changes of saved files, merged with the catalogue as `verdict apply` merges them.
 
-use std::fs::File;
-
-use serde_json::Value as Json;
-use verdict_cli::catalogue_dir::has_foreign_entries;
-use verdict_cli::merge::{FolderSide, Merged, base_of, copy_facts};
-use verdict_config::catalogue::{CatalogueText, FOLDER_FILE, SourceObject};
+use verdict_cli::catalogue_dir::{has_files, is_applied, is_expired_snooze};
+use verdict_cli::merge::{Edit, FolderObject, MergedChange, Strategy};
+use verdict_config::catalogue::CatalogueText;
+use verdict_config::model::sha256_hex;
 use verdict_config::{Code, Fault, Faults, ObjectId};
 use verdict_consensus::{Catalogue, Change};
 
-use super::FolderSync;
+use super::{FolderSync, learning, lists};
 
 impl FolderSync {
-    /// Returns whether later saves need bases.
-    pub(super) fn needs_bases(&self) -> bool {
-        // A change and a new file can arrive together, before any write has failed.
-        let open_for_writing = || File::options().write(true).open(self.dir.join(FOLDER_FILE));
-        self.merges && (self.is_read_only || open_for_writing().is_err())
-    }
-
-    /// Returns the base of a file with this hash.
-    pub(super) fn base_of(&self, file: &SourceObject, hash: &str) -> Json {
-        let agreed = self.agreed.get(&file.id.to_string()).filter(|agreed| agreed.folder == hash);
-        let stored = agreed.and_then(|agreed| agreed.base.clone());
-        stored.unwrap_or_else(|| base_of(&file.id, &file.body))
-    }
-
-    /// Adds to the changes of saved files what the catalogue has got since their bases.
+    /// Returns the changes of the files that were saved or deleted since the last agreed state.
     ///
     /// # Errors
-    /// The conflicts.
-    pub(super) fn keep_later_changes(
+    /// The conflicts with later changes of the catalogue.
+    pub(super) fn merge_saves(
         &self,
         folder: &CatalogueText,
         catalogue: &Catalogue,
-        changes: &mut Vec<Change>,
-    ) -> Result<(), Faults> {
-        let mut conflicts = Faults::new();
-        changes.retain_mut(|change| {
-            let Ok(id) = change.object() else { return true };
-            let Some(merged) = self.merge_change(&id, change, catalogue) else { return true };
+    ) -> Result<Vec<Change>, Faults> {
+        let mut saves = self.list_saves(folder, catalogue);
+        lists::keep_facts(catalogue, &mut saves);
+        learning::keep_promotions(folder, catalogue, &mut saves);
 
-            for edit in merged.edits.iter().filter(|edit| edit.is_conflict) {
-                let last = catalogue.history_entries().find(|entry| entry.object == id);
-                let author = last.map_or("somebody", |entry| entry.head.author.name.as_str());
-                let message = format!(
-                    "{id}, which {author} changed last, has a conflict in {}: give both sides the same value",
-                    edit.describe_sides()
-                );
-                conflicts.push(folder.locate(&id, Fault::new(Code::ChangeConflict, "", message)));
+        let mut changes = Vec::new();
+        let mut conflicts = Faults::new();
+        for mut change in saves {
+            let id = change.object().map_err(|fault| vec![fault])?;
+            let object = FolderObject {
+                id: &id,
+                base: self.agreed.get(&id.to_string()).and_then(|agreed| agreed.base.as_ref()),
+                file: folder.objects.get(&id).map(|file| &file.body),
+                strategy: Strategy::Merge,
+                force_models: false,
+            };
+
+            let stored = |id: &ObjectId| catalogue.get(id)?.json().ok();
+            let Some(MergedChange { merged, .. }) = object.merge(&change, stored) else {
+                changes.push(change);
+                continue;
+            };
+
+            for edit in &merged.edits {
+                if edit.is_conflict {
+                    conflicts.push(folder.locate(&id, describe_conflict(&id, edit, catalogue)));
+                } else {
+                    tracing::debug!(object = %id, part = edit.label(), "a save keeps a later change");
+                }
             }
-            change.body = merged.value.map(|value| value.to_string().into_bytes());
-            !merged.is_applied
-        });
-        if conflicts.is_empty() { Ok(()) } else { Err(conflicts) }
+            if !merged.is_applied {
+                change.body = merged.value.map(|value| value.to_string().into_bytes());
+                changes.push(change);
+            }
+        }
+        if conflicts.is_empty() { Ok(changes) } else { Err(conflicts) }
     }
 
-    /// Returns `None` if the change replaces nothing that the folder must keep.
-    fn merge_change(
-        &self,
-        id: &ObjectId,
-        change: &Change,
-        catalogue: &Catalogue,
-    ) -> Option<Merged> {
-        let base = self.agreed.get(&id.to_string())?.base.as_ref().filter(|_| self.merges)?;
-        let saved: Option<Json> =
-            change.body.as_deref().and_then(|body| serde_json::from_slice(body).ok());
-        let stored = |id: &ObjectId| catalogue.get(id).and_then(|object| object.json().ok());
-        let mut present = stored(id);
+    /// Returns a put for each saved file that differs from the catalogue, and a delete for each
+    /// deleted file.
+    fn list_saves(&self, folder: &CatalogueText, catalogue: &Catalogue) -> Vec<Change> {
+        let mut changes = Vec::new();
+        for (id, file) in &folder.objects {
+            let body = file.body.to_string();
+            let agreed = self.agreed.get(&id.to_string());
+            if agreed.is_some_and(|agreed| agreed.folder == sha256_hex(body.as_bytes())) {
+                continue;
+            }
 
-        let mut is_edition = false;
-        if let Some((saved, present)) = saved.as_ref().zip(present.as_mut())
-            && has_foreign_entries(id, saved, present)
-        {
-            is_edition = saved["published"] != present["published"];
-            copy_facts(saved, present);
+            let found = catalogue.get(id);
+            // A folder that is older than the end of a snooze must remain usable.
+            let is_over = found.is_none() && is_expired_snooze(id, &file.body);
+            if !is_over && !is_applied(id, &file.body, |id| catalogue.get(id)?.json().ok()) {
+                let revision = found.map_or(0, |found| found.revision);
+                changes.push(Change::put(id.kind, id.name.as_str(), body).expecting(revision));
+            }
         }
 
-        let side = FolderSide { id, base: Some(base), value: saved.as_ref() };
-        let mut merged = side.merge_with(present.as_ref(), stored);
-        merged.is_applied &= !is_edition;
-        (!merged.edits.is_empty()).then_some(merged)
+        for object in catalogue.objects().filter(|object| has_files(object.id.kind)) {
+            let id = &object.id;
+            if self.agreed.contains_key(&id.to_string()) && !folder.objects.contains_key(id) {
+                changes.push(Change::delete(id.kind, id.name.as_str()).expecting(object.revision));
+            }
+        }
+        changes
     }
+}
+
+fn describe_conflict(id: &ObjectId, edit: &Edit, catalogue: &Catalogue) -> Fault {
+    let last = catalogue.history_entries().find(|entry| entry.object == *id);
+    let author = last.map_or("somebody", |entry| entry.head.author.name.as_str());
+    let message = format!(
+        "{id}, which {author} changed last, has a conflict in {}: write the cluster's side into the \
+         file, or run `verdict apply DIR --prefer-folder`",
+        edit.describe_sides()
+    );
+    Fault::new(Code::ChangeConflict, "", message)
 }

@@ -10,7 +10,6 @@ use verdict_config::ObjectId;
 use verdict_config::catalogue::{CatalogueText, FilePlan};
 use verdict_config::definition::SourceValue;
 use verdict_config::model::sha256_hex;
-use verdict_consensus::sources::SOURCES_SINCE;
 use verdict_consensus::{Catalogue, Change};
 
 use super::{AgreedHashes, FolderSync};
@@ -21,11 +20,10 @@ fn state_of(
     folder: &CatalogueText,
     catalogue: &Catalogue,
 ) -> Option<(String, AgreedHashes)> {
-    let source = SourceValue::id_for(id).filter(|_| catalogue.version() >= SOURCES_SINCE)?;
+    let source = SourceValue::id_for(id)?;
     let hashes = AgreedHashes {
         folder: sha256_hex(folder.yaml_text(id)?.as_bytes()),
         catalogue: catalogue.get(&source).map(|it| it.hash.to_hex()).unwrap_or_default(),
-        off: None,
         base: None,
     };
     Some((source.to_string(), hashes))

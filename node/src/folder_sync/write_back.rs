@@ -1,15 +1,16 @@
 //! The way from the catalogue to the folder, and the record of what both agree on.
 //!
-//! A read-only folder gets no files. A change by the API then lasts until the folder changes the
-//! same object, unless the folder asks for merges.
+//! A read-only folder gets no files. Its bases are then its own files, so that a merge keeps the
+//! changes that they lack.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
 use verdict_cli::catalogue_dir::{self, FolderError, write};
+use verdict_cli::merge::base_of;
 use verdict_config::catalogue::{CatalogueText, FilePlan, SourceObject, plan_files};
 use verdict_config::model::sha256_hex;
-use verdict_consensus::Catalogue;
+use verdict_consensus::{Catalogue, Object};
 use verdict_disk::state_files::FOLDER_SYNC;
 
 use super::contents::agreed_source;
@@ -55,7 +56,12 @@ impl FolderSync {
             {
                 true
             }
-            other => other.map(|()| false)?,
+            Err(error) => {
+                // The next save must not conflict with the one that was just applied.
+                self.store_saves(&catalogue, text)?;
+                return Err(error);
+            }
+            Ok(()) => false,
         };
         if is_read_only && !self.is_read_only {
             tracing::warn!(
@@ -129,20 +135,20 @@ impl FolderSync {
             &reread
         };
 
-        let needs_bases = self.needs_bases();
-        let hashes = |source, catalogue| self.hashes_of(source, catalogue, needs_bases);
         let mut agreed = super::texts::agreed_texts(catalogue, [text, after], written);
-        if self.is_read_only {
-            // The file of a deleted object stays, and must not count as a new save.
-            let sources = text.objects.values();
-            agreed.extend(sources.map(|it| (it.id.to_string(), hashes(it, String::new()))));
-        }
         aside(|| {
+            if self.is_read_only {
+                // The file of a deleted object stays, and must not count as a new save.
+                let sources = text.objects.values();
+                agreed.extend(
+                    sources.map(|source| (source.id.to_string(), self.agree_on_file(source))),
+                );
+                return;
+            }
             for object in catalogue.objects() {
-                let Some(source) = agreed_source(&object.id, text, after, written) else {
-                    continue;
-                };
-                agreed.insert(object.id.to_string(), hashes(source, object.hash.to_hex()));
+                if let Some(source) = agreed_source(&object.id, text, after, written) {
+                    agreed.insert(object.id.to_string(), self.agree_on_object(source, object));
+                }
             }
         });
         self.set_agreed(agreed)
@@ -155,28 +161,45 @@ impl FolderSync {
         catalogue: &Catalogue,
         text: &CatalogueText,
     ) -> Result<(), FolderError> {
-        let needs_bases = self.needs_bases();
         let mut agreed = super::texts::agreed_texts(catalogue, [text, text], &[]);
-        aside(|| {
-            for (id, source) in &text.objects {
-                let hash = catalogue.get(id).map(|it| it.hash.to_hex()).unwrap_or_default();
-                agreed.insert(id.to_string(), self.hashes_of(source, hash, needs_bases));
-            }
-        });
-
         for (name, hashes) in &mut agreed {
             if let Some(earlier) = self.agreed.get(name) {
                 hashes.catalogue.clone_from(&earlier.catalogue);
             }
         }
+
+        aside(|| {
+            for (id, source) in &text.objects {
+                agreed.insert(id.to_string(), self.agree_on_file(source));
+            }
+        });
         self.set_agreed(agreed)
     }
 
-    fn hashes_of(&self, source: &SourceObject, catalogue: String, with_base: bool) -> AgreedHashes {
+    /// Returns the agreed state of a file that may lack changes of the catalogue.
+    fn agree_on_file(&self, source: &SourceObject) -> AgreedHashes {
         let folder = sha256_hex(source.body.to_string().as_bytes());
-        let off = catalogue_dir::killed_variant(&source.id, &source.body).map(str::to_owned);
-        let base = with_base.then(|| self.base_of(source, &folder));
-        AgreedHashes { folder, catalogue, off, base }
+        let earlier = self.agreed.get(&source.id.to_string());
+        match earlier.filter(|earlier| earlier.folder == folder && earlier.base.is_some()) {
+            Some(earlier) => earlier.clone(),
+            None => {
+                let base = Some(base_of(&source.id, &source.body));
+                AgreedHashes { folder, catalogue: String::new(), base }
+            }
+        }
+    }
+
+    /// Returns the agreed state of a file that is up to date. The base is the catalogue's value, because
+    /// a written file can differ from it, as in the order of its flags.
+    fn agree_on_object(&self, source: &SourceObject, object: &Object) -> AgreedHashes {
+        let folder = sha256_hex(source.body.to_string().as_bytes());
+        let catalogue = object.hash.to_hex();
+
+        let earlier = self.agreed.get(&object.id.to_string());
+        let same = earlier.filter(|earlier| earlier.catalogue == catalogue);
+        let known = same.and_then(|earlier| earlier.base.clone());
+        let base = known.or_else(|| Some(base_of(&object.id, &object.json().ok()?)));
+        AgreedHashes { folder, catalogue, base }
     }
 
     fn set_agreed(&mut self, agreed: BTreeMap<String, AgreedHashes>) -> Result<(), FolderError> {

@@ -1,6 +1,7 @@
 //! Tests of the synchronisation between a catalogue folder and the catalogue.
 
 use serde_json::json;
+use verdict_config::{Code, ObjectKind};
 use verdict_node::folder_sync::{FolderSync, Synced};
 
 use crate::gateway::{World, write};
@@ -124,4 +125,65 @@ async fn a_save_that_is_taken_back_during_its_turn_is_not_overwritten() {
     assert_eq!(file, "value\nfirst\n");
     assert_eq!(revision(), before + 2);
     assert!(catalogue.join("lists/words.csv").is_file());
+}
+
+fn write_rules(world: &World, conditions: &[(&str, &str)]) -> serde_json::Value {
+    let rules: Vec<_> =
+        conditions.iter().map(|(id, when)| json!({ "id": id, "when": when })).collect();
+    let body = json!({ "rule_set": "extra", "flow": "payment", "rules": rules });
+    write(&world.folder.path().join("catalogue"), "rules/extra.yaml", &body.to_string());
+    body
+}
+
+async fn put_rules(world: &World, request_id: &str, body: serde_json::Value) {
+    let change = json!({ "kind": "rule_set", "name": "extra", "op": "put", "body": body });
+    let set = json!({ "request_id": request_id, "why": "a test", "changes": [change] });
+    assert_eq!(world.post("/v1/changes", set).await.status, 200);
+}
+
+fn stored_rules(world: &World) -> String {
+    let catalogue = world.handle.log().catalogue();
+    let object = catalogue.find(ObjectKind::RuleSet, "extra").unwrap();
+    object.json().unwrap()["rules"].to_string()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_save_merges_with_a_change_that_its_file_lacks() {
+    let world = World::start(|_| {}).await;
+    let mut folder = sync(&world);
+    write_rules(&world, &[("large", "amount > 1")]);
+    folder.synchronise().await.unwrap();
+
+    let hers = write_rules(&world, &[("large", "amount > 1"), ("hers", "amount < 0")]);
+    put_rules(&world, "r1", hers).await;
+    write_rules(&world, &[("large", "amount > 2")]);
+    folder.synchronise().await.unwrap();
+    let merged = stored_rules(&world);
+    assert!(merged.contains("amount > 2") && merged.contains("hers"), "{merged}");
+
+    let hers = write_rules(&world, &[("large", "amount > 3")]);
+    put_rules(&world, "r2", hers).await;
+    write_rules(&world, &[("large", "amount > 4")]);
+    let synced = folder.synchronise().await.unwrap();
+    let Synced::Refused(faults) = synced else { panic!("{synced:?}") };
+    assert_eq!(faults[0].code, Code::ChangeConflict);
+    assert!(stored_rules(&world).contains("amount > 3"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_was_saved_during_the_upgrade_is_applied() {
+    let world = World::start(|_| {}).await;
+    write_rules(&world, &[("large", "amount > 1")]);
+    sync(&world).synchronise().await.unwrap();
+
+    // Earlier releases stored two hashes for each object, and no base.
+    let memory = world.folder.path().join("memory.json");
+    let catalogue = world.handle.log().catalogue();
+    let hash = catalogue.find(ObjectKind::RuleSet, "extra").unwrap().hash.to_hex();
+    let earlier = json!({ "rule_set/extra": { "folder": "0", "catalogue": hash } });
+    std::fs::write(memory, earlier.to_string()).unwrap();
+
+    write_rules(&world, &[("large", "amount > 2")]);
+    sync(&world).synchronise().await.unwrap();
+    assert!(stored_rules(&world).contains("amount > 2"));
 }

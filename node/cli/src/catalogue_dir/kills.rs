@@ -12,14 +12,12 @@ use verdict_config::{ObjectId, ObjectKind};
 use super::PresentObject;
 
 /// Returns the variant that a killed flag gives to everybody.
-#[must_use]
-pub fn killed_variant<'a>(id: &ObjectId, body: &'a Json) -> Option<&'a str> {
+pub(crate) fn killed_variant<'a>(id: &ObjectId, body: &'a Json) -> Option<&'a str> {
     body["off"].as_str().filter(|_| id.kind == ObjectKind::Flag)
 }
 
 /// Returns the wanted value with the kill of the present one, if it would lift or change that kill.
-#[must_use]
-pub fn hold_kill(id: &ObjectId, wanted: &Json, present: &Json) -> Option<Json> {
+pub(crate) fn hold_kill(id: &ObjectId, wanted: &Json, present: &Json) -> Option<Json> {
     let variant = killed_variant(id, present).filter(|variant| wanted["off"] != *variant)?;
     let mut held = wanted.as_object()?.clone();
     held.insert("off".to_owned(), variant.into());

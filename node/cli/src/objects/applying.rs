@@ -8,13 +8,12 @@ use verdict_config::definition::DRAFT_PREFIX;
 use verdict_consensus::{Change, Op};
 
 use super::bases::{Identity, hash_path};
-use super::later_changes::Strategy;
 use super::plan::{Folder, Plan};
 use super::{ApplyArgs, fetch_kinds, promotion, propose, read_catalogue, shapes_files, texts};
 use crate::admin::{changes, models};
 use crate::client::{Client, HttpClient, Response, call_route};
 use crate::drafts::Drafting;
-use crate::merge::FolderSettings;
+use crate::merge::{FolderSettings, Strategy};
 use crate::output::{BAD, GOOD, Output, WARN};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, catalogue_dir};
 

@@ -10,10 +10,11 @@ use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::Change;
 
 use super::authors::LaterChange;
-use super::later_changes::{Comparison, Strategy};
+use super::later_changes::Comparison;
 use super::reversals::list_replaced;
 use crate::Failure;
 use crate::client::{HttpClient, call_route};
+use crate::merge::Strategy;
 
 /// Returns a conflict for each change that is right only if the guess is right.
 pub(super) fn find_conflicts(

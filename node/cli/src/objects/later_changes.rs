@@ -10,23 +10,14 @@ use verdict_consensus::Change;
 
 use super::authors::{self, LaterChange, walk_history};
 use super::bases::Bases;
-use crate::catalogue_dir::{
-    PresentObject, experiment_id, exported_value, has_foreign_entries, is_applied,
-};
+use crate::catalogue_dir::{PresentObject, experiment_id};
 use crate::client::HttpClient;
-use crate::merge::{Edit, FolderSide, Merged, WATCHED_REASON, base_of, copy_facts, matches};
+use crate::merge::{
+    Edit, FolderObject, FolderSide, Merged, MergedChange, Strategy, WATCHED_REASON, base_of,
+};
 
 /// The most conflicts that are shown for one object.
 const CONFLICTS_MAX: usize = 50;
-
-/// The treatment of later changes.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Strategy {
-    Replace,
-    Merge,
-    /// A merge in which the folder wins each conflict.
-    PreferFolder,
-}
 
 /// A folder, its past, and the cluster's objects.
 pub(super) struct Comparison<'a> {
@@ -118,34 +109,17 @@ impl Comparison<'_> {
         let watched = stored.and(file).and_then(|_| self.watched_base(client, id));
         let key = id.to_string();
         let base = self.bases.current().and_then(|base| base.get(&key)).or(watched.as_ref());
-        if matches(base, stored) {
-            return None;
-        }
 
-        // The put has what `apply` always keeps, such as promoted thresholds. That is no edit of the
-        // folder, so it must not cause a conflict.
-        let wanted = wanted_value(id, change, stored);
-        let mut theirs = self.comparable_value(id, file);
-        let has_facts =
-            file.zip(stored).is_some_and(|(file, stored)| has_foreign_entries(id, file, stored));
-        if has_facts && let Some((theirs, wanted)) = theirs.as_mut().zip(wanted.as_ref()) {
-            copy_facts(wanted, theirs);
-        }
+        let object = FolderObject {
+            id,
+            base,
+            file,
+            strategy: self.strategy,
+            force_models: self.force_models,
+        };
+        let MergedChange { ours, merged } = object.merge(change, |id| self.stored(id))?;
 
-        let mut side = FolderSide { id, base, value: wanted.as_ref() };
-        let mut merged = side.merge_with(theirs.as_ref(), |id| self.stored(id));
-        if merged.has_conflict() && self.strategy != Strategy::Replace && !has_facts {
-            let as_written = FolderSide { value: file, ..side };
-            let second = as_written.merge_with(theirs.as_ref(), |id| self.stored(id));
-            if !second.has_conflict() {
-                side = as_written;
-                merged = second;
-            }
-        }
-        if merged.edits.is_empty() {
-            return None;
-        }
-
+        let side = FolderSide { id, base, value: ours.as_ref() };
         let later = authors::find(client, side, &merged.edits);
         let is_forced =
             self.force_models && matches!(id.kind, ObjectKind::Model | ObjectKind::Alias);
@@ -169,11 +143,6 @@ impl Comparison<'_> {
             }
         }
 
-        if theirs.as_ref() != stored || !merged.is_applied {
-            let value = merged.value.as_ref();
-            merged.is_applied =
-                value.is_some_and(|value| is_applied(id, value, |id| self.stored(id)));
-        }
         Some(merged)
     }
 
@@ -195,25 +164,6 @@ impl Comparison<'_> {
 
     pub fn stored(&self, id: &ObjectId) -> Option<Json> {
         Some(self.present.get(id)?.body.clone())
-    }
-
-    /// Returns the cluster's value in the form that the folder's file has.
-    fn comparable_value(&self, id: &ObjectId, file: Option<&Json>) -> Option<Json> {
-        let mut value = self.stored(id)?;
-        let Some(file) = file else { return Some(value) };
-
-        match id.kind {
-            ObjectKind::Rollout if file["draft"] == true => {
-                value = exported_value(id, &value, |id| self.stored(id));
-            }
-            ObjectKind::Flow if self.force_models && self.strategy != Strategy::Replace => {
-                if let Some(levels) = file["score"].get("levels") {
-                    value["score"]["levels"] = levels.clone();
-                }
-            }
-            _ => {}
-        }
-        Some(value)
     }
 
     fn describe_conflict(&self, side: FolderSide<'_>, edit: &Edit, later: &[LaterChange]) -> Fault {
@@ -243,16 +193,4 @@ impl Comparison<'_> {
         let path = item_path.or(field_path).unwrap_or_default();
         self.folder.locate(side.id, Fault::new(Code::ChangeConflict, path, message))
     }
-}
-
-/// Returns the value that a change would store. A running experiment keeps its slices and times.
-pub(super) fn wanted_value(id: &ObjectId, change: &Change, stored: Option<&Json>) -> Option<Json> {
-    let body: Json = serde_json::from_slice(change.body.as_deref()?).ok()?;
-    let Some(stored) = stored.filter(|_| id.kind == ObjectKind::Experiment) else {
-        return Some(body);
-    };
-
-    let (present, _) = ExperimentDefinition::from_stored(id.name.as_str(), stored);
-    let completed = ExperimentDefinition::from_put(id.name.as_str(), &body, Some(&present));
-    Some(completed.map_or(body, |experiment| experiment.to_json()))
 }

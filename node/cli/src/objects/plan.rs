@@ -8,11 +8,12 @@ use verdict_consensus::Change;
 
 use super::authors::LaterChange;
 use super::bases::{Bases, ClusterState, Identity};
-use super::later_changes::{Comparison, Strategy};
+use super::later_changes::Comparison;
 use super::{ApplyArgs, editions, fetch_kinds, guessed_base, reversals, texts};
 use crate::Failure;
 use crate::catalogue_dir::{self, LearntNote, PresentObject};
 use crate::client::{Client, HttpClient};
+use crate::merge::Strategy;
 use crate::output::Output;
 
 /// A folder that is about to be applied.

@@ -13,9 +13,9 @@ use verdict_consensus::Change;
 use super::authors::{
     self, History, LaterChange, WalkEnd, is_by_folder, places_of, undo, walk_history,
 };
-use super::later_changes::{Comparison, Reconciled, wanted_value};
+use super::later_changes::{Comparison, Reconciled};
 use crate::client::HttpClient;
-use crate::merge::{Edit, FolderSide, base_of};
+use crate::merge::{Edit, FolderSide, base_of, wanted_value};
 
 /// Returns what a folder's changes take back, apart from the places that are named already.
 pub(super) fn find(

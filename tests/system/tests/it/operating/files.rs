@@ -144,7 +144,6 @@ fn a_read_only_folder_merges_with_changes_by_the_api() {
     first.terminate();
     let source = first.folder.join("source");
     write_flag(&source, "a");
-    write_files(&source, &[("verdict-folder.yaml", "merge: true\n")]);
 
     let script = "mount --bind source catalogue; mount -o remount,bind,ro catalogue";
     let command = with_mounts(&first.folder, script);
