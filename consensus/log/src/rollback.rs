@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use verdict_config::kinds::Restoration;
-use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectType};
+use verdict_config::{Code, Fault, ObjectId, ObjectKind};
 
 use crate::catalogue::Catalogue;
 use crate::command::{CHANGES_MAX, Change, ChangeSet, Op, Restores};
@@ -61,9 +61,6 @@ pub fn plan_rollback_with_notes(
             catalogue.history_entries().take_while(|entry| entry.head.revision > to_revision);
         candidates = later.map(|entry| &entry.object).collect();
         candidates.retain(|id| restoration(id) == Restoration::Always);
-
-        // A working copy is unpublished work.
-        candidates.retain(|id| id.object_type() != ObjectType::Draft);
     }
     let mut changes = Vec::new();
     let mut faults = Vec::new();
@@ -133,7 +130,7 @@ fn describe_no_effect(to_revision: u64, notes: &[ListNote]) -> String {
     if notes.is_empty() {
         return format!(
             "there is nothing to roll back: no object differs from revision {to_revision} (a key \
-             or a working copy is restored only if you name it)"
+             is restored only if you name it)"
         );
     }
 

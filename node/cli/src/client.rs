@@ -56,6 +56,11 @@ pub trait Client {
     /// The file cannot be written, or those of [`Client::call`].
     fn download_backup(&mut self, file: File, output: &Output) -> Result<WrittenFile, Failure>;
 
+    /// Returns whether the client saves changes as a draft, because of `--as-draft`.
+    fn is_drafting(&self) -> bool {
+        false
+    }
+
     /// Waits until the key of this client is renewed for a new certificate authority. API keys need
     /// no renewal.
     fn follow_rotation(&mut self, _output: &Output) {}

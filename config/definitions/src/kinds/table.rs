@@ -10,17 +10,16 @@ use serde_json::Value as Json;
 use super::definition::{
     AUTHORITY_NAME, AUTOMATION_ACCOUNT_NAME, AUTOMATION_FREEZE_NAME, AliasDefinition,
     AutomationAccount, AutomationFreeze, AutomationPolicy, ChangeDraft, ClusterAuthority,
-    ClusterPolicy, DRAFT_PREFIX, DraftValue, EXPERIMENT_POLICY_NAME, ExperimentDefinition,
-    ExperimentPolicy, FLAG_FILE_PREFIX, FlagFileValue, FlagValue, FlowDefinition, GuardDefinition,
-    HoldDefinition, JOIN_TOKEN_PREFIX, JoinTokenValue, KeyDefinition, LabelDefinition,
-    LearningDefinition, LearningJob, Lineage, ListDefinition, MEMBERSHIP_AUDIT_PREFIX,
-    MemberLocation, MemberValue, MembershipAudit, MetricDefinition, MonitorDefinition, NODE_PREFIX,
-    POLICY_NAME, PendingRotation, ProfileValue, Quarantine, QueueDefinition, ROTATION_NAME,
-    RolloutDefinition, RolloutState, RolloutUndo, RuleSetDefinition, SNOOZE_LIST_PREFIX,
-    SNOOZE_PREFIX, SegmentValue, SettingValue, SilenceDefinition, SnoozeDefinition, SourceValue,
-    SuiteDefinition, TIME_RESET_NAME, TableDefinition, TestResultValue, TimeReset,
-    TriggerDefinition, VALIDATION_POLICY_NAME, VERSION_HOLD_NAME, ValidationEntry,
-    ValidationPolicy, VersionHold,
+    ClusterPolicy, EXPERIMENT_POLICY_NAME, ExperimentDefinition, ExperimentPolicy,
+    FLAG_FILE_PREFIX, FlagFileValue, FlagValue, FlowDefinition, GuardDefinition, HoldDefinition,
+    JOIN_TOKEN_PREFIX, JoinTokenValue, KeyDefinition, LabelDefinition, LearningDefinition,
+    LearningJob, Lineage, ListDefinition, MEMBERSHIP_AUDIT_PREFIX, MemberLocation, MemberValue,
+    MembershipAudit, MetricDefinition, MonitorDefinition, NODE_PREFIX, POLICY_NAME,
+    PendingRotation, ProfileValue, Quarantine, QueueDefinition, ROTATION_NAME, RolloutDefinition,
+    RolloutState, RolloutUndo, RuleSetDefinition, SNOOZE_LIST_PREFIX, SNOOZE_PREFIX, SegmentValue,
+    SettingValue, SilenceDefinition, SnoozeDefinition, SourceValue, SuiteDefinition,
+    TIME_RESET_NAME, TableDefinition, TestResultValue, TimeReset, TriggerDefinition,
+    VALIDATION_POLICY_NAME, VERSION_HOLD_NAME, ValidationEntry, ValidationPolicy, VersionHold,
 };
 use super::{Kind, NamePattern, PartsOf, Properties, Reference, validate_text};
 use crate::model::ModelObject;
@@ -75,8 +74,6 @@ kinds! {
     Setting = "setting": SettingValue {
         /// A rule without effect for one unit: `snooze-ID`.
         Snooze(NamePattern::Prefix(SNOOZE_PREFIX)): SnoozeDefinition,
-        /// An unpublished version of a rule set: `draft.NAME`.
-        Draft(NamePattern::Prefix(DRAFT_PREFIX)): DraftValue,
         /// What a flag file holds beside its flags: `flag-file.NAME`.
         FlagFile(NamePattern::Prefix(FLAG_FILE_PREFIX)): FlagFileValue,
         /// Limits and global holdouts of experiments: `experiments`.
@@ -148,7 +145,6 @@ text_parsers!(
     MembershipAudit,
     JoinTokenValue,
     SnoozeDefinition,
-    DraftValue,
     FlagFileValue,
     ExperimentPolicy,
     AutomationFreeze,

@@ -169,7 +169,6 @@ fn names_decide_between_the_rows_of_a_kind() {
         &[
             ("snooze-1", ObjectType::Snooze),
             ("snooze", ObjectType::Setting),
-            ("draft.fraud", ObjectType::Draft),
             ("flag-file.pay", ObjectType::FlagFile),
             ("flag-file.", ObjectType::Setting),
             ("standing-4", ObjectType::Setting),

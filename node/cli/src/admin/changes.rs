@@ -288,13 +288,18 @@ pub fn show_object(
     output: &Output,
 ) -> CommandResult {
     let Object { revision, body, .. } = read(client, kind, name)?;
+    show_value(kind, name, revision, &body, output);
+    Ok(EXIT_OK)
+}
+
+/// Shows the value of an object as JSON.
+pub fn show_value(kind: ObjectKind, name: &str, revision: u64, body: &Json, output: &Output) {
     if output.is_json() {
-        output.json(&ShownObject { kind, name, revision, body: &body });
+        output.json(&ShownObject { kind, name, revision, body });
     } else {
         output.print(output.styled(FAINT, &format!("{kind} {name}, revision {revision}")));
-        output.print(serde_json::to_string_pretty(&body).unwrap_or_default());
+        output.print(serde_json::to_string_pretty(body).unwrap_or_default());
     }
-    Ok(EXIT_OK)
 }
 
 /// Returns the kinds that the cluster can have. An older program rejects a request for a newer kind.

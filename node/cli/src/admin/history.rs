@@ -17,9 +17,7 @@ use verdict_api::{
     Operation, ROLLBACK, RevisionDifferences, RollbackRequest,
 };
 use verdict_config::ObjectKind;
-use verdict_config::definition::{
-    AUTOMATION_FREEZE_NAME, DRAFT_PREFIX, SESSION_PREFIX, is_cluster_author,
-};
+use verdict_config::definition::{AUTOMATION_FREEZE_NAME, SESSION_PREFIX, is_cluster_author};
 use verdict_consensus::lists::ROLLBACK_REASON;
 
 use super::changes::{self, WriteArgs};
@@ -433,7 +431,7 @@ fn choose_last_change(
     // The name of a list would ask for its older edition.
     let skipped = skipped_lists(found, last, only);
     let mut objects = Vec::new();
-    for entry in touched.filter(|entry| is_undoable(entry) && !is_skipped_copy(entry, only)) {
+    for entry in touched.filter(|entry| is_undoable(entry)) {
         let object = ObjectReference { kind: entry.kind, name: entry.name.clone() };
         let is_skipped = entry.kind == ObjectKind::List && skipped.contains(entry.name.as_str());
         if (only.is_empty() && !is_skipped) || only.contains(&object) {
@@ -460,22 +458,12 @@ fn is_skipped_fact(entry: &HistoryEntry, only: &[ObjectReference]) -> bool {
     entry.is_fact && !is_named(entry, only)
 }
 
-/// Returns whether a change concerns a rule set's working copy that is not named.
-fn is_skipped_copy(entry: &HistoryEntry, only: &[ObjectReference]) -> bool {
-    entry.kind == ObjectKind::Setting
-        && entry.name.starts_with(DRAFT_PREFIX)
-        && !is_named(entry, only)
-}
-
 fn is_named(entry: &HistoryEntry, only: &[ObjectReference]) -> bool {
     only.iter().any(|named| named.kind == entry.kind && named.name == entry.name)
 }
 
 fn is_candidate(entry: &HistoryEntry, only: &[ObjectReference]) -> bool {
-    !is_cluster_author(&entry.author)
-        && is_undoable(entry)
-        && !is_skipped_fact(entry, only)
-        && !is_skipped_copy(entry, only)
+    !is_cluster_author(&entry.author) && is_undoable(entry) && !is_skipped_fact(entry, only)
 }
 
 /// Returns the lists that have such changes in a revision or after it.
@@ -552,9 +540,8 @@ mod tests {
         let removed = [entry(8, "bob", "member", "standing-2"), entry(7, "alice", "flag", "a")];
         assert_eq!(choose_last_change(&removed, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
 
-        let copied = [entry(8, "bob", "setting", "draft.pay"), entry(7, "alice", "flag", "a")];
-        assert_eq!(choose_last_change(&copied, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
-        assert_eq!(choose_last_change(&copied, &[name("setting/draft.pay")]).ok().unwrap().0, 7);
+        let drafted = [entry(8, "bob", "draft", "rules.pay"), entry(7, "alice", "flag", "a")];
+        assert_eq!(choose_last_change(&drafted, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
 
         let mut revocation = json!(entry(8, "bob", "key", "shop"));
         revocation["op"] = json!("delete");

@@ -1,7 +1,6 @@
 //! The commands `verdict admin rules` and `verdict admin flow`.
-//!
-//! A draft is an unpublished version of a rule set, stored as the setting `draft.NAME`. It is
-//! replicated and has a history, but serves no requests until it is published.
+
+mod drafts;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,13 +11,11 @@ use serde_json::{Map, Value as Json};
 use verdict_api::Object;
 use verdict_compiler::{CatalogueObjects, check_catalogue};
 use verdict_config::catalogue::{plan_files, read_files, read_yaml};
-use verdict_config::definition::DRAFT_PREFIX;
 use verdict_config::{Fault, ObjectId, ObjectKind, ObjectName};
 use verdict_rules::RuleLimits;
 
 use super::changes::{self, WriteArgs};
 use crate::client::{Client, Sent};
-use crate::merge::{FolderSide, base_of};
 use crate::objects::overwrites;
 use crate::output::{BAD, GOOD, Output, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, catalogue_dir, completion, data};
@@ -54,16 +51,16 @@ struct Flow {
 /// Commands for rule sets.
 #[derive(Debug, Subcommand)]
 pub enum RulesCommand {
-    /// List the rule sets and working copies.
+    /// List the rule sets and their drafts.
     #[command(after_help = "Example: verdict admin rules list")]
     List,
-    /// Show a rule set or its working copy.
+    /// Show a rule set or its draft.
     #[command(after_help = "Example: verdict admin rules show merchant_risk --draft")]
     Show {
         /// Name of the rule set.
         #[arg(add = completion::object_names(ObjectKind::RuleSet))]
         name: String,
-        /// Show the working copy.
+        /// Show your draft, or else the newest one.
         #[arg(long)]
         draft: bool,
     },
@@ -73,7 +70,7 @@ pub enum RulesCommand {
         /// YAML file of the rule set.
         file: PathBuf,
     },
-    /// Store a file as a working copy.
+    /// Save a file as a draft, if it compiles and its tests pass. It replaces your last draft of the rule set.
     #[command(after_help = "Example: verdict admin rules draft rules/merchant_risk.yaml")]
     Draft {
         /// YAML file of the rule set.
@@ -81,21 +78,21 @@ pub enum RulesCommand {
         #[command(flatten)]
         write: WriteArgs,
     },
-    /// Run the tests of a rule file, a working copy or a published rule set, with the published lists,
+    /// Run the tests of a rule file, a draft or a published rule set, with the published lists,
     /// tables and flows.
     #[command(after_help = "Example: verdict admin rules test merchant_risk --draft")]
     Test {
         /// Name of the rule set, or a YAML file.
         #[arg(add = completion::object_names(ObjectKind::RuleSet))]
         name: String,
-        /// Test the working copy.
+        /// Test your draft, or else the newest one.
         #[arg(long)]
         draft: bool,
     },
-    /// Publish a working copy or a file in one change set, with the same revision on every node.
+    /// Publish a draft or a file in one change set. A draft is merged with later changes of its rule set.
     #[command(after_help = "Example: verdict admin rules publish merchant_risk --why \"case 12\"")]
     Publish {
-        /// Name of the rule set with a working copy, or a YAML file.
+        /// Name of the rule set with a draft, or a YAML file.
         #[arg(add = completion::object_names(ObjectKind::RuleSet))]
         name: String,
         #[command(flatten)]
@@ -116,10 +113,6 @@ pub enum FlowCommand {
         #[arg(add = completion::object_names(ObjectKind::Flow))]
         name: String,
     },
-}
-
-fn draft_name(name: &str) -> String {
-    format!("{DRAFT_PREFIX}{name}")
 }
 
 /// Runs a flow command.
@@ -159,7 +152,10 @@ pub fn run(command: &RulesCommand, client: &mut dyn Client, output: &Output) -> 
             changes::show_object(client, ObjectKind::RuleSet, name, output)
         }
         RulesCommand::Show { name, draft: true } => {
-            changes::show_object(client, ObjectKind::Setting, &draft_name(name), output)
+            let draft = drafts::find(client, name, output)?;
+            let revision = draft.view.revision;
+            changes::show_value(ObjectKind::RuleSet, name, revision, &draft.change.body, output);
+            Ok(EXIT_OK)
         }
         RulesCommand::Check { file } => {
             let (name, body) = read_rules(file)?;
@@ -169,11 +165,7 @@ pub fn run(command: &RulesCommand, client: &mut dyn Client, output: &Output) -> 
         }
         RulesCommand::Draft { file, write } => {
             let (name, body) = read_rules(file)?;
-            overwrites::warn_of_foreign_copy(client, &draft_name(&name), "replaces", output);
-
-            let why = format!("draft of rule set {name}");
-            let change = changes::put(ObjectKind::Setting, &draft_name(&name), None, body);
-            changes::propose(client, vec![change], write, &why, output)
+            drafts::save(client, &name, body, write, output)
         }
         RulesCommand::Test { name, draft } => test(client, name, *draft, output),
         RulesCommand::Publish { name, write } => publish(client, name, write, output),
@@ -187,71 +179,21 @@ fn publish(
     output: &Output,
 ) -> CommandResult {
     let path = Path::new(name);
-    let (name, mut body, copy_revision) = if path.is_file() {
-        let (name, body) = read_rules(path)?;
-        (name, body, None)
-    } else {
-        let draft = changes::read(client, ObjectKind::Setting, &draft_name(name))?;
-        overwrites::warn_of_foreign_copy(client, &draft.name, "publishes", output);
-        (name.to_owned(), draft.body, Some(draft.revision))
-    };
+    if !path.is_file() {
+        return drafts::publish(client, name, write, output);
+    }
 
+    let (name, body) = read_rules(path)?;
     let kind = ObjectKind::RuleSet;
-    let mut expected_revision = None;
     if let Ok(object) = ObjectName::new(kind, name.as_str())
         && let Ok(present) = changes::read(client, kind, &name)
     {
         let id = ObjectId { kind, name: object };
-        if let Some(revision) = copy_revision.filter(|revision| *revision < present.revision)
-            && let Some(merged) = merge_copy(client, &id, &body, revision, &present.body)
-        {
-            output.warn(format!("{id}: the merge keeps later changes: {}", merged.kept.join(", ")));
-            body = merged.value;
-            expected_revision = Some(present.revision);
-        }
         overwrites::warn_of_replaced(client, &id, &body, &present.body, output);
     }
 
-    let mut changes = vec![changes::put(kind, &name, expected_revision, body)];
-    if copy_revision.is_some() {
-        changes.push(changes::delete(ObjectKind::Setting, &draft_name(&name), copy_revision));
-    }
-    changes::propose(client, changes, write, &format!("publish rule set {name}"), output)
-}
-
-/// A working copy with the later changes of its rule set.
-struct MergedCopy {
-    value: Json,
-    /// The places of those changes.
-    kept: Vec<String>,
-}
-
-/// Adds what has changed since a working copy's revision, if possible. The working copy wins a
-/// conflict, because scripts rely on the command's success.
-fn merge_copy(
-    client: &mut dyn Client,
-    id: &ObjectId,
-    copy: &Json,
-    revision: u64,
-    present: &Json,
-) -> Option<MergedCopy> {
-    let earlier: Object =
-        client.object(id.kind, id.name.as_str(), Some(revision)).ok()?.read().ok()?;
-    let base = base_of(id, &earlier.body);
-    let merged = FolderSide { id, base: Some(&base), value: Some(copy) }.merge(Some(present));
-
-    let kept = merged.edits.iter().filter(|edit| !edit.is_conflict);
-    let kept: Vec<String> = kept.map(|edit| edit.label().to_owned()).collect();
-    let value = merged.value.filter(|_| !kept.is_empty())?;
-
-    // One side's rule can fail the other side's test, which is a conflict too.
-    let mut is_valid = |body: &Json| {
-        let change = changes::put(id.kind, id.name.as_str(), None, body.clone());
-        let write = WriteArgs { why: None, dry_run: true };
-        changes::send(client, vec![change], &write, "check").is_ok()
-    };
-    let is_conflict = !is_valid(&value) && is_valid(copy);
-    (!is_conflict).then_some(MergedCopy { value, kept })
+    let change = changes::put(kind, &name, None, body);
+    changes::propose(client, vec![change], write, &format!("publish rule set {name}"), output)
 }
 
 /// Reads the name and value of a rule set from a YAML file.
@@ -278,9 +220,10 @@ fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
         drafts: &'a [&'a str],
     }
     let published = changes::list(client, ObjectKind::RuleSet)?;
-    let settings = changes::list(client, ObjectKind::Setting)?;
-    let drafts = settings.iter().filter_map(|setting| setting.name.strip_prefix(DRAFT_PREFIX));
-    let drafts: Vec<&str> = drafts.collect();
+    let open = drafts::list(client)?;
+    let mut drafts: Vec<&str> = open.iter().map(|draft| draft.change.name.as_str()).collect();
+    drafts.sort_unstable();
+    drafts.dedup();
     if output.is_json() {
         output.json(&RuleSets { rule_sets: &published, drafts: &drafts });
         return Ok(EXIT_OK);
@@ -311,10 +254,7 @@ fn test(client: &mut dyn Client, name: &str, draft: bool, output: &Output) -> Co
     let path = Path::new(name);
     let tested = match (path.is_file(), draft) {
         (true, _) => Some(read_rules(path)?),
-        (false, true) => {
-            let draft = changes::read(client, ObjectKind::Setting, &draft_name(name))?;
-            Some((name.to_owned(), draft.body))
-        }
+        (false, true) => Some((name.to_owned(), drafts::find(client, name, output)?.change.body)),
         (false, false) => None,
     };
     let mut objects = fetch(client)?;
@@ -366,9 +306,7 @@ fn test(client: &mut dyn Client, name: &str, draft: bool, output: &Output) -> Co
 /// Fetches all objects that rules can refer to. Rules cannot refer to models.
 fn fetch(client: &mut dyn Client) -> Result<BTreeMap<ObjectId, Json>, Failure> {
     let mut objects = BTreeMap::new();
-    let kinds = changes::kinds_of_cluster(client)?
-        .into_iter()
-        .filter(|kind| catalogue_dir::has_files(*kind));
+    let kinds = ObjectKind::ALL.into_iter().filter(|kind| catalogue_dir::has_files(*kind));
     for kind in kinds.filter(|kind| *kind != ObjectKind::Model) {
         for object in changes::list(client, kind)? {
             let name = ObjectName::new(kind, object.name.as_str()).map_err(|fault| vec![fault])?;

@@ -116,6 +116,10 @@ impl Client for Drafting<'_> {
         Ok(Response { json, ..saved.untyped() })
     }
 
+    fn is_drafting(&self) -> bool {
+        true
+    }
+
     fn upload_model(
         &mut self,
         files: Vec<(String, PathBuf)>,

@@ -4,7 +4,6 @@ use serde_json::{Value as Json, json};
 use verdict_api::{ChangeResponse, GET_SESSION, Role};
 use verdict_config::ObjectKind;
 use verdict_config::catalogue::{EXPORT_FILE, FOLDER_FILE, read_files};
-use verdict_config::definition::DRAFT_PREFIX;
 use verdict_consensus::{Change, Op};
 
 use super::bases::{Identity, hash_path};
@@ -209,9 +208,7 @@ pub(super) fn report_no_changes(
             .print("The folder has nothing new. `verdict export` gives it the cluster's changes.");
     }
 
-    // A working copy serves no request, so it is no drift.
-    let working_copies = format!("{}/{DRAFT_PREFIX}", ObjectKind::Setting);
-    let has_drift = plan.later.iter().any(|change| !change.object.starts_with(&working_copies));
+    let has_drift = !plan.later.is_empty();
     Ok(if arguments.exit_code && has_drift { EXIT_FAULTS } else { EXIT_OK })
 }
 

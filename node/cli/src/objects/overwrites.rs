@@ -4,12 +4,12 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
-use verdict_api::{ChangeResponse, GET_SESSION, Operation};
+use verdict_api::ChangeResponse;
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 
 use super::authors::{LaterChange, walk_history};
 use super::reversals;
-use crate::client::{Client, call_route};
+use crate::client::Client;
 use crate::output::Output;
 
 /// Names each change that the publication of a value replaces.
@@ -24,25 +24,6 @@ pub fn warn_of_replaced(
     for change in reversals::find_replaced(&history, id, value, present) {
         output.warn(change.describe_as("publishing replaces"));
     }
-}
-
-/// Names the author of a working copy, unless that is the caller.
-pub fn warn_of_foreign_copy(client: &mut dyn Client, name: &str, verb: &str, output: &Output) {
-    let kind = ObjectKind::Setting;
-    let Ok(name) = ObjectName::new(kind, name) else { return };
-    let id = ObjectId { kind, name };
-
-    let session = call_route(client, GET_SESSION.call(&())).and_then(|reply| reply.read());
-    let caller = session.ok().map(|session| session.name);
-
-    let history = RefCell::new(client);
-    walk_history(&history, &id, false, &mut |entry| {
-        if entry.op != Operation::Delete && caller.as_ref() != Some(&entry.author) {
-            let author = LaterChange::new(&id, entry, Vec::new(), true).describe_author();
-            output.warn(format!("{id}: the command {verb} a working copy {author}"));
-        }
-        false
-    });
 }
 
 /// Names, for each object of a rollback, the last undone change of each author.

@@ -128,7 +128,7 @@ impl Operator {
 }
 
 #[test]
-fn a_working_copy_outlasts_a_rollback_and_undoes_nothing_in_silence() {
+fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
     let operator = Operator::new(1);
     let bob = operator.enrol_operator("bob", &["--role", "editor"]);
     let write = |ids: &[&str]| {
@@ -151,15 +151,31 @@ fn a_working_copy_outlasts_a_rollback_and_undoes_nothing_in_silence() {
     write(&["first", "bad", "mine"]);
     operator.run_with(&bob, &["rules", "draft", "extra.yaml"]).json();
 
-    expect(&["rules", "draft", "extra.yaml", "--dry-run"], "replaces a working copy by bob");
+    assert_eq!(operator.run(&["rules", "list"])["drafts"], json!(["extra"]));
+    assert_eq!(operator.run(&["drafts", "list"])["drafts"][0]["draft"]["authors"], json!(["bob"]));
+
     expect(&["rollback", "--to", &good], "undoes a change by bob");
-    expect(&["rules", "publish", "extra"], "publishes a working copy by bob");
+    expect(&["rules", "publish", "extra", "--why", "case 7"], "by bob");
+    assert_eq!(operator.run(&["drafts", "list"])["drafts"][0]["draft"]["why"], "case 7");
 
     let shown = operator.run(&["rules", "show", "extra"]);
     let rules = shown["body"]["rules"].as_array().unwrap();
     let ids: Vec<&str> = rules.iter().filter_map(|rule| rule["id"].as_str()).collect();
     assert_eq!(ids, ["first", "mine"]);
 
+    // Each person has a draft, and a conflict between the two publishes nothing.
+    let file = operator.path("extra.yaml");
+    let text = std::fs::read_to_string(&file).unwrap();
+    for (key, condition) in [(&bob, "1 > 2"), (&operator.key, "1 > 3")] {
+        std::fs::write(&file, text.replace("false", condition)).unwrap();
+        operator.run_with(key, &["rules", "draft", "extra.yaml"]).json();
+    }
+    operator.run(&["rules", "publish", "extra"]);
+    assert_eq!(operator.run_with(&bob, &["rules", "publish", "extra"]).code, Some(3));
+    let kept = operator.run(&["rules", "show", "extra", "--draft"]);
+    assert_eq!(kept["body"]["rules"][0]["when"], "1 > 2");
+
+    std::fs::write(&file, text).unwrap();
     expect(&publish_file, "publishing replaces a change by operator");
 }
 
@@ -173,10 +189,10 @@ fn publications_activations_and_rollbacks_are_in_every_nodes_log() {
     let text = std::fs::read_to_string(&rules).expect("the demo's rules");
     assert!(text.contains("points: 300"));
     std::fs::write(operator.path("risk.yaml"), text.replace("points: 300", "points: 310")).unwrap();
-    operator.run(&["rules", "draft", "risk.yaml"]);
+    operator.run(&["rules", "draft", "risk.yaml", "--why", "case 12"]);
     let tests = operator.run(&["rules", "test", "merchant_risk", "--draft"]);
     assert_eq!((&tests["failed"], tests["run"].as_u64() > Some(10)), (&json!(0), true), "{tests}");
-    let published = operator.run(&["rules", "publish", "merchant_risk", "--why", "case 12"]);
+    let published = operator.run(&["rules", "publish", "merchant_risk"]);
     assert_eq!(published["revision"], first + 2, "{published}");
 
     // Activate a model under another alias.
@@ -191,7 +207,8 @@ fn publications_activations_and_rollbacks_are_in_every_nodes_log() {
     let back = operator.run(&["rollback", "--to", &first.to_string(), "--why", "false positives"]);
     assert_eq!(back["revision"], first + 4);
     let same = operator.run(&["diff", &first.to_string()]);
-    assert_eq!(same["differences"], json!([]));
+    let differing = same["differences"].as_array().unwrap();
+    assert!(differing.iter().all(|object| object["kind"] == "draft"), "{same}");
 
     // Add an operator, and revoke the key later.
     let bob = operator.enrol_operator("bob", &["--role", "editor"]);
