@@ -8,14 +8,13 @@
 //! and fills in slices and times. The log holds the result, so the state machine has no code for
 //! experiments. The leader checks each step on the exact catalogue, and trusts no plan.
 
-mod inline;
+pub(crate) mod inline;
 mod plan;
 mod restore;
 mod rights;
 mod rules;
 mod ship;
 mod start;
-mod version_gate;
 
 use std::sync::Arc;
 
@@ -28,7 +27,7 @@ use crate::command::ChangeSet;
 
 pub use plan::{Intent, PlanTime, StateChange};
 pub(crate) use restore::restored_value;
-pub(crate) use rights::{find_release, is_conversion, sets_variants};
+pub(crate) use rights::{find_release, sets_variants};
 pub(crate) use rules::check_rules;
 
 /// The objects that a change set replaced.
@@ -85,7 +84,7 @@ fn read_policy(catalogue: &Catalogue) -> ExperimentPolicy {
 }
 
 /// Returns the flags that name an experiment by its key.
-fn flags_of<'a>(
+pub(crate) fn flags_of<'a>(
     catalogue: &'a Catalogue,
     key: &str,
 ) -> impl Iterator<Item = &'a ObjectId> + use<'a> {
@@ -96,7 +95,7 @@ fn flags_of<'a>(
 
 /// Parses a flag if it can have an experiment, and returns `null` otherwise. Most changes put flags
 /// without one, and they skip the parser.
-fn read_flag(text: &[u8]) -> Json {
+pub(crate) fn read_flag(text: &[u8]) -> Json {
     let text = std::str::from_utf8(text).unwrap_or_default();
     // JSON can write each letter of a key as an escape.
     let can_have_one = text.contains("\"experiment\"") || text.contains("\\u");

@@ -29,7 +29,6 @@ pub mod experiments;
 mod fault_paths;
 pub mod guards;
 mod json;
-mod kind_version;
 pub mod learning;
 pub mod lists;
 mod log;

@@ -11,6 +11,7 @@
 
 mod entries;
 mod folder;
+mod objects;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ use verdict_config::ObjectKind;
 
 pub(crate) use entries::EntryRules;
 pub use folder::migrate_state_folder;
+pub(crate) use objects::migrate_restored;
 
 use crate::apply::{LogPosition, apply_unchecked, replace_objects};
 use crate::catalogue::{Catalogue, FormerFields};
@@ -109,7 +111,7 @@ fn begin(catalogue: &mut Catalogue, version: u16) -> Vec<Change> {
 }
 
 fn changes_for_14(catalogue: &Catalogue) -> Vec<Change> {
-    let mut changes = Vec::new();
+    let mut changes = objects::changes(catalogue);
     if catalogue.find(ObjectKind::Member, VERSION_HOLD_NAME).is_some() {
         changes.push(Change::delete(ObjectKind::Member, VERSION_HOLD_NAME));
     }

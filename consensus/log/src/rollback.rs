@@ -10,6 +10,7 @@ use crate::command::{CHANGES_MAX, Change, ChangeSet, Op, Restores};
 use crate::error::ChangeRejected;
 use crate::experiments::restored_value;
 use crate::lists::{ListNote, restore_list};
+use crate::migrations::migrate_restored;
 
 /// Plans the change set that restores the given objects, or all of them, to their state at
 /// `to_revision`.
@@ -103,6 +104,7 @@ pub fn plan_rollback_with_notes(
             blob: None,
         });
     }
+    migrate_restored(catalogue, &mut changes);
     if let Some(id) = irreversible.filter(|_| changes.is_empty()) {
         let message = format!(
             "{id} differs only in what no rollback undoes (a stop, the archive, an open slice): \

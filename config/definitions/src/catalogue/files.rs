@@ -1,6 +1,5 @@
 //! Reader and writer of the catalogue as a folder of files.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
@@ -9,7 +8,7 @@ use serde_json::Value as Json;
 
 use super::flag_files as flags;
 use super::{csv_text, ignored_files, yaml_text};
-use crate::definition::{ExperimentDefinition, RolloutDefinition, SourceValue};
+use crate::definition::SourceValue;
 use crate::encoding::decode_utf8;
 use crate::fault::BoundedFaults;
 use crate::flags::parse_strict;
@@ -389,7 +388,7 @@ pub fn write_files(
         if let Some((file, text)) = ownership_path(id).zip(ownership_text(body)) {
             files.insert(file, text);
         }
-        match file_text(id, &current_form(id, body)) {
+        match file_text(id, body) {
             Ok(Some(text)) => {
                 files.insert(file, text);
             }
@@ -399,17 +398,6 @@ pub fn write_files(
         }
     }
     if faults.is_empty() { Ok(files) } else { Err(faults) }
-}
-
-/// Returns a stored value in the form that a file can hold.
-pub(super) fn current_form<'a>(id: &ObjectId, body: &'a Json) -> Cow<'a, Json> {
-    if id.kind == ObjectKind::Experiment {
-        Cow::Owned(ExperimentDefinition::from_stored(id.name.as_str(), body).0.to_json())
-    } else if id.kind == ObjectKind::Rollout {
-        RolloutDefinition::current_form(id.name.as_str(), body)
-    } else {
-        Cow::Borrowed(body)
-    }
 }
 
 fn ownership_text(body: &Json) -> Option<Vec<u8>> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 
-use super::files::{CatalogueText, current_form, file_path, ownership_path, write_files};
+use super::files::{CatalogueText, file_path, ownership_path, write_files};
 use crate::definition::DEFAULT_MODEL_VERSION;
 use crate::kinds::{FileFormat, ObjectValue, Ownership};
 use crate::{Faults, ObjectId, ObjectKind, ObjectName};
@@ -58,7 +58,6 @@ pub fn plan_files(
         };
         let (value, ownership) = (written(file_path(id)), written(ownership_path(id)));
         let present = folder.objects.get(id);
-        let body = &*current_form(id, body);
         if present.is_some_and(|present| are_equivalent(id, &present.body, body)) {
             continue;
         }

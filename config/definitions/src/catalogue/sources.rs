@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use serde_json::Value as Json;
 
-use super::files::{current_form, file_text};
+use super::files::file_text;
 use super::plan::are_equivalent;
 use super::yaml_text::{self, Positions};
 use crate::ObjectId;
@@ -18,14 +18,13 @@ const SCALARS_MAX: usize = 16;
 /// Returns the text of an object's own file as the program writes it, without comments.
 #[must_use]
 pub fn plain_text(id: &ObjectId, body: &Json) -> Option<String> {
-    String::from_utf8(file_text(id, &current_form(id, body)).ok()??).ok()
+    String::from_utf8(file_text(id, body).ok()??).ok()
 }
 
 /// Returns a YAML text with the meaning of `body`, from texts that are sorted newest first.
 #[must_use]
 pub fn fit_text(id: &ObjectId, body: &Json, texts: &[String]) -> Option<String> {
-    let wanted = current_form(id, body);
-    let fits = |text: &String| read(text).is_some_and(|found| are_equivalent(id, &found, &wanted));
+    let fits = |text: &String| read(text).is_some_and(|found| are_equivalent(id, &found, body));
     if let Some(text) = texts.iter().find(|text| fits(text)) {
         return Some(text.clone());
     }

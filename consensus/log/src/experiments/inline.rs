@@ -13,13 +13,11 @@ use super::{find, find_experiment, flags_of, read_flag, state_fault, under_chang
 use crate::catalogue::Catalogue;
 
 /// Inline experiments by their keys, each with its flag.
-type InlineRules = BTreeMap<String, Vec<(ObjectName, ExperimentRule)>>;
+pub(crate) type InlineRules = BTreeMap<String, Vec<(ObjectName, ExperimentRule)>>;
 
 /// The relation of a stored flag to the inline experiment of a put.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stored {
-    /// The flag has the same inline experiment.
-    Same,
     /// The flag names the key.
     Named,
     /// The flag is new, or has another experiment or none.
@@ -40,7 +38,8 @@ pub(super) fn convert_all(planner: &mut Planner<'_>) {
         let Some(rule) = rule else { continue };
         let before = find(planner.base, ObjectKind::Flag, &change.name);
         let stored = match before.map(|object| read_flag(&object.body)) {
-            Some(before) if inline_experiment(&before).as_ref() == Some(&rule) => Stored::Same,
+            // The migration has left it inline. The put can be a kill switch, so it must pass.
+            Some(before) if inline_experiment(&before).as_ref() == Some(&rule) => continue,
             Some(before) if before["experiment"] == rule.key => Stored::Named,
             _ => Stored::Other,
         };
@@ -53,14 +52,12 @@ pub(super) fn convert_all(planner: &mut Planner<'_>) {
                 flag["experiment"] = rule.key.into();
                 planner.put(ObjectKind::Flag, &change.name, &flag);
             }
-            // The put can be a kill switch. What an older program accepted must not block it.
-            Err(_) if stored == Stored::Same => {}
             Err(fault) => planner.faults.push(under_change(position, fault.under("experiment"))),
         }
     }
 }
 
-fn collect_rules(catalogue: &Catalogue) -> InlineRules {
+pub(crate) fn collect_rules(catalogue: &Catalogue) -> InlineRules {
     let mut rules = InlineRules::new();
     for flag in catalogue.of_kind(ObjectKind::Flag) {
         if let Some(rule) = inline_experiment(&read_flag(&flag.body)) {
@@ -71,7 +68,7 @@ fn collect_rules(catalogue: &Catalogue) -> InlineRules {
 }
 
 /// Checks that the key can name an object, and that all inline experiments of the key agree.
-fn check_key(rule: &ExperimentRule, rules: &InlineRules) -> Result<(), Fault> {
+pub(crate) fn check_key(rule: &ExperimentRule, rules: &InlineRules) -> Result<(), Fault> {
     let key = &rule.key;
     if !is_plain_name(key) {
         let message = format!(
@@ -111,7 +108,6 @@ fn plan_object(
     let present = find_experiment(&planner.next, key);
     let fits = |present: &ExperimentDefinition| match stored {
         Stored::Named => present.agrees_with(rule),
-        Stored::Same => assigns_like(present, rule),
         Stored::Other => assigns_like(present, rule) && present.state == ExperimentState::Running,
     };
     if present.as_ref().is_some_and(fits) {
@@ -123,7 +119,6 @@ fn plan_object(
     let now = planner.time(key, "started_at");
     let start = |replaced, at| {
         let run = convert(rule, replaced, at);
-        // The conversion of a stored inline experiment changes nothing but its form.
         let own_homes = stored == Stored::Other && planner.is_regional(&run);
         Ok(Some(ExperimentDefinition { own_homes, ..run }))
     };
@@ -131,7 +126,7 @@ fn plan_object(
         Some(present) if !present.arms.is_empty() => present,
         unused => return start(unused, now),
     };
-    if !present.state.is_active() || stored == Stored::Same {
+    if !present.state.is_active() {
         return refuse(&format!("exists in the state {}", present.state));
     }
     if let Some(flag) = flags_of(&planner.next, key).next() {
@@ -150,7 +145,7 @@ fn plan_object(
 }
 
 /// Returns the object of an inline experiment, with the notes of the object that it replaces.
-pub(super) fn convert(
+pub(crate) fn convert(
     rule: &ExperimentRule,
     replaced: Option<ExperimentDefinition>,
     started_at: TimestampMs,
@@ -162,7 +157,7 @@ pub(super) fn convert(
 }
 
 /// Returns whether an experiment gives each unit the arm that an inline one gives it.
-pub(super) fn assigns_like(experiment: &ExperimentDefinition, rule: &ExperimentRule) -> bool {
+pub(crate) fn assigns_like(experiment: &ExperimentDefinition, rule: &ExperimentRule) -> bool {
     let weights: Vec<u32> = rule.arms.iter().map(|arm| arm.weight).collect();
     experiment.agrees_with(rule)
         && has_inline_eligibility(experiment)

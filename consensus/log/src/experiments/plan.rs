@@ -12,10 +12,9 @@ use verdict_config::{Code, Fault, Faults, ObjectKind, TimestampMs};
 use super::rules::check_successor;
 use super::{
     find, find_experiment, inline, read_flag, read_policy, ship, state_fault, under_change,
-    version_gate,
 };
 use crate::catalogue::{Catalogue, Object, reference_index};
-use crate::command::{Change, ChangeSet, EXPERIMENTS_SINCE, REGIONS_SINCE};
+use crate::command::{Change, ChangeSet};
 use crate::error::ChangeRejected;
 use crate::learning::{self, LearningChange};
 use crate::lists;
@@ -72,7 +71,6 @@ impl Intent {
             change.kind == ObjectKind::Experiment
                 || (change.kind == ObjectKind::Rollout && text.is_empty())
                 || (change.kind == ObjectKind::Flag && !read_flag(text)["experiment"].is_null())
-                || version_gate::check(catalogue, change.kind, text).is_some()
                 || learning::versions::needs_number(change)
                 || lists::needs_plan(catalogue, set, change)
         })
@@ -144,19 +142,14 @@ impl Intent {
         lists::keep_facts(base, latest, &mut set);
         set.changes.extend(plan_deletions(base, &set.changes));
         let mut planner = Planner { base, next: base.clone(), set, time, faults: Faults::new() };
-        for (position, change) in planner.set.changes.iter().enumerate() {
-            let text = change.body.as_deref().unwrap_or_default();
-            let gated = version_gate::check(base, change.kind, text);
-            planner.faults.extend(gated.map(|fault| under_change(position, fault)));
+        for change in &planner.set.changes {
             apply_unchecked(&mut planner.next, change);
         }
-        if base.version() >= EXPERIMENTS_SINCE {
-            for position in 0..planner.set.changes.len() {
-                let faults = planner.complete_put(position, everyone).err().into_iter().flatten();
-                planner.faults.extend(faults.map(|fault| under_change(position, fault)));
-            }
-            inline::convert_all(&mut planner);
+        for position in 0..planner.set.changes.len() {
+            let faults = planner.complete_put(position, everyone).err().into_iter().flatten();
+            planner.faults.extend(faults.map(|fault| under_change(position, fault)));
         }
+        inline::convert_all(&mut planner);
         if planner.faults.is_empty() { Ok(planner.set) } else { Err(planner.faults) }
     }
 }
@@ -217,8 +210,7 @@ impl Planner<'_> {
 
     /// Returns whether a run that starts now gets homes of its own.
     pub fn is_regional(&self, experiment: &ExperimentDefinition) -> bool {
-        self.base.version() >= REGIONS_SINCE
-            && !regions_of_experiment(&self.next, experiment).is_empty()
+        !regions_of_experiment(&self.next, experiment).is_empty()
     }
 
     /// Returns the position of an object in the change set.

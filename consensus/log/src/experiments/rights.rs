@@ -4,7 +4,6 @@ use serde_json::Value as Json;
 use verdict_config::definition::{ExperimentDefinition, ExperimentState, inline_experiment};
 use verdict_config::{FromText, ObjectKind};
 
-use super::inline::{assigns_like, convert};
 use super::{find, find_experiment, read_flag};
 use crate::catalogue::Catalogue;
 use crate::command::{Change, ChangeSet, Op};
@@ -20,11 +19,11 @@ pub fn find_release(set: &ChangeSet, catalogue: &Catalogue) -> Option<String> {
                 let versions = [find_experiment(catalogue, name), parse(change)];
                 let is_draft =
                     versions.iter().flatten().all(|it| it.state == ExperimentState::Draft);
-                (!is_draft && !is_conversion(change, set, catalogue)).then(|| {
+                (!is_draft).then(|| {
                     format!("To start experiment/{name}, or to change it after its start,")
                 })
             }
-            ObjectKind::Flag => changes_experiment(change, set, catalogue)
+            ObjectKind::Flag => changes_experiment(change, catalogue)
                 .then(|| format!("To add, change or remove the experiment of flag/{name}")),
             _ => None,
         }
@@ -42,7 +41,7 @@ fn read_versions(change: &Change, catalogue: &Catalogue) -> [Json; 2] {
 }
 
 /// Returns whether a flag gains or loses an experiment that can assign units.
-fn changes_experiment(change: &Change, set: &ChangeSet, catalogue: &Catalogue) -> bool {
+fn changes_experiment(change: &Change, catalogue: &Catalogue) -> bool {
     let [before, after] = read_versions(change, catalogue);
     match (inline_experiment(&before), inline_experiment(&after)) {
         (None, None) => {
@@ -50,31 +49,8 @@ fn changes_experiment(change: &Change, set: &ChangeSet, catalogue: &Catalogue) -
             let mut named = keys.iter().flatten().filter_map(|key| find_experiment(catalogue, key));
             keys[0] != keys[1] && named.any(|experiment| experiment.state.is_active())
         }
-        (Some(rule), None) if after["experiment"] == rule.key => {
-            let mut changes = set.changes.iter();
-            let put = changes.find(|it| it.kind == ObjectKind::Experiment && it.name == rule.key);
-            let object = put.map_or_else(|| find_experiment(catalogue, &rule.key), parse);
-            !object.is_some_and(|object| assigns_like(&object, &rule))
-        }
         (before, after) => before != after,
     }
-}
-
-/// Returns whether a change only makes the object of a stored inline experiment. It then needs no
-/// more permission than the put of the flag.
-pub fn is_conversion(change: &Change, set: &ChangeSet, catalogue: &Catalogue) -> bool {
-    let put = (change.kind == ObjectKind::Experiment).then(|| parse(change)).flatten();
-    let Some((started_at, put)) = put.and_then(|put| Some((put.started_at?, put))) else {
-        return false;
-    };
-    let stored = find_experiment(catalogue, &change.name);
-    let mut flags = set.changes.iter().filter(|flag| flag.kind == ObjectKind::Flag);
-    stored.as_ref().is_none_or(|stored| stored.arms.is_empty())
-        && flags.any(|flag| {
-            let [before, after] = read_versions(flag, catalogue);
-            let rule = inline_experiment(&before).filter(|_| after["experiment"] == change.name);
-            rule.is_some_and(|rule| put == convert(&rule, stored.clone(), started_at))
-        })
 }
 
 /// Returns whether the arms of an experiment set variants. Flags belong to no flow.

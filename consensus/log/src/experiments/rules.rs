@@ -2,17 +2,14 @@
 
 use serde_json::Value as Json;
 use verdict_config::definition::{
-    ArmDefinition, ExperimentDefinition, ExperimentState, inline_experiment,
+    ArmDefinition, ExperimentDefinition, ExperimentState, RolloutDefinition, inline_experiment,
 };
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind, TimestampMs};
 
 use super::restore::is_final;
 use super::start::StartCheck;
-use super::{
-    Replaced, flags_of, inline, read_experiment, read_flag, state_fault, under_change, version_gate,
-};
+use super::{Replaced, flags_of, inline, read_experiment, read_flag, state_fault, under_change};
 use crate::catalogue::{Catalogue, Object};
-use crate::command::EXPERIMENTS_SINCE;
 
 /// The most that the clock of the planning node may be ahead of the leader's, in milliseconds.
 const CLOCK_AHEAD_MS_MAX: i64 = 120_000;
@@ -25,9 +22,7 @@ pub fn check_rules(next: &Catalogue, replaced: Replaced<'_>) -> Faults {
     let mut starts = None;
     for (position, (id, before)) in replaced.iter().enumerate() {
         let after = next.get(id).map(|object| &**object);
-        let mut found = Faults::from_iter(
-            after.and_then(|after| version_gate::check(next, id.kind, &after.body)),
-        );
+        let mut found = Faults::new();
         match (id.kind, after) {
             (ObjectKind::Experiment, Some(after)) => {
                 let (before, Ok(after)) = (before.map(read_experiment), after.parse()) else {
@@ -48,6 +43,12 @@ pub fn check_rules(next: &Catalogue, replaced: Replaced<'_>) -> Faults {
                     let starts = starts.get_or_insert_with(|| StartCheck::new(next, replaced));
                     found.extend(starts.check_attached(&key));
                 }
+            }
+            (ObjectKind::Rollout, Some(after))
+                if !replaced.is_rollback
+                    && before.is_none_or(|before| before.hash != after.hash) =>
+            {
+                found.extend(check_challenger(next, after));
             }
             (ObjectKind::Metric | ObjectKind::Label, Some(after))
                 if before.is_some_and(|before| !means_the_same(before, after)) =>
@@ -246,10 +247,26 @@ fn check_flag(next: &Catalogue, before: Option<&Object>, after: &Object) -> Opti
         let is_indexed = flags_of(next, key).any(|id| *id == after.id);
         return (!is_indexed).then(|| Fault::new(Code::DuplicateName, "", message));
     }
-    let rule = inline_experiment(&flag).filter(|_| next.version() >= EXPERIMENTS_SINCE)?;
+    let rule = inline_experiment(&flag)?;
     let stored = before.and_then(|before| inline_experiment(&read_flag(&before.body)));
     let message = "the node did not convert the inline experiment: send the change again";
     (stored != Some(rule)).then(|| state_fault("experiment", message))
+}
+
+/// Refuses a challenger with a new inline experiment. It would run without an object, and so
+/// without results, and the promotion would fail.
+fn check_challenger(next: &Catalogue, rollout: &Object) -> Option<Fault> {
+    let rollout: RolloutDefinition = rollout.parse().ok()?;
+    let position = rollout.changes.iter().position(|change| {
+        let flag = next.find(change.kind, &change.name).filter(|_| change.kind == ObjectKind::Flag);
+        let stored = flag.and_then(|flag| inline_experiment(&read_flag(&flag.body)));
+        let wanted = inline_experiment(&change.body).filter(|_| change.kind == ObjectKind::Flag);
+        wanted.is_some() && wanted != stored
+    })?;
+
+    let message =
+        "a rollout starts no experiment: apply the experiment first, and name its key here";
+    Some(state_fault(&format!("changes[{position}].body.experiment"), message))
 }
 
 /// Returns the experiment that a flag names from this change on.

@@ -3,13 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
-use verdict_config::definition::{
-    ExperimentDefinition, ExperimentPolicy, ExperimentState, inline_experiment,
-};
+use verdict_config::definition::{ExperimentDefinition, ExperimentPolicy, ExperimentState};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 
-use super::inline::assigns_like;
-use super::{Replaced, flags_of, read_experiment, read_flag, read_policy};
+use super::{Replaced, flags_of, read_experiment, read_policy};
 use crate::catalogue::Catalogue;
 
 /// The catalogue after a change set, read once for all experiments in it.
@@ -46,7 +43,7 @@ impl<'a> StartCheck<'a> {
         if after.state.is_active() && !has_same_reach {
             faults.extend(self.check_collisions(after));
         }
-        if self.replaced.is_rollback || self.ran_inline(after) {
+        if self.replaced.is_rollback {
             return faults;
         }
         let was_draft = before.is_some_and(|it| it.started_at.is_none() && !it.arms.is_empty());
@@ -67,9 +64,6 @@ impl<'a> StartCheck<'a> {
     /// reaches the flows of this flag.
     pub fn check_attached(&self, key: &str) -> Option<Fault> {
         let experiment = self.active.iter().find(|active| active.experiment == key)?;
-        if self.ran_inline(experiment) {
-            return None;
-        }
         let fault = self.check_collisions(experiment).or_else(|| self.check_running(experiment))?;
         Some(Fault::new(fault.code, "experiment", fault.message))
     }
@@ -78,14 +72,6 @@ impl<'a> StartCheck<'a> {
         let mut others =
             self.active.iter().filter(|other| other.experiment != experiment.experiment);
         others.find_map(|other| self.find_collision(experiment, other))
-    }
-
-    /// Returns whether the experiment ran as an inline one until this change set.
-    fn ran_inline(&self, experiment: &ExperimentDefinition) -> bool {
-        let key = &experiment.experiment;
-        let flags = flags_of(self.next, key).filter_map(|id| self.replaced.former(self.next, id));
-        let mut rules = flags.filter_map(|flag| inline_experiment(&read_flag(&flag.body)));
-        rules.any(|rule| rule.key == *key && assigns_like(experiment, &rule))
     }
 
     fn check_sizes(

@@ -16,7 +16,7 @@ use verdict_config::{FromText, ObjectKind, ObjectType};
 
 use crate::catalogue::Catalogue;
 use crate::command::{Change, ChangeSet};
-use crate::experiments::{is_conversion, sets_variants};
+use crate::experiments::sets_variants;
 use crate::rollouts;
 
 /// The limits of a key.
@@ -64,9 +64,7 @@ impl Scope<'_> {
         }
         let is_repeat = catalogue.is_repeat(set);
         for change in &set.changes {
-            if change.kind == ObjectKind::Experiment
-                && (is_repeat || is_conversion(change, set, catalogue))
-            {
+            if change.kind == ObjectKind::Experiment && is_repeat {
                 continue;
             }
             let source = Some(change).filter(|change| change.kind == ObjectKind::Source);

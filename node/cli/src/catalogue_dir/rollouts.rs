@@ -17,7 +17,7 @@ pub fn exported_value(
     if id.kind != ObjectKind::Rollout {
         return value.clone();
     }
-    let mut value = RolloutDefinition::current_form(id.name.as_str(), value).into_owned();
+    let mut value = value.clone();
     let state = stored(&ObjectId { kind: ObjectKind::RolloutState, name: id.name.clone() });
     if let Some((state, definition)) = state.zip(RolloutDefinition::deserialize(&value).ok())
         && state["definition_hash"] == definition.hash()

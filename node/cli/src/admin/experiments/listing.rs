@@ -22,7 +22,7 @@ pub(super) fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
         return Ok(EXIT_OK);
     }
     let rows = objects.iter().map(|object| {
-        let experiment = read(object, output);
+        let experiment = read(object);
         vec![
             object.name.clone(),
             describe_state(&experiment, output),
@@ -43,7 +43,7 @@ pub(super) fn show(key: &str, client: &mut dyn Client, output: &Output) -> Comma
         return changes::show_object(client, ObjectKind::Experiment, key, output);
     }
     let object = changes::read(client, ObjectKind::Experiment, key)?;
-    let experiment = read(&object, output);
+    let experiment = read(&object);
     let state = describe_state(&experiment, output);
     output.print(format!("Experiment {key}: {state}, revision {}", object.revision));
     for (name, value) in facts(&experiment).into_iter().filter(|(_, value)| !value.is_empty()) {
@@ -62,15 +62,8 @@ pub(super) fn show(key: &str, client: &mut dyn Client, output: &Output) -> Comma
     Ok(EXIT_OK)
 }
 
-fn read(object: &Object, output: &Output) -> ExperimentDefinition {
-    let (experiment, fault) = ExperimentDefinition::from_stored(&object.name, &object.body);
-    if let Some(fault) = fault {
-        let name = &object.name;
-        output.warn(format!(
-            "another program version wrote {name}; here it is an empty draft: {fault}"
-        ));
-    }
-    experiment
+fn read(object: &Object) -> ExperimentDefinition {
+    ExperimentDefinition::from_stored(&object.name, &object.body).0
 }
 
 fn facts(experiment: &ExperimentDefinition) -> Vec<(&'static str, String)> {

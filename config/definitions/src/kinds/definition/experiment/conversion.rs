@@ -47,8 +47,8 @@ impl ExperimentDefinition {
         }
     }
 
-    /// Reads a stored value. Older programs accepted any JSON. Such a value becomes a draft without
-    /// arms whose description has the old text, and comes with its first fault.
+    /// Reads a stored value. The history can have any JSON of an older program. Such a value becomes a
+    /// draft without arms whose description has the old text, and comes with its first fault.
     #[must_use]
     pub fn from_stored(name: &str, json: &Json) -> (Self, Option<Fault>) {
         let fault = match Self::parse(name, json) {

@@ -1,8 +1,5 @@
-//! The meaning of a rollout's value: its defaults, its hash, and values of older programs.
+//! The meaning of a rollout's value: its defaults and its hash.
 
-use std::borrow::Cow;
-
-use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
 
 use super::plan::{
@@ -10,7 +7,7 @@ use super::plan::{
 };
 use super::{Harm, Measure, RolloutDefinition, RolloutGuardrail, RolloutState, RolloutStep};
 use crate::flags::Percent;
-use crate::kinds::{Kind, Ownership};
+use crate::kinds::Ownership;
 use crate::time::DurationMs;
 use crate::{ObjectKind, TimestampMs};
 
@@ -166,16 +163,5 @@ impl RolloutDefinition {
         }
         meaning.sort_all_objects();
         hex::encode(Sha256::digest(meaning.to_string()))
-    }
-
-    /// Returns a stored value in a valid form. Older programs accepted any JSON. Such a value becomes
-    /// a draft without a challenger, whose description has the old text.
-    #[must_use]
-    pub fn current_form<'a>(name: &str, stored: &'a Json) -> Cow<'a, Json> {
-        if Self::parse(name, stored).is_ok() {
-            return Cow::Borrowed(stored);
-        }
-        let description = format!("Stored by an older program: {stored}");
-        Cow::Owned(json!({ "rollout": name, "description": description, "draft": true }))
     }
 }

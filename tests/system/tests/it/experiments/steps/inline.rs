@@ -26,12 +26,10 @@ fn compiled(leader: &Leader) -> Compilation {
 #[test]
 fn none_of_100_000_units_changes_its_arm_in_the_conversion() {
     let stored = inline("e", 61.803, 3);
-    let holdouts = put(
-        "setting/experiments",
-        &json!({ "running_max": 0, "holdouts": [{ "name": "h", "share": 9 }] }),
-    );
-    let mut leader = Leader::with(vec![put("flag/f", &stored), holdouts]).as_role(Role::Editor);
-    let before = compiled(&leader).state.unwrap();
+    let holdouts =
+        put("setting/experiments", &json!({ "holdouts": [{ "name": "h", "share": 9 }] }));
+    let before = compiled(&Leader::with(vec![put("flag/f", &stored)])).state.unwrap();
+    let mut leader = Leader::with(vec![holdouts]);
     leader.send(vec![put("flag/f", &stored)]).unwrap();
     assert_eq!(leader.value("flag/f")["experiment"], "e");
     let after = compiled(&leader).state.unwrap();
@@ -51,7 +49,7 @@ fn none_of_100_000_units_changes_its_arm_in_the_conversion() {
 #[test]
 fn a_new_or_changed_inline_experiment_needs_a_releaser() {
     let stored = Leader::with(vec![put("flag/f", &inline("e", 10.0, 3))]);
-    let mut converted = stored.clone();
+    let mut converted = Leader::with(Vec::new());
     converted.send(vec![put("flag/f", &inline("e", 10.0, 3))]).unwrap();
     for leader in [stored, converted] {
         leader.as_role(Role::Editor).send(vec![put("flag/f", &inline("e", 10.0, 3))]).unwrap();
@@ -98,8 +96,17 @@ fn a_stored_inline_experiment_never_blocks_a_kill_switch() {
         let mut leader = Leader::with(vec![put("flag/f", &stored)]).as_role(Role::Editor);
         leader.regions = Some(vec!["eu".into()]);
         leader.send(vec![put("flag/f", &with(stored, json!({ "off": "off" })))]).unwrap();
-        assert_eq!(leader.value("flag/f")["experiment"].is_string(), key == "e");
+        assert_eq!(leader.value("flag/f")["off"], "off");
     }
+}
+
+#[test]
+fn a_rollout_starts_no_inline_experiment() {
+    let mut leader = Leader::with(vec![put("flag/f", &flag(json!({})))]);
+    let change = json!({ "kind": "flag", "name": "f", "body": inline("e", 10.0, 3) });
+    let rollout = json!({ "rollout": "r", "flow": "pay", "draft": true, "changes": [change] });
+    let sent = leader.send(vec![put("rollout/r", &rollout)]);
+    assert_eq!(sent, refused(Code::ExperimentState, "experiment"));
 }
 
 #[test]
