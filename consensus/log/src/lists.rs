@@ -1,10 +1,10 @@
 //! The editions and the maintainers of lists in change sets. Pure.
 //!
 //! Plans keep the entries of publishers and reviewers, and the leader refuses a change set that would
-//! alter them (`validate/lists.rs`). The request id and the reason mark imports and requests for older
-//! editions, because these fields pass through signatures, drafts and the log as they are.
+//! alter them (`validate/lists.rs`).
 
 mod comparison;
+mod intent;
 mod order;
 mod restore;
 #[cfg(test)]
@@ -14,28 +14,21 @@ mod withdrawn;
 use verdict_config::definition::{ListDefinition, Maintainer};
 use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind};
 
-pub use self::order::EditionTime;
+pub(crate) use self::intent::ListIntent;
+pub use self::intent::{EDITION_PREFIX, EditionTime, OLDER_EDITION_PREFIX};
 pub(crate) use self::order::is_outdated;
 pub(crate) use self::restore::restore_list;
 pub(crate) use self::withdrawn::find_withdrawal;
 pub use self::withdrawn::note_withdrawn;
 use crate::catalogue::{Catalogue, HistoryEntry, Object};
-use crate::command::{Change, ChangeSet, FATES_SINCE, Op};
+use crate::command::{Change, ChangeSet, Op};
 
-/// The beginning of the request id of an import.
-pub const EDITION_PREFIX: &str = "edition-";
-/// The default reason of an import. Earlier command-line programs give no other sign of one.
-pub const IMPORT_REASON: &str = "verdict import sanctions";
-/// The beginning of a reason that asks for an older edition.
-pub const OLDER_EDITION_PREFIX: &str = "older edition: ";
 /// The kind of a finding about entries that a change leaves alone.
 pub const ENTRIES_KEPT: &str = "entries_kept";
 /// The kind of a finding about a rollback that takes an edition back.
 pub const OLDER_EDITION: &str = "older_edition";
 /// The kind of a finding about an import of entries that a person has withdrawn.
 pub const WITHDRAWN_EDITION: &str = "withdrawn_edition";
-/// The beginning of the reason that the command line gives a rollback by default. The revision follows.
-pub const ROLLBACK_REASON: &str = "rollback to revision ";
 
 /// A remark for the author of a change about one list.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,23 +48,25 @@ impl ListNote {
     }
 }
 
-fn is_import(request_id: &str, why: &str) -> bool {
-    request_id.starts_with(EDITION_PREFIX) || why == IMPORT_REASON
-}
-
-pub(crate) fn asks_for_older(set: &ChangeSet) -> bool {
-    set.why.strip_prefix(OLDER_EDITION_PREFIX).is_some_and(|reason| !reason.trim().is_empty())
-}
-
 /// Returns whether a put brings a publisher's edition. The history stores the result, so the rule is fixed.
 #[must_use]
 pub fn is_edition(set: &ChangeSet, before: Option<&Object>, after: &Object) -> bool {
+    is_edition_by(ListIntent::of_request(set), set, before, after)
+}
+
+/// Like [`is_edition`], for a log entry whose intent the rules of its version give.
+pub(crate) fn is_edition_by(
+    intent: ListIntent,
+    set: &ChangeSet,
+    before: Option<&Object>,
+    after: &Object,
+) -> bool {
     let Ok(after) = after.list() else { return false };
     let is_declared = after.managed_by == Some(Maintainer::Publisher);
     if set.restores.is_some() || (after.managed_by.is_some() && !is_declared) {
         return false;
     }
-    if is_import(&set.request_id, &set.why) {
+    if intent.is_import() {
         return true;
     }
 
@@ -97,7 +92,7 @@ pub fn is_fact(catalogue: &Catalogue, entry: &HistoryEntry) -> bool {
     let is_of_folder = maintainer == Some(Maintainer::Folder);
     let is_managed = maintainer.is_some() && !is_of_folder;
     // Before version 13, the history did not mark editions.
-    let is_imported = !is_of_folder && is_import(&entry.head.request_id, &entry.head.why);
+    let is_imported = !is_of_folder && ListIntent::of_history(&entry.head).is_import();
     let is_patch = entry.patch.is_some() && !entry.is_import();
     // A plan has kept the whole list.
     let versions = entry.before.as_ref().zip(entry.after.as_ref());
@@ -108,20 +103,20 @@ pub fn is_fact(catalogue: &Catalogue, entry: &HistoryEntry) -> bool {
 
 /// Returns whether a change can be the `apply` of a file over a list with facts.
 pub(crate) fn needs_plan(catalogue: &Catalogue, set: &ChangeSet, change: &Change) -> bool {
+    let intent = ListIntent::of_request(set);
     let can_have_facts = |object: &Object| {
         object.list().is_ok_and(|list| list.published.is_some() || list.managed_by.is_some())
     };
     change.kind == ObjectKind::List
         && change.op == Op::Put
         && change.expected_revision.is_some()
-        && catalogue.version() >= FATES_SINCE
-        && !is_import(&set.request_id, &set.why)
-        && !asks_for_older(set)
+        && !intent.is_import()
+        && !intent.asks_for_older
         && catalogue.find(change.kind, &change.name).is_some_and(can_have_facts)
 }
 
-/// Puts the present facts into each file that names no maintainer. A refusal would stop the deployments
-/// of earlier command-line programs. `latest` has the history, which `base` lacks in a retry.
+/// Puts the present facts into each file that names no maintainer, because a refusal would stop its
+/// deployment. `latest` has the history, which `base` lacks in a retry.
 pub fn keep_facts(base: &Catalogue, latest: &Catalogue, set: &mut ChangeSet) -> Vec<ListNote> {
     let mut notes = Vec::new();
     for position in 0..set.changes.len() {
@@ -150,30 +145,12 @@ fn keep_in_file(latest: &Catalogue, stored: &Object, change: &Change) -> Option<
     })
 }
 
-/// Refuses `managed_by` until every node can read it.
-pub(crate) fn check_declaration(catalogue: &Catalogue, list: &ListDefinition) -> Result<(), Fault> {
-    let version = catalogue.version();
-    if list.managed_by.is_none() || version >= FATES_SINCE {
-        return Ok(());
-    }
-
-    let message = format!(
-        "`managed_by` needs version {FATES_SINCE} of the cluster, which has version {version}: \
-         upgrade every node first, and release the version if it is held"
-    );
-    Err(Fault::new(Code::UnknownKey, "", message))
-}
-
 /// Checks that the promotion of a rollout's change would leave the facts of a list alone.
 pub(crate) fn check_challenger(catalogue: &Catalogue, change: &Change) -> Result<(), Fault> {
     if change.kind != ObjectKind::List {
         return Ok(());
     }
     let wanted = change.body.as_deref().and_then(|text| ListDefinition::from_text(text).ok());
-    if catalogue.version() < FATES_SINCE {
-        return wanted.map_or(Ok(()), |wanted| check_declaration(catalogue, &wanted));
-    }
-
     let Some(stored) = catalogue.find(change.kind, &change.name) else { return Ok(()) };
     let Ok(present) = stored.list() else { return Ok(()) };
     let alters_facts = wanted.map_or(present.has_facts(), |wanted| {

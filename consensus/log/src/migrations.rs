@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use verdict_config::ObjectKind;
 
-pub(crate) use entries::EntryRules;
+pub(crate) use entries::{EntryRules, is_unmarked_import};
 pub use folder::migrate_state_folder;
 pub(crate) use objects::migrate_restored;
 

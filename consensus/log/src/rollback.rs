@@ -74,7 +74,7 @@ pub fn plan_rollback_with_notes(
         }
         let now = catalogue.get(id);
         let then = if id.kind == ObjectKind::List {
-            restore_list(catalogue, id, &restores, &why, &mut notes)?
+            restore_list(catalogue, id, &restores, &mut notes)?
         } else {
             catalogue.object_at(id, to_revision)?
         };

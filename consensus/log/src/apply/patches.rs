@@ -9,7 +9,7 @@ use super::Difference;
 use crate::catalogue::{AppliedPatch, Catalogue, Object};
 use crate::command::{Change, ChangeSet, Op, Propose};
 use crate::error::ChangeRejected;
-use crate::lists::is_edition;
+use crate::lists::{ListIntent, is_edition_by};
 use crate::migrations::EntryRules;
 
 /// The length of a list from which the history keeps every put as a difference, and not only editions.
@@ -46,12 +46,18 @@ pub(super) fn write_all(
 
 /// Returns the history's record of a put that imports a list.
 fn record_put(catalogue: &Catalogue, set: &ChangeSet, after: &Object) -> Option<AppliedPatch> {
-    if !EntryRules::after(catalogue).records_imports {
+    let rules = EntryRules::after(catalogue);
+    if !rules.records_imports {
         return None;
     }
 
+    let intent = if rules.has_unmarked_imports {
+        ListIntent::of_stored(&set.request_id, &set.why)
+    } else {
+        ListIntent::of_request(set)
+    };
     let before = catalogue.get(&after.id).map(|object| &**object);
-    let is_edition = is_edition(set, before, after);
+    let is_edition = is_edition_by(intent, set, before, after);
     let is_large = before.is_some_and(|before| before.body.len() > WHOLE_BYTES_MAX);
     (is_edition || is_large).then(|| AppliedPatch::of_import(before, after, is_edition))
 }

@@ -5,11 +5,10 @@
 
 use std::sync::Arc;
 
-use verdict_config::TimestampMs;
 use verdict_config::definition::{ListDefinition, Maintainer};
 
 use super::comparison::has_same_entries;
-use super::{EDITION_PREFIX, OLDER_EDITION_PREFIX, is_import};
+use super::{EditionTime, ListIntent};
 use crate::catalogue::{Catalogue, HistoryEntry, Object, Version};
 
 /// The most earlier versions with which an edition is compared.
@@ -19,37 +18,11 @@ const COMPARED_BYTES_MAX: usize = 8 << 20;
 /// The span within which the times of files say nothing, because a copy writes files in any order.
 const COPY_SPAN_MS: i64 = 60_000;
 
-/// The time of an import's files.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum EditionTime {
-    /// The time or the day in their content.
-    Stated(TimestampMs),
-    /// The time at which they were written. Their content can be much older.
-    Downloaded(TimestampMs),
-}
-
-impl EditionTime {
-    /// Returns the end of the import's request id.
-    #[must_use]
-    pub fn to_suffix(self) -> String {
-        match self {
-            Self::Stated(at) => format!("@{at}"),
-            Self::Downloaded(at) => format!("~{at}"),
-        }
-    }
-
-    pub(crate) fn read(request_id: &str) -> Option<Self> {
-        let rest = request_id.strip_prefix(EDITION_PREFIX)?;
-        let read_after = |mark: char| TimestampMs::parse(rest.split_once(mark)?.1).ok();
-        read_after('@').map(Self::Stated).or_else(|| read_after('~').map(Self::Downloaded))
-    }
-
-    /// Returns the time of a past import. A wrong time in the future must not stop all later imports.
-    fn of_import(entry: &HistoryEntry) -> Option<Self> {
-        let time = Self::read(&entry.head.request_id)?;
-        let (Self::Stated(at) | Self::Downloaded(at)) = time;
-        (at <= entry.head.at).then_some(time)
-    }
+/// Returns the time of a past import. A wrong time in the future must not stop all later imports.
+fn time_of_import(entry: &HistoryEntry) -> Option<EditionTime> {
+    let time = ListIntent::of_history(&entry.head).time()?;
+    let (EditionTime::Stated(at) | EditionTime::Downloaded(at)) = time;
+    (at <= entry.head.at).then_some(time)
 }
 
 /// Returns whether the history shows that an edition is older than the stored one.
@@ -66,7 +39,7 @@ pub(crate) fn is_outdated(
     let Some(import) = changes.first() else { return false };
     let is_of_same_day = wanted.published == present.published;
 
-    let compares_all_days = match (time, EditionTime::of_import(import)) {
+    let compares_all_days = match (time, time_of_import(import)) {
         (Some(Stated(own)), Some(Stated(last))) if own != last => return own < last,
         (Some(Downloaded(own)), Some(Downloaded(last)))
             if is_of_same_day && own.0.saturating_add(COPY_SPAN_MS) < last.0 =>
@@ -102,7 +75,7 @@ fn list_changes_to_last_import<'a>(
 ) -> Vec<&'a HistoryEntry> {
     let is_declared = present.managed_by == Some(Maintainer::Publisher);
     let brings_edition = |entry: &HistoryEntry| {
-        is_import(&entry.head.request_id, &entry.head.why) || (is_declared && entry.is_edition())
+        ListIntent::of_history(&entry.head).is_import() || (is_declared && entry.is_edition())
     };
 
     let all = catalogue.history.of_object_after(&stored.id, 0).map(Arc::as_ref);
@@ -115,7 +88,7 @@ fn list_changes_to_last_import<'a>(
 pub(super) fn goes_back(entry: &HistoryEntry) -> bool {
     let restores = entry.head.restores.as_ref();
     entry.after.is_none()
-        || entry.head.why.starts_with(OLDER_EDITION_PREFIX)
+        || ListIntent::of_history(&entry.head).asks_for_older
         || restores.is_some_and(|restores| restores.objects.contains(&entry.object))
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use verdict_config::ObjectId;
 use verdict_config::definition::{ListDefinition, ListEntry, ListPatch, Maintainer};
 
-use super::{ListNote, OLDER_EDITION, ROLLBACK_REASON, is_import};
+use super::{ListIntent, ListNote, OLDER_EDITION};
 use crate::catalogue::{Catalogue, Object};
 use crate::command::Restores;
 use crate::error::ChangeRejected;
@@ -16,7 +16,6 @@ pub(crate) fn restore_list(
     catalogue: &Catalogue,
     id: &ObjectId,
     restores: &Restores,
-    why: &str,
     notes: &mut Vec<ListNote>,
 ) -> Result<Option<Arc<Object>>, ChangeRejected> {
     let revision = restores.to_revision;
@@ -42,12 +41,11 @@ pub(crate) fn restore_list(
             let mut later = catalogue.history.of_object_after(id, revision);
             wanted.is_older_than(&present)
                 || later.any(|entry| {
-                    entry.is_edition() || is_import(&entry.head.request_id, &entry.head.why)
+                    entry.is_edition() || ListIntent::of_history(&entry.head).is_import()
                 })
         }
     };
-    let may_go_back = is_named && !can_be_unmeant(catalogue, id, revision, why);
-    if has_editions && may_go_back && !has_same_edition(&wanted, &present) {
+    if has_editions && is_named && !has_same_edition(&wanted, &present) {
         let message = format!(
             "the list {} loses {}, so parties that were listed since then pass until the next import",
             id.name,
@@ -58,7 +56,7 @@ pub(crate) fn restore_list(
 
     let cleared = if is_named { None } else { without_cleared(catalogue, id, revision, &wanted) };
     let (restored, what) =
-        combine(cleared.as_ref().unwrap_or(&wanted), &present, has_editions && !may_go_back);
+        combine(cleared.as_ref().unwrap_or(&wanted), &present, has_editions && !is_named);
     if earlier.is_none() && restored.entries.is_empty() {
         return Ok(None);
     }
@@ -76,14 +74,6 @@ pub(crate) fn restore_list(
         let body = serde_json::to_vec(&restored).unwrap_or_default();
         Some(Arc::new(Object::new(id.clone(), body.into(), revision)))
     })
-}
-
-/// Returns whether a rollback gives no reason, and names a list as `rollback --last` would. In earlier
-/// command-line programs that option names every object of the last change, even of an import.
-fn can_be_unmeant(catalogue: &Catalogue, id: &ObjectId, revision: u64, why: &str) -> bool {
-    let next = catalogue.history.of_object_after(id, revision).next();
-    why == format!("{ROLLBACK_REASON}{revision}")
-        && next.is_some_and(|entry| catalogue.revision_before(entry.head.revision) == revision)
 }
 
 /// Returns the earlier list with the present facts, and the words for these.

@@ -6,6 +6,7 @@ use verdict_config::TimestampMs;
 use super::*;
 use crate::apply::apply;
 use crate::command::{Author, Command, Propose};
+use crate::migrations::CLUSTER_VERSION;
 use crate::rollback::plan_rollback;
 use crate::validate::DefinitionValidator;
 
@@ -15,21 +16,26 @@ fn edition(name: &str) -> Change {
     Change::put(ObjectKind::List, "l", list.to_string())
 }
 
+/// The last cluster version whose history marked no editions, and the first one that did.
+const OLD_VERSIONS: [u16; 2] = [12, 13];
+/// The only sign of an import by an earlier command-line program.
+const OLD_REASON: &str = "verdict import sanctions";
+
 /// Returns an upgraded catalogue in which an import has replaced `old` under a version of the cluster.
 fn import_at(version: u16) -> Catalogue {
     let mut catalogue = Catalogue::default().at_version(version);
-    for (name, why) in [("old", "a file"), ("new", IMPORT_REASON)] {
+    for (name, why) in [("old", "a file"), ("new", OLD_REASON)] {
         let change_set = ChangeSet::new(name, why, vec![edition(name)]).normalised().unwrap();
         let propose = Propose { change_set, author: Author::named("ann"), at: TimestampMs(1_000) };
         let applied = apply(&catalogue, &Command::Propose(propose), 0, &DefinitionValidator);
         catalogue = applied.unwrap().catalogue;
     }
-    catalogue.at_version(FATES_SINCE)
+    catalogue.at_version(CLUSTER_VERSION)
 }
 
 #[test]
 fn rollbacks_skip_an_import_from_before_the_upgrade() {
-    let catalogue = import_at(FATES_SINCE - 1);
+    let catalogue = import_at(OLD_VERSIONS[0]);
 
     let facts = catalogue.history_entries().map(|entry| is_fact(&catalogue, entry));
     assert_eq!(facts.collect::<Vec<_>>(), [true, false]);
@@ -40,11 +46,18 @@ fn rollbacks_skip_an_import_from_before_the_upgrade() {
 
 #[test]
 fn a_rollout_cannot_bring_back_a_replaced_edition() {
-    for version in [FATES_SINCE - 1, FATES_SINCE] {
+    for version in OLD_VERSIONS {
         let catalogue = import_at(version);
 
         let refused = check_challenger(&catalogue, &edition("old")).unwrap_err();
         assert!(refused.message.contains("take it out of the rollout"));
         assert!(check_challenger(&catalogue, &edition("new")).is_ok());
     }
+}
+
+#[test]
+fn the_old_reason_marks_an_edition_only_in_an_old_log_entry() {
+    let is_marked = |version| import_at(version).history_entries().next().unwrap().is_edition();
+    assert!(is_marked(OLD_VERSIONS[1]));
+    assert!(!is_marked(CLUSTER_VERSION));
 }

@@ -10,8 +10,9 @@ use verdict_config::definition::{ListDefinition, Maintainer};
 
 use super::EditionTime::{self, Downloaded, Stated};
 use super::comparison::{has_same_entries, has_same_parties};
+use super::intent::Origin;
 use super::order::{count_compared, goes_back};
-use super::{EDITION_PREFIX, ListNote, WITHDRAWN_EDITION, asks_for_older, is_import};
+use super::{ListIntent, ListNote, WITHDRAWN_EDITION};
 use crate::catalogue::{Catalogue, HistoryEntry, Object, Version};
 use crate::command::{Change, ChangeSet, Op};
 
@@ -36,7 +37,7 @@ struct PastEdition<'a> {
 /// Returns a warning for each put that brings withdrawn entries back without asking for them.
 #[must_use]
 pub fn note_withdrawn(catalogue: &Catalogue, set: &ChangeSet) -> Vec<ListNote> {
-    if set.restores.is_some() || asks_for_older(set) {
+    if set.restores.is_some() || ListIntent::of_request(set).asks_for_older {
         return Vec::new();
     }
 
@@ -105,7 +106,7 @@ pub(crate) fn find_withdrawal(
         "the edition that {} withdrew in revision {} ({:?})",
         head.author.name, head.revision, head.why
     );
-    let is_reissued = match (EditionTime::read(&set.request_id), same.time) {
+    let is_reissued = match (ListIntent::of_request(set).time(), same.time) {
         (Some(Stated(own)), Some(Stated(earlier))) => own > earlier,
         // Each download gives an undated file a new date.
         (Some(Downloaded(_)), _) => false,
@@ -124,8 +125,9 @@ fn list_editions<'a>(catalogue: &'a Catalogue, stored: &'a Object) -> Vec<PastEd
     let mut withdrawn_by: Option<&HistoryEntry> = None;
     for entry in changes.into_iter().rev() {
         let Some(version) = &entry.after else { break };
-        let is_imported = is_import(&entry.head.request_id, &entry.head.why);
-        if !(is_imported || entry.is_edition() || entry.before.is_none() || goes_back(entry)) {
+        let intent = ListIntent::of_history(&entry.head);
+        if !(intent.is_import() || entry.is_edition() || entry.before.is_none() || goes_back(entry))
+        {
             continue;
         }
 
@@ -134,8 +136,8 @@ fn list_editions<'a>(catalogue: &'a Catalogue, stored: &'a Object) -> Vec<PastEd
         if rollback.is_some_and(|rollback| entry.head.revision <= rollback.to_revision) {
             withdrawn_by = None;
         }
-        let time = EditionTime::read(&entry.head.request_id);
-        let is_of_old_reader = is_imported && !entry.head.request_id.starts_with(EDITION_PREFIX);
+        let time = intent.time();
+        let is_of_old_reader = intent.origin == Origin::OldImport;
         editions.push(PastEdition { version, time, withdrawn_by, is_of_old_reader });
 
         if goes_back(entry) {

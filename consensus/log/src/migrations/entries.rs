@@ -19,6 +19,8 @@ pub(crate) struct EntryRules {
     pub drops_unusable_node_ids: bool,
     /// Whether the history keeps the import of a list as a diff.
     pub records_imports: bool,
+    /// Whether a change set can be an import by its reason alone.
+    pub has_unmarked_imports: bool,
 }
 
 impl EntryRules {
@@ -30,6 +32,12 @@ impl EntryRules {
             resets_time: version >= 3,
             drops_unusable_node_ids: version >= 3,
             records_imports: version >= 13,
+            has_unmarked_imports: version < 14,
         }
     }
+}
+
+/// Returns whether a reason is the only sign that earlier command-line programs gave of an import.
+pub(crate) fn is_unmarked_import(why: &str) -> bool {
+    why == "verdict import sanctions"
 }

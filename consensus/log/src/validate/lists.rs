@@ -4,12 +4,9 @@ use verdict_config::definition::{ListDefinition, Maintainer};
 use verdict_config::{Code, Fault, Faults, ObjectKind};
 
 use crate::catalogue::{Catalogue, Object};
-use crate::command::{ChangeSet, FATES_SINCE, Op};
+use crate::command::{ChangeSet, Op};
 use crate::experiments::Replaced;
-use crate::lists::{
-    EditionTime, OLDER_EDITION_PREFIX, asks_for_older, check_declaration, find_withdrawal,
-    is_outdated,
-};
+use crate::lists::{ListIntent, OLDER_EDITION_PREFIX, find_withdrawal, is_outdated};
 use crate::rollouts::written_state;
 
 /// Returns a fault for each put or delete that would undo what has happened to a list.
@@ -22,9 +19,7 @@ pub(super) fn check(next: &Catalogue, replaced: Replaced<'_>) -> Faults {
         }
 
         let after = next.get(id).and_then(|object| object.list().ok());
-        let fault = if next.version() < FATES_SINCE {
-            after.and_then(|after| check_declaration(next, &after).err())
-        } else if replaced.is_rollback || written_state(changes).is_some() {
+        let fault = if replaced.is_rollback || written_state(changes).is_some() {
             // The plan of a rollback keeps the facts, and a rollout that alters them does not start.
             None
         } else {
@@ -41,7 +36,8 @@ fn check_step(
     stored: &Object,
     after: Option<&ListDefinition>,
 ) -> Option<Fault> {
-    let may_go_back = asks_for_older(set);
+    let intent = ListIntent::of_request(set);
+    let may_go_back = intent.asks_for_older;
     let before = stored.list().ok()?;
     let refuse = |path: &str, rest: &str| {
         Fault::new(Code::InvalidValue, path, format!("the list {} {rest}", stored.id.name))
@@ -88,7 +84,7 @@ fn check_step(
 
             let cause = if after.is_older_than(&before) {
                 "is older or has no date"
-            } else if is_outdated(next, stored, after, EditionTime::read(&set.request_id)) {
+            } else if is_outdated(next, stored, after, intent.time()) {
                 "is older by its time, or repeats an edition that an import has replaced"
             } else {
                 return None;

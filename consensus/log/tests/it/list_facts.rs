@@ -5,7 +5,7 @@ use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::catalogue::{ListValues, decode_snapshot, encode_snapshot};
 use verdict_consensus::experiments::{Intent, PlanTime};
 use verdict_consensus::lists::EditionTime::{self, Downloaded, Stated};
-use verdict_consensus::lists::{IMPORT_REASON, note_withdrawn};
+use verdict_consensus::lists::note_withdrawn;
 use verdict_consensus::{
     Catalogue, Change, ChangeSet, DefinitionValidator, Limits, Version, apply, plan_rollback,
     plan_rollback_with_notes,
@@ -60,15 +60,6 @@ fn an_edition_goes_back_only_on_request() {
         assert_eq!(stored(&third), new);
         assert_eq!(file.plan(&third, PlanTime::Now(TimestampMs(2))).unwrap(), planned);
 
-        let unmeant = plan_rollback(
-            &second,
-            "last",
-            "rollback to revision 1",
-            1,
-            &[id(ObjectKind::List, "l")],
-        );
-        assert!(unmeant.is_err());
-
         assert!(run(&second, "edition-3", vec![list(&old)]).is_err());
         let asked = ChangeSet::new("asked", "older edition: a cut file", vec![list(&old)]);
         assert_eq!(stored(&commit(&second, asked)), old);
@@ -121,7 +112,7 @@ fn a_withdrawn_edition_is_known_in_another_reading() {
 
     for (request_id, is_of_old_reader) in [("old", true), ("edition-2", false)] {
         let cut = file(2, "Fox", json!({ "aliases": "Ora" }));
-        let broken = commit(&good, ChangeSet::new(request_id, IMPORT_REASON, cut));
+        let broken = commit(&good, ChangeSet::new(request_id, "verdict import sanctions", cut));
         let rollback = plan_rollback(&broken, "back", "cut", 1, &[id(ObjectKind::List, "l")]);
         let back = commit(&broken, rollback.unwrap());
         let is_refused = |name: &str, qualifiers: Json| {

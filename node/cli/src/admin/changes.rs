@@ -302,14 +302,6 @@ pub fn show_value(kind: ObjectKind, name: &str, revision: u64, body: &Json, outp
     }
 }
 
-/// Returns the kinds that the cluster can have. An older program rejects a request for a newer kind.
-pub fn kinds_of_cluster(client: &mut dyn Client) -> Result<Vec<ObjectKind>, Failure> {
-    let version = client.status()?.json["cluster"]["version"].as_u64();
-    let exists =
-        |kind: &ObjectKind| version.is_none_or(|version| version >= u64::from(kind.since()));
-    Ok(ObjectKind::ALL.into_iter().filter(exists).collect())
-}
-
 /// Returns the objects of a kind.
 pub fn list(client: &mut dyn Client, kind: ObjectKind) -> Result<Vec<Sent<Object>>, Failure> {
     /// The response, whose objects are printed as the node sent them.

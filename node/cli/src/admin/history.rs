@@ -18,7 +18,6 @@ use verdict_api::{
 };
 use verdict_config::ObjectKind;
 use verdict_config::definition::{AUTOMATION_FREEZE_NAME, SESSION_PREFIX, is_cluster_author};
-use verdict_consensus::lists::ROLLBACK_REASON;
 
 use super::changes::{self, WriteArgs};
 use crate::client::{Client, Sent, call_route};
@@ -339,13 +338,10 @@ pub fn rollback(
         None => last_change(client, &arguments.objects, output)?,
     };
 
-    // With the plain default reason, the cluster keeps a list's edition.
-    let names_list = arguments.objects.iter().any(|object| object.kind == ObjectKind::List);
-    let scope = if names_list { ", with the named lists" } else { "" };
     let why = arguments.write.why.clone();
     let request = ROLLBACK.call(&()).body(&RollbackRequest {
         request_id: changes::request_id(),
-        why: why.unwrap_or_else(|| format!("{ROLLBACK_REASON}{to_revision}{scope}")),
+        why: why.unwrap_or_else(|| format!("rollback to revision {to_revision}")),
         dry_run: arguments.write.dry_run,
         to_revision,
         objects,

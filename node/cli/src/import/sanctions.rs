@@ -26,7 +26,7 @@ use verdict_config::definition::{ListDefinition, ListEntry, Maintainer};
 use verdict_config::time::DurationMs;
 use verdict_config::{Code, Date, ObjectId, ObjectKind, TimestampMs};
 use verdict_consensus::lists::{
-    EDITION_PREFIX, EditionTime, IMPORT_REASON, OLDER_EDITION_PREFIX, WITHDRAWN_EDITION,
+    EDITION_PREFIX, EditionTime, OLDER_EDITION_PREFIX, WITHDRAWN_EDITION,
 };
 use verdict_decisions::screening::changed_entries;
 use verdict_rules::names::NameList;
@@ -281,7 +281,7 @@ fn send_edition(
     arguments: &SanctionsArgs,
 ) -> Result<Vec<String>, Failure> {
     let prefix = if arguments.allow_older { OLDER_EDITION_PREFIX } else { "" };
-    let reason = arguments.write.why.as_deref().unwrap_or(IMPORT_REASON);
+    let reason = arguments.write.why.as_deref().unwrap_or("verdict import sanctions");
     let suffix = time.map(EditionTime::to_suffix).unwrap_or_default();
     let request = ChangeRequest {
         request_id: format!("{EDITION_PREFIX}{}{suffix}", changes::request_id()),
