@@ -1,5 +1,7 @@
 //! The meaning of a rollout's value: its defaults and its hash.
 
+use std::borrow::Cow;
+
 use sha2::{Digest, Sha256};
 
 use super::plan::{
