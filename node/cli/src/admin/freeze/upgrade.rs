@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 use serde_json::json;
-use verdict_admin::Request;
 use verdict_api::{MEMBERS, MemberState, MembersParameters};
 use verdict_config::ObjectKind;
 use verdict_config::definition::{AUTOMATION_FREEZE_NAME, AutomationFreeze};
@@ -121,7 +120,7 @@ fn release(write: &WriteArgs, client: &mut dyn Client, output: &Output) -> Comma
 }
 
 fn is_frozen(client: &mut dyn Client) -> Result<bool, Failure> {
-    Ok(client.call(&Request::Status {})?.read::<Status>()?.frozen)
+    Ok(client.status()?.read::<Status>()?.frozen)
 }
 
 fn report_unchanged(text: &str, output: &Output) {
