@@ -34,7 +34,7 @@ use verdict_actors::{Handle, Proposal, RuntimeError};
 use verdict_cli::catalogue_dir::{FolderError, accompanies, batches_with_sources};
 use verdict_cli::merge::{FolderSettings, WATCHED_REASON};
 use verdict_config::catalogue::{CatalogueText, relax_flag_files};
-use verdict_config::model::{ModelObject, sha256_hex};
+use verdict_config::model::ModelObject;
 use verdict_config::{Code, Fault, Faults, FromText, ObjectKind};
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::{Change, ChangeSet, Op};
