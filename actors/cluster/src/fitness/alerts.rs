@@ -92,3 +92,26 @@ pub fn alerts_of(node_id: u64, causes: &[Unfit]) -> Vec<Alert> {
     }
     alerts
 }
+
+#[cfg(test)]
+mod tests {
+    use verdict_consensus::peers::OtherProtocol;
+
+    use super::*;
+    use crate::test_node::start_node;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_alert_fires_until_the_member_has_this_protocol() {
+        let folder = tempfile::tempdir().unwrap();
+        let (cluster, _runtime) = start_node(folder.path()).await.unwrap();
+        let refusals = cluster.clients().protocol_refusals();
+
+        refusals.record(2, Err(OtherProtocol(Some(13))));
+        let [(alert, _)] = protocol_alerts(&cluster).try_into().unwrap();
+        assert_eq!(alert.subject, "node/2");
+        assert!(alert.summary.contains("it has protocol 13"), "{}", alert.summary);
+
+        refusals.record(2, Ok(()));
+        assert!(protocol_alerts(&cluster).is_empty());
+    }
+}

@@ -19,8 +19,6 @@ use crate::attacks::{Attacker, encode, number, numbers};
 use crate::cluster::harness::{Cluster, read_response};
 use crate::process::{KEY, Node, eventually};
 
-/// Start of the error response to a request in the old format, which had no proof.
-const NEEDS_PROOF: [u8; 2] = [0, 6];
 /// Start of the response from a node that is not the leader.
 const NOT_LEADER: [u8; 2] = [0, 1];
 /// An API key that only the learner's settings contain.
@@ -80,7 +78,7 @@ fn push_proof(proof: Shown<'_>, to: &mut Vec<u8>) {
 
 /// Encodes a forwarded change set with a proof.
 pub fn proved(set: ChangeSet, author: &str, proof: Shown<'_>) -> Vec<u8> {
-    let mut body = numbers(&[10, 1]);
+    let mut body = numbers(&[3, 1]);
     bytes(&command(set, author), &mut body);
     push_proof(proof, &mut body);
     number(5_000, &mut body);
@@ -89,7 +87,7 @@ pub fn proved(set: ChangeSet, author: &str, proof: Shown<'_>) -> Vec<u8> {
 
 /// Encodes a forwarded membership change with a proof. `command` begins with its number.
 pub fn member(command: &[u64], proof: Shown<'_>) -> Vec<u8> {
-    let mut body = numbers(&[11]);
+    let mut body = numbers(&[5]);
     body.extend(numbers(command));
     push_proof(proof, &mut body);
     body
@@ -169,15 +167,8 @@ pub fn signed(folder: &Path, node_id: u64, body: &Json) -> Vec<u8> {
 fn a_learner_cannot_propose_changes_without_proof() {
     let hostile = Hostile::new();
     let learner = hostile.cluster.nodes[hostile.learner].id;
-    // The old format, which had no proof.
-    let mut old = numbers(&[3, 1]);
-    bytes(&command(forged(), "alice"), &mut old);
-    number(5_000, &mut old);
     let promote = [2, learner];
-    for body in [old, [numbers(&[5]), numbers(&promote)].concat()] {
-        assert_eq!(hostile.forward(&body)[..2], NEEDS_PROOF, "{body:?}");
-    }
-    // The current format: without a proof, with various authors, and with an unknown key.
+    // Without a proof, with various authors, and with an unknown key.
     let made_up: Shown<'_> = Some((0, b"vk_made_up"));
     let own = format!("node:{learner}");
     let cases = [
@@ -268,7 +259,7 @@ fn what_follows_the_cluster_stays(hostile: &Hostile) {
     }
     let mut allocate = numbers(&[0]);
     bytes(b"many", &mut allocate);
-    let mut body = numbers(&[11]);
+    let mut body = numbers(&[5]);
     body.extend(allocate);
     push_proof(Some((0, key)), &mut body);
     let response = hostile.forward(&body);
