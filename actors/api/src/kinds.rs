@@ -23,8 +23,6 @@ pub struct KindDescription {
     pub kind: ObjectKind,
     /// The heading above a list of its objects.
     pub title: String,
-    /// The first version of the cluster that has the kind; 0 if all have it.
-    pub since: u16,
     /// The format of `first_text`, and of edits.
     pub format: KindFormat,
     /// The text with which a new object begins; `null` if the console's editor does not open the
@@ -41,7 +39,7 @@ pub struct KindDescription {
 /// The kinds of a node's program.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KindList {
-    /// Every kind, also if the cluster's version is still below its `since`.
+    /// Every kind.
     pub kinds: Vec<KindDescription>,
 }
 

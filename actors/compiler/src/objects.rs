@@ -36,7 +36,7 @@ impl From<&Catalogue> for CatalogueObjects {
         Self {
             revision: catalogue.revision(),
             at_ms: catalogue.at().0,
-            evaluation: catalogue.evaluation(),
+            evaluation: EvaluationVersion::CURRENT,
             objects,
             former_fields: catalogue.former_fields().clone(),
         }

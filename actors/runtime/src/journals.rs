@@ -16,8 +16,6 @@ use verdict_journal::{
 pub use copies::{Copies, CopyInfo, CopyOwner};
 pub use copying::{CopyState, CopyStates, Copying, Reach};
 
-/// The first cluster version with compacted segments, copies and searches of the whole cluster.
-pub const JOURNALS_SINCE: u16 = 11;
 /// The folder below the state folder with one inherited journal for each id.
 pub const INHERITED_FOLDER: &str = "inherited";
 

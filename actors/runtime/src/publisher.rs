@@ -156,10 +156,8 @@ impl Publisher {
                 tokio::time::sleep_until(last + SWAP_INTERVAL).await;
             }
             let newest = Arc::clone(&self.catalogue.borrow_and_update());
-            // A joining node may serve the empty revision 0 with an older evaluation version.
             if std::mem::take(&mut retry)
                 || newest.revision() != self.serving.status().catalogue_revision
-                || newest.evaluation() != self.serving.state().evaluation()
             {
                 let taken_in =
                     newest.revision().saturating_sub(self.serving.status().catalogue_revision);

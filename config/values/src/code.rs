@@ -116,7 +116,7 @@ codes! {
     NodeRemoved = "VD0620", "this node was removed from the cluster", "Stop the node. To add the machine again, start it with an empty state folder and a new token.";
     ClockDoubtful = "VD0621", "the node's clock may be wrong", "Correct the clock. If it is right, run `verdict admin clock confirm`.";
     LeaderUnknown = "VD0622", "the node cannot verify its leader", "Start the voters in this node's member list. If they are gone, stop the node and name a leader with `verdict recover --trust-leader NODE`.";
-    PeerTopicUnknown = "VD0623", "another node does not support this request", "Use the same release on all nodes: `verdict admin version` shows the cluster's version.";
+    PeerTopicUnknown = "VD0623", "another node does not support this request", "Use the same build of Verdict on all nodes: `verdict --version` shows it.";
     PeerMessageInvalid = "VD0624", "a message between nodes cannot be read", "Use the same release on all nodes. If the error remains, report it with the logs of both nodes.";
     ClusterForming = "VD0625", "the node has found no cluster yet", "Start all nodes of cluster.peers with the same cluster.secret, and open their peer addresses.";
     OutOfService = "VD0626", "the node is out of service", "Send the request to another node, and fix the cause in the message.";

@@ -17,9 +17,7 @@ use std::sync::Arc;
 
 use verdict_config::definition::{TIME_RESET_NAME, TimeReset};
 use verdict_config::kinds::Reference;
-use verdict_config::{
-    EvaluationVersion, ObjectId, ObjectKind, ObjectName, OrderedMap, TimestampMs,
-};
+use verdict_config::{ObjectId, ObjectKind, ObjectName, OrderedMap, TimestampMs};
 
 pub use former_fields::FormerFields;
 pub use gaps::{REVISION_STEP, RevisionGap};
@@ -27,7 +25,7 @@ pub use history::{
     ChangeHead, ChangeSummary, HistoryEntry, HistoryError, HistoryPage, HistoryQuery, Version,
 };
 pub use list_values::ListValues;
-pub use lists::{ListSize, PATCHES_SINCE};
+pub use lists::ListSize;
 pub use patch_history::AppliedPatch;
 pub(crate) use snapshot::Bytes;
 pub use snapshot::{SNAPSHOT_BYTES_MAX, decode_snapshot, encode_snapshot};
@@ -173,12 +171,6 @@ impl Catalogue {
         self.revision
     }
 
-    /// Returns the version of rule evaluation at this revision. It is equal on every node.
-    #[must_use]
-    pub const fn evaluation(&self) -> EvaluationVersion {
-        EvaluationVersion::CURRENT
-    }
-
     /// Replaces the cluster version that was read from a snapshot.
     #[must_use]
     pub(crate) fn at_version(self, version: u16) -> Self {
@@ -189,12 +181,6 @@ impl Catalogue {
     #[must_use]
     pub const fn former_fields(&self) -> &FormerFields {
         &self.former_fields
-    }
-
-    /// Returns the cluster version.
-    #[must_use]
-    pub const fn version(&self) -> u16 {
-        self.version
     }
 
     /// Returns the last time reset and the revision that it made.

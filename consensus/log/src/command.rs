@@ -2,11 +2,7 @@
 
 mod envelope;
 
-pub use envelope::{
-    APPLICATIONS_SINCE, COMMAND_VERSION, EVALUATION_V2_SINCE, EVALUATION_V3_SINCE,
-    EXPERIMENTS_SINCE, EnvelopeError, FATES_SINCE, LEARNING_SINCE, NAMED_LOSSES_SINCE,
-    REGIONS_SINCE, ROLLOUTS_SINCE, decode_within, open, seal,
-};
+pub use envelope::{EnvelopeError, decode_within, open, seal};
 pub(crate) use envelope::{EvidenceV2, ObjectIdV1, decode};
 
 use verdict_config::{

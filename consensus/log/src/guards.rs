@@ -20,9 +20,6 @@ use crate::digest::ContentHash;
 use crate::proof::Denied;
 use crate::rollouts;
 
-/// The first cluster version with queues, guards, drafts and sessions.
-pub const PEOPLE_SINCE: u16 = 11;
-
 /// What the guards of some changes demand together.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Demand {

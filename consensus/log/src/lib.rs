@@ -54,17 +54,15 @@ mod validate;
 pub use apply::{Applied, Difference, DryRun, LogPosition, Transition, apply, apply_at, dry_run};
 pub use catalogue::{
     AppliedPatch, Catalogue, ChangeHead, ChangeSummary, FormerFields, HistoryEntry, HistoryError,
-    HistoryPage, HistoryQuery, Limits, ListSize, Object, PATCHES_SINCE, REVISION_STEP, RevisionGap,
-    Version, audit,
+    HistoryPage, HistoryQuery, Limits, ListSize, Object, REVISION_STEP, RevisionGap, Version,
+    audit,
 };
 pub use checkpoints::{
     CASE_PREFIX, CHECKPOINT_BYTES_MAX, CHECKPOINTS_BYTES_MAX, CheckpointWrites, Checkpoints,
 };
 pub use command::{
-    APPLICATIONS_SINCE, AppliedChange, Author, BODY_BYTES_MAX, BlobRef, CHANGES_MAX,
-    COMMAND_VERSION, Change, ChangeSet, Command, EVALUATION_V2_SINCE, EVALUATION_V3_SINCE,
-    EXPERIMENTS_SINCE, EnvelopeError, Evidence, FATES_SINCE, INLINE_BYTES_MAX, LEARNING_SINCE,
-    NAMED_LOSSES_SINCE, Op, Propose, REGIONS_SINCE, ROLLOUTS_SINCE, Requirement, Restores,
+    AppliedChange, Author, BODY_BYTES_MAX, BlobRef, CHANGES_MAX, Change, ChangeSet, Command,
+    EnvelopeError, Evidence, INLINE_BYTES_MAX, Op, Propose, Requirement, Restores,
     STORED_BYTES_MAX,
 };
 pub use digest::ContentHash;
@@ -77,14 +75,14 @@ pub use log::{Log, LogFuture, NO_CONTACT};
 pub use members::{Member, MemberCommand, Members, NodeAttributes, NodeId};
 pub use memory_log::MemoryLog;
 pub use migrations::{CLUSTER_VERSION, MIGRATION_AUTHOR, migrate_state_folder};
-pub use proof::{Denied, PROOF_FROM_VERSION, Proof, ProofV1};
+pub use proof::{Denied, Proof, ProofV1};
 pub use proof_check::{Forwarded, ProofCheck};
 pub use raft::{
     BackupInfo, BlobLoader, FolderIdentity, FolderStart, InProcessNetwork, LinkStatus, MemberPlan,
     MemberResponse, MembersWatch, MembershipError, PEER_FRAME_BYTES_MAX, PeerHandler,
     PlannedMember, Probe, RaftLog, RaftLogOptions, RaftLogRecovery, Seed, Step, SurvivorReport,
-    TRUST_VERSION, WritePause, check_backup, create_raft_folder, read_backup, recover_survivor,
-    restore_backup, trust_leader, write_last_time,
+    WritePause, check_backup, create_raft_folder, read_backup, recover_survivor, restore_backup,
+    trust_leader, write_last_time,
 };
 pub use references::interface_hash;
 pub use rollback::{plan_rollback, plan_rollback_with_notes};
@@ -93,6 +91,5 @@ pub use status::{ClockDoubt, ClusterStatus, LogStatus, PeerStatus};
 pub use transport::{NoPeers, Peer, PeerChannel, PeerError, PeerFuture, PeerTransport};
 pub use unit_key::UnitKey;
 pub use validate::holds::HOLDS_MAX;
-pub use validate::holds::HOLDS_SINCE;
 pub use validate::{DefinitionValidator, NoValidation, Validator};
 pub use verdict_config::OrderedMap;

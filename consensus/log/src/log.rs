@@ -86,11 +86,6 @@ pub trait Log: Send + Sync {
         None
     }
 
-    /// Returns the newest command version that every member supports.
-    fn command_version(&self) -> u16 {
-        1
-    }
-
     /// Returns the cluster's secret key for hashes of units, without a lock. It never changes.
     /// Only a joining node, and a state of e23b5c5 before its migration entry, lack it.
     fn unit_key(&self) -> Option<[u8; 16]>;
@@ -98,11 +93,6 @@ pub trait Log: Send + Sync {
     /// Returns a checkpoint as this node has applied it.
     fn checkpoint(&self, _name: &str) -> Option<Arc<[u8]>> {
         None
-    }
-
-    /// Returns whether values may be stored as blobs outside the log.
-    fn supports_blobs(&self) -> bool {
-        false
     }
 
     /// Returns how long this node may have missed committed changes. That is the time since the

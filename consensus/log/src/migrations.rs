@@ -17,7 +17,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use verdict_config::ObjectKind;
+use verdict_config::{ObjectId, ObjectKind};
 
 pub(crate) use entries::{EntryRules, is_unmarked_import};
 pub use folder::migrate_state_folder;
@@ -65,6 +65,12 @@ pub(crate) const fn predates_clock_file(stored: &Catalogue) -> bool {
 /// entry, and only that one counted.
 pub(crate) const fn raises(stored: &Catalogue, version: u16, has_unit_key: bool) -> bool {
     version > stored.version && (has_unit_key || version < UNIT_KEY_SINCE)
+}
+
+/// Returns whether only an older version had an object. The history still names it, but no rollback
+/// brings it back.
+pub(crate) fn is_obsolete(id: &ObjectId) -> bool {
+    id.kind == ObjectKind::Member && id.name.as_str() == VERSION_HOLD_NAME
 }
 
 /// Applies a migration entry. It makes a revision if objects or the evaluation of rules change, so

@@ -5,9 +5,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use verdict_config::Code;
 
-/// The first cluster version that requires proofs of forwarded requests. Older programs send none.
-pub const PROOF_FROM_VERSION: u16 = 3;
-
 /// The credentials that a person sent. They travel between nodes and are never stored or logged.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Proof {
@@ -49,7 +46,7 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// The wire form of a proof. New variants go at the end.
+/// The wire form of a proof.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProofV1 {
     /// An API key.

@@ -46,7 +46,7 @@ mod wire;
 #[cfg(test)]
 mod suite;
 
-pub use admission::{TRUST_VERSION, trust_leader};
+pub use admission::trust_leader;
 pub use backup::{
     BackupInfo, SurvivorReport, check_backup, read_backup, recover_survivor, restore_backup,
 };

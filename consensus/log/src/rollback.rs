@@ -10,6 +10,7 @@ use crate::command::{CHANGES_MAX, Change, ChangeSet, Op, Restores};
 use crate::error::ChangeRejected;
 use crate::experiments::restored_value;
 use crate::lists::{ListNote, restore_list};
+use crate::migrations::is_obsolete;
 use crate::migrations::migrate_restored;
 
 /// Plans the change set that restores the given objects, or all of them, to their state at
@@ -61,7 +62,7 @@ pub fn plan_rollback_with_notes(
         let later =
             catalogue.history_entries().take_while(|entry| entry.head.revision > to_revision);
         candidates = later.map(|entry| &entry.object).collect();
-        candidates.retain(|id| restoration(id) == Restoration::Always);
+        candidates.retain(|id| restoration(id) == Restoration::Always && !is_obsolete(id));
     }
     let mut changes = Vec::new();
     let mut faults = Vec::new();

@@ -2,13 +2,11 @@
 
 use verdict_config::catalogue::fit_text;
 use verdict_config::definition::{SOURCE_BYTES_MAX, SourceValue};
-use verdict_config::{FromText, ObjectId, ObjectKind};
+use verdict_config::{FromText, ObjectId};
 
 use crate::catalogue::{Catalogue, HistoryQuery, Object};
 use crate::command::Change;
 
-/// The first cluster version that stores sources.
-pub const SOURCES_SINCE: u16 = ObjectKind::Source.since();
 /// The most earlier texts among which one is chosen.
 const TEXTS_MAX: usize = 32;
 

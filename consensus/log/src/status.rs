@@ -59,8 +59,6 @@ pub struct ClusterStatus {
     pub term: u64,
     /// The version of the stored state. It is below the program's until the migration entry.
     pub version: u16,
-    /// The version beyond which operators do not let the cluster go, if there is one.
-    pub held_version: Option<u16>,
     /// Index of the last entry of the log.
     pub last_index: u64,
     /// Index of the last entry that is applied.

@@ -19,10 +19,9 @@ pub enum PeerChannel {
     Forward,
     /// Chunks of models and other blobs.
     Blob,
-    /// Batches of window buckets. Only members from cluster version 10 on accept it.
+    /// Batches of window buckets.
     Windows,
-    /// Round trips of exact windows, for which decisions wait. Only members from cluster version 10
-    /// on accept it.
+    /// Round trips of exact windows, for which decisions wait.
     Exact,
 }
 

@@ -272,7 +272,7 @@ impl Elections {
             .collect();
         let voter = &mut self.voters[node];
         let leading = clock - voter.leading_since;
-        if let Some(transfer) = voter.succession.step(clock, leading, &own, &others, true) {
+        if let Some(transfer) = voter.succession.step(clock, leading, &own, &others) {
             self.transfers += 1;
             voter.transfer = Some((node_of(transfer.to), clock + pause, false));
         }

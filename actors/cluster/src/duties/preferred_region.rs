@@ -44,7 +44,7 @@ impl LeaderDuty for PreferRegion {
         let Some((own, others)) = voters(&leader.catalogue, status, &region, round_trip_of) else {
             return Ok(Next::Period);
         };
-        let due = self.succession.step(measured.now, leader.since, &own, &others, true);
+        let due = self.succession.step(measured.now, leader.since, &own, &others);
         let Some(Transfer { to: node_id, reason }) = due else { return Ok(Next::Period) };
         let Some(pause) = leader.cluster.log().pause_writes_for(node_id).await else {
             tracing::warn!(node_id, ?reason, "leadership stays: the successor did not catch up");
@@ -113,9 +113,10 @@ mod tests {
     use crate::membership::observation::tests::{peer, status};
 
     fn successor_in(region: &str, peers: Vec<PeerStatus>) -> Option<NodeId> {
-        let (own, others) = voters(&Catalogue::default(), &status(peers), region, |_| None)?;
+        let round_trip = |_| Some(Duration::from_millis(1));
+        let (own, others) = voters(&Catalogue::default(), &status(peers), region, round_trip)?;
         let now = Duration::from_secs(60);
-        Succession::default().step(now, now, &own, &others, false).map(|transfer| transfer.to)
+        Succession::default().step(now, now, &own, &others).map(|transfer| transfer.to)
     }
 
     #[test]

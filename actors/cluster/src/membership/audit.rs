@@ -199,7 +199,7 @@ impl Cluster {
     /// # Errors
     /// The reason that the change would fail.
     pub async fn plan_members(&self, command: MemberCommand) -> Result<MemberPlan, ClusterError> {
-        self.log().plan_members(command).await?.ok_or_else(ClusterError::unexpected_response)
+        Ok(self.log().plan_members(command).await?)
     }
 
     /// Changes a member's role: first its entry in the audit, then the members.

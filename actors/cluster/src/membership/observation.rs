@@ -58,7 +58,6 @@ pub(crate) mod tests {
             leader: Some(1),
             term: 1,
             version: 1,
-            held_version: None,
             last_index: 100,
             applied_index: 100,
             committed_durable_index: 100,

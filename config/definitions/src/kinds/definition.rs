@@ -47,7 +47,6 @@ mod table;
 mod test_result;
 mod time_reset;
 mod trigger;
-mod version_hold;
 mod vocabulary;
 
 pub use alias::*;
@@ -91,7 +90,6 @@ pub use table::*;
 pub use test_result::*;
 pub use time_reset::*;
 pub use trigger::*;
-pub use version_hold::*;
 pub use vocabulary::*;
 
 use crate::{Code, Fault};

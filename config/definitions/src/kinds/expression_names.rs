@@ -19,13 +19,6 @@ pub struct ExpressionNames {
     pub lists: BTreeSet<String>,
     /// Tables and columns in calls of `lookup`.
     pub lookups: BTreeSet<(String, String)>,
-    /// Whether the expression calls `window_last`, or asks for an exact window. Programs before
-    /// cluster version 10 compile neither.
-    pub has_last_or_exact: bool,
-    /// A function in the expression that needs cluster version 13.
-    pub newer_function: Option<&'static str>,
-    /// Durations in calls of `duration` and of windows, as written.
-    pub durations: BTreeSet<String>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -51,28 +44,14 @@ impl ExpressionNames {
             if is_member && !is_call && at >= 2 && tokens[at - 2] == Token::Name("features") {
                 found.features.insert((*name).to_owned());
             }
-            if is_call && (*name == "duration" || name.starts_with("window_")) {
-                found.durations.extend(text_arguments(&tokens, at).into_iter().next());
-            }
             match *name {
-                "keywords" | "listed" | "name_match" if is_call => {
+                "keywords" | "known_share" | "listed" | "name_match" if is_call => {
                     found.lists.extend(text_arguments(&tokens, at).into_iter().next());
                 }
                 "lookup" if is_call => {
                     if let [table, column] = text_arguments(&tokens, at).as_slice() {
                         found.lookups.insert((table.clone(), column.clone()));
                     }
-                }
-                "email_domain" if is_call => found.newer_function = Some("email_domain"),
-                "known_share" if is_call => {
-                    found.lists.extend(text_arguments(&tokens, at).into_iter().next());
-                    found.newer_function = Some("known_share");
-                }
-                "window_last" if is_call => found.has_last_or_exact = true,
-                name if is_call && name.starts_with("window_") => {
-                    // A receiver is the first argument.
-                    let needed = 2 + usize::from(name != "window_count") - usize::from(is_member);
-                    found.has_last_or_exact |= count_arguments(&tokens, at) > needed;
                 }
                 _ => {}
             }
@@ -91,21 +70,6 @@ impl ExpressionNames {
         };
         self.lists.iter().map(list).chain(self.lookups.iter().map(table)).collect()
     }
-}
-
-/// Returns the number of arguments between the brackets of the call at `at`, at least 1.
-fn count_arguments(tokens: &[Token<'_>], at: usize) -> usize {
-    let (mut depth, mut count) = (0usize, 1);
-    for token in tokens.iter().skip(at + 1) {
-        match token {
-            Token::Sign('(') => depth += 1,
-            Token::Sign(')') if depth <= 1 => break,
-            Token::Sign(')') => depth -= 1,
-            Token::Sign(',') if depth == 1 => count += 1,
-            _ => {}
-        }
-    }
-    count
 }
 
 /// Returns the first arguments of the call at `at`, at most two, as long as they are literal texts.
@@ -194,9 +158,6 @@ mod tests {
                 features: BTreeSet::new(),
                 lists: owned(lists),
                 lookups,
-                has_last_or_exact: false,
-                newer_function: None,
-                durations: found.durations.clone(),
             };
             assert_eq!(found, expected, "{text}");
         };

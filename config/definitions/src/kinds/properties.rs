@@ -5,14 +5,12 @@ use crate::settings::Role;
 
 /// Facts about a kind. A row states the ones that differ from [`Properties::PLAIN`].
 ///
-/// `title`, `since`, `tab` and `first_text` describe a whole kind. A group of names need not state
+/// `title`, `tab` and `first_text` describe a whole kind. A group of names need not state
 /// them: nobody reads them there.
 #[derive(Debug, Clone, Copy)]
 pub struct Properties {
     /// The heading above a list of the objects.
     pub title: &'static str,
-    /// The first cluster version that has the kind. The leader rejects its objects before that.
-    pub since: u16,
     /// The position among the tabs of the console's page of rules, if the kind has a tab.
     pub tab: Option<u8>,
     /// The text with which a new object begins in the console, if the console's editor opens the
@@ -58,7 +56,6 @@ impl Properties {
     /// from.
     pub const PLAIN: Self = Self {
         title: "",
-        since: 0,
         tab: None,
         first_text: None,
         role: Role::Editor,

@@ -19,7 +19,7 @@ use super::definition::{
     RolloutState, RolloutUndo, RuleSetDefinition, SNOOZE_LIST_PREFIX, SNOOZE_PREFIX, SegmentValue,
     SettingValue, SilenceDefinition, SnoozeDefinition, SourceValue, SuiteDefinition,
     TIME_RESET_NAME, TableDefinition, TestResultValue, TimeReset, TriggerDefinition,
-    VALIDATION_POLICY_NAME, VERSION_HOLD_NAME, ValidationEntry, ValidationPolicy, VersionHold,
+    VALIDATION_POLICY_NAME, ValidationEntry, ValidationPolicy,
 };
 use super::{Kind, NamePattern, PartsOf, Properties, Reference, validate_text};
 use crate::model::ModelObject;
@@ -63,8 +63,6 @@ kinds! {
         PendingRotation(NamePattern::Exact(ROTATION_NAME)): PendingRotation,
         /// The last reset of the log's time: `time`.
         TimeReset(NamePattern::Exact(TIME_RESET_NAME)): TimeReset,
-        /// The limit of the cluster's version: `version`.
-        VersionHold(NamePattern::Exact(VERSION_HOLD_NAME)): VersionHold,
         /// The membership audit of a node: `standing-N`.
         MembershipAudit(NamePattern::Prefix(MEMBERSHIP_AUDIT_PREFIX)): MembershipAudit,
         /// A token with which a node joins: `join-ID`.
@@ -141,7 +139,6 @@ text_parsers!(
     ClusterAuthority,
     PendingRotation,
     TimeReset,
-    VersionHold,
     MembershipAudit,
     JoinTokenValue,
     SnoozeDefinition,
@@ -154,14 +151,6 @@ text_parsers!(
 
 // For edits that keep the fields that this program does not know.
 text_parsers!(Json, serde_json::Map<String, Json>);
-
-impl ObjectKind {
-    /// Returns the first cluster version that has the kind.
-    #[must_use]
-    pub const fn since(self) -> u16 {
-        self.object_type().properties().since
-    }
-}
 
 impl fmt::Display for ObjectKind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -92,24 +92,6 @@ fn each_kind_has_a_title_and_a_tab_of_its_own() {
 }
 
 #[test]
-fn kinds_keep_their_versions() {
-    for kind in ObjectKind::ALL {
-        let released = match kind {
-            _ if kind <= ObjectKind::Setting => 0,
-            _ if kind <= ObjectKind::Label => 7,
-            _ if kind <= ObjectKind::Automation => 8,
-            _ if kind <= ObjectKind::Validation => 9,
-            _ if kind <= ObjectKind::ChangeDraft => 11,
-            _ => {
-                assert!(kind.since() > 11, "released programs of version 11 cannot read {kind}");
-                continue;
-            }
-        };
-        assert_eq!(kind.since(), released, "{kind}");
-    }
-}
-
-#[test]
 fn every_row_takes_the_ownership_where_the_table_says() {
     let keys = json!({ "owner": "fraud", "purpose": "tests", "review_by": "2026-12-31" });
     let expected: Ownership = serde_json::from_value(keys.clone()).unwrap();

@@ -15,7 +15,7 @@ pub const HOUR_MS: i64 = 60 * MINUTE_MS;
 pub const DAY_MS: i64 = 24 * HOUR_MS;
 
 const DAYS_MAX: i64 = 3_650;
-/// The units that are printed. Weeks are only read, because older programs cannot read them.
+/// The units that are printed. Weeks are only read, so that stored values keep their text.
 const UNITS: [(&str, i64); 5] =
     [("d", DAY_MS), ("h", HOUR_MS), ("m", MINUTE_MS), ("s", SECOND_MS), ("ms", 1)];
 const WEEK: (&str, i64) = ("w", 7 * DAY_MS);

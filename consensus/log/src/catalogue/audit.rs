@@ -18,9 +18,6 @@ pub use entry::{ACCESS_KIND, Entry, links};
 use super::{Catalogue, HistoryEntry, Limits};
 use crate::digest::ContentHash;
 
-/// The first cluster version with an audit.
-pub const AUDIT_SINCE: u16 = 11;
-
 /// An access to data, as the node that served it reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedAccess {

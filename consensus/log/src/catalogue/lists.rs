@@ -13,11 +13,8 @@ use verdict_config::definition::{
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 
 use super::{Catalogue, Object};
-use crate::command::{APPLICATIONS_SINCE, INLINE_BYTES_MAX, STORED_BYTES_MAX};
+use crate::command::{INLINE_BYTES_MAX, STORED_BYTES_MAX};
 use crate::digest::{ContentHash, PartsHasher};
-
-/// The first cluster version with patches of lists.
-pub const PATCHES_SINCE: u16 = APPLICATIONS_SINCE;
 
 /// The long lists in use, by the hash of their value, or of their predecessor with its patch.
 static IN_USE: Mutex<BTreeMap<ContentHash, (Weak<ListDefinition>, TextUndo)>> =

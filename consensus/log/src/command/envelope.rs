@@ -15,39 +15,6 @@ use crate::digest::ContentHash;
 
 /// The first bytes of every command.
 pub const COMMAND_MAGIC: [u8; 4] = *b"VDCM";
-/// The newest cluster version that this program supports. A cluster uses a version once every
-/// member supports it. Version 2 allows blobs outside the log. Version 3 requires proof of the
-/// author and evaluates rules by [`verdict_config::EvaluationVersion::V2`]. Version 4 allows the keys
-/// of [`verdict_config::kinds::Ownership`] in values. Version 5 has messages by topic between nodes.
-/// Version 6 allows encoders, trees and imported models, and the keys of flows that came with them.
-/// Version 7 runs experiments, and replicates checkpoints and the key for hashes of units.
-/// Version 8 runs rollouts, and has the kinds of monitoring, model tests and alerts.
-/// Version 9 runs learning jobs, and records lineage and the senders of labels.
-/// Version 10 counts windows across nodes, and places flows and experiments by region.
-/// Version 11 reads every spelling of a duration in every value.
-/// Version 12 names lost records, repairs journals, and takes a node that cannot be trusted out of service.
-/// It also has the keys and events for applications, and stricter guards.
-/// Version 13 knows what became of a decision, and has shadow mode, raw rows and imported histories.
-pub const COMMAND_VERSION: u16 = 13;
-
-/// The first version of the cluster with fates of decisions, shadow mode and imported histories.
-pub const FATES_SINCE: u16 = 13;
-/// The first version of the cluster with the keys and events for applications, and stricter guards.
-pub const APPLICATIONS_SINCE: u16 = 12;
-/// The first version of the cluster that names lost records, and whose nodes check each other.
-pub const NAMED_LOSSES_SINCE: u16 = 12;
-/// The first version of the cluster that counts windows across nodes and places by region.
-pub const REGIONS_SINCE: u16 = 10;
-/// The first version of the cluster that runs learning jobs.
-pub const LEARNING_SINCE: u16 = 9;
-/// The first version of the cluster that runs rollouts.
-pub const ROLLOUTS_SINCE: u16 = 8;
-/// The first version of the cluster that runs experiments: their kinds, records and checkpoints.
-pub const EXPERIMENTS_SINCE: u16 = 7;
-/// The first cluster version that evaluates rules by [`verdict_config::EvaluationVersion::V2`].
-pub const EVALUATION_V2_SINCE: u16 = 3;
-/// The first cluster version that evaluates rules by [`verdict_config::EvaluationVersion::V3`].
-pub const EVALUATION_V3_SINCE: u16 = 11;
 /// The newest binary format of a command.
 const COMMAND_FORM: u16 = 2;
 /// The longest envelope of a command in bytes, with its values and names.

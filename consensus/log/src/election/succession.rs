@@ -67,15 +67,13 @@ impl Succession {
     /// Returns the transfer that is due. The leader calls it about once a second.
     ///
     /// `leading` is the time since it began to lead, and `others` are the other voters that are up
-    /// to date. Below cluster version 10 voters report no round trip: `are_reports_due` is false,
-    /// and the preference alone decides.
+    /// to date.
     pub fn step(
         &mut self,
         now: Duration,
         leading: Duration,
         leader: &Successor,
         others: &[Successor],
-        are_reports_due: bool,
     ) -> Option<Transfer> {
         let best = others.iter().chain([leader]).filter_map(|voter| voter.quorum_round_trip).min();
         let best = best.unwrap_or_default();
@@ -83,9 +81,9 @@ impl Succession {
         // Slowness in an earlier term does not count.
         let since = self.slow_since.unwrap_or(now).max(now.saturating_sub(leading));
         self.slow_since = is_slow.then_some(since);
-        let is_fast = |voter: &&Successor| match voter.quorum_round_trip {
-            Some(round_trip) => round_trip <= slow_limit(voter, best) * 3 / 4,
-            None => !are_reports_due,
+        let is_fast = |voter: &&Successor| {
+            let limit = slow_limit(voter, best) * 3 / 4;
+            voter.quorum_round_trip.is_some_and(|round_trip| round_trip <= limit)
         };
         let rank = |voter: &&Successor| {
             let lag = u64::MAX - voter.matched_index;

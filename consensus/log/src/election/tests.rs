@@ -128,7 +128,7 @@ fn first_transfer(
     let mut succession = Succession::default();
     (0..60).find_map(|second| {
         let now = Duration::from_secs(second);
-        let transfer = succession.step(now, now, &leader(second), others, true)?;
+        let transfer = succession.step(now, now, &leader(second), others)?;
         Some((second, transfer.to, transfer.reason))
     })
 }
@@ -155,11 +155,9 @@ fn the_preference_accepts_distance_but_no_slow_links() {
     let slow = |to| Some((5, to, TransferReason::SlowLinks));
     assert_eq!(first_transfer(|_| voter(1, true, 500), &[voter(2, true, 500), near]), slow(3));
     assert_eq!(first_transfer(|_| voter(1, true, 500), &[voter(2, true, 90), near]), slow(2));
-    // A voter without a report reaches no majority, unless the cluster's version is too low.
+    // A voter without a report reaches no majority.
     let silent = [Successor { quorum_round_trip: None, ..voter(2, true, 0) }];
     assert_eq!(first_transfer(|_| voter(1, false, 20), &silent), None);
-    let (now, leader) = (ms(9_000), voter(1, false, 20));
-    assert!(Succession::default().step(now, now, &leader, &silent, false).is_some());
 }
 
 #[test]
@@ -183,7 +181,7 @@ fn the_pause_between_transfers_grows() {
     let mut succession = Succession::default();
     let mut transfers = |second| {
         let now = Duration::from_secs(100 + second);
-        succession.step(now, now, &voter(1, false, 1), &[voter(2, true, 1)], true).is_some()
+        succession.step(now, now, &voter(1, false, 1), &[voter(2, true, 1)]).is_some()
     };
     let seconds: Vec<u64> = (0..100).filter(|second| transfers(*second)).collect();
     assert_eq!(seconds, [0, 10, 30, 70]);

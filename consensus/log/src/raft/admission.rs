@@ -29,10 +29,6 @@ use super::network::Rejections;
 use super::state_machine::SharedState;
 use super::types::{NodeAttributes, NodeId};
 
-/// The first cluster version that requires more than a certificate. Members with older programs
-/// cannot respond to an inquiry.
-pub const TRUST_VERSION: u16 = 3;
-
 /// The role that a sender claims with a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Claim {

@@ -312,27 +312,24 @@ impl RaftCore {
         drop(ended.await);
     }
 
-    /// Computes on the leader which members a change would produce. Returns `None` if the leader's
-    /// program does not support plans.
+    /// Computes on the leader which members a change would produce.
     pub async fn plan_members(
         &self,
         command: MemberCommand,
-    ) -> Result<Option<MemberPlan>, MembershipError> {
+    ) -> Result<MemberPlan, MembershipError> {
         let until = Instant::now() + self.leader_timeout();
         while Instant::now() < until {
             match self.leadership() {
                 Leadership::Local(_) if self.leads() => {
-                    return members::plan_change(self, &command).map(Some);
+                    return members::plan_change(self, &command);
                 }
                 Leadership::Remote(peer) => {
                     let left = until.saturating_duration_since(Instant::now());
                     let body = RequestBody::PlanMembers(command.clone().into());
                     let sending =
                         self.network.send_request(&peer, PeerChannel::Forward, body, left);
-                    match sending.await {
-                        Ok(Response::Planned(result)) => return Result::from(result).map(Some),
-                        Ok(Response::Failed(FailureV1::Misdirected(_))) => return Ok(None),
-                        _ => {}
+                    if let Ok(Response::Planned(result)) = sending.await {
+                        return result.into();
                     }
                 }
                 Leadership::Stopped(failure) => return Err(MembershipError::Storage(failure)),

@@ -10,7 +10,6 @@ use crate::catalogue::Limits;
 use crate::durable::{EngineOpener, open_sled};
 use crate::election::{APPEND_TIMEOUT_MAX, Timeouts};
 use crate::error::LogError;
-use crate::migrations::CLUSTER_VERSION;
 use crate::proof_check::ProofCheck;
 use crate::validate::{DefinitionValidator, Validator};
 
@@ -72,9 +71,6 @@ pub struct RaftLogOptions {
     pub last_run: Option<TimestampMs>,
     /// The number of Raft threads.
     pub threads: usize,
-    /// The newest command version that this node supports. Tests lower it to simulate older
-    /// programs.
-    pub version: u16,
     /// Checks requests that other nodes forward. Without it, nodes trust each other. Only tests of
     /// the log itself omit it.
     pub proofs: Option<Arc<dyn ProofCheck>>,
@@ -107,7 +103,6 @@ impl RaftLogOptions {
             clock_bound_alone: Duration::from_secs(60 * 86_400),
             last_run: None,
             threads: 2,
-            version: CLUSTER_VERSION,
             proofs: None,
             probe: no_probe(),
         }

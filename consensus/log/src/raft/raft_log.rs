@@ -61,12 +61,6 @@ impl RaftLog {
         self.running.lock().as_ref().map(|running| running.runtime.handle().clone())
     }
 
-    /// Returns whether forwarded requests need a proof. Every member's program then sends it.
-    #[must_use]
-    pub fn needs_proof(&self) -> bool {
-        true
-    }
-
     /// Returns the id of this node.
     #[must_use]
     pub fn node_id(&self) -> NodeId {
@@ -141,11 +135,11 @@ impl RaftLog {
     }
 
     /// Plans a membership change without making it, and returns the resulting members or the reason
-    /// for a rejection. Returns `None` if the leader's program is too old for plans.
+    /// for a rejection.
     pub fn plan_members(
         &self,
         command: MemberCommand,
-    ) -> LogFuture<'_, Result<Option<MemberPlan>, MembershipError>> {
+    ) -> LogFuture<'_, Result<MemberPlan, MembershipError>> {
         let core = Arc::clone(&self.core);
         let work = self.on_own_threads(Box::pin(async move { core.plan_members(command).await }));
         Box::pin(async move { work.await.unwrap_or(Err(MembershipError::NoLeader)) })
@@ -347,16 +341,8 @@ impl Log for RaftLog {
         Some(cluster_status(&self.core))
     }
 
-    fn command_version(&self) -> u16 {
-        crate::CLUSTER_VERSION
-    }
-
     fn unit_key(&self) -> Option<[u8; 16]> {
         self.core.shared.unit_key().map(|key| key.0)
-    }
-
-    fn supports_blobs(&self) -> bool {
-        self.core.options.blobs.is_some()
     }
 
     fn time_since_contact(&self) -> Duration {

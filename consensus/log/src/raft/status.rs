@@ -31,7 +31,6 @@ pub(super) fn cluster_status(core: &RaftCore) -> ClusterStatus {
         leader: core.leader(),
         term: metrics.current_term,
         version: core.shared.state().catalogue.version,
-        held_version: None,
         last_index: metrics.last_log_index.unwrap_or(0),
         applied_index: *core.shared.applied().borrow(),
         committed_durable_index: core.store.committed_durable(),

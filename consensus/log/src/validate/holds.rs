@@ -6,8 +6,6 @@ use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use crate::catalogue::Catalogue;
 use crate::experiments::Replaced;
 
-/// The first cluster version with holds.
-pub const HOLDS_SINCE: u16 = ObjectKind::Hold.since();
 /// The most holds. Every node reads all of them once a second.
 pub const HOLDS_MAX: usize = 10_000;
 

@@ -12,7 +12,6 @@ fn describe(kind: ObjectKind) -> KindDescription {
     KindDescription {
         kind,
         title: row.title.to_owned(),
-        since: row.since,
         format: if row.is_yaml() { KindFormat::Yaml } else { KindFormat::Json },
         first_text: row.first_text.map(str::to_owned),
         tab: row.tab,

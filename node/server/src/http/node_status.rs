@@ -85,7 +85,6 @@ pub(super) fn cluster_status(
         leader,
         term,
         version,
-        held_version: _,
         last_index,
         applied_index,
         committed_durable_index,

@@ -33,7 +33,6 @@ fn an_editor_can_begin_an_object_from_the_list_of_kinds() {
     assert_eq!(kinds.len(), verdict_config::ObjectKind::ALL.len());
     let find = |name: &str| kinds.iter().find(|kind| kind["kind"] == name).unwrap();
     assert_eq!(find("guard")["title"], "Guards");
-    assert_eq!(find("guard")["since"], 11);
     assert_eq!(find("guard")["alters_decisions"], false);
     assert_eq!(find("list")["format"], "json");
     assert_eq!(find("list")["alters_decisions"], true);

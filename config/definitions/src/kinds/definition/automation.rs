@@ -40,7 +40,6 @@ impl Default for AutomationPolicy {
 impl Kind for AutomationPolicy {
     const PROPERTIES: Properties = Properties {
         title: "Automation",
-        since: 8,
         role: Role::Releaser,
         ownership: OwnershipPlace::Nowhere,
         restoration: Restoration::ByName,

@@ -155,7 +155,6 @@ pub struct Publication {
 impl Kind for ChangeDraft {
     const PROPERTIES: Properties = Properties {
         title: "Drafts",
-        since: 11,
         changed_only_by: Some("a draft changes by the routes /v1/drafts, or `verdict drafts`"),
         restoration: Restoration::Never("is changed by `verdict drafts` alone"),
         ownership: OwnershipPlace::Nowhere,

@@ -30,7 +30,6 @@ pub struct DummyDefinition {
 impl Kind for DummyDefinition {
     const PROPERTIES: Properties = Properties {
         title: "Dummies",
-        since: 12,
         first_text: Some("flow: $FLOW\nlimit: 5\n"),
         role: Role::Releaser,
         flow: FlowScope::Key,

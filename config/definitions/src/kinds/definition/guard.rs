@@ -73,7 +73,6 @@ fn check_pattern(pattern: &str) -> Result<(), String> {
 impl Kind for GuardDefinition {
     const PROPERTIES: Properties = Properties {
         title: "Guards",
-        since: 11,
         tab: Some(8),
         first_text: Some("guard: $NAME\nobjects: [rule_set]\nrole: releaser\n"),
         role: Role::Operator,

@@ -23,7 +23,6 @@ pub struct HoldDefinition {
 impl Kind for HoldDefinition {
     const PROPERTIES: Properties = Properties {
         title: "Holds",
-        since: 11,
         role: Role::Operator,
         ownership: OwnershipPlace::Nowhere,
         restoration: Restoration::Never(

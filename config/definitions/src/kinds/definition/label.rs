@@ -63,7 +63,6 @@ impl LabelDefinition {
 impl Kind for LabelDefinition {
     const PROPERTIES: Properties = Properties {
         title: "Labels",
-        since: 7,
         tab: Some(5),
         first_text: Some(concat!(
             "label: $NAME\n",

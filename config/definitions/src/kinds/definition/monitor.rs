@@ -128,7 +128,6 @@ fn nested_values(root: &Json) -> impl Iterator<Item = &Json> {
 impl Kind for MonitorDefinition {
     const PROPERTIES: Properties = Properties {
         title: "Monitors",
-        since: 8,
         first_text: Some("monitor: $NAME\n"),
         flow: FlowScope::Name,
         refers_to: &[ObjectKind::Flow],

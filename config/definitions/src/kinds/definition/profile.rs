@@ -35,7 +35,6 @@ pub enum ProfileSource {
 impl Kind for ProfileValue {
     const PROPERTIES: Properties = Properties {
         title: "Profiles",
-        since: 8,
         role: Role::Releaser,
         ownership: OwnershipPlace::Nowhere,
         file: Some(FileSpelling { folder: "profiles", format: FileFormat::Json }),

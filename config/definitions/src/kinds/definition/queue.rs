@@ -119,7 +119,6 @@ pub enum ReviewLabel {
 impl Kind for QueueDefinition {
     const PROPERTIES: Properties = Properties {
         title: "Queues",
-        since: 11,
         tab: Some(7),
         first_text: Some(concat!(
             "queue: $NAME\n",

@@ -37,7 +37,6 @@ impl SilenceDefinition {
 impl Kind for SilenceDefinition {
     const PROPERTIES: Properties = Properties {
         title: "Silences",
-        since: 8,
         role: Role::Releaser,
         ownership: OwnershipPlace::Nowhere,
         // A rollback in an incident must neither end its silences nor bring old ones back.

@@ -38,7 +38,6 @@ impl SourceValue {
 impl Kind for SourceValue {
     const PROPERTIES: Properties = Properties {
         title: "Comments and layout",
-        since: 11,
         has_free_names: true,
         ownership: OwnershipPlace::Nowhere,
         example: ("flow/payment", r#"{"text":"flow: payment # cards\nfields: {}\n"}"#),

@@ -85,7 +85,6 @@ impl SuiteDefinition {
 impl Kind for SuiteDefinition {
     const PROPERTIES: Properties = Properties {
         title: "Suites",
-        since: 8,
         first_text: Some("bytes_max: 1000000\n"),
         role: Role::Releaser,
         refers_to: &[ObjectKind::Table],

@@ -35,7 +35,6 @@ pub struct TestResultValue {
 impl Kind for TestResultValue {
     const PROPERTIES: Properties = Properties {
         title: "Test results",
-        since: 8,
         role: Role::Releaser,
         ownership: OwnershipPlace::Nowhere,
         changed_only_by: Some(

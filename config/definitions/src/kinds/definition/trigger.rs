@@ -85,7 +85,6 @@ impl TriggerKind {
 impl Kind for TriggerDefinition {
     const PROPERTIES: Properties = Properties {
         title: "Triggers",
-        since: 8,
         first_text: Some("loss: 0.03\nevery: 7d\n"),
         role: Role::Releaser,
         ownership: OwnershipPlace::Nowhere,

@@ -72,7 +72,6 @@ pub struct LearningJob {
 impl Kind for LearningJob {
     const PROPERTIES: Properties = Properties {
         title: "Learning jobs",
-        since: 9,
         role: Role::Releaser,
         ownership: OwnershipPlace::Nowhere,
         changed_only_by: Some("the leader and `verdict admin learning` change this object"),

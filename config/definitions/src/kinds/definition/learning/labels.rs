@@ -76,7 +76,6 @@ pub struct Quarantine {
 impl Kind for Quarantine {
     const PROPERTIES: Properties = Properties {
         title: "Quarantines",
-        since: 9,
         role: Role::Releaser,
         ownership: OwnershipPlace::Nowhere,
         // A rollback to the time before an attack must not bring its labels back.

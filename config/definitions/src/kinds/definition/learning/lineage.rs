@@ -57,7 +57,6 @@ pub struct Lineage {
 impl Kind for Lineage {
     const PROPERTIES: Properties = Properties {
         title: "Lineages",
-        since: 9,
         role: Role::Releaser,
         ownership: OwnershipPlace::Nowhere,
         changed_only_by: Some("learning jobs write this object"),
@@ -88,7 +87,6 @@ pub struct ValidationEntry {
 impl Kind for ValidationEntry {
     const PROPERTIES: Properties = Properties {
         title: "Validations",
-        since: 9,
         changed_only_by: Some("`verdict model validate` and learning jobs write this object"),
         restoration: Restoration::Never("records a validation: validate the version again"),
         example: (

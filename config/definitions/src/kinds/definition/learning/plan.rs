@@ -143,7 +143,6 @@ impl Kind for LearningDefinition {
     // The cluster starts rollouts for the object, so no key with limits may write it.
     const PROPERTIES: Properties = Properties {
         title: "Learning",
-        since: 9,
         first_text: Some("learning: $NAME\nflow: $FLOW\n"),
         role: Role::Releaser,
         refers_to: &[ObjectKind::Flow, ObjectKind::Model, ObjectKind::Alias],

@@ -8,7 +8,6 @@ use crate::{Faults, ObjectKind};
 impl Kind for MetricDefinition {
     const PROPERTIES: Properties = Properties {
         title: "Metrics",
-        since: 7,
         tab: Some(6),
         first_text: Some(concat!(
             "metric: $NAME\n",

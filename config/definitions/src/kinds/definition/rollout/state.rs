@@ -69,7 +69,6 @@ pub struct RolloutState {
 impl Kind for RolloutState {
     const PROPERTIES: Properties = Properties {
         title: "Rollout states",
-        since: 8,
         role: Role::Releaser,
         ownership: OwnershipPlace::Nowhere,
         changed_only_by: Some("the controller and POST /v1/rollouts/{key}:VERB change this object"),
@@ -185,7 +184,6 @@ pub struct RolloutUndo {
 impl Kind for RolloutUndo {
     const PROPERTIES: Properties = Properties {
         title: "Objects replaced by rollouts",
-        since: 8,
         example: ("risk-2", "{}"),
         ..RolloutState::PROPERTIES
     };
