@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
-use verdict_admin::RotationStep;
+use verdict_api::RotationStep;
 use verdict_config::definition::{ClusterAuthority, PendingRotation, ROTATION_NAME};
 use verdict_config::{ObjectKind, ObjectType, TimestampMs};
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log};
