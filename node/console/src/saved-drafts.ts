@@ -1,16 +1,5 @@
 // Saved drafts: named change sets in the cluster, which other people can read and approve.
-import {
-  type Api,
-  type Fields,
-  get,
-  type Kind,
-  may,
-  noteWritten,
-  object,
-  post,
-  session,
-  unlessMissing,
-} from "./api";
+import { type Api, type Fields, get, type Kind, may, noteWritten, object, post, session, unlessMissing } from "./api";
 import { asText, check, type Content, type Edit, readOriginal, setDraft } from "./draft";
 import { isEditedAsValue } from "./kinds";
 import { merge } from "./merge";
