@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 use verdict_admin::{KeyFile, connector};
-use verdict_consensus::peers::StoredIdentity;
+use verdict_consensus::peers::{PROTOCOL, StoredIdentity};
 
 use crate::attacks::{peer_address, remove_member};
 use crate::attacks_proof::{Hostile, LOCAL_KEY};
@@ -74,10 +74,11 @@ fn an_operator_certificate_does_not_authenticate_a_node() {
     for node in 0..3 {
         let id = hostile.cluster.nodes[node].id;
         let address = peer_address(&hostile.cluster.nodes[node].http);
-        // Send the hello of each channel with the id of a voter: version, channel, from, to,
+        // Send the hello of each channel with the id of a voter: protocol, channel, from, to,
         // cluster.
         for channel in 1..=4u8 {
-            let mut hello = b"VDPH\0\x01\0\x01".to_vec();
+            let mut hello = b"VDPH".to_vec();
+            hello.extend(PROTOCOL.to_be_bytes().repeat(2));
             hello.push(channel);
             hello.extend(1u64.to_be_bytes());
             hello.extend(id.to_be_bytes());
