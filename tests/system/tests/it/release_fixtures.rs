@@ -1,13 +1,11 @@
 //! Tests with fixtures that older releases made: their state folders start, their backups are
-//! restored, and both serve the original data. The tests of e23b5c5 are in this file. Each folder
-//! of `tests/fixtures` has a README that explains its origin.
+//! restored, and both serve the original data. The tests of e23b5c5 are in this file.
+//! `tests/fixtures/README.md` describes the files.
 
 #[path = "release_fixtures/cluster.rs"]
 mod cluster;
 #[path = "release_fixtures/compacted.rs"]
 mod compacted;
-#[path = "release_fixtures/interface.rs"]
-mod interface;
 #[path = "release_fixtures/learning.rs"]
 mod learning;
 #[path = "release_fixtures/onboarding.rs"]
@@ -18,6 +16,8 @@ mod stored;
 mod support;
 #[path = "release_fixtures/valkey.rs"]
 mod valkey;
+#[path = "release_fixtures/voters.rs"]
+mod voters;
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -25,24 +25,19 @@ use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 use verdict_tests::chaos::cluster::CLOCK_FILE;
 
-use self::support::{DAY_MS, Release, check_replay, write_settings};
+use self::support::{DAY_MS, Release, check_replay, wait_for_migration, write_settings};
 use crate::process::{Node, eventually};
 
 const RELEASE_E23B5C5: Release = Release { commit: "e23b5c5", evaluation: 1 };
 const RELEASE_39E9D03B: Release = Release { commit: "39e9d03b", evaluation: 2 };
 const RELEASE_C3F7BA82: Release = Release { commit: "c3f7ba82", evaluation: 3 };
 const RELEASE_38E8AA1B: Release = Release { commit: "38e8aa1b", evaluation: 4 };
+const RELEASE_FC2AC888: Release = Release { commit: "fc2ac888", evaluation: 5 };
 /// Maximum size of the fixtures of e23b5c5, in bytes.
 const FIXTURE_BYTES_MAX: u64 = 1 << 20;
 
 fn read_json(name: &str) -> Vec<Json> {
     serde_json::from_value(support::read_json(&RELEASE_E23B5C5.fixture(name))).unwrap()
-}
-
-/// Waits until the leader has raised the cluster's version.
-fn wait_raised(node: &Node) {
-    let version = || node.get("/v1/status").json()["cluster"]["version"].as_u64();
-    eventually(version, |version| version.is_some_and(|version| version >= 3));
 }
 
 /// Checks that each decision is returned as it was sent, and that its replay is equal.
@@ -145,7 +140,6 @@ fn the_fixtures_of_a_release_are_small() {
 fn a_state_folder_of_an_older_release_starts_and_serves_what_it_held() {
     let folder = TempDir::new().unwrap();
     let node = RELEASE_E23B5C5.start(folder.path());
-    wait_raised(&node);
     check_decisions(&node);
 
     check_new_decisions(&node);
@@ -174,7 +168,7 @@ fn a_node_that_nobody_changed_for_months_takes_changes_after_its_upgrade() {
     journal.set_modified(UNIX_EPOCH + decided).unwrap();
     let clock = RELEASE_E23B5C5.clock_after(folder.path(), 200);
     let node = Node::spawn_with(folder.path(), address, &[(CLOCK_FILE, &clock)]);
-    wait_raised(&node);
+    wait_for_migration(&node);
     let change = json!({"request_id": "later", "why": "test", "changes": [
         {"kind": "setting", "name": "later", "op": "put", "body": {"n": 1}}]});
     let changed = node.post("/v1/changes", &change);
@@ -185,7 +179,6 @@ fn a_node_that_nobody_changed_for_months_takes_changes_after_its_upgrade() {
 fn objects_accepted_by_an_older_release_are_served_and_rejected_when_changed() {
     let folder = TempDir::new().unwrap();
     let node = RELEASE_E23B5C5.start(folder.path());
-    wait_raised(&node);
     let listed = || {
         let status = node.get("/v1/status").json();
         let findings = status["runtime"]["publisher"]["findings"].as_array().cloned();
@@ -226,7 +219,6 @@ fn objects_accepted_by_an_older_release_are_served_and_rejected_when_changed() {
 fn a_backup_of_an_older_release_is_restored() {
     let folder = TempDir::new().unwrap();
     let node = RELEASE_E23B5C5.restore(folder.path(), 200);
-    wait_raised(&node);
     let objects = |kind: &str| {
         let listed = node.get(&format!("/v1/objects/{kind}")).json();
         listed["objects"].as_array().map_or(0, Vec::len)

@@ -19,7 +19,11 @@ test_later_releases!(of_c3f7ba82 = RELEASE_C3F7BA82:
     the_state_folder_has_the_work_of_people_and_the_records_of_both_members
     the_backup_in_the_archive_restores_the_same
 );
-test_later_releases!(of_38e8aa1b = RELEASE_38E8AA1B:
+test_later_releases!(long of_fc2ac888 = RELEASE_FC2AC888:
+    the_state_folder_has_the_work_of_people_and_the_records_of_both_members
+    the_backup_in_the_archive_restores_the_same
+);
+test_later_releases!(long of_38e8aa1b = RELEASE_38E8AA1B:
     the_state_folder_has_the_work_of_people_and_the_records_of_both_members
     the_backup_in_the_archive_restores_the_same
 );

@@ -1,17 +1,25 @@
-//! The test that a learning job of 38e8aa1b goes on from the middle of its rollout.
+//! The test that a learning job of a release goes on from the middle of its rollout.
 
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::RELEASE_38E8AA1B as RELEASE;
-use super::support::{decide, differences, read_json, wait_for_response, wait_for_responses};
+use super::support::{
+    Release, decide, differences, read_json, test_later_releases, wait_for_response,
+    wait_for_responses,
+};
 
-#[test]
-fn a_challenger_keeps_its_lineage_and_its_split_and_is_promoted() {
+test_later_releases!(of_38e8aa1b = RELEASE_38E8AA1B:
+    a_challenger_keeps_its_lineage_and_its_split_and_is_promoted
+);
+test_later_releases!(long of_fc2ac888 = RELEASE_FC2AC888:
+    a_challenger_keeps_its_lineage_and_its_split_and_is_promoted
+);
+
+fn a_challenger_keeps_its_lineage_and_its_split_and_is_promoted(release: &Release) {
     let temporary = TempDir::new().unwrap();
-    let folder = RELEASE.unpack_folder("learning", temporary.path());
+    let folder = release.unpack_folder("learning", temporary.path());
     let recorded = read_json(&folder.join("recorded.json"));
-    let node = RELEASE.start_unpacked(&folder, "");
+    let node = release.start_unpacked(&folder, "");
 
     wait_for_responses(&node, &recorded["responses"]);
     wait_for_response(&node, "/v1/rollouts/risk-v2", &json!({ "nodes": [{ "ready": true }] }));

@@ -1,13 +1,23 @@
-//! Tests that the sanctions list, dismissal, monitored merchants and patched list of 38e8aa1b still work.
+//! Tests that the sanctions list, dismissal, monitored merchants and patched list of a release still work.
 
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
-use super::RELEASE_38E8AA1B as RELEASE;
-use super::support::{check_replay, differences, read_json, wait_for_responses};
+use super::support::{
+    Release, check_replay, differences, read_json, test_later_releases, wait_for_responses,
+};
 use crate::process::{Node, eventually};
 
 const SCREENINGS: &str = "/v1/screenings/onboarding";
+
+test_later_releases!(of_38e8aa1b = RELEASE_38E8AA1B:
+    merchants_keep_their_dismissals_and_stay_monitored
+    the_backup_restores_dismissals_and_lists
+);
+test_later_releases!(long of_fc2ac888 = RELEASE_FC2AC888:
+    merchants_keep_their_dismissals_and_stay_monitored
+    the_backup_restores_dismissals_and_lists
+);
 
 fn check_units(node: &Node, recorded: &Json) {
     for unit in ["dismissed", "ended", "found"] {
@@ -64,21 +74,20 @@ fn check_monitoring(node: &Node) {
     eventually(open_cases, |count| *count == Some(2));
 }
 
-#[test]
-fn merchants_keep_their_dismissals_and_stay_monitored() {
+fn merchants_keep_their_dismissals_and_stay_monitored(release: &Release) {
     let temporary = TempDir::new().unwrap();
-    let folder = RELEASE.unpack_folder("onboarding", temporary.path());
+    let folder = release.unpack_folder("onboarding", temporary.path());
     let recorded = read_json(&folder.join("recorded.json"));
-    let node = RELEASE.start_unpacked(&folder, "");
+    let node = release.start_unpacked(&folder, "");
 
-    // The upgrade adds a screening of its own.
+    // An upgrade from 38e8aa1b adds a screening of its own.
     let mut responses = recorded["responses"].clone();
     let reports = responses.as_object_mut().unwrap().remove(SCREENINGS).unwrap();
     let next = reports["screenings"][0]["number"].as_u64().unwrap() + 1;
     responses[format!("{SCREENINGS}?before={next}")] = reports;
     wait_for_responses(&node, &responses);
     for decision in recorded["decisions"].as_array().unwrap() {
-        check_replay(&node, decision["decision_id"].as_str().unwrap(), RELEASE.evaluation);
+        check_replay(&node, decision["decision_id"].as_str().unwrap(), release.evaluation);
     }
     assert_eq!(node.delete("/v1/units/monitored").status, 409, "the flow has `legal_days`");
 
@@ -88,14 +97,13 @@ fn merchants_keep_their_dismissals_and_stay_monitored() {
     check_monitoring(&node);
 }
 
-#[test]
-fn the_backup_restores_dismissals_and_lists() {
+fn the_backup_restores_dismissals_and_lists(release: &Release) {
     let temporary = TempDir::new().unwrap();
-    let folder = RELEASE.unpack_folder("onboarding", temporary.path());
+    let folder = release.unpack_folder("onboarding", temporary.path());
     std::fs::remove_dir_all(folder.join("state")).unwrap();
 
     let settings = format!("[archive]\nurl = {:?}\n", folder.join("archive"));
-    let node = RELEASE.restore_unpacked(&folder, 0, &settings, None);
+    let node = release.restore_unpacked(&folder, 0, &settings, None);
 
     check_units(&node, &read_json(&folder.join("recorded.json")));
     check_applications(&node);

@@ -12,7 +12,7 @@ use super::support::{
 use crate::process::Node;
 
 /// Maximum size of the fixtures, in bytes.
-const FIXTURE_BYTES_MAX: u64 = 2 << 20;
+const FIXTURE_BYTES_MAX: u64 = 3 << 20;
 /// The number of cards in the orders. Each card has three orders.
 const CARDS: usize = 20;
 const RUNNING_RESULT: &str = "/v1/experiments/stricter/results";

@@ -1,23 +1,28 @@
 //! The fixtures of one release, and nodes that start from them.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use serde_json::{Value as Json, json};
+use verdict_harness::launcher::Process;
 use verdict_tests::chaos::cluster::CLOCK_FILE;
 
-use crate::process::{KEY, Node, VERDICT, eventually};
+use crate::process::{KEY, Node, VERDICT, eventually, reserve_addresses};
 
 pub const DAY_MS: i64 = 86_400_000;
 /// Processors round the sums of a model differently.
 const TOLERANCE: f64 = 1e-4;
 
-/// Makes a test of each function for each release after the first. These have the same fixtures.
+/// Runs each function with releases after the first. These have the same fixtures.
+///
+/// The short run takes the newest release, and the oldest that has the fixture. `.ci/run` finds a long
+/// test by its name in the source, so one test with a fixed name calls all functions.
 macro_rules! test_later_releases {
     ($($test:ident),* $(,)?) => {
         test_later_releases!(of_39e9d03b = RELEASE_39E9D03B: $($test)*);
-        test_later_releases!(of_c3f7ba82 = RELEASE_C3F7BA82: $($test)*);
-        test_later_releases!(of_38e8aa1b = RELEASE_38E8AA1B: $($test)*);
+        test_later_releases!(long of_c3f7ba82 = RELEASE_C3F7BA82: $($test)*);
+        test_later_releases!(long of_38e8aa1b = RELEASE_38E8AA1B: $($test)*);
+        test_later_releases!(of_fc2ac888 = RELEASE_FC2AC888: $($test)*);
     };
     ($module:ident = $release:ident: $($test:ident)*) => {
         mod $module {$(
@@ -26,6 +31,15 @@ macro_rules! test_later_releases {
                 super::$test(&crate::release_fixtures::$release);
             }
         )*}
+    };
+    (long $module:ident = $release:ident: $($test:ident)*) => {
+        mod $module {
+            #[test]
+            #[ignore = "long: the short run has the same checks with another release"]
+            fn the_fixtures_of_this_release_pass_each_check() {
+                $(super::$test(&crate::release_fixtures::$release);)*
+            }
+        }
     };
 }
 pub(super) use test_later_releases;
@@ -84,10 +98,13 @@ impl Release {
         self.start_unpacked(folder, "")
     }
 
-    /// Starts a node on `folder/state`, with further settings.
+    /// Starts a node on `folder/state`, with further settings, and waits for its migration.
     pub fn start_unpacked(&self, folder: &Path, settings: &str) -> Node {
         let address = write_settings(folder, settings);
-        Node::spawn_with(folder, address, &[(CLOCK_FILE, &self.clock_after(folder, 0))])
+        let node = Node::spawn_with(folder, address, &[(CLOCK_FILE, &self.clock_after(folder, 0))]);
+
+        wait_for_migration(&node);
+        node
     }
 
     /// Restores the release's backup this many days after it was made, and starts a node.
@@ -114,14 +131,70 @@ impl Release {
             .output()
             .unwrap();
         assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
-        Node::spawn_with(folder, address, &[(CLOCK_FILE, &clock)])
+
+        let node = Node::spawn_with(folder, address, &[(CLOCK_FILE, &clock)]);
+        wait_for_migration(&node);
+        node
+    }
+}
+
+/// Waits until a node has applied the migration entry.
+pub fn wait_for_migration(node: &Node) {
+    let cluster = json!({ "version": verdict_consensus::CLUSTER_VERSION });
+    wait_for_response(node, "/v1/status", &json!({ "cluster": cluster, "stale": false }));
+}
+
+/// A Valkey server. Dropping it kills it.
+pub struct Valkey {
+    address: String,
+    _process: Process,
+}
+
+/// Starts Valkey with the `dump.rdb` of a folder, and waits until it has loaded the dump.
+pub fn start_valkey(folder: &Path) -> Valkey {
+    let [address, ..] = reserve_addresses();
+    let (host, port) = address.split_once(':').unwrap();
+
+    let mut command = Command::new("valkey-server");
+    command.args(["--bind", host, "--port", port]).current_dir(folder).stdout(Stdio::null());
+    let valkey = Valkey { _process: Process::Child(command.spawn().unwrap()), address };
+
+    eventually(|| valkey.series_keys(), |keys| !keys.is_empty());
+    valkey
+}
+
+impl Valkey {
+    /// Returns the section of a node's settings that names this server.
+    pub fn settings(&self) -> String {
+        format!("[windows]\nvalkey = [\"redis://{}\"]\nvalkey_timeout_ms = 900\n", self.address)
+    }
+
+    /// Returns the sorted keys of series. The others have cursors and recent requests.
+    pub fn series_keys(&self) -> Vec<String> {
+        let (host, port) = self.address.split_once(':').unwrap();
+        let arguments = ["-h", host, "-p", port, "keys", "*"];
+        let output = Command::new("valkey-cli").args(arguments).output().unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+
+        let mut keys: Vec<String> = text.lines().map(str::to_owned).collect();
+        keys.retain(|key| key.starts_with("vd{") && !key.contains(':') && !key.ends_with('r'));
+        keys.sort();
+        keys
     }
 }
 
 /// Writes the settings of a node with its state in `folder/state`. Returns its HTTP address.
 /// The further settings begin in the section `cluster`.
 pub fn write_settings(folder: &Path, further: &str) -> String {
-    let [http, peer, admin] = crate::process::reserve_addresses();
+    let addresses = reserve_addresses();
+    write_settings_at(folder, &addresses, further);
+
+    let [http, ..] = addresses;
+    http
+}
+
+/// Writes these settings with given addresses: for HTTP, for peers and for the admin port.
+pub fn write_settings_at(folder: &Path, [http, peer, admin]: &[String; 3], further: &str) {
     let key = verdict_config::model::sha256_hex(KEY.as_bytes());
     // Other tests use the same cores, and a model that times out would change a decision.
     let settings = format!(
@@ -133,7 +206,6 @@ pub fn write_settings(folder: &Path, further: &str) -> String {
         state = folder.join("state"),
     );
     std::fs::write(folder.join("node.toml"), settings).unwrap();
-    http
 }
 
 /// Checks that the replay of a decision is equal, in the evaluation version that recorded it.
