@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use verdict_actors::Handle;
 use verdict_actors::windows::exact::{ExactValues, HomeTransport, Reservation};
 use verdict_config::Code;
-use verdict_consensus::PeerChannel;
+use verdict_consensus::{Log, PeerChannel};
 use verdict_windows::Ticket;
 use verdict_windows::exact::{Claim, ClaimResponse, Presence};
 
