@@ -3,6 +3,7 @@
 //! Their snapshot has one round of work, and their log has another after it.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
@@ -13,7 +14,7 @@ use super::support::{
     check_replay, decide, differences, read_json, start_valkey, wait_for_migration,
     wait_for_response, wait_for_responses, write_settings_at,
 };
-use crate::process::{Node, eventually, files_in, reserve_addresses};
+use crate::process::{KEY, Node, VERDICT, eventually, files_in, reserve_addresses};
 
 const WATCH: &str = "/v1/rollouts/trees";
 
@@ -161,6 +162,23 @@ fn check_migrated_objects(node: &Node, recorded: &Json) {
     assert_eq!(node.get("/v1/objects/member/version").status, 404);
 }
 
+/// Publishes the former working copy, which lacks a rule that its rule set got later.
+fn check_publication_of_draft(node: &Node, recorded: &Json) {
+    let mut command = Command::new(VERDICT);
+    command.args(["admin", "rules", "publish", "payment"]);
+    command.env("VERDICT_URL", &node.address).env("VERDICT_API_KEY", KEY);
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    let list_ids = |set: &Json| -> Vec<Json> {
+        set["rules"].as_array().unwrap().iter().map(|rule| rule["id"].clone()).collect()
+    };
+    let mut published = list_ids(&node.get("/v1/objects/rule_set/payment").json()["body"]);
+    let later = published.iter().position(|id| id == "later").unwrap();
+    published.remove(later);
+    assert_eq!(published, list_ids(&recorded["working_copies"]["payment"]));
+}
+
 /// Checks that each card keeps its arm, and that the arm `new` keeps its rule.
 fn check_rule_experiment(node: &Node, recorded: &Json) {
     let mut new_arms = 0;
@@ -268,6 +286,7 @@ fn three_voters_migrate_to_equal_states_and_lose_nothing() {
 
     check_reopened_case(&second, recorded);
     check_watch(&first, recorded);
+    check_publication_of_draft(&third, recorded);
     wait_for_equal_states(&[&first, &second, &third]);
 }
 
