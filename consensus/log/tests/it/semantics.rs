@@ -6,10 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use proptest::prelude::*;
-use verdict_config::{Code, ObjectKind, TimestampMs};
+use verdict_config::TimestampMs;
 use verdict_consensus::{
-    Author, CLUSTER_VERSION, Change, ChangeSet, HistoryQuery, Log, MemberCommand, MemberResponse,
-    MembershipError, NodeId, RaftLogOptions, Step,
+    HistoryQuery, Log, MemberCommand, MemberResponse, MembershipError, RaftLogOptions, Step,
 };
 
 use super::cluster::{Cluster, bootstrap, open_alone, options, propose, until};
