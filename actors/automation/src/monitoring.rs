@@ -11,7 +11,6 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::definition::{ProfileSource, ProfileValue};
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
-use verdict_consensus::Log;
 use verdict_monitoring::report::{FlowMonitoring, ModelMonitoring, MonitoringOverview};
 use verdict_monitoring::{Gathered, Query, ReportScope, ReportedModel, Subject, Summary};
 use verdict_supervision::clock;

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use verdict_cluster::ClusterError;
 use verdict_config::TimestampMs;
 use verdict_config::time::DAY_MS;
-use verdict_consensus::Log;
 use verdict_consensus::learning::Step;
 use verdict_monitoring::report::Retraining;
 use verdict_supervision::clock;

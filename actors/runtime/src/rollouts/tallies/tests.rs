@@ -278,7 +278,7 @@ async fn a_checkpoint_is_dropped_if_the_journal_has_lost_its_end_and_grown_again
     assert_eq!(original.count(5_000, MISSED), (1, 2));
 
     let checkpoints = vec![(plan().id(), original.counter.progress.clone())];
-    Round { is_behind: false, checkpoints }.save(&original.journal).unwrap();
+    Round { activity: Activity::Idle, checkpoints }.save(&original.journal).unwrap();
     assert_eq!(LiveCount::open(&original.journal, plan()).counter.progress.cursor.samples, 2);
 
     // This journal has the same first sample, and other frames at the later places.
