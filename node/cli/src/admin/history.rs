@@ -20,7 +20,7 @@ use verdict_config::ObjectKind;
 use verdict_config::definition::{AUTOMATION_FREEZE_NAME, SESSION_PREFIX, is_cluster_author};
 
 use super::changes::{self, WriteArgs};
-use crate::client::{Client, Sent, call_route};
+use crate::client::{Client, Sent};
 use crate::objects::overwrites;
 use crate::output::{FAINT, GOOD, HEAD, Output, as_text};
 use crate::{CommandResult, EXIT_OK, Failure};
