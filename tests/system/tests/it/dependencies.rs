@@ -122,7 +122,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("test-support", ""),
     (
         "tests",
-        "actors admin cluster compiler config consensus decisions harness node rules supervision time",
+        "actors admin api compiler config consensus decisions harness node rules supervision time",
     ),
 ];
 
