@@ -180,9 +180,6 @@ impl ServedRollout {
             return;
         }
         self.last_compiled = Arc::clone(&known.last_compiled);
-        if serving.evaluation() != before.evaluation() {
-            return;
-        }
         let mut changed = serving.objects.changed_since(&before.objects, Arc::ptr_eq);
         changed.retain(|changed| is_compiled(changed.key));
         let only_flags = changed

@@ -1,4 +1,4 @@
-//! What the runtime needs for the windows that earlier releases stored.
+//! The migrations of the windows that earlier releases stored.
 
 pub(crate) mod first_layout;
 pub(crate) mod window_ages;

@@ -16,7 +16,7 @@ use crate::command::{AppliedChange, Author, Change, ChangeSet, Command, Op, Prop
 use crate::error::{ChangeRejected, Conflict, ShortHash, short_hash};
 use crate::experiments::Replaced;
 use crate::json::compacted;
-use crate::migrations::EntryRules;
+use crate::migrations::entries::EntryRules;
 use crate::references;
 use crate::rollouts::is_withdrawal;
 use crate::validate::Validator;
@@ -424,7 +424,7 @@ fn record_history(
         next.history.record(position, entry);
     }
     if trims {
-        let (limits, bound) = (next.limits, EntryRules::after(next).trims_at_once);
+        let (limits, bound) = (next.limits, EntryRules::of(next.version).trims_at_once);
         next.history.trim(&limits, at, bound);
     }
     let id = short_hash(&set.request_id);
@@ -438,7 +438,7 @@ fn record_history(
 /// is rejected.
 fn drop_expired_requests(next: &mut Catalogue) -> Result<(), ChangeRejected> {
     let limits = next.limits;
-    let dropped_max = EntryRules::after(next).trims_at_once;
+    let dropped_max = EntryRules::of(next.version).trims_at_once;
     let mut dropped = 0;
     while next.requests.len() as u64 >= limits.requests_kept && dropped < dropped_max {
         let Some((&revision, &id)) = next.requests_by_revision.first() else { break };

@@ -33,7 +33,7 @@ pub use snapshot::{SNAPSHOT_BYTES_MAX, decode_snapshot, encode_snapshot};
 use crate::command::INLINE_BYTES_MAX;
 use crate::digest::{ContentHash, PartsHasher};
 use crate::error::ShortHash;
-use crate::migrations::CLUSTER_VERSION;
+use crate::migrations::entries::CLUSTER_VERSION;
 
 /// The retention limits of a catalogue. They are replicated state, equal on every node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]

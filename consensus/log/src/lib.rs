@@ -34,7 +34,7 @@ pub mod lists;
 mod log;
 mod members;
 mod memory_log;
-pub mod migrations;
+mod migrations;
 pub mod peers;
 pub mod permissions;
 mod proof;
@@ -74,7 +74,8 @@ pub use fault_paths::split_fault_path;
 pub use log::{Log, LogFuture, NO_CONTACT};
 pub use members::{Member, MemberCommand, Members, NodeAttributes, NodeId};
 pub use memory_log::MemoryLog;
-pub use migrations::{CLUSTER_VERSION, MIGRATION_AUTHOR, migrate_state_folder};
+pub use migrations::entries::CLUSTER_VERSION;
+pub use migrations::folder::migrate_state_folder;
 pub use proof::{Denied, Proof, ProofV1};
 pub use proof_check::{Forwarded, ProofCheck};
 pub use raft::{

@@ -10,8 +10,8 @@ use crate::command::{CHANGES_MAX, Change, ChangeSet, Op, Restores};
 use crate::error::ChangeRejected;
 use crate::experiments::restored_value;
 use crate::lists::{ListNote, restore_list};
-use crate::migrations::is_obsolete;
-use crate::migrations::migrate_restored;
+use crate::migrations::objects::migrate_restored;
+use crate::migrations::state::is_obsolete;
 
 /// Plans the change set that restores the given objects, or all of them, to their state at
 /// `to_revision`.

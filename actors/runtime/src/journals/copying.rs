@@ -18,7 +18,7 @@ const WAKE_WAIT_MAX: Duration = Duration::from_millis(25);
 /// Whether a member can hold this node's copies.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Reach {
-    /// The node is alone, the cluster's version is too old, or copies are off.
+    /// The node is alone, or copies are off.
     #[default]
     Unwanted,
     /// No other member is in a region to which the records may go.

@@ -10,7 +10,7 @@ use crate::catalogue::{AppliedPatch, Catalogue, Object};
 use crate::command::{Change, ChangeSet, Op, Propose};
 use crate::error::ChangeRejected;
 use crate::lists::{ListIntent, is_edition_by};
-use crate::migrations::EntryRules;
+use crate::migrations::entries::EntryRules;
 
 /// The length of a list from which the history keeps every put as a difference, and not only editions.
 const WHOLE_BYTES_MAX: usize = 128 << 10;
@@ -46,7 +46,7 @@ pub(super) fn write_all(
 
 /// Returns the history's record of a put that imports a list.
 fn record_put(catalogue: &Catalogue, set: &ChangeSet, after: &Object) -> Option<AppliedPatch> {
-    let rules = EntryRules::after(catalogue);
+    let rules = EntryRules::of(catalogue.version);
     if !rules.records_imports {
         return None;
     }

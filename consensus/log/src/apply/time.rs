@@ -11,7 +11,7 @@ use verdict_config::{Code, Fault, FromText, ObjectType, TimestampMs};
 use crate::catalogue::Catalogue;
 use crate::command::{ChangeSet, Op};
 use crate::error::ChangeRejected;
-use crate::migrations::EntryRules;
+use crate::migrations::entries::EntryRules;
 
 /// Returns the time reset of a change set, if it has one.
 ///
@@ -21,7 +21,7 @@ pub(super) fn reset_by(
     catalogue: &Catalogue,
     set: &ChangeSet,
 ) -> Result<Option<TimeReset>, ChangeRejected> {
-    if !EntryRules::after(catalogue).resets_time
+    if !EntryRules::of(catalogue.version).resets_time
         || !set.changes.iter().any(|change| change.object_type() == ObjectType::TimeReset)
     {
         return Ok(None);

@@ -178,7 +178,7 @@ mod tests {
     fn a_migration_finds_the_fields_in_the_history() {
         let mut catalogue = with_flows(Catalogue::default().at_version(11), &["device", "card"]);
         catalogue.former_fields = FormerFields::default();
-        crate::migrations::raise(&mut catalogue, crate::CLUSTER_VERSION, 2);
+        crate::migrations::state::raise(&mut catalogue, crate::CLUSTER_VERSION, 2);
         assert!(catalogue.former_fields().contains("pay", "device"));
     }
 

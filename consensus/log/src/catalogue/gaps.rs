@@ -117,7 +117,7 @@ mod tests {
         let mut catalogue = Catalogue::default().at_version(2);
         catalogue.revision = 3;
         catalogue.skip_revisions_after_restore();
-        crate::migrations::raise(&mut catalogue, 3, 0);
+        crate::migrations::state::raise(&mut catalogue, 3, 0);
         assert!(catalogue.is_before_restore(3) && !catalogue.is_before_restore(1_000_000));
         assert_eq!((catalogue.revision, catalogue.next_revision()), (1_000_000, 1_000_001));
         for (revision, made) in [(3, true), (4, false), (1_000_000, true), (1_000_001, true)] {
@@ -126,7 +126,7 @@ mod tests {
         // A raise that does not change rule evaluation makes no revision. The gap remains for the
         // next change.
         catalogue.skip_revisions_after_restore();
-        crate::migrations::raise(&mut catalogue, 4, 0);
+        crate::migrations::state::raise(&mut catalogue, 4, 0);
         assert_eq!((catalogue.revision, catalogue.next_revision()), (1_000_000, 2_000_000));
     }
 }

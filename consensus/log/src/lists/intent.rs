@@ -1,4 +1,4 @@
-//! What a change set means for the lists that it puts.
+//! The meaning of a change set for the lists that it puts.
 //!
 //! The API states this in the request id and the reason, because these fields pass through signatures,
 //! drafts and the log as they are. Only this module reads these marks.
@@ -7,7 +7,7 @@ use verdict_config::TimestampMs;
 
 use crate::catalogue::ChangeHead;
 use crate::command::ChangeSet;
-use crate::migrations::is_unmarked_import;
+use crate::migrations::entries::is_unmarked_import;
 
 /// The beginning of the request id of an import.
 pub const EDITION_PREFIX: &str = "edition-";

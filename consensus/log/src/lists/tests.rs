@@ -6,7 +6,7 @@ use verdict_config::TimestampMs;
 use super::*;
 use crate::apply::apply;
 use crate::command::{Author, Command, Propose};
-use crate::migrations::CLUSTER_VERSION;
+use crate::migrations::entries::CLUSTER_VERSION;
 use crate::rollback::plan_rollback;
 use crate::validate::DefinitionValidator;
 
@@ -57,7 +57,14 @@ fn a_rollout_cannot_bring_back_a_replaced_edition() {
 
 #[test]
 fn the_old_reason_marks_an_edition_only_in_an_old_log_entry() {
-    let is_marked = |version| import_at(version).history_entries().next().unwrap().is_edition();
+    let is_marked = |version| {
+        let plain = Change::put(ObjectKind::List, "l", r#"{"entries":[{"value":"a"}]}"#);
+        let change_set = ChangeSet::new("r", OLD_REASON, vec![plain]);
+        let propose = Propose { change_set, author: Author::named("ann"), at: TimestampMs(1_000) };
+        let before = Catalogue::default().at_version(version);
+        let after = apply(&before, &Command::Propose(propose), 0, &DefinitionValidator).unwrap();
+        after.catalogue.history_entries().any(|entry| entry.is_edition())
+    };
     assert!(is_marked(OLD_VERSIONS[1]));
     assert!(!is_marked(CLUSTER_VERSION));
 }

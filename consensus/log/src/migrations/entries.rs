@@ -3,7 +3,8 @@
 //! A log keeps thousands of entries after its snapshot. Each must have the effect that it had under
 //! the program that appended it, or nodes that replay different parts of the log would diverge.
 
-use crate::catalogue::Catalogue;
+/// The version of the replicated state that this program writes.
+pub const CLUSTER_VERSION: u16 = 14;
 
 /// The most history entries, and the most request ids, that one change drops because of their age.
 const TRIMMED_BY_AGE_MAX: usize = 64;
@@ -24,9 +25,8 @@ pub(crate) struct EntryRules {
 }
 
 impl EntryRules {
-    /// Returns the rules for the next entry after a catalogue.
-    pub(crate) const fn after(catalogue: &Catalogue) -> Self {
-        let version = catalogue.version;
+    /// Returns the rules of a cluster version.
+    pub(crate) const fn of(version: u16) -> Self {
         Self {
             trims_at_once: if version < 3 { usize::MAX } else { TRIMMED_BY_AGE_MAX },
             resets_time: version >= 3,

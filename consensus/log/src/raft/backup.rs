@@ -22,7 +22,7 @@ use crate::catalogue::Catalogue;
 use crate::checkpoints::Checkpoints;
 use crate::digest::ContentHash;
 use crate::error::{LogError, Unreadable};
-use crate::migrations;
+use crate::migrations::state as migration;
 use crate::state_folder::{corruption, io_error, write_private};
 
 /// The number of entries read at once.
@@ -100,7 +100,7 @@ pub fn check_backup(path: &Path) -> Result<BackupInfo, LogError> {
 /// Those of [`check_backup`].
 pub fn read_backup(path: &Path) -> Result<(Arc<Catalogue>, Checkpoints), LogError> {
     read_backup_file(path)
-        .map(|(state, _)| (migrations::in_memory(&state.catalogue), state.cluster.checkpoints))
+        .map(|(state, _)| (migration::in_memory(&state.catalogue), state.cluster.checkpoints))
 }
 
 /// Creates the folder of a new cluster's first node from a backup. It keeps the catalogue, the
@@ -117,7 +117,7 @@ pub fn restore_backup(
     amend: impl FnOnce(&Catalogue, &mut Checkpoints),
 ) -> Result<BackupInfo, LogError> {
     let (mut state, info) = read_backup_file(backup)?;
-    amend(&migrations::in_memory(&state.catalogue), &mut state.cluster.checkpoints);
+    amend(&migration::in_memory(&state.catalogue), &mut state.cluster.checkpoints);
     create_new_cluster(state, folder, identity, attributes)?;
     Ok(info)
 }
@@ -224,7 +224,7 @@ pub fn recover_survivor(
     };
     let identity = FolderIdentity { cluster_id: cluster_id.to_owned(), node_id };
     amend(
-        &migrations::in_memory(&state.catalogue),
+        &migration::in_memory(&state.catalogue),
         &mut state.cluster.checkpoints,
         &report.left_behind,
     );

@@ -34,7 +34,7 @@ use super::options::RaftLogOptions;
 use crate::catalogue::Catalogue;
 use crate::command::ChangeSet;
 use crate::error::{ChangeRejected, LogError};
-use crate::migrations;
+use crate::migrations::state as migration;
 use crate::status::ClockDoubt;
 use crate::transport::{Peer, PeerChannel};
 
@@ -139,7 +139,7 @@ impl LeaderClock {
     pub fn start(options: &RaftLogOptions, folder: &Path, stored: &Catalogue) -> Self {
         let noted = RAFT_CLOCK.read(folder, parse_last_time).intact();
         let last_run =
-            options.last_run.filter(|_| migrations::predates_clock_file(stored)).map(|at| (at, 0));
+            options.last_run.filter(|_| migration::predates_clock_file(stored)).map(|at| (at, 0));
         let noted = noted.or(last_run);
         let since = Instant::now();
         let decision = ClockDecision {

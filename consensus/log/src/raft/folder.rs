@@ -33,7 +33,7 @@ use super::wire::LogIdV1;
 use crate::catalogue::Catalogue;
 use crate::checkpoints::Checkpoints;
 use crate::error::LogError;
-use crate::migrations::CLUSTER_VERSION;
+use crate::migrations::entries::CLUSTER_VERSION;
 use crate::state_folder::{Folder, Layout, corruption, io_error, sync_folder};
 use crate::unit_key::UnitKey;
 

@@ -13,7 +13,8 @@ use crate::catalogue::Catalogue;
 use crate::checkpoints::{CheckpointWrites, Checkpoints};
 use crate::command::Command;
 use crate::digest::ContentHash;
-use crate::migrations::{self, EntryRules};
+use crate::migrations::entries::EntryRules;
+use crate::migrations::state as migration;
 use crate::permissions::can_still_join;
 use crate::unit_key::UnitKey;
 use crate::validate::NoValidation;
@@ -83,7 +84,7 @@ impl ReplicatedState {
                 }
                 EntryCommand::AllocateNode { request_id } => self.allocate(request_id),
                 EntryCommand::Migrate { version, unit_key } => {
-                    migrations::check_known(version)?;
+                    migration::check_known(version)?;
                     self.migrate(version, unit_key, entry.log_id.index);
                     EntryReply::Nothing
                 }
@@ -125,8 +126,8 @@ impl ReplicatedState {
 
     fn migrate(&mut self, version: u16, unit_key: Option<UnitKey>, index: u64) {
         self.cluster.unit_key = self.cluster.unit_key.or(unit_key);
-        if migrations::raises(&self.catalogue, version, self.cluster.unit_key.is_some()) {
-            migrations::raise(Arc::make_mut(&mut self.catalogue), version, index);
+        if migration::raises(&self.catalogue, version, self.cluster.unit_key.is_some()) {
+            migration::raise(Arc::make_mut(&mut self.catalogue), version, index);
         }
     }
 
@@ -175,7 +176,7 @@ impl ReplicatedState {
             return EntryReply::Allocated { node_id: *id };
         }
         if pending.len() >= PENDING_NODES_MAX
-            && EntryRules::after(&self.catalogue).drops_unusable_node_ids
+            && EntryRules::of(self.catalogue.version).drops_unusable_node_ids
         {
             let catalogue = &self.catalogue;
             pending.retain(|id, request| can_still_join(catalogue, *id, request));

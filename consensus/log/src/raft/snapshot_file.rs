@@ -20,7 +20,7 @@ use crate::checkpoints::{CHECKPOINTS_BYTES_MAX, Checkpoints};
 use crate::command::{EnvelopeError, decode, open, seal};
 use crate::digest::ContentHash;
 use crate::error::{LogError, Unreadable};
-use crate::migrations;
+use crate::migrations::state as migration;
 use crate::state_folder::{io_error, write_whole};
 use crate::unit_key::UnitKey;
 
@@ -157,7 +157,7 @@ pub fn decode_state(bytes: &[u8]) -> Result<ReplicatedState, Unreadable> {
     for (name, value) in stored {
         checkpoints.set(&name, Some(value.0)).map_err(EnvelopeError::Payload)?;
     }
-    migrations::check_known(meta.version)?;
+    migration::check_known(meta.version)?;
     let cluster = ClusterState {
         cluster_id: meta.cluster_id,
         next_node_id: meta.next_node_id,

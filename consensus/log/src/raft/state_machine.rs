@@ -38,7 +38,7 @@ use crate::catalogue::Catalogue;
 use crate::checkpoints::Checkpoints;
 use crate::command::BlobRef;
 use crate::error::LogError;
-use crate::migrations;
+use crate::migrations::state as migration;
 use crate::state_folder::{corruption, io_error, numbered};
 use crate::unit_key::UnitKey;
 
@@ -229,7 +229,7 @@ impl SharedState {
 
     /// Returns whether the stored state still needs the migration entry.
     pub fn is_migration_pending(&self) -> bool {
-        migrations::is_pending(&self.state.lock().catalogue)
+        migration::is_pending(&self.state.lock().catalogue)
     }
 
     /// Returns the applied checkpoints.
@@ -263,7 +263,7 @@ impl SharedState {
         if let Some(key) = state.cluster.unit_key {
             self.unit_key.get_or_init(|| key);
         }
-        let served = migrations::in_memory(&state.catalogue);
+        let served = migration::in_memory(&state.catalogue);
         self.catalogues.send_if_modified(|shown| {
             let before = std::mem::replace(shown, served);
             // An entry that only extends the audit wakes no watcher.
@@ -374,7 +374,7 @@ pub fn open(
     let shared = Arc::new(SharedState {
         folder: folder.to_owned(),
         writing: Mutex::new(()),
-        catalogues: watch::channel(migrations::in_memory(&state.catalogue)).0,
+        catalogues: watch::channel(migration::in_memory(&state.catalogue)).0,
         applied: watch::channel(index.unwrap_or(0)).0,
         memberships: watch::channel(state.members.log_id().map_or(0, |id| id.index)).0,
         unit_key: state.cluster.unit_key.map(OnceLock::from).unwrap_or_default(),

@@ -10,7 +10,7 @@ use crate::handle::parts::Experiments;
 use crate::handle::regions::Router;
 
 impl Experiments<'_> {
-    /// Returns the keyed hash of a unit; `None` until the cluster's version allows experiments.
+    /// Returns the keyed hash of a unit; `None` until the node has the cluster's key.
     #[must_use]
     pub fn unit_id(self, unit: &str) -> Option<UnitId> {
         self.core.log.unit_key().map(|key| UnitId::new(&key, unit))

@@ -29,7 +29,7 @@ pub struct ExposurePage {
 
 impl Experiments<'_> {
     /// Records the evaluation of a flag as an exposure, and returns the record's id. Returns `None`
-    /// if the evaluation assigns no arm, or the cluster's version allows no such record. `flags` are
+    /// if the evaluation assigns no arm, or the node still lacks the key of units. `flags` are
     /// those of [`crate::Rollouts::flags_for`].
     ///
     /// # Errors

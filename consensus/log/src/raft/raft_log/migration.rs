@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::super::core::RaftCore;
 use super::super::entry::EntryCommand;
-use crate::migrations::CLUSTER_VERSION;
+use crate::migrations::entries::CLUSTER_VERSION;
 use crate::unit_key::UnitKey;
 
 /// Runs until this node has applied the migration entry, whichever leader appends it.

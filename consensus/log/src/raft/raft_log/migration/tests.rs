@@ -12,7 +12,7 @@ use crate::catalogue::Catalogue;
 use crate::command::{Author, Change, ChangeSet, Command, Propose};
 use crate::log::Log;
 use crate::members::{NodeAttributes, NodeId};
-use crate::migrations::CLUSTER_VERSION;
+use crate::migrations::entries::CLUSTER_VERSION;
 use crate::raft::replicated_state::ReplicatedState;
 use crate::raft::types::StoredMembership;
 use crate::raft::{
