@@ -58,12 +58,13 @@ fn a_rollout_cannot_bring_back_a_replaced_edition() {
 #[test]
 fn the_old_reason_marks_an_edition_only_in_an_old_log_entry() {
     let is_marked = |version| {
-        let plain = Change::put(ObjectKind::List, "l", r#"{"entries":[{"value":"a"}]}"#);
-        let change_set = ChangeSet::new("r", OLD_REASON, vec![plain]);
+        let list = Change::put(ObjectKind::List, "l", r#"{"entries":[{"value":"a"}]}"#);
+        let change_set = ChangeSet::new("r", OLD_REASON, vec![list]);
         let propose = Propose { change_set, author: Author::named("ann"), at: TimestampMs(1_000) };
-        let before = Catalogue::default().at_version(version);
-        let after = apply(&before, &Command::Propose(propose), 0, &DefinitionValidator).unwrap();
-        after.catalogue.history_entries().any(|entry| entry.is_edition())
+
+        let catalogue = Catalogue::default().at_version(version);
+        let applied = apply(&catalogue, &Command::Propose(propose), 0, &DefinitionValidator);
+        applied.unwrap().catalogue.history_entries().any(|entry| entry.is_edition())
     };
     assert!(is_marked(OLD_VERSIONS[1]));
     assert!(!is_marked(CLUSTER_VERSION));

@@ -55,6 +55,8 @@ pub(super) struct LaterChange {
     certain: bool,
     #[serde(skip)]
     pub is_by_folder: bool,
+    #[serde(skip)]
+    pub is_rollback: bool,
 }
 
 impl LaterChange {
@@ -68,6 +70,7 @@ impl LaterChange {
             why: entry.why.clone(),
             certain,
             is_by_folder: is_by_folder(entry),
+            is_rollback: entry.restores.is_some(),
         }
     }
 
@@ -110,6 +113,24 @@ impl LaterChange {
 
 pub(super) fn is_by_folder(entry: &HistoryEntry) -> bool {
     entry.request_id.starts_with(APPLY_PREFIX) || entry.why == WATCHED_REASON
+}
+
+/// Returns whether an object has the value that a person's own `apply` wrote, also after a rollback to it.
+pub(super) fn was_applied_by(client: &dyn History, id: &ObjectId, person: &str) -> bool {
+    let mut restored_revision = u64::MAX;
+    let mut is_own = false;
+    walk_history(client, id, false, &mut |entry| {
+        if entry.revision > restored_revision {
+            return true;
+        }
+        if let Some(revision) = entry.restores {
+            restored_revision = revision;
+            return true;
+        }
+        is_own = entry.request_id.starts_with(APPLY_PREFIX) && entry.author == person;
+        false
+    });
+    is_own
 }
 
 /// The reason that a walk through the history has ended.

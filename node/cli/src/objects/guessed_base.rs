@@ -4,7 +4,6 @@
 //! saves in a watched one. Its files may not descend from these, so a part that they lack can be a
 //! colleague's work.
 
-use verdict_api::GET_SESSION;
 use verdict_config::catalogue::FOLDER_FILE;
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::Change;
@@ -12,26 +11,14 @@ use verdict_consensus::Change;
 use super::authors::LaterChange;
 use super::later_changes::Comparison;
 use super::reversals::list_replaced;
-use crate::Failure;
-use crate::client::{HttpClient, call_route};
-use crate::merge::Strategy;
 
 /// Returns a conflict for each change that is right only if the guess is right.
 pub(super) fn find_conflicts(
-    client: &mut HttpClient,
     comparison: &Comparison<'_>,
     changes: &[Change],
     reversed: &[LaterChange],
-) -> Result<Faults, Failure> {
-    let is_guess = comparison.bases.is_borrowed || comparison.bases.current().is_none();
-    if !is_guess || comparison.strategy != Strategy::Merge {
-        return Ok(Faults::new());
-    }
-
-    let mut caller = String::new();
-    if !reversed.is_empty() {
-        caller = call_route(client, GET_SESSION.call(&()))?.read()?.name;
-    }
+) -> Faults {
+    let Some(caller) = &comparison.guessing_for else { return Faults::new() };
 
     let mut conflicts = Faults::new();
     for change in changes {
@@ -43,14 +30,14 @@ pub(super) fn find_conflicts(
 
         let object = id.to_string();
         let of_colleague =
-            reversed.iter().find(|later| later.object == object && later.is_by_other(&caller));
+            reversed.iter().find(|later| later.object == object && later.is_by_other(caller));
         let effect = match of_colleague {
             Some(later) => Some(later.describe_as("the folder would replace")),
             None => describe_removal(comparison, &id, change),
         };
         conflicts.extend(effect.map(|effect| conflict(comparison, &id, &effect)));
     }
-    Ok(conflicts)
+    conflicts
 }
 
 /// Names a part of an object that a change removes, if there is one.

@@ -28,6 +28,8 @@ pub(super) struct Comparison<'a> {
     pub force_models: bool,
     /// Whether a node may have watched the folder, as it does those of `quickstart` and the demo.
     pub may_be_watched: bool,
+    /// The caller's name, if this is a merge and the cluster does not know the folder.
+    pub guessing_for: Option<String>,
 }
 
 /// The changes of a folder, after the cluster's later changes were considered.
@@ -38,6 +40,8 @@ pub(super) struct Reconciled {
     pub conflicts: Faults,
     /// The objects that will differ from the folder, with their values.
     pub merged: BTreeMap<ObjectId, Option<Json>>,
+    /// The objects in which an unknown folder replaces what its author has applied from another one.
+    pub own_work: BTreeSet<ObjectId>,
 }
 
 impl Comparison<'_> {
@@ -118,6 +122,14 @@ impl Comparison<'_> {
             force_models: self.force_models,
         };
         let MergedChange { ours, merged } = object.merge(change, |id| self.stored(id))?;
+
+        // The caller's own earlier `apply` is no colleague's work.
+        let is_own = |caller: &String| authors::was_applied_by(client, id, caller);
+        if merged.has_conflict() && file.is_some() && self.guessing_for.as_ref().is_some_and(is_own)
+        {
+            result.own_work.insert(id.clone());
+            return None;
+        }
 
         let side = FolderSide { id, base, value: ours.as_ref() };
         let later = authors::find(client, side, &merged.edits);

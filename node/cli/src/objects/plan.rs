@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use verdict_api::GET_SESSION;
 use verdict_config::catalogue::{CatalogueText, FOLDER_FILE};
 use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::Change;
@@ -12,7 +13,7 @@ use super::later_changes::Comparison;
 use super::{ApplyArgs, editions, fetch_kinds, guessed_base, reversals, texts};
 use crate::Failure;
 use crate::catalogue_dir::{self, LearntNote, PresentObject};
-use crate::client::{Client, HttpClient};
+use crate::client::{Client, HttpClient, call_route};
 use crate::merge::Strategy;
 use crate::output::Output;
 
@@ -104,6 +105,12 @@ impl<'a> Folder<'a> {
         }
         editions::drop_replaced(client, text, present, &mut changes, output);
 
+        let is_unknown = self.bases.is_borrowed || self.bases.current().is_none();
+        let mut guessing_for = None;
+        if is_unknown && self.strategy == Strategy::Merge {
+            guessing_for = Some(call_route(client, GET_SESSION.call(&()))?.read()?.name);
+        }
+
         let comparison = Comparison {
             folder: text,
             present,
@@ -111,13 +118,14 @@ impl<'a> Folder<'a> {
             strategy: self.strategy,
             force_models,
             may_be_watched: self.has_files && is_merge,
+            guessing_for,
         };
         let mut reconciled = comparison.reconcile(client, changes);
         let mut reversed = Vec::new();
         if reconciled.conflicts.is_empty() {
             reversed = reversals::find(client, &comparison, &reconciled);
             reconciled.conflicts =
-                guessed_base::find_conflicts(client, &comparison, &reconciled.changes, &reversed)?;
+                guessed_base::find_conflicts(&comparison, &reconciled.changes, &reversed);
         }
         if !reconciled.conflicts.is_empty() {
             output.note("Nothing is applied, because of conflicts.");

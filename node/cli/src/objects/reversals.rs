@@ -24,7 +24,7 @@ pub(super) fn find(
     reconciled: &Reconciled,
 ) -> Vec<LaterChange> {
     let changes = reconciled.changes.iter();
-    changes.flat_map(|change| examine(client, comparison, change, &reconciled.later)).collect()
+    changes.flat_map(|change| examine(client, comparison, change, reconciled)).collect()
 }
 
 /// The parts of the cluster's object that a change replaces.
@@ -54,10 +54,11 @@ fn examine(
     client: &HttpClient,
     comparison: &Comparison<'_>,
     change: &Change,
-    named: &[LaterChange],
+    reconciled: &Reconciled,
 ) -> Vec<LaterChange> {
     let Ok(id) = change.object() else { return Vec::new() };
-    let is_doubtful = comparison.bases.is_borrowed || comparison.bases.lacks_export;
+    let is_own_work = reconciled.own_work.contains(&id);
+    let is_doubtful = is_own_work || comparison.bases.is_borrowed || comparison.bases.lacks_export;
 
     // Values are slow to compare, and only folders write most objects. A flag has its experiment too.
     if !is_doubtful
@@ -71,7 +72,7 @@ fn examine(
     let side = FolderSide { id: &id, base: Some(&base), value: value.as_ref() };
 
     let object = id.to_string();
-    drop_named(&mut edits, named.iter().filter(|change| change.object == object));
+    drop_named(&mut edits, reconciled.later.iter().filter(|change| change.object == object));
 
     let of_experiment =
         edits.iter().find_map(|edit| authors::find_in_experiment(client, &id, edit));
@@ -83,7 +84,10 @@ fn examine(
     drop_named(&mut edits, found.iter());
     edits.retain(|edit| edit.theirs.is_some());
     if is_doubtful && !edits.is_empty() {
-        found.extend(authors::find(client, FolderSide { base: None, ..side }, &edits));
+        let mut replaced = authors::find(client, FolderSide { base: None, ..side }, &edits);
+        // Such a rollback has only brought the caller's value back, and the folder does not undo it.
+        replaced.retain(|change| !(is_own_work && change.is_rollback));
+        found.extend(replaced);
     }
     found
 }

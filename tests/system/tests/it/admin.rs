@@ -226,8 +226,10 @@ fn publications_activations_and_rollbacks_are_in_every_nodes_log() {
         });
     }
 
+    let draft = operator.run(&["drafts", "list"])["drafts"][0]["name"].take();
+    let saved = format!("save the draft {}", draft.as_str().unwrap());
     let expected = [
-        ("operator", "draft of rule set merchant_risk"),
+        ("operator", saved.as_str()),
         ("operator", "case 12"),
         ("operator", "the new one"),
         ("operator", "false positives"),

@@ -182,6 +182,24 @@ fn an_unknown_folder_removes_no_work() {
 }
 
 #[test]
+fn an_unknown_folder_edits_what_its_author_has_applied() {
+    let node = start();
+    write_rules(&node, "git", &rules(100, 1));
+    run(&node, "apply git", 0);
+
+    let write_part = |folder: &str, set: &Json| {
+        write_files(&node.folder.join(folder), &[("rules/pay.yaml", &set.to_string())]);
+    };
+    write_part("first", &rules(200, 1));
+    run(&node, "apply first", 0);
+
+    run(&node, "admin rollback --last", 0);
+    write_part("second", &rules(300, 1));
+    run(&node, "apply second", 0);
+    assert_eq!(read(&node, "rule_set/pay")["rules"][0]["when"], "amount > 300");
+}
+
+#[test]
 fn a_guessed_base_removes_no_rule() {
     let hers = with_third_rule(rules(100, 1));
     let node = Node::start(&[("flows/pay.yaml", FLOW), ("rules/pay.yaml", &hers.to_string())]);
