@@ -48,7 +48,6 @@ pub fn decode_request(bytes: &[u8]) -> Result<RouteCall, EnvelopeFault> {
     Ok(RouteCall { method, path, body })
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "the signature that `map_err` takes")]
 fn unreadable(error: serde_json::Error) -> EnvelopeFault {
     let detail = format!("the request cannot be read: {}", plain_json_error(&error));
     EnvelopeFault::new(Code::EnvelopeInvalid, detail)
