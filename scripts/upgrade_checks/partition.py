@@ -32,7 +32,9 @@ def fires_alert(node: Node) -> bool:
 def explains_protocols(node: Node) -> bool:
     key_file = node.folder / "api-key"
     key_file.write_text(KEY)
-    return "this node has protocol" in run(node.program, "status", "--url", f"http://127.0.0.1:{node.port}", "--key", key_file)
+    return "this node has protocol" in run(
+        node.program, "status", "--url", f"http://127.0.0.1:{node.port}", "--key", key_file
+    )
 
 
 def check_marked(node: Node) -> None:
