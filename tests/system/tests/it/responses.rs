@@ -37,6 +37,7 @@ impl Normaliser {
             (r"127\.0\.0\.1:\d+", "ADDRESS"),
             (r#""token":"[^"]+""#, r#""token":"TOKEN""#),
             (r"token=[0-9a-f]+", "token=TOKEN"),
+            (r#""duty_cpu_seconds":\{[^}]+\}"#, r#""duty_cpu_seconds":DUTIES"#),
             (volatile.as_str(), r#""$1":N"#),
         ];
         let replacements = replacements.map(|(pattern, text)| (Regex::new(pattern).unwrap(), text));
