@@ -21,6 +21,10 @@ def require_unavailable(node: Node, method: str, path: str, body: Json = None) -
     require(refusal["code"] == "VD0609", f"{node.name}: {path} has another code: {refusal}")
 
 
+def wait_observed(node: Node, payment: Payment) -> None:
+    wait(f"{node.name} has an outcome once", lambda: len(node.get(payment.path)["observed"]) == 1)
+
+
 def wait_erased(node: Node, payment: Payment) -> None:
     wait(f"{node.name} has erased a card", lambda: node.expect(410, "POST", f"{payment.path}:replay", {}))
 
@@ -64,6 +68,8 @@ class Crossing:
     retried: Payment = field(init=False)
     reported: Payment = field(init=False)
     erased: Payment = field(init=False)
+    # Made during the partition, so the asked node does not know its request id.
+    unknown: Payment = field(init=False)
     is_erasure_accepted: bool = False
 
     def __post_init__(self) -> None:
@@ -71,7 +77,7 @@ class Crossing:
         self.retried = pay(self.owner, DURABLE, f"retried-{self.owner.name}")
         self.reported = pay(self.owner, PLAIN, f"reported-{self.owner.name}")
         self.erased = pay(self.owner, PLAIN, f"erased-{self.owner.name}")
-        wait("the request ids arrive", lambda: self.knows(self.retried) and self.knows(self.reported))
+        wait("the request id arrives", lambda: self.knows(self.retried))
 
     def knows(self, payment: Payment) -> bool:
         return read_count(peek(self.asked, payment.flow, payment.request["input"]["card"])) == 1
@@ -82,10 +88,12 @@ class Crossing:
 
     @property
     def outcome_by_request(self) -> Json:
-        return outcome_request("by-request", {"request_id": self.reported.request["request_id"]})
+        return outcome_request("by-request", {"request_id": self.unknown.request["request_id"]})
 
     def check_during(self, has_leader: bool) -> None:
         require_unavailable(self.asked, "POST", DURABLE.path, self.retried.request)
+
+        self.unknown = pay(self.owner, PLAIN, f"unknown-{self.owner.name}")
         require_unavailable(self.asked, "POST", "/v1/outcomes", self.outcome_by_request)
 
         # A decision's id names its node, so this outcome waits in the outbox.
@@ -103,7 +111,8 @@ class Crossing:
         require(again["decision_id"] == self.retried.decision["decision_id"], f"the retry is decided again: {again}")
 
         wait("the outcome is accepted", lambda: self.asked.post("/v1/outcomes", self.outcome_by_request))
-        wait("both outcomes arrive once", lambda: len(self.owner.get(self.reported.path)["observed"]) == 2)
+        wait_observed(self.owner, self.unknown)
+        wait_observed(self.owner, self.reported)
 
         if not self.is_erasure_accepted:
             wait("the erasure succeeds", lambda: self.asked.expect(200, "DELETE", self.unit_path))
