@@ -33,6 +33,10 @@ impl Voters {
         let recorded = read_json(&folder.join("recorded.json"));
         let clock = RELEASE.clock_after(&folder, 0);
 
+        // By this file, the node that stopped last would detect a copied folder and mark its counts.
+        // An upgrade copies nothing.
+        std::fs::remove_file(folder.join("node-1/state/journal/windows.original")).unwrap();
+
         Self { folder, recorded, addresses: Vec::new(), clock }
     }
 
@@ -54,8 +58,9 @@ impl Voters {
             let routes: Vec<String> =
                 others.map(|(other, [_, peer, _])| format!("{other} = {peer:?}")).collect();
 
+            // The long round trip prevents elections on a busy machine.
             let settings = format!(
-                "peer_routes = {{ {} }}\n{}{sections}",
+                "round_trip_ms = 300\npeer_routes = {{ {} }}\n{}{sections}",
                 routes.join(", "),
                 self.archive_settings()
             );
