@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -34,6 +35,8 @@ pub(crate) struct EmptyNode {
     objection: Objection,
     card: Mutex<Card>,
     pledge: Mutex<Pledge>,
+    /// Whether a peer had another protocol at the last look. It may be a member of a cluster.
+    has_seen_other_protocol: AtomicBool,
 }
 
 impl EmptyNode {
@@ -53,7 +56,14 @@ impl EmptyNode {
         let attempt = u64::from(rand::random::<u32>() >> 1) << 32;
         let card = Mutex::new(Card { name, address, attempt, ..Card::default() });
         let (folder, pledge) = (folder.to_owned(), Mutex::new(pledge));
-        Ok(Arc::new(Self { peers, folder, objection, card, pledge }))
+        Ok(Arc::new(Self {
+            peers,
+            folder,
+            objection,
+            card,
+            pledge,
+            has_seen_other_protocol: AtomicBool::new(false),
+        }))
     }
 
     /// Greets the peers and answers their greetings, until there is a way into a cluster.
@@ -89,12 +99,11 @@ impl EmptyNode {
         if cards.iter().any(|(_, card)| card.member.is_some()) {
             return self.ask_for_token(&own, &cards).await.map(Entry::Token);
         }
-        // That peer may be a member, and a second cluster must not form beside it.
+
         let has_other_protocol =
-            |failure: &&GreetingError| matches!(failure, GreetingError::OtherProtocol { .. });
-        if let Some(failure) = failures.iter().find(has_other_protocol) {
-            return Err(failure.to_string());
-        }
+            |failure: &GreetingError| matches!(failure, GreetingError::OtherProtocol { .. });
+        self.has_seen_other_protocol
+            .store(failures.iter().any(has_other_protocol), Ordering::Relaxed);
 
         let failures: Vec<String> = failures.iter().map(ToString::to_string).collect();
         if let Some((name, attempt)) = &pledged
@@ -134,7 +143,12 @@ impl EmptyNode {
     }
 
     fn check_objection(&self) -> Result<(), String> {
-        let Some(objection) = self.objection.borrow().clone() else { return Ok(()) };
+        let other_protocol = self
+            .has_seen_other_protocol
+            .load(Ordering::Relaxed)
+            .then(|| "a peer has another protocol".to_owned());
+        let objection = self.objection.borrow().clone();
+        let Some(objection) = objection.or(other_protocol) else { return Ok(()) };
         Err(format!("{} founds no cluster, because {objection}", self.card.lock().name))
     }
 
