@@ -290,13 +290,13 @@ fn the_ca_is_replaced_after_a_voter_is_removed() {
     cluster.signal(gone, "-KILL");
     remove_member(&cluster, stay[0], cluster.nodes[gone].id);
     let entry = cluster.history(stay[0], 0)["entries"].clone();
-    // Entries are newest first.
-    let named = |name: &str| {
-        let mut entries = entry.as_array().expect("entries").iter();
-        entries.find(|entry| entry["name"] == name).map(|entry| entry["revision"].clone())
+    // Entries are newest first, and the leader may have taken a step of the rotation already.
+    let revisions = |name: &str| -> Vec<&Json> {
+        let entries = entry.as_array().expect("entries").iter();
+        entries.filter(|entry| entry["name"] == name).map(|entry| &entry["revision"]).collect()
     };
     let standing = format!("standing-{}", cluster.nodes[gone].id);
-    assert!(named("rotation").is_some() && named("rotation") == named(&standing), "{entry}");
+    assert_eq!(revisions("rotation").last(), Some(&revisions(&standing)[0]), "{entry}");
     let before = cluster_state(&cluster, stay[0]);
     for node in &stay {
         let target = (cluster.nodes[*node].id, cluster.nodes[*node].http.as_str());
