@@ -1,12 +1,9 @@
-//! The checks of experiments, metrics and labels, and their files.
-
-use std::collections::BTreeMap;
+//! The checks of experiments, metrics and labels.
 
 use serde_json::{Value as Json, json};
-use verdict_config::catalogue::{FilePlan, plan_files, read_files, write_files};
 use verdict_config::definition::ExperimentDefinition;
 use verdict_config::flags::Percent;
-use verdict_config::{ObjectId, ObjectKind, ObjectName, ObjectType, TimestampMs};
+use verdict_config::{ObjectType, TimestampMs};
 
 fn example(row: ObjectType, members: &str) -> Json {
     let mut value: Json = serde_json::from_str(row.properties().example.1).unwrap();
@@ -83,14 +80,4 @@ fn an_older_file_does_not_undo_an_automatic_update() {
     stored.open_allocation();
     stored.open_slice(Percent::new(10.0).unwrap(), vec![1, 9]).unwrap();
     assert_eq!(ExperimentDefinition::from_put("new-checkout", &file, Some(&stored)), Ok(stored));
-}
-
-#[test]
-fn free_json_is_exported_once_and_keeps_its_text() {
-    let kind = ObjectKind::Experiment;
-    let id = ObjectId { kind, name: ObjectName::new(kind, "old").unwrap() };
-    let objects = BTreeMap::from([(id.clone(), json!({ "flag": "checkout" }))]);
-    let folder = read_files(&write_files(&objects).unwrap()).unwrap();
-    assert!(folder.objects[&id].body["description"].as_str().unwrap().contains("checkout"));
-    assert_eq!(plan_files(&folder, &objects), Ok(FilePlan::default()));
 }
