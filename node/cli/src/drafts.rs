@@ -196,7 +196,7 @@ fn standing(DraftView { name, revision, state, needs, draft, .. }: &DraftView) -
             format!("will be published at {}.", as_text(&draft.schedule.as_ref().map(|it| it.at)))
         }
         DraftState::Outdated => {
-            "is outdated, because one of its objects has changed: save it again.".to_owned()
+            "is outdated, because one of its objects has changed: add that change, and save it again.".to_owned()
         }
         DraftState::Published => format!("is published, as revision {revision}."),
     };

@@ -75,6 +75,9 @@ pub enum RulesCommand {
     Draft {
         /// YAML file of the rule set.
         file: PathBuf,
+        /// Save the file although it lacks changes that were published after your last draft.
+        #[arg(long)]
+        overwrite: bool,
         #[command(flatten)]
         write: WriteArgs,
     },
@@ -92,7 +95,7 @@ pub enum RulesCommand {
     /// Publish a draft or a file in one change set. A draft is merged with later changes of its rule set.
     #[command(after_help = "Example: verdict admin rules publish merchant_risk --why \"case 12\"")]
     Publish {
-        /// Name of the rule set with a draft, or a YAML file.
+        /// Name of the rule set of your draft, name of a colleague's draft, or a YAML file.
         #[arg(add = completion::object_names(ObjectKind::RuleSet))]
         name: String,
         #[command(flatten)]
@@ -163,8 +166,12 @@ pub fn run(command: &RulesCommand, client: &mut dyn Client, output: &Output) -> 
             let change = changes::put(ObjectKind::RuleSet, &name, None, body);
             changes::propose(client, vec![change], &write, "check", output)
         }
-        RulesCommand::Draft { file, write } => {
+        RulesCommand::Draft { file, overwrite, write } => {
             let (name, body) = read_rules(file)?;
+            if !overwrite {
+                drafts::check_later_changes(client, &name, &body)?;
+            }
+            warn_of_replaced(client, &name, &body, output);
             drafts::save(client, &name, body, write, output)
         }
         RulesCommand::Test { name, draft } => test(client, name, *draft, output),
@@ -184,16 +191,21 @@ fn publish(
     }
 
     let (name, body) = read_rules(path)?;
+    warn_of_replaced(client, &name, &body, output);
+
+    let change = changes::put(ObjectKind::RuleSet, &name, None, body);
+    changes::propose(client, vec![change], write, &format!("publish rule set {name}"), output)
+}
+
+/// Names the published changes that a file would replace.
+fn warn_of_replaced(client: &mut dyn Client, name: &str, body: &Json, output: &Output) {
     let kind = ObjectKind::RuleSet;
-    if let Ok(object) = ObjectName::new(kind, name.as_str())
-        && let Ok(present) = changes::read(client, kind, &name)
+    if let Ok(object) = ObjectName::new(kind, name)
+        && let Ok(present) = changes::read(client, kind, name)
     {
         let id = ObjectId { kind, name: object };
-        overwrites::warn_of_replaced(client, &id, &body, &present.body, output);
+        overwrites::warn_of_replaced(client, &id, body, &present.body, output);
     }
-
-    let change = changes::put(kind, &name, None, body);
-    changes::propose(client, vec![change], write, &format!("publish rule set {name}"), output)
 }
 
 /// Reads the name and value of a rule set from a YAML file.

@@ -155,7 +155,16 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
     assert_eq!(operator.run(&["drafts", "list"])["drafts"][0]["draft"]["authors"], json!(["bob"]));
 
     expect(&["rollback", "--to", &good], "undoes a change by bob");
-    expect(&["rules", "publish", "extra", "--why", "case 7"], "by bob");
+
+    // Saving the same file again would bring the bad rule back.
+    let saved = operator.run_with(&bob, &["rules", "draft", "extra.yaml"]);
+    assert_eq!(saved.code, Some(3), "{}", saved.stderr);
+
+    // A colleague's draft goes live only by its own name.
+    let draft = operator.run(&["drafts", "list"])["drafts"][0]["name"].as_str().unwrap().to_owned();
+    let unnamed = operator.run_with(&operator.key, &["rules", "publish", "extra"]);
+    assert_ne!(unnamed.code, Some(0), "{}", unnamed.stderr);
+    expect(&["rules", "publish", &draft, "--why", "case 7"], "keeps a later change");
     assert_eq!(operator.run(&["drafts", "list"])["drafts"][0]["draft"]["why"], "case 7");
 
     let shown = operator.run(&["rules", "show", "extra"]);
@@ -174,6 +183,9 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
     assert_eq!(operator.run_with(&bob, &["rules", "publish", "extra"]).code, Some(3));
     let kept = operator.run(&["rules", "show", "extra", "--draft"]);
     assert_eq!(kept["body"]["rules"][0]["when"], "1 > 2");
+    std::fs::write(&file, text.replace("false", "1 > 4")).unwrap();
+    assert_eq!(operator.run_with(&bob, &["rules", "draft", "extra.yaml"]).code, Some(3));
+    operator.run_with(&bob, &["rules", "draft", "extra.yaml", "--overwrite"]).json();
 
     std::fs::write(&file, text).unwrap();
     expect(&publish_file, "publishing replaces a change by operator");

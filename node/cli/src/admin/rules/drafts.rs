@@ -14,7 +14,7 @@ use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName};
 use crate::admin::changes::{self, WriteArgs};
 use crate::client::{Client, Response, call_route};
 use crate::drafts::Drafting;
-use crate::merge::{FolderSide, base_of};
+use crate::merge::{FolderSide, Merged, base_of};
 use crate::output::Output;
 use crate::{CommandResult, Failure};
 
@@ -49,31 +49,96 @@ fn read_caller(client: &mut dyn Client) -> Result<String, Failure> {
     Ok(call_route(client, api::GET_SESSION.call(&()))?.read()?.name)
 }
 
+/// The drafts that a name on the command line can mean.
+struct Candidates {
+    /// The draft of that name, or else the caller's draft of that rule set.
+    meant: Option<RuleDraft>,
+    /// The newest draft of that rule set.
+    newest: Option<RuleDraft>,
+}
+
+fn find_candidates(client: &mut dyn Client, name: &str) -> Result<Candidates, Failure> {
+    let caller = read_caller(client)?;
+    let mut drafts = list(client)?;
+    drafts.retain(|draft| draft.change.name == name || draft.view.name == name);
+
+    let named = drafts.iter().position(|draft| draft.view.name == name);
+    let meant = named.or_else(|| drafts.iter().position(|draft| draft.is_by(&caller)));
+    let meant = meant.map(|position| drafts.remove(position));
+    Ok(Candidates { meant, newest: drafts.into_iter().next() })
+}
+
+fn no_draft(name: &str) -> Failure {
+    Failure::new(format!(
+        "{} the rule set {name:?} has no draft: save one with `verdict admin rules draft FILE`",
+        Code::ObjectNotFound
+    ))
+}
+
 /// Returns the caller's draft of a rule set, or else the newest one.
 pub(super) fn find(
     client: &mut dyn Client,
     name: &str,
     output: &Output,
 ) -> Result<RuleDraft, Failure> {
-    let caller = read_caller(client)?;
-    let mut drafts = list(client)?;
-    drafts.retain(|draft| draft.change.name == name);
-
-    let missing = || {
-        Failure::new(format!(
-            "{} the rule set {name:?} has no draft: save one with `verdict admin rules draft FILE`",
-            Code::ObjectNotFound
-        ))
-    };
-    let own = drafts.iter().find(|draft| draft.is_by(&caller));
-    let chosen = own.or(drafts.first()).ok_or_else(missing)?;
-    if own.is_none() {
-        let authors = chosen.view.draft.authors.join(", ");
-        output.warn(format!("the command takes the draft {} by {authors}", chosen.view.name));
+    let Candidates { meant, newest } = find_candidates(client, name)?;
+    if let Some(meant) = meant {
+        return meant.with_value(client);
     }
 
-    let view = call_route(client, api::GET_DRAFT.call(&chosen.parameters()))?.read()?;
-    RuleDraft::new(view).ok_or_else(missing)
+    let newest = newest.ok_or_else(|| no_draft(name))?;
+    let authors = newest.view.draft.authors.join(", ");
+    output.warn(format!("the command takes the draft {} by {authors}", newest.view.name));
+    newest.with_value(client)
+}
+
+/// Returns the draft to publish. That of a colleague may be unfinished, so the caller must name it.
+fn find_for_publishing(client: &mut dyn Client, name: &str) -> Result<RuleDraft, Failure> {
+    let Candidates { meant, newest } = find_candidates(client, name)?;
+    if let Some(meant) = meant {
+        return meant.with_value(client);
+    }
+
+    let DraftView { name: draft_name, draft, .. } = newest.ok_or_else(|| no_draft(name))?.view;
+    Err(Failure::new(format!(
+        "{} you have no draft of the rule set {name:?}. To publish the one by {}, run `verdict \
+         admin rules publish {draft_name}`",
+        Code::ObjectNotFound,
+        draft.authors.join(", ")
+    )))
+}
+
+/// Returns the draft that the caller's next save of a rule set replaces.
+fn find_replaced(client: &mut dyn Client, name: &str) -> Result<Option<RuleDraft>, Failure> {
+    let caller = read_caller(client)?;
+    Ok(list(client)?.into_iter().find(|draft| {
+        draft.change.name == name
+            && draft.view.name.starts_with(NAME_PREFIX)
+            && draft.is_by(&caller)
+    }))
+}
+
+/// Refuses a file that lacks changes which were published after the caller's last draft. The new
+/// draft would start from the present revision, so publishing it would take those changes back.
+pub(super) fn check_later_changes(
+    client: &mut dyn Client,
+    name: &str,
+    body: &Json,
+) -> Result<(), Failure> {
+    let Some(draft) = find_replaced(client, name)?.filter(RuleDraft::lacks_later_changes) else {
+        return Ok(());
+    };
+    let (merged, _) = draft.merge(client, body)?;
+
+    let to_fault = |part: &str| {
+        let message = format!(
+            "the rule set {name} has changed since your last draft, and the file lacks the change \
+             of {part}: copy it from `verdict admin rules show {name}`, or add --overwrite"
+        );
+        Fault::new(Code::ChangeConflict, "", message)
+    };
+    let faults: Faults = merged.edits.iter().map(|edit| to_fault(edit.label())).collect();
+    if faults.is_empty() { Ok(()) } else { Err(faults.into()) }
 }
 
 /// Saves a rule set as a draft. It replaces the caller's last one, and never that of a colleague.
@@ -90,12 +155,7 @@ pub(super) fn save(
         return changes::propose(client, put, write, &why, output);
     }
 
-    let caller = read_caller(client)?;
-    let own = list(client)?.into_iter().find(|draft| {
-        draft.change.name == name
-            && draft.view.name.starts_with(NAME_PREFIX)
-            && draft.is_by(&caller)
-    });
+    let own = find_replaced(client, name)?;
     let draft = own.map_or_else(|| new_name(name), |own| own.view.name);
     changes::propose(&mut Drafting::new(client, &draft, output), put, write, &why, output)
 }
@@ -114,13 +174,13 @@ pub(super) fn publish(
     write: &WriteArgs,
     output: &Output,
 ) -> CommandResult {
-    let mut draft = find(client, name, output)?;
+    let mut draft = find_for_publishing(client, name)?;
     let is_outdated = draft.view.state == DraftState::Outdated;
-    if draft.view.conflicts.iter().any(|object| object.kind == KIND) {
+    if draft.lacks_later_changes() {
         draft.merge_later_changes(client, output)?;
     }
 
-    let DraftedChange { body, expected_revision, .. } = &draft.change;
+    let DraftedChange { name, body, expected_revision, .. } = &draft.change;
     let put = vec![changes::put(KIND, name, Some(*expected_revision), body.clone())];
     let stored = &draft.view.draft;
     if write.dry_run || client.is_drafting() {
@@ -162,12 +222,19 @@ impl RuleDraft {
         DraftParameters { key: self.view.name.clone() }
     }
 
-    /// Adds to the drafted value what others have published since, or returns the conflicts.
-    fn merge_later_changes(
-        &mut self,
-        client: &mut dyn Client,
-        output: &Output,
-    ) -> Result<(), Failure> {
+    /// Reads the draft again with its value, which the list of drafts lacks.
+    fn with_value(&self, client: &mut dyn Client) -> Result<Self, Failure> {
+        let view = call_route(client, api::GET_DRAFT.call(&self.parameters()))?.read()?;
+        Self::new(view).ok_or_else(|| no_draft(&self.change.name))
+    }
+
+    fn lacks_later_changes(&self) -> bool {
+        self.view.conflicts.iter().any(|object| object.kind == KIND)
+    }
+
+    /// Merges a value that descends from the draft's base with the published rule set. Also returns
+    /// the revision of that rule set.
+    fn merge(&self, client: &mut dyn Client, value: &Json) -> Result<(Merged, u64), Failure> {
         let name = self.change.name.as_str();
         let id = ObjectId {
             kind: KIND,
@@ -180,15 +247,25 @@ impl RuleDraft {
         let earlier = client.object(KIND, name, revision).and_then(|found| found.read::<Object>());
         let base = earlier.ok().map(|earlier| base_of(&id, &earlier.body));
 
-        let side = FolderSide { id: &id, base: base.as_ref(), value: Some(&self.change.body) };
-        let merged = side.merge(Some(&present.body));
+        let side = FolderSide { id: &id, base: base.as_ref(), value: Some(value) };
+        Ok((side.merge(Some(&present.body)), present.revision))
+    }
+
+    /// Adds to the drafted value what others have published since, or returns the conflicts.
+    fn merge_later_changes(
+        &mut self,
+        client: &mut dyn Client,
+        output: &Output,
+    ) -> Result<(), Failure> {
+        let (merged, revision) = self.merge(client, &self.change.body)?;
+        let id = format!("{KIND}/{}", self.change.name);
 
         let mut conflicts = Faults::new();
         for edit in &merged.edits {
             if edit.is_conflict {
                 let message = format!(
-                    "{id} has changed since the draft {} was saved, and has a conflict in {}: save \
-                     the draft again, or publish its file",
+                    "{id} has changed since the draft {} was saved, and has a conflict in {}: bring \
+                     the file up to date, and save it again with --overwrite",
                     self.view.name,
                     edit.describe_sides()
                 );
@@ -202,7 +279,7 @@ impl RuleDraft {
             return Err(conflicts.into());
         };
         self.change.body = value;
-        self.change.expected_revision = present.revision;
+        self.change.expected_revision = revision;
         Ok(())
     }
 

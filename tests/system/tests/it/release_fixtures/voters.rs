@@ -170,7 +170,7 @@ fn check_migrated_objects(node: &Node, recorded: &Json) {
 /// Publishes the former working copy, which lacks a rule that its rule set got later.
 fn check_publication_of_draft(node: &Node, recorded: &Json) {
     let mut command = Command::new(VERDICT);
-    command.args(["admin", "rules", "publish", "payment"]);
+    command.args(["admin", "rules", "publish", "rules.payment.1"]);
     command.env("VERDICT_URL", &node.address).env("VERDICT_API_KEY", KEY);
     let output = command.output().unwrap();
     assert!(output.status.success(), "{output:?}");
