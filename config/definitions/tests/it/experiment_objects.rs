@@ -1,6 +1,6 @@
 //! The checks of experiments, metrics and labels.
 
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 use verdict_config::definition::ExperimentDefinition;
 use verdict_config::flags::Percent;
 use verdict_config::{ObjectType, TimestampMs};
