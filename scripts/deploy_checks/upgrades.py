@@ -26,7 +26,7 @@ SYSTEMD = {
             </dev/null >>/node.log 2>&1 &
         echo $! >/run/verdict.pid
         [ "$1" = start ] || until verdict --json status --key operator.key --node "$(cat /admin-address)" 2>&1 |
-            grep -q '"ready": true'; do kill -0 $!; sleep 0.5; done""",
+            grep -q '"ready":true'; do kill -0 $!; sleep 0.5; done""",
 }
 
 
