@@ -484,7 +484,7 @@ mod tests {
         let mut first = name("Ada");
         first["also"] = json!([name("Ada"), name("Bo")]);
         check(first, "field=owner entry=Ada; also field=owner entry=Bo");
-        // Nodes of older programs send no kind, and the members of all kinds.
+        // Records of older programs have no kind, and the members of all kinds.
         let older = json!({ "field": "owner", "entry": "Ada", "row": null, "also": [] });
         check(older, "field=owner entry=Ada");
         let values = json!({ "values": { "amount": "12.5", "mcc": null }, "also": [] });

@@ -314,7 +314,7 @@ fn dry_run_response(run: &DryRun, check: &CheckReport) -> api::DryRun {
     }
 }
 
-/// Returns a change for a client. Sources are left out, because earlier clients do not know the kind.
+/// Returns a change for a client. A source only holds the text of another change, so it is left out.
 fn applied_change(object: &ObjectId, op: Op) -> Option<api::AppliedChange> {
     let ObjectReference { kind, name } = object.into();
     (kind != ObjectKind::Source).then(|| api::AppliedChange { kind, name, op: operation(op) })
