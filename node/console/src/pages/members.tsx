@@ -11,7 +11,7 @@ type Tile = [name: string, value: Child, detail?: Child];
 interface Row {
   member: Api["Member"];
   summary?: Api["MemberSummary"];
-  state: Api["MemberState"];
+  state: Api["MemberState"] | "unknown";
   traffic?: Api["MemberTraffic"] | null;
 }
 
