@@ -4,7 +4,6 @@ import http.client
 import json
 import os
 import random
-import re
 import secrets
 import socket
 import subprocess
@@ -18,7 +17,6 @@ from .common import WAIT_SECONDS_MAX, Json, Mismatch, eventually, expect, from_t
 # A node closes an idle connection, as while a job trains.
 IDLE_SECONDS_MAX = 5
 COMMAND_SECONDS_MAX = 5 * WAIT_SECONDS_MAX
-DUTY_TIME = re.compile(r'^verdict_duty_cpu_microseconds_total\{duty="(\w+)"\} (\d+)$', re.MULTILINE)
 
 SETTINGS = """\
 node.data_dir = "data"
@@ -79,7 +77,7 @@ class Node:
         self.process: subprocess.Popen[bytes] | None = None
         self.earlier_processor_seconds = 0.0
         # The counters of this process at the last look.
-        self.duty_microseconds: dict[str, int] = {}
+        self.duty_seconds: dict[str, float] = {}
         # The real time up to which this node has the window counts of the others.
         self.current_at = 0.0
 
@@ -99,7 +97,7 @@ class Node:
 
     def start(self, **variables: str) -> None:
         self.current_at = 0.0
-        self.duty_microseconds = {}
+        self.duty_seconds = {}
         with (self.folder / "node.log").open("ab") as log:
             self.process = subprocess.Popen(
                 [self.cluster.program, "node", "--config", "node.toml"],
@@ -224,11 +222,10 @@ class Node:
 
     def take_duty_seconds(self) -> dict[str, float]:
         """Returns the processor time of each duty since the last call, or since the start of the process."""
-        before = self.duty_microseconds
-        counters = DUTY_TIME.findall(self.request_text("GET", "/metrics"))
-        self.duty_microseconds = {duty: int(total) for duty, total in counters}
+        before = self.duty_seconds
+        self.duty_seconds = self.get("/v1/status")["duty_cpu_seconds"]
 
-        return {duty: (total - before.get(duty, 0)) / 1e6 for duty, total in self.duty_microseconds.items()}
+        return {duty: total - before.get(duty, 0) for duty, total in self.duty_seconds.items()}
 
     def memory_bytes(self) -> int:
         """Returns the resident memory without mapped files, such as the large test program."""

@@ -134,8 +134,8 @@ pub fn describe_metrics() {
     for (name, text) in COUNTERS {
         describe_counter!(*name, Unit::Count, *text);
     }
-    let cpu_time = "Processor time of duties and background services, by duty.";
-    describe_counter!("verdict_duty_cpu_microseconds_total", Unit::Microseconds, cpu_time);
+    let cpu_time = "Processor time of duties and background services, in whole seconds.";
+    describe_counter!("verdict_duty_cpu_seconds_total", Unit::Seconds, cpu_time);
     for (name, unit, text) in GAUGES {
         describe_gauge!(*name, *unit, *text);
     }

@@ -53,11 +53,9 @@ impl MetricsReporter {
     fn write(&mut self) {
         super::duties::review(&self.tree);
 
-        // Counters are integers, and most duties need hours for one second.
         for (duty, used) in cpu_time::totals() {
-            let microseconds = used.as_micros().try_into().unwrap_or(u64::MAX);
-            metrics::counter!("verdict_duty_cpu_microseconds_total", "duty" => duty)
-                .absolute(microseconds);
+            metrics::counter!("verdict_duty_cpu_seconds_total", "duty" => duty)
+                .absolute(used.as_secs());
         }
 
         let journal = self.journal.status();

@@ -165,10 +165,10 @@ fn metrics_and_doctor_show_the_processor_time_of_duties() {
     let doctor = ["doctor", "--url", &node.address, "--api-key", KEY];
 
     for duty in ["status_metrics", "publisher", "journal_index"] {
-        let series = format!("verdict_duty_cpu_microseconds_total{{duty=\"{duty}\"}} ");
+        let series = format!("verdict_duty_cpu_seconds_total{{duty=\"{duty}\"}} ");
+        until_blocking(duty, || node.get("/metrics").text.contains(&series));
         until_blocking(duty, || {
-            let metrics = node.get("/metrics").text;
-            metrics.lines().filter_map(|line| line.strip_prefix(&series)).any(|used| used != "0")
+            node.get("/v1/status").json()["duty_cpu_seconds"][duty].as_f64() > Some(0.0)
         });
     }
 
