@@ -223,7 +223,7 @@ class Node:
     def take_duty_seconds(self) -> dict[str, float]:
         """Returns the processor time of each duty since the last call, or since the start of the process."""
         before = self.duty_seconds
-        self.duty_seconds = self.get("/v1/status")["duty_cpu_seconds"]
+        self.duty_seconds = self.get("/v1/status")["runtime"]["duty_cpu_seconds"]
 
         return {duty: total - before.get(duty, 0) for duty, total in self.duty_seconds.items()}
 

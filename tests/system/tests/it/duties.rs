@@ -168,7 +168,7 @@ fn metrics_and_doctor_show_the_processor_time_of_duties() {
         let series = format!("verdict_duty_cpu_seconds_total{{duty=\"{duty}\"}} ");
         until_blocking(duty, || node.get("/metrics").text.contains(&series));
         until_blocking(duty, || {
-            node.get("/v1/status").json()["duty_cpu_seconds"][duty].as_f64() > Some(0.0)
+            node.get("/v1/status").json()["runtime"]["duty_cpu_seconds"][duty].as_f64() > Some(0.0)
         });
     }
 
