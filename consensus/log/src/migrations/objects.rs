@@ -26,6 +26,8 @@ use crate::rollouts;
 
 /// The beginning of the settings in which earlier releases kept unpublished rule sets.
 const WORKING_COPY_PREFIX: &str = "draft.";
+/// The beginning of the reason of a working copy that was saved without one.
+const DEFAULT_REASON_PREFIX: &str = "draft of rule set ";
 /// The characters of a rule set's name that leave room for a number in the name of a draft.
 const SET_CHARS_MAX: usize = 48;
 
@@ -85,13 +87,21 @@ fn to_draft(
 
     let name = rule_set.to_string();
     let mut draft = ChangeDraft {
-        why: format!("change of rule set {name}"),
+        why: find_reason(catalogue, &copy.id)
+            .unwrap_or_else(|| format!("change of rule set {name}")),
         authors: list_authors(catalogue, &copy.id),
         changes: vec![DraftedChange { kind, name, expected_revision, body, patch: false }],
         ..ChangeDraft::default()
     };
     draft.content = content_of(&draft);
     draft
+}
+
+/// Returns the reason that somebody gave for the last save of a working copy.
+fn find_reason(catalogue: &Catalogue, copy: &ObjectId) -> Option<String> {
+    let last_save = catalogue.history.of_object_after(copy, 0).last()?;
+    let why = &last_save.head.why;
+    (!why.starts_with(DEFAULT_REASON_PREFIX)).then(|| why.clone())
 }
 
 /// Returns who has saved a working copy since its creation, last one last. None of them may approve it.

@@ -44,7 +44,7 @@ fn flag(key: &str, share: u32) -> Json {
 }
 
 #[test]
-fn a_working_copy_becomes_a_draft_with_its_base_and_its_author() {
+fn a_working_copy_becomes_a_draft_with_its_base_its_author_and_its_reason() {
     let copy = json!({ "rule_set": "pay", "rules": "not yet valid" });
     let taken = put("draft/rules.pay.1", &json!({}));
     let mut stored = store(&Catalogue::default(), vec![put("rule_set/pay", &json!({})), taken]);
@@ -59,6 +59,7 @@ fn a_working_copy_becomes_a_draft_with_its_base_and_its_author() {
 
         assert!(is_open(object));
         assert_eq!(draft.authors, ["ann"]);
+        assert_eq!(draft.why, "w");
         assert_eq!(draft.changes[0].body, copy);
         assert_eq!(draft.changes[0].expected_revision, base);
         assert_eq!(value(&migrated, "setting/draft.pay"), Json::Null);
