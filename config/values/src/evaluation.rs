@@ -1,8 +1,8 @@
 //! Versions of the evaluation rules for names, case folding, patterns, numbers and time zones.
 //!
 //! Two programs that serve one revision must return equal results, so every change of these rules
-//! gets a new version number. A program supports its own version and all earlier ones. The
-//! cluster's version determines which one is active.
+//! gets a new version number. A program decides by its own version, and keeps the earlier ones to
+//! explain and replay stored records.
 
 use serde::{Deserialize, Serialize};
 

@@ -22,7 +22,7 @@ pub struct RuleLimits {
     /// Maximum worst-case cost of a set without a `cost_units_max` of its own. A unit is about a
     /// nanosecond: one comparison, one word of a bitset, eight bytes of text.
     pub cost_units_max: u64,
-    /// Version of evaluation. The cluster's version determines it, not a setting.
+    /// Version of evaluation. Only stored records have an earlier one, so it is no setting.
     #[serde(skip)]
     pub evaluation: EvaluationVersion,
 }
