@@ -190,7 +190,8 @@ impl ForwardedRequestAuthoriser {
             self.identify(sender.from, sender.proof, sender.catalogue)?;
         let Some(SignedRequest { request, name, .. }) = signed else { return Ok((caller, None)) };
         let key = Some(key).filter(|_| route.path.contains("{key}"));
-        let (signed, asked) = (request, route.call(&serde_json::json!({ "key": key })));
+        let signed = request;
+        let asked = route.call(&serde_json::json!({ "key": key }));
         let json = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).ok();
         let is_signed = (signed.method, &signed.path) == (asked.method, &asked.path)
             && json(signed.body.as_deref().unwrap_or(b"{}")) == json(body.as_bytes());

@@ -424,7 +424,8 @@ fn record_history(
         next.history.record(position, entry);
     }
     if trims {
-        let (limits, bound) = (next.limits, EntryRules::of(next.version).trims_at_once);
+        let limits = next.limits;
+        let bound = EntryRules::of(next.version).trims_at_once;
         next.history.trim(&limits, at, bound);
     }
     let id = short_hash(&set.request_id);

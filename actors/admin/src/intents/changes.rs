@@ -22,7 +22,8 @@ impl ExperimentRequest {
     #[must_use]
     pub fn intent(&self) -> Intent {
         let api::ExperimentVerbRequest { request_id, why, arm, everyone, .. } = self.body.clone();
-        let (key, state) = (self.key.clone(), self.verb.state());
+        let key = self.key.clone();
+        let state = self.verb.state();
         Intent::State(StateChange { request_id, why, key, state, arm, everyone })
     }
 

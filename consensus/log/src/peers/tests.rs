@@ -274,7 +274,9 @@ async fn a_server_refuses_every_other_protocol_and_records_the_member() {
         assert_eq!(received.is_ok(), response[6] == 0);
         response[6]
     };
-    let (raft, unknown_channel, join) = (1, 99, 255);
+    let raft = 1;
+    let unknown_channel = 99;
+    let join = 255;
 
     assert_eq!(send(1, 13, join).await, 1);
     assert!(refusals.current().is_empty(), "a request to join proves no member");

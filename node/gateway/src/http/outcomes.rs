@@ -109,7 +109,8 @@ async fn take_each(
         return Err(problem_of(&too_many_outcomes()));
     }
     let (runtime, flows) = (&services.runtime, caller.scope().flows);
-    let (key, state) = (Some(caller.name.to_string()), runtime.serving());
+    let key = Some(caller.name.to_string());
+    let state = runtime.serving();
     let read = |item: &RawValue| -> HandlerResult<(NewOutcomeInput, OwnId)> {
         let outcome: ReportedOutcome = parse(services, item.get().as_bytes())?;
         caller.require_outcomes(&state, std::iter::once(outcome.metric.as_str()))?;
