@@ -56,7 +56,7 @@ const fn is_indivisible(id: &ObjectId) -> bool {
 }
 
 /// Returns a value in one spelling, so that a written default is no edit.
-fn normalise<'a>(id: &ObjectId, body: &'a Json) -> Cow<'a, Json> {
+pub(crate) fn normalise<'a>(id: &ObjectId, body: &'a Json) -> Cow<'a, Json> {
     let normal = match id.parse(body) {
         Ok(ObjectValue::List(list) | ObjectValue::SnoozeList(list)) => {
             serde_json::to_value(&*list).ok()

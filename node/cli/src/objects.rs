@@ -11,6 +11,7 @@ pub(crate) mod overwrites;
 mod plan;
 mod promotion;
 mod reversals;
+mod stale;
 mod texts;
 
 use std::collections::BTreeMap;

@@ -292,12 +292,17 @@ pub fn show_object(
     Ok(EXIT_OK)
 }
 
+/// Returns the YAML comment above a shown object, up to its revision.
+pub fn heading(kind: ObjectKind, name: &str) -> String {
+    format!("# {kind} {name}, revision ")
+}
+
 /// Shows the value of an object as JSON.
 pub fn show_value(kind: ObjectKind, name: &str, revision: u64, body: &Json, output: &Output) {
     if output.is_json() {
         output.json(&ShownObject { kind, name, revision, body });
     } else {
-        output.print(output.styled(FAINT, &format!("{kind} {name}, revision {revision}")));
+        output.print(output.styled(FAINT, &format!("{}{revision}", heading(kind, name))));
         output.print(serde_json::to_string_pretty(body).unwrap_or_default());
     }
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
+use verdict_admin::ObjectChange;
 use verdict_api::Object;
 use verdict_compiler::{CatalogueObjects, check_catalogue};
 use verdict_config::catalogue::{plan_files, read_files, read_yaml};
@@ -16,7 +17,7 @@ use verdict_rules::RuleLimits;
 
 use super::changes::{self, WriteArgs};
 use crate::client::{Client, Sent};
-use crate::objects::overwrites;
+use crate::objects::overwrites::{self, ObjectFile};
 use crate::output::{BAD, GOOD, Output, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, catalogue_dir, completion, data};
 
@@ -54,7 +55,7 @@ pub enum RulesCommand {
     /// List the rule sets and their drafts.
     #[command(after_help = "Example: verdict admin rules list")]
     List,
-    /// Show a rule set or its draft.
+    /// Show a rule set or its draft. The output is a file that you can edit and publish.
     #[command(after_help = "Example: verdict admin rules show merchant_risk --draft")]
     Show {
         /// Name of the rule set.
@@ -75,7 +76,7 @@ pub enum RulesCommand {
     Draft {
         /// YAML file of the rule set.
         file: PathBuf,
-        /// Save the file although it lacks changes that were published after your last draft.
+        /// Save the file although it takes back published changes.
         #[arg(long)]
         overwrite: bool,
         #[command(flatten)]
@@ -98,6 +99,9 @@ pub enum RulesCommand {
         /// Name of the rule set of your draft, name of a colleague's draft, or a YAML file.
         #[arg(add = completion::object_names(ObjectKind::RuleSet))]
         name: String,
+        /// Publish the file although it takes back published changes.
+        #[arg(long)]
+        overwrite: bool,
         #[command(flatten)]
         write: WriteArgs,
     },
@@ -161,55 +165,52 @@ pub fn run(command: &RulesCommand, client: &mut dyn Client, output: &Output) -> 
             Ok(EXIT_OK)
         }
         RulesCommand::Check { file } => {
-            let (name, body) = read_rules(file)?;
+            let change = prepare_put(client, file, false)?;
             let write = WriteArgs { why: None, dry_run: true };
-            let change = changes::put(ObjectKind::RuleSet, &name, None, body);
             changes::propose(client, vec![change], &write, "check", output)
         }
         RulesCommand::Draft { file, overwrite, write } => {
-            let (name, body) = read_rules(file)?;
-            if !overwrite {
-                drafts::check_later_changes(client, &name, &body)?;
-            }
-            warn_of_replaced(client, &name, &body, output);
-            drafts::save(client, &name, body, write, output)
+            let change = prepare_put(client, file, *overwrite)?;
+            drafts::save(client, change, write, output)
         }
         RulesCommand::Test { name, draft } => test(client, name, *draft, output),
-        RulesCommand::Publish { name, write } => publish(client, name, write, output),
+        RulesCommand::Publish { name, overwrite, write } if Path::new(name).is_file() => {
+            let change = prepare_put(client, Path::new(name), *overwrite)?;
+            let why = format!("publish rule set {}", change.name);
+            changes::propose(client, vec![change], write, &why, output)
+        }
+        RulesCommand::Publish { name, write, .. } => drafts::publish(client, name, write, output),
     }
 }
 
-fn publish(
+/// Returns the change that puts a file, unless the file would take back published changes.
+fn prepare_put(
     client: &mut dyn Client,
-    name: &str,
-    write: &WriteArgs,
-    output: &Output,
-) -> CommandResult {
-    let path = Path::new(name);
-    if !path.is_file() {
-        return drafts::publish(client, name, write, output);
+    path: &Path,
+    overwrite: bool,
+) -> Result<ObjectChange, Failure> {
+    let file = read_rules(path)?;
+    let (kind, name) = (file.id.kind, file.id.name.to_string());
+    if overwrite {
+        return Ok(changes::put(kind, &name, None, file.body));
     }
 
-    let (name, body) = read_rules(path)?;
-    warn_of_replaced(client, &name, &body, output);
+    let published = changes::list(client, kind)?;
+    let Some(present) = published.iter().find(|object| object.name == name) else {
+        return Ok(changes::put(kind, &name, Some(0), file.body));
+    };
 
-    let change = changes::put(ObjectKind::RuleSet, &name, None, body);
-    changes::propose(client, vec![change], write, &format!("publish rule set {name}"), output)
-}
-
-/// Names the published changes that a file would replace.
-fn warn_of_replaced(client: &mut dyn Client, name: &str, body: &Json, output: &Output) {
-    let kind = ObjectKind::RuleSet;
-    if let Ok(object) = ObjectName::new(kind, name)
-        && let Ok(present) = changes::read(client, kind, name)
-    {
-        let id = ObjectId { kind, name: object };
-        overwrites::warn_of_replaced(client, &id, body, &present.body, output);
+    if file.copied_revision != Some(present.revision) {
+        let caller = drafts::read_caller(client)?;
+        let conflicts = overwrites::find_lacking(client, &file, &caller, &present.body);
+        if !conflicts.is_empty() {
+            return Err(conflicts.into());
+        }
     }
+    Ok(changes::put(kind, &name, Some(present.revision), file.body))
 }
 
-/// Reads the name and value of a rule set from a YAML file.
-fn read_rules(path: &Path) -> Result<(String, Json), Failure> {
+fn read_rules(path: &Path) -> Result<ObjectFile, Failure> {
     #[derive(Deserialize)]
     struct RuleSetName {
         rule_set: String,
@@ -219,10 +220,15 @@ fn read_rules(path: &Path) -> Result<(String, Json), Failure> {
         .map_err(|_| Failure::new(format!("{} is not UTF-8: save it as UTF-8", path.display())))?;
     let file = path.display().to_string();
     let body = read_yaml(&file, &text)?.json;
-    match RuleSetName::deserialize(&body) {
-        Ok(RuleSetName { rule_set }) => Ok((rule_set, body)),
-        Err(_) => Err(Failure::new(format!("{file} says no rule_set"))),
-    }
+    let RuleSetName { rule_set } = RuleSetName::deserialize(&body)
+        .map_err(|_| Failure::new(format!("{file} says no rule_set")))?;
+
+    let kind = ObjectKind::RuleSet;
+    let heading = changes::heading(kind, &rule_set);
+    let copied_revision = text.lines().find_map(|line| line.split_once(&heading)?.1.parse().ok());
+
+    let name = ObjectName::new(kind, rule_set.as_str()).map_err(|fault| vec![fault])?;
+    Ok(ObjectFile { id: ObjectId { kind, name }, body, copied_revision })
 }
 
 fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
@@ -265,7 +271,7 @@ struct TestResult<'a> {
 fn test(client: &mut dyn Client, name: &str, draft: bool, output: &Output) -> CommandResult {
     let path = Path::new(name);
     let tested = match (path.is_file(), draft) {
-        (true, _) => Some(read_rules(path)?),
+        (true, _) => Some(read_rules(path).map(|file| (file.id.name.to_string(), file.body))?),
         (false, true) => Some((name.to_owned(), drafts::find(client, name, output)?.change.body)),
         (false, false) => None,
     };

@@ -78,6 +78,10 @@ impl LaterChange {
         Self { object: id.to_string(), places, ..Self::default() }
     }
 
+    pub fn with_places(self, places: Vec<String>) -> Self {
+        Self { places, ..self }
+    }
+
     /// Returns whether this names an entry's author as a possible one.
     pub fn suspects(&self, entry: &HistoryEntry) -> bool {
         !self.certain && self.author.as_ref() == Some(&entry.author)

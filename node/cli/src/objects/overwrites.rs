@@ -1,29 +1,48 @@
-//! The warnings of `admin` commands that write over other people's work.
+//! The work of other people that an `admin` command would write over.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 use verdict_api::ChangeResponse;
-use verdict_config::{ObjectId, ObjectKind, ObjectName};
+use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName};
 
 use super::authors::{LaterChange, walk_history};
-use super::reversals;
+use super::stale::Review;
 use crate::client::Client;
 use crate::output::Output;
 
-/// Names each change that the publication of a value replaces.
-pub fn warn_of_replaced(
+/// A file with the value of one object.
+pub struct ObjectFile {
+    /// The object.
+    pub id: ObjectId,
+    /// The file's value.
+    pub body: Json,
+    /// The revision of which the file says that it is a copy.
+    pub copied_revision: Option<u64>,
+}
+
+/// Returns a conflict for each published change that a file would take back.
+pub fn find_lacking(
     client: &mut dyn Client,
-    id: &ObjectId,
-    value: &Json,
+    file: &ObjectFile,
+    caller: &str,
     present: &Json,
-    output: &Output,
-) {
-    let history = RefCell::new(client);
-    for change in reversals::find_replaced(&history, id, value, present) {
-        output.warn(change.describe_as("publishing replaces"));
-    }
+) -> Faults {
+    let mut review = Review::new(&file.id, caller, &file.body, present);
+    walk_history(&RefCell::new(client), &file.id, true, &mut |entry| {
+        review.visit(entry, file.copied_revision)
+    });
+
+    let to_conflict = |change: LaterChange| {
+        let message = format!(
+            "{}. Start again from the output of `verdict admin rules show {}`, or add --overwrite",
+            change.describe_as("the file would take back"),
+            file.id.name
+        );
+        Fault::new(Code::ChangeConflict, "", message)
+    };
+    review.finish().into_iter().map(to_conflict).collect()
 }
 
 /// Names, for each object of a rollback, the last undone change of each author.

@@ -77,7 +77,7 @@ fn examine(
     let of_experiment =
         edits.iter().find_map(|edit| authors::find_in_experiment(client, &id, edit));
     drop_named(&mut edits, of_experiment.iter());
-    let mut found = search(client, side, &edits, comparison.bases.lacks_export, is_by_folder);
+    let mut found = search(client, side, &edits, comparison.bases.lacks_export);
     found.extend(of_experiment.filter(|change| is_doubtful || !change.is_by_folder));
 
     // The files may not descend from the base, so any replaced part can be somebody else's.
@@ -88,26 +88,6 @@ fn examine(
         // Such a rollback has only brought the caller's value back, and the folder does not undo it.
         replaced.retain(|change| !(is_own_work && change.is_rollback));
         found.extend(replaced);
-    }
-    found
-}
-
-/// Returns the changes that a value of unknown age replaces, also those of folders.
-pub(super) fn find_replaced(
-    client: &dyn History,
-    id: &ObjectId,
-    value: &Json,
-    present: &Json,
-) -> Vec<LaterChange> {
-    let base = base_of(id, value);
-    let side = FolderSide { id, base: Some(&base), value: Some(value) };
-    let mut edits = side.merge(Some(present)).edits;
-    let mut found = search(client, side, &edits, false, |_| false);
-
-    drop_named(&mut edits, found.iter());
-    edits.retain(|edit| edit.theirs.is_some());
-    if !edits.is_empty() {
-        found.extend(authors::find(client, FolderSide { base: None, ..side }, &edits));
     }
     found
 }
@@ -124,7 +104,6 @@ fn search(
     side: FolderSide<'_>,
     edits: &[Edit],
     is_old_checkout: bool,
-    is_own: fn(&HistoryEntry) -> bool,
 ) -> Vec<LaterChange> {
     if edits.is_empty() {
         return Vec::new();
@@ -149,7 +128,7 @@ fn search(
         if entry.before.is_some() {
             reversed.extend(places.iter().filter(|place| !open.contains_key(*place)).cloned());
         }
-        if !is_own(entry) && (is_sure || !found.iter().any(|change| change.suspects(entry))) {
+        if !is_by_folder(entry) && (is_sure || !found.iter().any(|change| change.suspects(entry))) {
             found.push(LaterChange::new(side.id, entry, places, is_sure));
         }
         !open.is_empty()

@@ -173,6 +173,7 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
     assert_eq!(ids, ["first", "mine"]);
 
     // Each person has a draft, and a conflict between the two publishes nothing.
+    write(&["first", "mine"]);
     let file = operator.path("extra.yaml");
     let text = std::fs::read_to_string(&file).unwrap();
     for (key, condition) in [(&bob, "1 > 2"), (&operator.key, "1 > 3")] {
@@ -187,8 +188,22 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
     assert_eq!(operator.run_with(&bob, &["rules", "draft", "extra.yaml"]).code, Some(3));
     operator.run_with(&bob, &["rules", "draft", "extra.yaml", "--overwrite"]).json();
 
+    // An old file takes nothing back, whichever command reads it.
     std::fs::write(&file, text).unwrap();
-    expect(&publish_file, "publishing replaces a change by operator");
+    for command in ["check", "draft", "publish"] {
+        let refused = operator.run_with(&operator.key, &["rules", command, "extra.yaml"]);
+        let message = format!("{}{}", refused.stdout, refused.stderr);
+        assert_eq!(refused.code, Some(3), "{message}");
+        assert!(message.contains("would take back a change by operator"), "{message}");
+    }
+
+    // A copy of the present revision may take back anything.
+    let revision = operator.run(&["rules", "show", "extra"])["revision"].to_string();
+    write(&["first"]);
+    let text = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(&file, format!("# rule_set extra, revision {revision}\n{text}")).unwrap();
+    operator.run(&publish_file);
+    assert_eq!(operator.run(&["rules", "show", "extra"])["body"]["rules"][1], json!(null));
 }
 
 #[test]

@@ -2,8 +2,8 @@
 //!
 //! They are ordinary drafts, so people can backtest and approve them with `verdict drafts`.
 
+use serde_json::json;
 use serde_json::value::to_raw_value;
-use serde_json::{Value as Json, json};
 use verdict_api::{
     self as api, DraftParameters, DraftState, DraftView, DryRun, Object, ObjectChange, Operation,
     PublishDraft, SaveDraft,
@@ -45,7 +45,7 @@ pub(super) fn list(client: &mut dyn Client) -> Result<Vec<RuleDraft>, Failure> {
     Ok(open.filter_map(RuleDraft::new).collect())
 }
 
-fn read_caller(client: &mut dyn Client) -> Result<String, Failure> {
+pub(super) fn read_caller(client: &mut dyn Client) -> Result<String, Failure> {
     Ok(call_route(client, api::GET_SESSION.call(&()))?.read()?.name)
 }
 
@@ -118,38 +118,15 @@ fn find_replaced(client: &mut dyn Client, name: &str) -> Result<Option<RuleDraft
     }))
 }
 
-/// Refuses a file that lacks changes which were published after the caller's last draft. The new
-/// draft would start from the present revision, so publishing it would take those changes back.
-pub(super) fn check_later_changes(
-    client: &mut dyn Client,
-    name: &str,
-    body: &Json,
-) -> Result<(), Failure> {
-    let Some(draft) = find_replaced(client, name)?.filter(RuleDraft::lacks_later_changes) else {
-        return Ok(());
-    };
-    let (merged, _) = draft.merge(client, body)?;
-
-    let to_fault = |part: &str| {
-        let message = format!(
-            "the rule set {name} has changed since your last draft, and the file lacks the change \
-             of {part}: copy it from `verdict admin rules show {name}`, or add --overwrite"
-        );
-        Fault::new(Code::ChangeConflict, "", message)
-    };
-    let faults: Faults = merged.edits.iter().map(|edit| to_fault(edit.label())).collect();
-    if faults.is_empty() { Ok(()) } else { Err(faults.into()) }
-}
-
 /// Saves a rule set as a draft. It replaces the caller's last one, and never that of a colleague.
 pub(super) fn save(
     client: &mut dyn Client,
-    name: &str,
-    body: Json,
+    put: verdict_admin::ObjectChange,
     write: &WriteArgs,
     output: &Output,
 ) -> CommandResult {
-    let put = vec![changes::put(KIND, name, None, body)];
+    let name = &put.name.clone();
+    let put = vec![put];
     let why = format!("change of rule set {name}");
     if client.is_drafting() {
         return changes::propose(client, put, write, &why, output);
@@ -232,9 +209,8 @@ impl RuleDraft {
         self.view.conflicts.iter().any(|object| object.kind == KIND)
     }
 
-    /// Merges a value that descends from the draft's base with the published rule set. Also returns
-    /// the revision of that rule set.
-    fn merge(&self, client: &mut dyn Client, value: &Json) -> Result<(Merged, u64), Failure> {
+    /// Merges the drafted value with the published rule set. Also returns that rule set's revision.
+    fn merge(&self, client: &mut dyn Client) -> Result<(Merged, u64), Failure> {
         let name = self.change.name.as_str();
         let id = ObjectId {
             kind: KIND,
@@ -247,7 +223,7 @@ impl RuleDraft {
         let earlier = client.object(KIND, name, revision).and_then(|found| found.read::<Object>());
         let base = earlier.ok().map(|earlier| base_of(&id, &earlier.body));
 
-        let side = FolderSide { id: &id, base: base.as_ref(), value: Some(value) };
+        let side = FolderSide { id: &id, base: base.as_ref(), value: Some(&self.change.body) };
         Ok((side.merge(Some(&present.body)), present.revision))
     }
 
@@ -257,7 +233,7 @@ impl RuleDraft {
         client: &mut dyn Client,
         output: &Output,
     ) -> Result<(), Failure> {
-        let (merged, revision) = self.merge(client, &self.change.body)?;
+        let (merged, revision) = self.merge(client)?;
         let id = format!("{KIND}/{}", self.change.name);
 
         let mut conflicts = Faults::new();
@@ -265,7 +241,7 @@ impl RuleDraft {
             if edit.is_conflict {
                 let message = format!(
                     "{id} has changed since the draft {} was saved, and has a conflict in {}: bring \
-                     the file up to date, and save it again with --overwrite",
+                     the file up to date, and save it again",
                     self.view.name,
                     edit.describe_sides()
                 );
