@@ -11,7 +11,7 @@ pub(crate) mod overwrites;
 mod plan;
 mod promotion;
 mod reversals;
-mod stale;
+pub mod stale;
 mod texts;
 
 use std::collections::BTreeMap;

@@ -1,10 +1,12 @@
 //! The changes of saved files, merged with the catalogue as `verdict apply` merges them.
 
+use serde_json::Value as Json;
 use verdict_cli::catalogue_dir::{has_files, is_applied, is_expired_snooze};
-use verdict_cli::merge::{Edit, FolderObject, MergedChange, Strategy};
+use verdict_cli::merge::{Edit, FolderObject, MergedChange, Strategy, WATCHED_REASON};
+use verdict_cli::objects::stale::find_returns;
 use verdict_config::catalogue::CatalogueText;
 use verdict_config::model::sha256_hex;
-use verdict_config::{Code, Fault, Faults, ObjectId};
+use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::{Catalogue, Change};
 
 use super::{FolderSync, learning, lists};
@@ -35,21 +37,24 @@ impl FolderSync {
                 force_models: false,
             };
 
+            let locate = |fault| folder.locate(&id, fault);
             let stored = |id: &ObjectId| catalogue.get(id)?.json().ok();
             let Some(MergedChange { merged, .. }) = object.merge(&change, stored) else {
+                conflicts.extend(find_undone(&id, &change, catalogue).map(locate));
                 changes.push(change);
                 continue;
             };
 
             for edit in &merged.edits {
                 if edit.is_conflict {
-                    conflicts.push(folder.locate(&id, describe_conflict(&id, edit, catalogue)));
+                    conflicts.push(locate(describe_conflict(&id, edit, catalogue)));
                 } else {
                     tracing::debug!(object = %id, part = edit.label(), "a save keeps a later change");
                 }
             }
             if !merged.is_applied {
                 change.body = merged.value.map(|value| value.to_string().into_bytes());
+                conflicts.extend(find_undone(&id, &change, catalogue).map(locate));
                 changes.push(change);
             }
         }
@@ -84,6 +89,29 @@ impl FolderSync {
         }
         changes
     }
+}
+
+/// Returns a conflict if a save takes back a change that came after the last save. The node has
+/// written that change into the file, so the base has it, but an open editor may not.
+fn find_undone(id: &ObjectId, save: &Change, catalogue: &Catalogue) -> Option<Fault> {
+    if !matches!(id.kind, ObjectKind::RuleSet | ObjectKind::Flow) {
+        return None;
+    }
+    let saved: Json = serde_json::from_slice(save.body.as_ref()?).ok()?;
+    let present = catalogue.get(id)?.json().ok()?;
+
+    let entries = catalogue.history_entries().filter(|entry| entry.object == *id);
+    entries.take_while(|entry| entry.head.why != WATCHED_REASON).find_map(|entry| {
+        let earlier: Json = serde_json::from_slice(entry.before.as_ref()?.body.as_ref()?).ok()?;
+        let place = find_returns(id, &saved, &present, &earlier).pop_first()?;
+
+        let message = format!(
+            "{id}: the file would take back a change by {} in revision {} ({:?}): {place}. Run \
+             `verdict export DIR` and make your edit again, or `verdict apply DIR --prefer-folder`",
+            entry.head.author.name, entry.head.revision, entry.head.why
+        );
+        Some(Fault::new(Code::ChangeConflict, "", message))
+    })
 }
 
 fn describe_conflict(id: &ObjectId, edit: &Edit, catalogue: &Catalogue) -> Fault {

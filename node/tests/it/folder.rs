@@ -171,6 +171,32 @@ async fn a_save_merges_with_a_change_that_its_file_lacks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_open_editor_does_not_take_back_what_the_node_has_written_into_its_file() {
+    let world = World::start(|_| {}).await;
+    let mut folder = sync(&world);
+    let mut hers = write_rules(&world, &[("large", "amount > 1")]);
+    folder.synchronise().await.unwrap();
+
+    hers["rules"].as_array_mut().unwrap().push(json!({ "id": "hers", "when": "amount < 0" }));
+    put_rules(&world, "r1", hers).await;
+    assert!(matches!(folder.synchronise().await.unwrap(), Synced::Written { .. }));
+
+    write_rules(&world, &[("large", "amount > 2")]);
+    let synced = folder.synchronise().await.unwrap();
+    let Synced::Refused(faults) = synced else { panic!("{synced:?}") };
+    assert!(faults[0].to_string().contains("rule hers"), "{}", faults[0]);
+    assert!(stored_rules(&world).contains("hers"));
+
+    // A save with her rule shows that the person has seen it, and may remove it.
+    write_rules(&world, &[("large", "amount > 2"), ("hers", "amount < 0")]);
+    folder.synchronise().await.unwrap();
+    write_rules(&world, &[("large", "amount > 2")]);
+    folder.synchronise().await.unwrap();
+    let stored = stored_rules(&world);
+    assert!(stored.contains("amount > 2") && !stored.contains("hers"), "{stored}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_was_saved_during_the_upgrade_is_applied() {
     let world = World::start(|_| {}).await;
     write_rules(&world, &[("large", "amount > 1")]);

@@ -17,7 +17,7 @@ use verdict_rules::RuleLimits;
 
 use super::changes::{self, WriteArgs};
 use crate::client::{Client, Sent};
-use crate::objects::overwrites::{self, ObjectFile};
+use crate::objects::overwrites::ObjectFile;
 use crate::output::{BAD, GOOD, Output, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, catalogue_dir, completion, data};
 
@@ -165,17 +165,17 @@ pub fn run(command: &RulesCommand, client: &mut dyn Client, output: &Output) -> 
             Ok(EXIT_OK)
         }
         RulesCommand::Check { file } => {
-            let change = prepare_put(client, file, false)?;
+            let change = prepare_put(client, file, false, output)?;
             let write = WriteArgs { why: None, dry_run: true };
             changes::propose(client, vec![change], &write, "check", output)
         }
         RulesCommand::Draft { file, overwrite, write } => {
-            let change = prepare_put(client, file, *overwrite)?;
+            let change = prepare_put(client, file, *overwrite, output)?;
             drafts::save(client, change, write, output)
         }
         RulesCommand::Test { name, draft } => test(client, name, *draft, output),
         RulesCommand::Publish { name, overwrite, write } if Path::new(name).is_file() => {
-            let change = prepare_put(client, Path::new(name), *overwrite)?;
+            let change = prepare_put(client, Path::new(name), *overwrite, output)?;
             let why = format!("publish rule set {}", change.name);
             changes::propose(client, vec![change], write, &why, output)
         }
@@ -188,26 +188,32 @@ fn prepare_put(
     client: &mut dyn Client,
     path: &Path,
     overwrite: bool,
+    output: &Output,
 ) -> Result<ObjectChange, Failure> {
     let file = read_rules(path)?;
     let (kind, name) = (file.id.kind, file.id.name.to_string());
-    if overwrite {
-        return Ok(changes::put(kind, &name, None, file.body));
-    }
 
     let published = changes::list(client, kind)?;
     let Some(present) = published.iter().find(|object| object.name == name) else {
         return Ok(changes::put(kind, &name, Some(0), file.body));
     };
-
-    if file.copied_revision != Some(present.revision) {
-        let caller = drafts::read_caller(client)?;
-        let conflicts = overwrites::find_lacking(client, &file, &caller, &present.body);
-        if !conflicts.is_empty() {
-            return Err(conflicts.into());
-        }
+    let put = |body: Json| changes::put(kind, &name, Some(present.revision), body);
+    if file.copied_revision == Some(present.revision) {
+        return Ok(put(file.body));
     }
-    Ok(changes::put(kind, &name, Some(present.revision), file.body))
+
+    let caller = drafts::read_caller(client)?;
+    if overwrite {
+        file.name_overwritten(client, &caller, &present.body, output);
+        return Ok(put(file.body));
+    }
+
+    let copied_revision = file.copied_revision.filter(|revision| *revision < present.revision);
+    let base_revision = match copied_revision {
+        Some(revision) => Some(revision),
+        None => drafts::find_base_revision(client, &name)?,
+    };
+    Ok(put(file.reconcile(client, &caller, &present.body, base_revision, output)?))
 }
 
 fn read_rules(path: &Path) -> Result<ObjectFile, Failure> {

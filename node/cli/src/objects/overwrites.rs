@@ -4,12 +4,13 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
-use verdict_api::ChangeResponse;
+use verdict_api::{ChangeResponse, Object};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName};
 
 use super::authors::{LaterChange, walk_history};
 use super::stale::Review;
 use crate::client::Client;
+use crate::merge::{FolderSide, base_of};
 use crate::output::Output;
 
 /// A file with the value of one object.
@@ -22,27 +23,82 @@ pub struct ObjectFile {
     pub copied_revision: Option<u64>,
 }
 
-/// Returns a conflict for each published change that a file would take back.
-pub fn find_lacking(
-    client: &mut dyn Client,
-    file: &ObjectFile,
-    caller: &str,
-    present: &Json,
-) -> Faults {
-    let mut review = Review::new(&file.id, caller, &file.body, present);
-    walk_history(&RefCell::new(client), &file.id, true, &mut |entry| {
-        review.visit(entry, file.copied_revision)
-    });
+impl ObjectFile {
+    /// Returns the value to publish over the present one. If the revision from which the file began
+    /// is known, the value keeps what other people have changed since.
+    ///
+    /// # Errors
+    /// The published changes that the file would take back.
+    pub fn reconcile(
+        &self,
+        client: &mut dyn Client,
+        caller: &str,
+        present: &Json,
+        base_revision: Option<u64>,
+        output: &Output,
+    ) -> Result<Json, Faults> {
+        let lacking = self.find_lacking(client, caller, &self.body, present);
+        if lacking.is_empty() {
+            return Ok(self.body.clone());
+        }
 
-    let to_conflict = |change: LaterChange| {
-        let message = format!(
-            "{}. Start again from the output of `verdict admin rules show {}`, or add --overwrite",
-            change.describe_as("the file would take back"),
-            file.id.name
-        );
-        Fault::new(Code::ChangeConflict, "", message)
-    };
-    review.finish().into_iter().map(to_conflict).collect()
+        // The caller may want to take back a change of their own, which a merge would keep.
+        let is_by_others = lacking.iter().all(|change| change.is_by_other(caller));
+        if let Some(revision) = base_revision.filter(|_| is_by_others)
+            && let Some(merged) = self.merge(client, revision, present)
+            && self.find_lacking(client, caller, &merged, present).is_empty()
+        {
+            lacking.iter().for_each(|change| output.warn(change.describe_as("the merge keeps")));
+            return Ok(merged);
+        }
+
+        let to_conflict = |change: &LaterChange| {
+            let message = format!(
+                "{}. Start again from the output of `verdict admin rules show {}`, or add --overwrite",
+                change.describe_as("the file would take back"),
+                self.id.name
+            );
+            Fault::new(Code::ChangeConflict, "", message)
+        };
+        Err(lacking.iter().map(to_conflict).collect())
+    }
+
+    /// Names each published change that the file takes back.
+    pub fn name_overwritten(
+        &self,
+        client: &mut dyn Client,
+        caller: &str,
+        present: &Json,
+        output: &Output,
+    ) {
+        for change in self.find_lacking(client, caller, &self.body, present) {
+            output.warn(change.describe_as("the file takes back"));
+        }
+    }
+
+    fn find_lacking(
+        &self,
+        client: &mut dyn Client,
+        caller: &str,
+        value: &Json,
+        present: &Json,
+    ) -> Vec<LaterChange> {
+        let mut review = Review::new(&self.id, caller, value, present);
+        walk_history(&RefCell::new(client), &self.id, true, &mut |entry| {
+            review.visit(entry, self.copied_revision)
+        });
+        review.finish()
+    }
+
+    /// Returns `None` after a conflict, or if the history has lost that revision.
+    fn merge(&self, client: &mut dyn Client, base_revision: u64, present: &Json) -> Option<Json> {
+        let found = client.object(self.id.kind, self.id.name.as_str(), Some(base_revision)).ok()?;
+        let base = base_of(&self.id, &found.read::<Object>().ok()?.body);
+
+        let side = FolderSide { id: &self.id, base: Some(&base), value: Some(&self.body) };
+        let merged = side.merge(Some(present));
+        if merged.has_conflict() { None } else { merged.value }
+    }
 }
 
 /// Names, for each object of a rollback, the last undone change of each author.

@@ -127,6 +127,9 @@ impl<'a> Folder<'a> {
             reconciled.conflicts =
                 guessed_base::find_conflicts(&comparison, &reconciled.changes, &reversed);
         }
+        if reconciled.conflicts.is_empty() {
+            reconciled.conflicts = reversals::find_undone_rollbacks(&comparison, &reversed);
+        }
         if !reconciled.conflicts.is_empty() {
             output.note("Nothing is applied, because of conflicts.");
             return Err(reconciled.conflicts.into());

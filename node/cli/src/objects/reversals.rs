@@ -1,13 +1,14 @@
 //! The changes by people that a folder's own edits take back.
 //!
 //! An old checkout removes a rule that an export has brought, or a commit brings back what on-call has
-//! rolled back. To a merge both are edits of the folder, so they apply, and the command names the author.
+//! rolled back. To a merge both are edits of the folder. The first shows in the commit's diff, so it
+//! applies. The second does not, so it is a conflict.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 use verdict_api::{HistoryEntry, ObjectVersion};
-use verdict_config::{ObjectId, ObjectKind};
+use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::Change;
 
 use super::authors::{
@@ -15,7 +16,7 @@ use super::authors::{
 };
 use super::later_changes::{Comparison, Reconciled};
 use crate::client::HttpClient;
-use crate::merge::{Edit, FolderSide, base_of, wanted_value};
+use crate::merge::{Edit, FolderSide, Strategy, base_of, wanted_value};
 
 /// Returns what a folder's changes take back, apart from the places that are named already.
 pub(super) fn find(
@@ -25,6 +26,28 @@ pub(super) fn find(
 ) -> Vec<LaterChange> {
     let changes = reconciled.changes.iter();
     changes.flat_map(|change| examine(client, comparison, change, reconciled)).collect()
+}
+
+/// Returns a conflict for each rollback of rules that a merge would undo.
+pub(super) fn find_undone_rollbacks(
+    comparison: &Comparison<'_>,
+    reversed: &[LaterChange],
+) -> Faults {
+    if comparison.strategy != Strategy::Merge {
+        return Faults::new();
+    }
+
+    let to_conflict = |change: &LaterChange| {
+        let mut rule_sets = comparison.present.keys().filter(|id| id.kind == ObjectKind::RuleSet);
+        let id = rule_sets.find(|id| id.to_string() == change.object)?;
+
+        let message = format!(
+            "{}. That change is a rollback: follow it in the file, or add --prefer-folder",
+            change.describe_as("the folder would take back")
+        );
+        Some(comparison.folder.locate(id, Fault::new(Code::ChangeConflict, "", message)))
+    };
+    reversed.iter().filter(|change| change.is_rollback).filter_map(to_conflict).collect()
 }
 
 /// The parts of the cluster's object that a change replaces.

@@ -97,6 +97,14 @@ impl<'a> Review<'a> {
     }
 }
 
+/// Returns the places at which a new value goes back from the present one to an earlier one.
+#[must_use]
+pub fn find_returns(id: &ObjectId, new: &Json, present: &Json, earlier: &Json) -> BTreeSet<String> {
+    let [new, present, earlier] = [new, present, earlier].map(|body| fields_of(id, body));
+    let returns = differences(&new, &present).filter(|path| new.get(*path) == earlier.get(*path));
+    returns.map(|path| place(path)).collect()
+}
+
 /// Names the part of an object that has a field, as a merge does.
 fn place(path: &[String]) -> String {
     match path {

@@ -156,9 +156,11 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
 
     expect(&["rollback", "--to", &good], "undoes a change by bob");
 
-    // Saving the same file again would bring the bad rule back.
-    let saved = operator.run_with(&bob, &["rules", "draft", "extra.yaml"]);
-    assert_eq!(saved.code, Some(3), "{}", saved.stderr);
+    // The same file brings the bad rule back neither by itself, nor as the next draft.
+    let published = operator.run_with(&operator.key, &publish_file);
+    assert_eq!(published.code, Some(3), "{}", published.stderr);
+    let checked = operator.run_with(&bob, &["rules", "check", "extra.yaml"]);
+    assert!(checked.code == Some(0) && checked.stderr.contains("keeps"), "{}", checked.stderr);
 
     // A colleague's draft goes live only by its own name.
     let draft = operator.run(&["drafts", "list"])["drafts"][0]["name"].as_str().unwrap().to_owned();
@@ -204,6 +206,19 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
     std::fs::write(&file, format!("# rule_set extra, revision {revision}\n{text}")).unwrap();
     operator.run(&publish_file);
     assert_eq!(operator.run(&["rules", "show", "extra"])["body"]["rules"][1], json!(null));
+
+    // An older copy is merged.
+    write(&["first", "new", "newer"]);
+    let text = std::fs::read_to_string(&file).unwrap().replace("false", "1 > 3");
+    let revision = operator.run(&["rules", "show", "extra"])["revision"].to_string();
+    write(&["first", "theirs"]);
+    operator.run(&publish_file);
+    std::fs::write(&file, format!("# rule_set extra, revision {revision}\n{text}")).unwrap();
+    operator.run_with(&bob, &publish_file).json();
+
+    let shown = operator.run(&["rules", "show", "extra"]);
+    assert_eq!(shown["body"]["rules"].as_array().unwrap().len(), 4, "{shown}");
+    assert_eq!(shown["body"]["rules"][0]["when"], "1 > 3");
 }
 
 #[test]

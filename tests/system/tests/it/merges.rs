@@ -150,6 +150,26 @@ fn with_third_rule(mut set: Json) -> Json {
 }
 
 #[test]
+fn a_commit_of_a_hotfix_does_not_undo_its_rollback() {
+    let node = start();
+    write_rules(&node, "git", &rules(100, 1));
+    run(&node, "apply git", 0);
+
+    let good = node.get("/v1/objects/rule_set/pay").json()["revision"].clone();
+    put(&node, "rule_set/pay", &with_third_rule(rules(100, 1)), "hotfix");
+    let rollback = json!({ "request_id": "undo", "why": "incident", "to_revision": good });
+    let response = node.post("/v1/rollback", &rollback);
+    assert_eq!(response.status, 200, "{}", response.text);
+
+    write_rules(&node, "git", &with_third_rule(rules(100, 1)));
+    assert_prints(&node, "apply git", CONFLICT, "\"incident\"");
+    assert_eq!(rule_ids(&node).len(), 2);
+
+    run(&node, "apply git --prefer-folder", 0);
+    assert_eq!(rule_ids(&node).len(), 3);
+}
+
+#[test]
 fn only_no_merge_overwrites() {
     let node = start();
     write_rules(&node, "git", &rules(100, 1));

@@ -118,6 +118,14 @@ fn find_replaced(client: &mut dyn Client, name: &str) -> Result<Option<RuleDraft
     }))
 }
 
+/// Returns the revision of a rule set from which the caller's last draft began.
+pub(super) fn find_base_revision(
+    client: &mut dyn Client,
+    name: &str,
+) -> Result<Option<u64>, Failure> {
+    Ok(find_replaced(client, name)?.map(|draft| draft.change.expected_revision))
+}
+
 /// Saves a rule set as a draft. It replaces the caller's last one, and never that of a colleague.
 pub(super) fn save(
     client: &mut dyn Client,
