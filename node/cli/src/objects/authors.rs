@@ -57,6 +57,9 @@ pub(super) struct LaterChange {
     pub is_by_folder: bool,
     #[serde(skip)]
     pub is_rollback: bool,
+    /// Whether the folder has exactly what this change replaced, in one of its places.
+    #[serde(skip)]
+    pub is_undone: bool,
 }
 
 impl LaterChange {
@@ -71,6 +74,7 @@ impl LaterChange {
             certain,
             is_by_folder: is_by_folder(entry),
             is_rollback: entry.restores.is_some(),
+            is_undone: false,
         }
     }
 

@@ -47,7 +47,8 @@ pub(super) fn find_undone_rollbacks(
         );
         Some(comparison.folder.locate(id, Fault::new(Code::ChangeConflict, "", message)))
     };
-    reversed.iter().filter(|change| change.is_rollback).filter_map(to_conflict).collect()
+    let rollbacks = reversed.iter().filter(|change| change.is_rollback && change.is_undone);
+    rollbacks.filter_map(to_conflict).collect()
 }
 
 /// The parts of the cluster's object that a change replaces.
@@ -152,7 +153,10 @@ fn search(
             reversed.extend(places.iter().filter(|place| !open.contains_key(*place)).cloned());
         }
         if !is_by_folder(entry) && (is_sure || !found.iter().any(|change| change.suspects(entry))) {
-            found.push(LaterChange::new(side.id, entry, places, is_sure));
+            let is_undone = is_sure && places.iter().any(|place| !open.contains_key(place));
+            let mut change = LaterChange::new(side.id, entry, places, is_sure);
+            change.is_undone = is_undone;
+            found.push(change);
         }
         !open.is_empty()
     });

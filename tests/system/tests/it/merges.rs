@@ -170,6 +170,24 @@ fn a_commit_of_a_hotfix_does_not_undo_its_rollback() {
 }
 
 #[test]
+fn a_commit_may_return_to_a_value_from_before_the_one_that_was_rolled_back() {
+    let node = start();
+    for large in [100, 200] {
+        write_rules(&node, "git", &rules(large, 1));
+        run(&node, "apply git", 0);
+    }
+
+    let good = node.get("/v1/objects/rule_set/pay").json()["revision"].clone();
+    put(&node, "rule_set/pay", &rules(1, 1), "mistake");
+    let rollback = json!({ "request_id": "undo", "why": "incident", "to_revision": good });
+    assert_eq!(node.post("/v1/rollback", &rollback).status, 200);
+
+    write_rules(&node, "git", &rules(100, 1));
+    run(&node, "apply git", 0);
+    assert_eq!(read(&node, "rule_set/pay")["rules"][0]["when"], "amount > 100");
+}
+
+#[test]
 fn only_no_merge_overwrites() {
     let node = start();
     write_rules(&node, "git", &rules(100, 1));
