@@ -191,7 +191,8 @@ fn prepare_put(
     output: &Output,
 ) -> Result<ObjectChange, Failure> {
     let file = read_rules(path)?;
-    let (kind, name) = (file.id.kind, file.id.name.to_string());
+    let kind = file.id.kind;
+    let name = file.id.name.to_string();
 
     let published = changes::list(client, kind)?;
     let Some(present) = published.iter().find(|object| object.name == name) else {
