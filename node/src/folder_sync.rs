@@ -309,7 +309,7 @@ impl FolderSync {
 
     async fn propose(&self, text: &CatalogueText, changes: Vec<Change>) -> Result<u64, ApplyError> {
         let touched: Vec<Change> = changes.clone();
-        let id = ulid::Ulid::generate().to_string();
+        let id = merging::request_id(text, &changes);
         let set = ChangeSet::new(id, WATCHED_REASON, changes);
         let locate = |error: RuntimeError| ApplyError {
             faults: located_faults(text, &touched, &error),

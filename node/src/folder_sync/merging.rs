@@ -11,6 +11,9 @@ use verdict_consensus::{Catalogue, Change};
 
 use super::{FolderSync, learning, lists};
 
+/// The beginning of the request id of a save that has kept changes which its files lacked.
+const MERGED_PREFIX: &str = "merged-";
+
 impl FolderSync {
     /// Returns the changes of the files that were saved or deleted since the last agreed state.
     ///
@@ -91,17 +94,42 @@ impl FolderSync {
     }
 }
 
+/// Returns a new request id, which says whether the editor may lack a part of the changes.
+pub(super) fn request_id(folder: &CatalogueText, changes: &[Change]) -> String {
+    let differs_from_file = |change: &Change| {
+        let id = change.object().ok().filter(is_guarded)?;
+        let file = &folder.objects.get(&id)?.body;
+        let saved: Json = serde_json::from_slice(change.body.as_ref()?).ok()?;
+        Some(!find_returns(&id, file, &saved, file).is_empty())
+    };
+
+    let is_merged = changes.iter().any(|change| differs_from_file(change) == Some(true));
+    let prefix = if is_merged { MERGED_PREFIX } else { "" };
+    format!("{prefix}{}", ulid::Ulid::generate())
+}
+
+fn is_guarded(id: &ObjectId) -> bool {
+    matches!(id.kind, ObjectKind::RuleSet | ObjectKind::Flow)
+}
+
 /// Returns a conflict if a save takes back a change that came after the last save. The node has
 /// written that change into the file, so the base has it, but an open editor may not.
 fn find_undone(id: &ObjectId, save: &Change, catalogue: &Catalogue) -> Option<Fault> {
-    if !matches!(id.kind, ObjectKind::RuleSet | ObjectKind::Flow) {
+    if !is_guarded(id) {
         return None;
     }
     let saved: Json = serde_json::from_slice(save.body.as_ref()?).ok()?;
     let present = catalogue.get(id)?.json().ok()?;
 
     let entries = catalogue.history_entries().filter(|entry| entry.object == *id);
-    entries.take_while(|entry| entry.head.why != WATCHED_REASON).find_map(|entry| {
+    let mut unseen = entries.take_while(|entry| {
+        entry.head.why != WATCHED_REASON || entry.head.request_id.starts_with(MERGED_PREFIX)
+    });
+    unseen.find_map(|entry| {
+        if entry.head.why == WATCHED_REASON {
+            return None;
+        }
+
         let earlier: Json = serde_json::from_slice(entry.before.as_ref()?.body.as_ref()?).ok()?;
         let place = find_returns(id, &saved, &present, &earlier).pop_first()?;
 

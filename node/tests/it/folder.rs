@@ -161,6 +161,11 @@ async fn a_save_merges_with_a_change_that_its_file_lacks() {
     let merged = stored_rules(&world);
     assert!(merged.contains("amount > 2") && merged.contains("hers"), "{merged}");
 
+    // The editor still lacks her rule.
+    write_rules(&world, &[("large", "amount > 5")]);
+    assert!(matches!(folder.synchronise().await.unwrap(), Synced::Refused(_)));
+    assert!(stored_rules(&world).contains("hers"));
+
     let hers = write_rules(&world, &[("large", "amount > 3")]);
     put_rules(&world, "r2", hers).await;
     write_rules(&world, &[("large", "amount > 4")]);
