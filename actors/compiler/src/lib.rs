@@ -12,6 +12,7 @@
 //! all use it, so the node serves exactly what was checked. A flow's key hashes everything that its
 //! compilation reads. Flows with the same key are shared and not compiled again.
 
+pub mod acceptance;
 mod compile;
 mod experiments;
 mod flow_tests;
