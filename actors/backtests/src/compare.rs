@@ -82,7 +82,7 @@ pub(super) fn amount_field(
 
 /// Returns the names of a flow's fields that are sensitive, or of those that are not.
 fn fields(flow: &CompiledFlow, sensitive: bool) -> impl Iterator<Item = String> {
-    let fields = flow.schema().fields().filter(move |(_, field)| field.sensitive == sensitive);
+    let fields = flow.schema().fields().filter(move |(_, field)| field.is_sensitive() == sensitive);
     fields.map(|(name, _)| name.to_owned())
 }
 

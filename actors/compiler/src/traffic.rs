@@ -142,7 +142,7 @@ impl TrafficTrial {
             return (field.need == Presence::Required).then_some(Effect::Missing);
         };
         let old = self.before.fields.get(name);
-        if value.as_str() == Some(REDACTED) || old.is_some_and(|old| old.sensitive) {
+        if value.as_str() == Some(REDACTED) || old.is_some_and(|old| old.is_sensitive()) {
             return old.is_some_and(|old| is_narrower(field, old)).then_some(Effect::Unread);
         }
         if field.means_absent(value) {

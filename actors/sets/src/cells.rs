@@ -53,7 +53,7 @@ impl Version {
 
         // A field may have become sensitive since.
         let money = MoneyField::of(flow.definition()).filter(|money| {
-            !served.schema().fields().any(|(name, field)| field.sensitive && money.reads(name))
+            !served.schema().fields().any(|(name, field)| field.is_sensitive() && money.reads(name))
         });
         Self { early_rules: flow.early_rule_sources(), money, flow, windows, features }
     }

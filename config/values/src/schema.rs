@@ -72,10 +72,10 @@ pub struct Field {
     /// Meaning of its absence.
     #[serde(default)]
     pub need: Presence,
-    /// Whether the field is encrypted in records under a key of the unit and redacted in
-    /// explanations.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub sensitive: bool,
+    /// `true` encrypts the field in records and hides it from viewers. `false` says that it has no
+    /// personal data, so that an erasure leaves it. Without a mark, an erasure takes a text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sensitive: Option<bool>,
     /// Whether searches find records by the field's value. The index has only a keyed hash of it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub indexed: bool,
@@ -127,7 +127,7 @@ impl Field {
         Self {
             field_type,
             need: Presence::Optional,
-            sensitive: false,
+            sensitive: None,
             indexed: false,
             max_chars: None,
             max_items: None,
@@ -143,6 +143,12 @@ impl Field {
             spelling: None,
             description: None,
         }
+    }
+
+    /// Returns whether the field says `sensitive: true`.
+    #[must_use]
+    pub const fn is_sensitive(&self) -> bool {
+        matches!(self.sensitive, Some(true))
     }
 
     /// Returns whether an empty text means that the field is absent.

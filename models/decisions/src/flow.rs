@@ -344,12 +344,12 @@ impl CompiledFlow {
     /// Returns whether the field in a slot is sensitive.
     #[must_use]
     pub fn is_sensitive(&self, slot: u32) -> bool {
-        self.schema.field(slot).is_some_and(|(_, field)| field.sensitive)
+        self.schema.field(slot).is_some_and(|(_, field)| field.is_sensitive())
     }
 
     /// Returns whether any field is sensitive.
     #[must_use]
     pub fn has_sensitive(&self) -> bool {
-        self.schema.fields().any(|(_, field)| field.sensitive)
+        self.schema.fields().any(|(_, field)| field.is_sensitive())
     }
 }

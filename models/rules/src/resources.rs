@@ -323,7 +323,7 @@ pub(crate) fn window_value_problem(
     match function {
         _ if of == FieldType::Parties => Some("has parties, which only name_match reads".to_owned()),
         F::Count | F::Distinct | F::SinceLast | F::FirstSeen => None,
-        F::Last if field.sensitive => Some(
+        F::Last if field.is_sensitive() => Some(
             "is sensitive, and a window would keep its last value where no erasure reaches it: use \
              a field that is not sensitive, or count its distinct values"
                 .to_owned(),

@@ -385,7 +385,7 @@ impl<'a> Check<'a> {
             return self.fault(Code::RuleType, "value", format!("{name} {problem}"));
         }
         if let Some(flow) = self.context.other_flow
-            && field.sensitive
+            && field.is_sensitive()
             && function != WindowFunction::Distinct
         {
             let message = format!(

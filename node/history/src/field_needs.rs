@@ -25,7 +25,7 @@ pub(crate) fn field_needs(flow: &CompiledFlow) -> Json {
         } else {
             "presence"
         };
-        (name, json!({ "need": need, "sensitive": field.sensitive }))
+        (name, json!({ "need": need, "sensitive": field.is_sensitive() }))
     });
     fields.collect()
 }

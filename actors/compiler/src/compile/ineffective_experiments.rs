@@ -229,7 +229,7 @@ impl Check<'_> {
                 );
                 self.refuse_if_named(flow, "unit", &message);
             }
-            Some(field) if field.sensitive && definition.unit.as_ref() != Some(unit) => {
+            Some(field) if field.is_sensitive() && definition.unit.as_ref() != Some(unit) => {
                 let message = format!(
                     "the sensitive field {unit} is not the unit of flow {name}, so an erasure of the \
                      flow's unit leaves the rows of this experiment: erase both values"
@@ -267,7 +267,7 @@ impl Check<'_> {
             for name in variables_of(rule) {
                 let problem = match flow.definition().fields.get(name) {
                     None => "does not exist, so its value is always null: correct the name",
-                    Some(field) if field.sensitive => {
+                    Some(field) if field.is_sensitive() => {
                         "is sensitive: exposures show who meets the condition"
                     }
                     Some(_) => continue,

@@ -63,7 +63,7 @@ impl People {
             text = text.or_else(|_| aliases.resolve(UNIT, &asked.value));
         }
         let text = text.map_err(|cause| ClusterError::new(Code::RequestInvalid, cause, false))?;
-        let is_hidden = field.sensitive || text != asked.value;
+        let is_hidden = field.is_sensitive() || text != asked.value;
         let form = field.normalise.map(|form| form.evaluated_by(compiled.evaluation()));
         let text = form.map(|form| form.apply(&text)).unwrap_or(text);
         let others = form.map(|form| form.other_spellings(&text)).unwrap_or_default();

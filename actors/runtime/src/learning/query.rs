@@ -131,7 +131,7 @@ pub fn check_field(
 ) -> Result<(), PlanError> {
     let allows = |training: &FlowTraining| training.sensitive.iter().any(|field| field == name);
     let is_allowed = flow.training.as_ref().is_some_and(allows) && allows(of_query);
-    if is_allowed || !flow.all_fields().get(name).is_some_and(|field| field.sensitive) {
+    if is_allowed || !flow.all_fields().get(name).is_some_and(|field| field.is_sensitive()) {
         return Ok(());
     }
     Err(PlanError(format!(

@@ -43,6 +43,6 @@ pub fn sensitive_inputs(flow: &CompiledFlow, columns: &[ModelColumn]) -> Vec<Str
     }
 
     let fields = flow.schema().fields();
-    let needed = fields.filter(|(name, field)| field.sensitive && revealed.contains(name));
+    let needed = fields.filter(|(name, field)| field.is_sensitive() && revealed.contains(name));
     needed.map(|(name, _)| name.to_owned()).collect()
 }

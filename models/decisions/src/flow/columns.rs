@@ -41,13 +41,15 @@ pub struct FlowColumn {
 
 /// Returns whether a window is computed over a sensitive field. Its key does not matter.
 pub(crate) fn is_sensitive_window(read: &WindowRead, schema: &Schema) -> bool {
-    read.value_field.and_then(|slot| schema.field(slot)).is_some_and(|(_, field)| field.sensitive)
+    read.value_field
+        .and_then(|slot| schema.field(slot))
+        .is_some_and(|(_, field)| field.is_sensitive())
 }
 
 pub(super) fn is_sensitive_feature(feature: &Feature, set: &FeatureSet, schema: &Schema) -> bool {
     let mut fields = feature.reads.fields.iter().filter_map(|slot| schema.field(*slot));
     let mut windows = feature.reads.windows.iter().filter_map(|at| set.windows.get(*at));
-    fields.any(|(_, field)| field.sensitive)
+    fields.any(|(_, field)| field.is_sensitive())
         || windows.any(|read| is_sensitive_window(read, schema))
 }
 
@@ -61,7 +63,7 @@ pub(super) fn list(flow: &FlowDefinition, schema: &Schema, set: &FeatureSet) -> 
     let fields = (0..).zip(schema.fields()).map(|(slot, (name, field))| FlowColumn {
         name: name.into(),
         field_type: field.field_type,
-        is_sensitive: field.sensitive,
+        is_sensitive: field.is_sensitive(),
         description: field.description.as_deref().map(Arc::from),
         source: ColumnSource::Field(slot),
     });

@@ -141,7 +141,7 @@ impl<'a> EnsembleScope<'a> {
         else {
             return Some(format!("the segment {name:?} is no field of the flow"));
         };
-        if field.sensitive {
+        if field.is_sensitive() {
             return Some(format!(
                 "the segment {name:?} is sensitive, and the chosen model would reveal its value"
             ));

@@ -77,7 +77,7 @@ impl FlowSet {
             names.chain(windows.iter().map(|window| window.text.as_str())).map(Arc::from).collect();
         let slot_sensitive = schema
             .fields()
-            .map(|(_, field)| field.sensitive)
+            .map(|(_, field)| field.is_sensitive())
             .chain(derived.iter().map(|_| false))
             .chain(windows.iter().map(|window| window_is_sensitive(window, schema)))
             .collect();
@@ -118,7 +118,7 @@ impl FlowSet {
 fn window_is_sensitive(window: &WindowRead, schema: &Schema) -> bool {
     let tells = !matches!(window.function, WindowFunction::Count | WindowFunction::Distinct);
     let field = window.value_field.and_then(|slot| schema.field(slot));
-    tells && field.is_some_and(|(_, field)| field.sensitive)
+    tells && field.is_some_and(|(_, field)| field.is_sensitive())
 }
 
 /// Assigns names and ranks to the rules of all sets. The order of the sets has no effect.

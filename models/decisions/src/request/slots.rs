@@ -168,7 +168,7 @@ impl SlotReader {
             {
                 facts.slots[slot.number] = Some(Value::Float(number.as_f64()?));
                 given[position] = Given::Canonical(text.into());
-                has_sensitive |= slot.field.sensitive;
+                has_sensitive |= slot.field.is_sensitive();
                 return Some(());
             }
 
@@ -178,7 +178,7 @@ impl SlotReader {
             } else {
                 facts.slots[slot.number] = Some(self.convert(slot, &json)?);
                 given[position] = Given::Canonical(text);
-                has_sensitive |= slot.field.sensitive;
+                has_sensitive |= slot.field.is_sensitive();
             }
             if let Some(by_name) = by_name {
                 by_name.insert(name.to_owned(), json);
@@ -189,8 +189,9 @@ impl SlotReader {
         if required.any(|slot| facts.slots[slot.number].is_none()) {
             return None;
         }
-        let open = self.write_object(&given, |field| !field.sensitive);
-        let sensitive = has_sensitive.then(|| self.write_object(&given, |field| field.sensitive));
+        let open = self.write_object(&given, |field| !field.is_sensitive());
+        let sensitive =
+            has_sensitive.then(|| self.write_object(&given, |field| field.is_sensitive()));
         let whole = has_sensitive.then(|| self.write_object(&given, |_| true));
         Some(TypedInput { facts, open, sensitive: sensitive.unwrap_or_default(), whole })
     }

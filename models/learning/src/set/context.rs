@@ -69,7 +69,7 @@ impl MoneyField {
         let money = Self { name, currencies: flow.currencies() };
 
         let is_sensitive =
-            flow.fields.iter().any(|(name, field)| field.sensitive && money.reads(name));
+            flow.fields.iter().any(|(name, field)| field.is_sensitive() && money.reads(name));
         (!is_sensitive).then_some(money)
     }
 

@@ -243,7 +243,9 @@ pub(super) fn default_columns(flow: &CompiledFlow, later: &[&str]) -> Vec<String
     let allowed: Vec<&String> = definition.training.iter().flat_map(|it| &it.sensitive).collect();
     let is_hidden = |slot: u32| {
         let field = flow.schema().field(slot);
-        field.is_some_and(|(name, field)| field.sensitive && allowed.iter().all(|it| *it != name))
+        field.is_some_and(|(name, field)| {
+            field.is_sensitive() && allowed.iter().all(|it| *it != name)
+        })
     };
     let is_input = |column: &&FlowColumn| {
         let windows = flow.column_windows(column);

@@ -168,7 +168,7 @@ impl Kept {
     fn check_copy(&self, core: &RuntimeCore, later: &CompiledFlow) -> Result<(), RuntimeError> {
         let open: Map<String, Json> =
             serde_json::from_slice(&self.record.open.input).unwrap_or_default();
-        let mut plain = later.definition().fields.iter().filter(|(_, field)| !field.sensitive);
+        let mut plain = later.definition().fields.iter().filter(|(_, field)| !field.is_sensitive());
         let cause = match plain
             .find(|(name, _)| self.input.contains_key(*name) && !open.contains_key(*name))
         {

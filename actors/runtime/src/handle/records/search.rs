@@ -194,7 +194,7 @@ impl Records<'_> {
             if let Some(form) = fields.iter().find_map(|field| field.normalise) {
                 *text = form.apply(text);
             }
-            is_sensitive |= fields.iter().any(|field| field.sensitive);
+            is_sensitive |= fields.iter().any(|field| field.is_sensitive());
             if !fields.is_empty() && fields.iter().all(|it| it.field_type == FieldType::Int) {
                 let invalid =
                     || RuntimeError::Invalid(format!("field.{name} needs a whole number"));

@@ -338,7 +338,7 @@ fn check_event(
         if let Err((code, message)) = field.map_or_else(unknown, |it| read_value(it.1, value)) {
             faults.push(Fault::new(code, name.chars().take(64).collect::<String>(), message));
         }
-        hidden.extend(field.filter(|(_, field)| field.sensitive).map(|_| name.clone()));
+        hidden.extend(field.filter(|(_, field)| field.is_sensitive()).map(|_| name.clone()));
     }
     if faults.is_empty() {
         Ok(ImportedRow { at, outcome, label, input, hidden, unit_field: None })

@@ -33,7 +33,7 @@ impl FlowPlan {
         let schema = state.flows.get(flow)?.flow.schema();
         let mut hidden = monitor.fields();
         hidden.retain(|(_, read)| {
-            schema.fields().any(|(name, field)| name == *read && field.sensitive)
+            schema.fields().any(|(name, field)| name == *read && field.is_sensitive())
         });
         let is_usable = |path: &str| hidden.iter().all(|(hidden, _)| hidden != path);
         let segments =

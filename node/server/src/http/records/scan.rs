@@ -57,7 +57,7 @@ impl Scan {
                 query.values.push((name, value));
                 continue;
             }
-            if !sees_sensitive && fields.iter().any(|field| field.sensitive) {
+            if !sees_sensitive && fields.iter().any(|field| field.is_sensitive()) {
                 let detail = format!(
                     "The field {name:?} is sensitive and has no index, so a scan needs the scope \
                      `sensitive`."

@@ -83,7 +83,7 @@ impl FlowDefinition {
     #[must_use]
     pub fn currency_field(&self) -> Option<&str> {
         let name = self.record.0.currency.as_deref().unwrap_or("currency");
-        self.fields.get(name).is_some_and(|field| !field.sensitive).then_some(name)
+        self.fields.get(name).is_some_and(|field| !field.is_sensitive()).then_some(name)
     }
 
     /// Returns the conversion of the flow's money for reports.

@@ -113,7 +113,7 @@ impl<'de> Deserialize<'de> for RecordDefinition {
 }
 
 const fn is_money(field: &Field) -> bool {
-    !field.sensitive
+    !field.is_sensitive()
         && matches!(field.field_type, FieldType::Int | FieldType::Decimal | FieldType::Float)
 }
 
@@ -147,7 +147,7 @@ impl FlowDefinition {
         };
         let RecordOptions { keep_days, legal_days, amount, currency, .. } = &self.record.0;
         let is_open_field =
-            |name: &str| self.fields.get(name).is_some_and(|field| !field.sensitive);
+            |name: &str| self.fields.get(name).is_some_and(|field| !field.is_sensitive());
         if currency.as_ref().is_some_and(|it| !is_currency_code(it) && !is_open_field(it)) {
             fault(
                 "record.currency",

@@ -20,7 +20,7 @@ impl FlowDefinition {
         }
         let plain = |of| Field { learn: Some(false), max_chars: Some(64), ..Field::plain(of) };
         // A key is a hash of a party, which could be guessed.
-        let sensitive = self.fields.values().any(|field| field.sensitive);
+        let sensitive = self.fields.values().any(Field::is_sensitive).then_some(true);
         vec![
             (DISMISSED_FIELD.to_owned(), Field { sensitive, ..plain(FieldType::Set) }),
             (CAUSE_FIELD.to_owned(), plain(FieldType::Symbol)),

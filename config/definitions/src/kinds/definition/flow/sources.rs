@@ -125,7 +125,7 @@ impl FlowDefinition {
     #[must_use]
     pub fn sensitive_sent(&self, source: &FlowSource) -> BTreeSet<String> {
         let mut names = source.sent_fields();
-        names.retain(|name| self.fields.get(name).is_some_and(|field| field.sensitive));
+        names.retain(|name| self.fields.get(name).is_some_and(|field| field.is_sensitive()));
         names
     }
 
@@ -138,7 +138,7 @@ impl FlowDefinition {
             let gets_sensitive = !self.sensitive_sent(source).is_empty();
             for (part, it) in &source.fields {
                 let field = Field {
-                    sensitive: it.sensitive.unwrap_or(gets_sensitive),
+                    sensitive: it.sensitive.or(gets_sensitive.then_some(true)),
                     max_chars: it.max_chars,
                     max_items: it.max_items,
                     ..Field::plain(it.field_type)

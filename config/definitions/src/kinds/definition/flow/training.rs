@@ -38,7 +38,7 @@ impl FlowDefinition {
         for (position, name) in training.sensitive.iter().enumerate().take(FIELDS_MAX) {
             let problem = match self.fields.get(name) {
                 None => "is no field of the flow: correct the name",
-                Some(field) if !field.sensitive => {
+                Some(field) if !field.is_sensitive() => {
                     "is not sensitive, so every set may have it: remove it from this list"
                 }
                 Some(_) if training.sensitive[..position].contains(name) => {
