@@ -25,13 +25,16 @@ pub enum EvaluationVersion {
     /// (cluster version 12).
     V4,
     /// The words of names count by their rarity, and numbers by their kind (cluster version 13).
-    #[default]
     V5,
+    /// What could not be checked is not approved, a disabled flag turns its rule off, and `allow`
+    /// does not override `block` (cluster version 14).
+    #[default]
+    V6,
 }
 
 impl EvaluationVersion {
     /// The version that this program prefers.
-    pub const CURRENT: Self = Self::V5;
+    pub const CURRENT: Self = Self::V6;
 
     /// Returns the version number for records.
     #[must_use]
@@ -42,6 +45,7 @@ impl EvaluationVersion {
             Self::V3 => 3,
             Self::V4 => 4,
             Self::V5 => 5,
+            Self::V6 => 6,
         }
     }
 
@@ -54,6 +58,7 @@ impl EvaluationVersion {
             3 => Some(Self::V3),
             4 => Some(Self::V4),
             5 => Some(Self::V5),
+            6 => Some(Self::V6),
             _ => None,
         }
     }

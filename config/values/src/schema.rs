@@ -232,7 +232,8 @@ impl Schema {
             EvaluationVersion::V2
             | EvaluationVersion::V3
             | EvaluationVersion::V4
-            | EvaluationVersion::V5 => Decimals::Exact,
+            | EvaluationVersion::V5
+            | EvaluationVersion::V6 => Decimals::Exact,
         };
         self
     }

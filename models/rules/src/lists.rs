@@ -215,9 +215,10 @@ fn fold(text: &str, evaluation: EvaluationVersion) -> Cow<'_, str> {
         _ if plain && has_single_spaces(trimmed) => Cow::Borrowed(trimmed),
         EvaluationVersion::V1 => Cow::Owned(lower(trimmed)),
         EvaluationVersion::V2 => Cow::Owned(fold_code(trimmed)),
-        EvaluationVersion::V3 | EvaluationVersion::V4 | EvaluationVersion::V5 => {
-            Cow::Owned(single_spaces(&fold_code(trimmed)))
-        }
+        EvaluationVersion::V3
+        | EvaluationVersion::V4
+        | EvaluationVersion::V5
+        | EvaluationVersion::V6 => Cow::Owned(single_spaces(&fold_code(trimmed))),
     }
 }
 

@@ -224,7 +224,8 @@ impl NameList {
             EvaluationVersion::V2
             | EvaluationVersion::V3
             | EvaluationVersion::V4
-            | EvaluationVersion::V5 => {
+            | EvaluationVersion::V5
+            | EvaluationVersion::V6 => {
                 Matcher::V2(Box::new(list::NameList::build(definition, version)?))
             }
         };

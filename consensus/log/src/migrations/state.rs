@@ -23,7 +23,7 @@ const FORMER_FIELDS_SINCE: u16 = 12;
 /// The first version whose nodes write the time of their run to `raft/clock`.
 const CLOCK_FILE_SINCE: u16 = 3;
 /// The versions that changed the evaluation of rules.
-const EVALUATION_CHANGES: [u16; 4] = [3, 11, 12, 13];
+const EVALUATION_CHANGES: [u16; 5] = [3, 11, 12, 13, 14];
 /// The object with which operators held the version of an older cluster.
 const VERSION_HOLD_NAME: &str = "version";
 

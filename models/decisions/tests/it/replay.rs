@@ -157,13 +157,13 @@ fn a_replay_reports_its_evaluation_version() {
     };
     let same = replay_of(&record);
     assert!(!same.evaluation_changed);
-    assert_eq!((same.evaluation.recorded, same.evaluation.replayed), (5, 5));
+    assert_eq!((same.evaluation.recorded, same.evaluation.replayed), (6, 6));
     // The record is from a program with an evaluation version that this one does not support.
     record.open.evaluation = 9;
     assert_eq!(record.open.replay_evaluation(), EvaluationVersion::CURRENT);
     let other = replay_of(&record);
     assert!(other.evaluation_changed);
-    assert_eq!((other.evaluation.recorded, other.evaluation.replayed), (9, 5));
+    assert_eq!((other.evaluation.recorded, other.evaluation.replayed), (9, 6));
     record.open.evaluation = 1;
     assert_eq!(record.open.replay_evaluation(), EvaluationVersion::V1);
 }

@@ -181,7 +181,8 @@ impl<'a> Evaluator<'a, '_> {
                     EvaluationVersion::V2
                     | EvaluationVersion::V3
                     | EvaluationVersion::V4
-                    | EvaluationVersion::V5 => Cow::Owned(folding::lower(&text)),
+                    | EvaluationVersion::V5
+                    | EvaluationVersion::V6 => Cow::Owned(folding::lower(&text)),
                 }))
             }
             Term::EmailDomain(inner) => {
