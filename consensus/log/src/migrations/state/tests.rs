@@ -44,8 +44,8 @@ fn a_migration_in_memory_has_the_same_objects_and_takes_no_revision() {
 }
 
 #[test]
-fn a_migration_without_changes_makes_a_revision_only_for_another_evaluation() {
-    for (from, revision) in [(2, 1), (10, 1), (12, 1), (13, 0)] {
+fn a_migration_without_changes_makes_a_revision_for_another_evaluation() {
+    for (from, revision) in [(2, 1), (10, 1), (12, 1), (13, 1)] {
         let mut catalogue = Catalogue::default().at_version(from);
         raise(&mut catalogue, CLUSTER_VERSION, 7);
         assert_eq!(catalogue.revision(), revision, "from version {from}");
