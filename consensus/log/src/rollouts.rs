@@ -30,6 +30,7 @@ use verdict_config::{
 use crate::catalogue::{Catalogue, Object};
 use crate::command::Change;
 
+pub(crate) use bases::follow_migration;
 pub use bases::{changed_base, count_successors, obsolete};
 pub use challenger::{challenger, embedded_models, restored_challengers};
 pub use gates::{gate_message, read_answer};

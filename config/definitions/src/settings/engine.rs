@@ -128,7 +128,7 @@ pub struct JournalSettings {
     pub request_id_hours: u32,
     /// Whether this node copies its records to another member.
     pub copy: bool,
-    /// Whether the response of a `durable` flow waits until the copy has its record.
+    /// Whether the response of a `durable` flow waits until the replica has its record.
     pub wait_for_copy: bool,
 }
 
@@ -144,7 +144,7 @@ impl Default for JournalSettings {
             window_bytes_max: 2 << 30,
             request_id_hours: 24,
             copy: true,
-            wait_for_copy: false,
+            wait_for_copy: true,
         }
     }
 }

@@ -3,18 +3,20 @@
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use verdict_config::{ObjectId, ObjectKind};
 
 use super::entries::CLUSTER_VERSION;
-use super::objects;
+use super::{defaults, objects};
 use crate::apply::{LogPosition, apply_unchecked, replace_objects};
 use crate::catalogue::{Catalogue, FormerFields};
 use crate::command::{Author, Change, ChangeSet, EnvelopeError, Propose};
+use crate::rollouts;
 
 /// The author of a migration in the history.
-const MIGRATION_AUTHOR: &str = "duty:migration";
+pub(super) const MIGRATION_AUTHOR: &str = "duty:migration";
 
 /// The first version with the key for hashes of units.
 const UNIT_KEY_SINCE: u16 = 7;
@@ -26,6 +28,17 @@ const CLOCK_FILE_SINCE: u16 = 3;
 const EVALUATION_CHANGES: [u16; 5] = [3, 11, 12, 13, 14];
 /// The object with which operators held the version of an older cluster.
 const VERSION_HOLD_NAME: &str = "version";
+
+/// A part of a migration. It reads the catalogue as the steps before it have left it.
+type Step = fn(&Catalogue) -> Vec<Change>;
+
+/// The steps to version 14, in their order.
+const STEPS_TO_14: &[Step] = &[
+    // Each object gets its one form.
+    objects::changes,
+    // What runs today goes on running.
+    defaults::changes,
+];
 
 /// Rejects the version of a newer program, whose state this program would misread.
 pub(crate) fn check_known(version: u16) -> Result<(), EnvelopeError> {
@@ -101,7 +114,19 @@ fn begin(catalogue: &mut Catalogue, version: u16) -> Vec<Change> {
 }
 
 fn changes_for_14(catalogue: &Catalogue) -> Vec<Change> {
-    let mut changes = objects::changes(catalogue);
+    let mut migrated = catalogue.clone();
+    let mut changes: Vec<Change> = Vec::new();
+    for step in STEPS_TO_14 {
+        let made = step(&migrated);
+        replace_objects(&mut migrated, &made);
+
+        // A change set names each object once.
+        let replaced: BTreeSet<_> = made.iter().map(|new| (new.kind, new.name.as_str())).collect();
+        changes.retain(|old| !replaced.contains(&(old.kind, old.name.as_str())));
+        changes.extend(made);
+    }
+    changes.extend(rollouts::follow_migration(catalogue, &migrated));
+
     if catalogue.find(ObjectKind::Member, VERSION_HOLD_NAME).is_some() {
         changes.push(Change::delete(ObjectKind::Member, VERSION_HOLD_NAME));
     }

@@ -7,7 +7,8 @@ use serde_json::{Value as Json, json};
 use verdict_config::ObjectKind;
 use verdict_config::definition::{RolloutDefinition, RolloutState};
 
-use super::{Objects, find};
+use super::challenger::{edits_of, identity};
+use super::{Objects, find, read, read_all};
 use crate::catalogue::Catalogue;
 use crate::command::Change;
 use crate::digest::ContentHash;
@@ -57,6 +58,35 @@ pub(super) fn rebase(state: &mut RolloutState, change: &Change) {
     } else if let Some(hash) = state.bases.get_mut(&format!("{}/{}", change.kind, change.name)) {
         *hash = text.map(|text| ContentHash::of(text).to_hex());
     }
+}
+
+/// Returns the states with which live runs go on after a migration has changed their objects.
+pub(crate) fn follow_migration(stored: &Catalogue, migrated: &Catalogue) -> Vec<Change> {
+    let mut changes = Vec::new();
+    for before in read_all(stored) {
+        let key = &before.definition.rollout;
+        let Some(state) = before.live_state() else { continue };
+        let Some(after) = read(migrated, key) else { continue };
+
+        let mut next = state.clone();
+        for (id, hash) in &mut next.bases {
+            // A base that somebody else has changed still ends the run.
+            if *hash == hash_of_base(&stored.objects, id) {
+                *hash = hash_of_base(&migrated.objects, id);
+            }
+        }
+        if after.definition != before.definition {
+            next.definition_hash = after.definition.hash();
+            if let Ok(challenger) = edits_of(&migrated.objects, &after.definition) {
+                next.challenger_hash = identity(&challenger, &after.definition);
+            }
+        }
+
+        if next != *state {
+            changes.push(Change::put(ObjectKind::RolloutState, key, json!(next).to_string()));
+        }
+    }
+    changes
 }
 
 /// Returns an object of a run that another change has replaced or deleted, as `kind/name`.

@@ -9,6 +9,7 @@ use crate::catalogue::Catalogue;
 use crate::command::Change;
 use crate::experiments::inline::{InlineRules, check_key, convert};
 use crate::experiments::{find_experiment, read_flag};
+use crate::migrations::defaults;
 
 /// Brings the changes of a rollback into today's form, so that no rollback undoes the migration.
 pub(crate) fn migrate_restored(catalogue: &Catalogue, changes: &mut Vec<Change>) {
@@ -22,6 +23,8 @@ pub(crate) fn migrate_restored(catalogue: &Catalogue, changes: &mut Vec<Change>)
     for index in 0..changes.len() {
         name_experiment(catalogue, changes, index);
     }
+
+    defaults::migrate_restored(catalogue, changes);
 
     changes.retain(|change| {
         let present = catalogue.find(change.kind, &change.name);
