@@ -313,7 +313,7 @@ pub(crate) fn begin_cluster(
     let raft = data_dir.join("raft");
     let mut rows = RowsReport::default();
     let mut ownership_written = Ok(());
-    restore_backup(state, &raft, &identity, attributes, |catalogue, checkpoints| {
+    restore_backup(state, &raft, &identity, attributes, &[], |catalogue, checkpoints| {
         rows = RowsReport::record_restore(catalogue, checkpoints, new.has_rows, now());
         ownership_written = new.ownership(checkpoints, &info.cluster_id).write(checkpoints);
 

@@ -191,6 +191,10 @@ table! {
     ARCHIVE_FOLDER = recoverable("", "archive.folder", Check::Text,
         "this start does not detect that the archive's disk is missing");
 
+    /// The keys that present and former secrets have given for backups.
+    BACKUP_WRAPPING = recoverable("", "backup.wrapping", Check::Crc32,
+        "backups from before a change of the secret at this start need the former secret");
+
     /// The last state on which the catalogue and its folder agreed.
     FOLDER_SYNC = recoverable("", "catalogue-folder.json", Check::Json,
         "the folder is compared with the catalogue as at the first start");

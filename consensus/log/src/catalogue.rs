@@ -93,6 +93,12 @@ impl Object {
         Self { id, body, hash, revision, references: Vec::new(), list: Default::default() }
     }
 
+    /// Returns the objects that the value refers to.
+    #[must_use]
+    pub fn references(&self) -> &[Reference] {
+        &self.references
+    }
+
     /// Parses the value as JSON.
     ///
     /// # Errors

@@ -56,6 +56,7 @@ fn the_example_names_every_setting_with_its_default() {
         assert!(expected.remove(&format!("windows.valkey_{name}")));
     }
     assert!(expected.remove("telemetry.proxy") && expected.remove("http.metrics_key"));
+    assert!(expected.remove("backup.secret"));
     assert!(expected.remove("cluster.secret") && expected.remove("admin.first_key"));
     assert!(
         ["client_secret", "ca_file", "proxy"]

@@ -22,8 +22,8 @@ pub struct HttpSettings {
     /// `-Host`, `-Prefix` and `-Proto` count.
     #[schemars(with = "Vec<String>")]
     pub trusted_proxies: Vec<Network>,
-    /// A key that reads only `/metrics`, as `file:PATH`, of at least 32 characters. With it,
-    /// `/metrics` needs this key or the API key of a viewer.
+    /// A key that reads only `/metrics`, as `file:PATH`, of at least 32 characters. With it, and on
+    /// any address other than loopback, `/metrics` needs this key or the API key of a viewer.
     pub metrics_key: Option<super::SecretText>,
     /// Origins from which browsers may call the node. `*` lets any page evaluate flags by OFREP,
     /// with a key. All other routes accept only listed origins.
@@ -145,4 +145,7 @@ pub struct KeySettings {
     pub key: Option<super::SecretText>,
     /// Role of the key.
     pub role: Role,
+    /// Whether the key may report outcomes that models learn from. If absent, only an operator's may.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub labels: Option<bool>,
 }

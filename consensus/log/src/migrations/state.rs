@@ -9,7 +9,7 @@ use std::sync::Arc;
 use verdict_config::{ObjectId, ObjectKind};
 
 use super::entries::CLUSTER_VERSION;
-use super::{defaults, objects};
+use super::{defaults, key_scopes, objects};
 use crate::apply::{LogPosition, apply_unchecked, replace_objects};
 use crate::catalogue::{Catalogue, FormerFields};
 use crate::command::{Author, Change, ChangeSet, EnvelopeError, Propose};
@@ -38,6 +38,7 @@ const STEPS_TO_14: &[Step] = &[
     objects::changes,
     // What runs today goes on running.
     defaults::changes,
+    key_scopes::changes,
 ];
 
 /// Rejects the version of a newer program, whose state this program would misread.

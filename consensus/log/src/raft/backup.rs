@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use openraft::EntryPayload as Content;
 use serde::Serialize;
+use verdict_config::ObjectKind;
 
 use super::blobs::{self, ApplyError, Blobs};
 use super::folder::{FolderIdentity, FolderStart, Seed, create_raft_folder, open_folder};
@@ -18,8 +19,10 @@ use super::replicated_state::ReplicatedState;
 use super::snapshot_file;
 use super::state_machine;
 use super::types::{NodeAttributes, NodeId};
+use crate::apply::{LogPosition, apply_unchecked};
 use crate::catalogue::Catalogue;
 use crate::checkpoints::Checkpoints;
+use crate::command::{Author, Change, ChangeSet, Propose};
 use crate::digest::ContentHash;
 use crate::error::{LogError, Unreadable};
 use crate::migrations::state as migration;
@@ -27,6 +30,8 @@ use crate::state_folder::{corruption, io_error, write_private};
 
 /// The number of entries read at once.
 const READ_ENTRIES: u64 = 256;
+/// The author of the change with which a restore deletes revoked keys.
+const RESTORE_AUTHOR: &str = "duty:restore";
 
 /// The description of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -106,6 +111,7 @@ pub fn read_backup(path: &Path) -> Result<(Arc<Catalogue>, Checkpoints), LogErro
 /// Creates the folder of a new cluster's first node from a backup. It keeps the catalogue, the
 /// history and the request ids, but not the members. The revision continues at the next multiple of
 /// [`REVISION_STEP`](crate::REVISION_STEP). `amend` adapts the checkpoints to the new cluster.
+/// The first revision deletes the `revoked` keys, if there are any.
 ///
 /// # Errors
 /// The disk failed, the backup is corrupted, or the new cluster has the id of the old one.
@@ -114,11 +120,12 @@ pub fn restore_backup(
     folder: &Path,
     identity: &FolderIdentity,
     attributes: NodeAttributes,
+    revoked: &[String],
     amend: impl FnOnce(&Catalogue, &mut Checkpoints),
 ) -> Result<BackupInfo, LogError> {
     let (mut state, info) = read_backup_file(backup)?;
     amend(&migration::in_memory(&state.catalogue), &mut state.cluster.checkpoints);
-    create_new_cluster(state, folder, identity, attributes)?;
+    create_new_cluster(state, folder, identity, attributes, revoked)?;
     Ok(info)
 }
 
@@ -127,6 +134,7 @@ fn create_new_cluster(
     folder: &Path,
     identity: &FolderIdentity,
     attributes: NodeAttributes,
+    revoked: &[String],
 ) -> Result<(), LogError> {
     if state.cluster.cluster_id == identity.cluster_id {
         let detail = "a cluster that begins again needs an id of its own".to_owned();
@@ -135,16 +143,31 @@ fn create_new_cluster(
     let mut catalogue = Catalogue::clone(&state.catalogue);
     // The old cluster may have made further revisions after this state.
     catalogue.skip_revisions_after_restore();
+    let log_index = state.last_applied.map_or(0, |id| id.index);
+    delete_keys(&mut catalogue, revoked, log_index);
+
     let seed = Seed {
         version: catalogue.version,
         attributes,
-        log_index: state.last_applied.map_or(0, |id| id.index),
+        log_index,
         next_node_id: state.cluster.next_node_id,
         unit_key: state.cluster.unit_key,
         checkpoints: state.cluster.checkpoints,
         catalogue,
     };
     create_raft_folder(folder, identity, FolderStart::Bootstrap(Box::new(seed)))
+}
+
+fn delete_keys(catalogue: &mut Catalogue, names: &[String], log_index: u64) {
+    if names.is_empty() {
+        return;
+    }
+
+    let changes = names.iter().map(|name| Change::delete(ObjectKind::Key, name)).collect();
+    let request_id = format!("verdict-restore-{}", catalogue.next_revision());
+    let change_set = ChangeSet::new(request_id, "revoked after the backup", changes);
+    let propose = Propose { change_set, author: Author::named(RESTORE_AUTHOR), at: catalogue.at() };
+    apply_unchecked(catalogue, &propose, LogPosition { index: log_index, position: 0 });
 }
 
 /// The report of a recovery from the only surviving node.
@@ -228,7 +251,7 @@ pub fn recover_survivor(
         &mut state.cluster.checkpoints,
         &report.left_behind,
     );
-    create_new_cluster(state, to, &identity, attributes)?;
+    create_new_cluster(state, to, &identity, attributes, &[])?;
     let SurvivorReport { revision, log_index, uncertain_entries, .. } = &report;
     tracing::warn!(
         revision,

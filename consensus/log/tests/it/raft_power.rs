@@ -166,9 +166,10 @@ async fn a_backup_is_restored_as_another_cluster() {
     // end.
     let folder = cluster.dir.path().join("restored");
     let same = FolderIdentity { cluster_id: info.cluster_id.clone(), node_id: 1 };
-    let refused = restore_backup(&backup, &folder, &same, attributes(1), |_, _| {}).unwrap_err();
+    let refused =
+        restore_backup(&backup, &folder, &same, attributes(1), &[], |_, _| {}).unwrap_err();
     assert_eq!(refused.code(), Code::StateForeign);
-    restore_backup(&backup, &folder, &renamed(1), attributes(1), |_, _| {}).unwrap();
+    restore_backup(&backup, &folder, &renamed(1), attributes(1), &[], |_, _| {}).unwrap();
     let log = open_alone(&folder, options()).unwrap();
     assert_eq!(log.catalogue().state_hash(), hash);
     assert_eq!(propose(&log, 20).await.unwrap().revision, 20);

@@ -55,8 +55,8 @@ pub struct KeyDefinition {
     /// The regions whose flags the key may change; all objects in all regions if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regions: Option<Vec<String>>,
-    /// Whether the key may report outcomes that a flow's label reads, which models learn from. A key
-    /// that does not state it may, and has a finding.
+    /// Whether the key may report outcomes that a flow's label reads, which models learn from. If
+    /// absent, only an operator's key may.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub labels: Option<bool>,
     /// Whether the key may make, list and verify backups in the store, whatever its role.

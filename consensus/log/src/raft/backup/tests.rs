@@ -21,7 +21,7 @@ fn backup_of(folder: &Path, version: u16) -> std::path::PathBuf {
 
 fn restore(backup: &Path, to: &Path) -> Result<BackupInfo, LogError> {
     let identity = FolderIdentity { cluster_id: "new".to_owned(), node_id: 1 };
-    restore_backup(backup, to, &identity, NodeAttributes::default(), |_, _| {})
+    restore_backup(backup, to, &identity, NodeAttributes::default(), &[], |_, _| {})
 }
 
 fn restored(folder: &Path) -> Arc<Catalogue> {
