@@ -4,6 +4,7 @@
 //! values, faults and evaluations are results. Every other crate of the workspace may depend on
 //! this one, and it depends only on `verdict-values`, whose items it exports.
 
+pub mod accepted;
 pub mod catalogue;
 mod change_rejection;
 pub mod kinds;

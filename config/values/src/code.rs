@@ -113,6 +113,7 @@ codes! {
     RevisionForeign = "VD0615", "that revision was made in another cluster", "Read the objects again, and continue from the revision of that response: the cluster was restored or recovered from an older state.";
     ApprovalMissing = "VD0616", "the change needs the approval of a second person", "Save it as a draft, with --as-draft or in the console, and have it approved.";
     DraftState = "VD0617", "the state of the draft does not allow this", "Check the draft's state with `verdict drafts show`.";
+    HarmNotAccepted = "VD0618", "the change would do harm", "Correct the change. If you want it as it is, accept the finding: `--accept FINDING --why TEXT`, or `accept` in the request.";
     NodeRemoved = "VD0620", "this node was removed from the cluster", "Stop the node. To add the machine again, start it with an empty state folder and a new token.";
     ClockDoubtful = "VD0621", "the node's clock may be wrong", "Correct the clock. If it is right, run `verdict admin clock confirm`.";
     LeaderUnknown = "VD0622", "the node cannot verify its leader", "Start the voters in this node's member list. If they are gone, stop the node and name a leader with `verdict recover --trust-leader NODE`.";

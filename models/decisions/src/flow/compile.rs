@@ -401,6 +401,12 @@ impl<'a> Compiler<'a> {
         };
 
         for key in flow.flags.iter().filter(|key| !self.dependencies.flags.contains(key)) {
+            // The catalogue's compiler reports a rule without its flag, at the rule.
+            let mut rules = flow.sets.iter().flat_map(|set| set.compiled.rules());
+            if rules.any(|rule| rule.flag.as_deref() == Some(&**key)) {
+                continue;
+            }
+
             let effect = flow.describe_flag_without_value(key);
             let message = format!("flag {key:?} does not exist, so {effect}");
             flow.findings.push(FlowFinding::new("flags", message));

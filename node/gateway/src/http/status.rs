@@ -61,6 +61,7 @@ pub const fn status(code: Code) -> StatusCode {
         Code::MediaTypeUnsupported => StatusCode::UNSUPPORTED_MEDIA_TYPE,
         Code::InvalidName
         | Code::FileUnread
+        | Code::HarmNotAccepted
         | Code::InvalidSyntax
         | Code::UnknownKey
         | Code::InvalidValue

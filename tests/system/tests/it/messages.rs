@@ -352,6 +352,7 @@ const ELSEWHERE: &[(Code, &str)] = &[
     (Code::NotAVoter, "needs a learner: see admin_members.rs"),
     (Code::CertificateInvalid, "needs certificates: see provided_certificates.rs"),
     (Code::ApprovalMissing, "needs a guard: see people/drafts.rs"),
+    (Code::HarmNotAccepted, "needs a harmful change: see harms.rs of node"),
     (Code::DraftState, "needs a draft: see people/drafts.rs"),
     (Code::NodeRemoved, "needs a removed node: see attacks.rs"),
     (Code::LeaderUnknown, "needs voters that are gone: see attacks.rs"),
