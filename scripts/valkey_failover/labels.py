@@ -9,8 +9,6 @@ from deploy_checks.common import Json, require, wait
 
 from .processes import Node, Server
 
-MISSED_WAITS = "verdict_journal_copy_waits_missed_total"
-
 
 def put_label_flow(node: Node, over: str = "30d", key: Json = "card", has_rule: bool = False) -> None:
     label = {"label": "fraud", "outcomes": [{"outcome": "chargeback", "means": "positive"}], "mature_after": "9d"}
@@ -42,15 +40,14 @@ def start_members(stack: ExitStack, program: Path, server: Server) -> list[Node]
     nodes = [Node(stack, program, [server.url])]
     for _ in range(2):
         token = nodes[0].call("/v1/admin/tokens", {})["token"]
-        nodes.append(Node(stack, program, [server.url], {"cluster.join": token, "journal.wait_for_copy": True}))
+        nodes.append(Node(stack, program, [server.url], {"cluster.join": token}))
     return nodes
 
 
 def pay_with_replica(node: Node, card: str) -> Json:
     """Returns the decision, or None if the node has responded without its replica."""
-    missed = node.metric(MISSED_WAITS)
     [payment] = node.pay("pay", [card])
-    return payment if node.metric(MISSED_WAITS) == missed else None
+    return None if "not_replicated" in payment["degraded"] else payment
 
 
 def charge_back(node: Node, payment: Json) -> None:

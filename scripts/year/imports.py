@@ -76,6 +76,6 @@ def check_imported(node: Node) -> None:
     expect("the imported records by id, window and number of chargebacks", found, expected)
 
     probe = node.post(f"/v1/decisions/{FLOW}", {"input": {"card": "c0"}, "test": True})
-    tests = node.get("/v1/records", flow=FLOW, test="true", limit=1)["records"]
+    tests = node.get("/v1/records", scope="node", flow=FLOW, test="true", limit=1)["records"]
     expect("the newest record", tests[0]["decision"]["decision_id"], probe["decision_id"])
     expect("the imported payments in a live window", tests[0]["windows"]["seen"], ROWS // CARDS)

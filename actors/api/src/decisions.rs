@@ -317,7 +317,7 @@ pub enum DecideResponse {
 pub const SEARCH_DECISIONS: Typed<SearchParameters, (), DecisionPage> = Route::get(
     "/v1/decisions",
     "search_decisions",
-    "Lists the decisions of this node or of the cluster that match some filters, newest first.",
+    "Lists the decisions of the cluster that match some filters, newest first.",
 )
 .area(Area::Deciding)
 .role(Role::Viewer)
@@ -331,7 +331,8 @@ pub const SEARCH_DECISIONS: Typed<SearchParameters, (), DecisionPage> = Route::g
 pub const EXPORT_DECISIONS: Typed<SearchParameters, (), RecordPage> = Route::get(
     "/v1/records",
     "export_decisions",
-    "Returns the decisions of a search with their input and outcomes, newest first.",
+    "Returns the decisions of a search with their input and outcomes, newest first. It fails if \
+     records are missing, unless the request names its `scope`.",
 )
 .area(Area::Deciding)
 .role(Role::Viewer)

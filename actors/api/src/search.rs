@@ -23,9 +23,9 @@ pub(crate) const FIELD_FILTERS: &str =
 #[serde(rename_all = "snake_case")]
 pub enum SearchScope {
     /// Those of this node: its own, and those that it inherited.
-    #[default]
     Node,
     /// Those of all members. A copy stands in for a member that is away.
+    #[default]
     Cluster,
 }
 
@@ -90,7 +90,7 @@ impl From<Option<LabelValue>> for FoundLabel {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DecisionFilter {
-    /// The journals to read; `node` if absent.
+    /// The journals to read; `cluster` if absent.
     pub scope: Option<SearchScope>,
     /// Only this flow.
     pub flow: Option<String>,
@@ -171,7 +171,7 @@ pub struct Scanned {
 /// What a search did not cover.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SearchCoverage {
-    /// The members that did not respond. Only with `scope=cluster`.
+    /// The members that did not respond. It is absent with `scope=node`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent: Option<Vec<u64>>,
     /// The nodes whose records are missing: no whole copy stands in, or they are lost and no operator

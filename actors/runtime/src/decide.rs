@@ -10,7 +10,7 @@
 //!   -> models: all calls at once, then the fallbacks of failed ones              one hop per batch
 //!   -> rules pool: late rules and the conclusion, if models ran
 //!   -> explanations for the principal reasons, if models added points and it is no approval
-//!   -> journal: written before the response (async), or synced before it (durable)
+//!   -> journal: written before the response (async), or synced here and at the replica (durable)
 //!   -> observation: counters and subscribers
 //! ```
 //!
@@ -177,15 +177,26 @@ impl<'a> Decision<'a> {
             }
         };
         let turn = tokio::time::timeout_at(deadline.into(), turn).await;
-        let turn = turn.map_err(|_| RuntimeError::DeadlineExceeded)??;
+        let mut turn = turn.map_err(|_| RuntimeError::DeadlineExceeded)??;
 
-        if matches!(turn, RequestTurn::Decided(_)) {
+        if let RequestTurn::Decided(response) = &mut turn {
             metrics::counter!("verdict_decision_retries_total").increment(1);
-            if self.served.flow.record_mode() == RecordMode::Durable {
-                self.core.copying.wait_if_set(&self.core.recording.journal).await;
+            if self.misses_replica().await {
+                response.mark_not_replicated();
             }
         }
         Ok(turn)
+    }
+
+    /// Waits for the replica of a `durable` flow. Returns whether it has not confirmed the record.
+    async fn misses_replica(&self) -> bool {
+        // A batch waits once, after its last item.
+        if self.served.flow.record_mode() != RecordMode::Durable || self.timing.is_patient {
+            return false;
+        }
+
+        let journal = &self.core.recording.journal;
+        !self.core.copying.confirm_durable(journal, Some(self.timing.deadline)).await
     }
 
     /// Returns the keyed checksum under which batches announce the body. Only peers need it.
@@ -300,8 +311,8 @@ impl<'a> Decision<'a> {
         self.core.copying.end_rest().await;
         if self.served.flow.record_mode() == RecordMode::Durable {
             Box::pin(self.core.recording.journal.synced(appended)).await?;
-            self.core.copying.wait_if_set(&self.core.recording.journal).await;
         }
+        let lacks_replica = self.misses_replica().await;
         let ended = Instant::now();
         self.durations.journal = ended - started;
         self.durations.total = ended - self.timing.received;
@@ -311,7 +322,12 @@ impl<'a> Decision<'a> {
         if decided.decision.degraded.iter().any(|mark| &**mark == "windows_partial") {
             metrics::counter!("verdict_windows_partial_total").increment(1);
         }
-        Ok(self.finish(*decided, features))
+
+        let mut response = self.finish(*decided, features);
+        if lacks_replica {
+            response.mark_not_replicated();
+        }
+        Ok(response)
     }
 
     /// Marks inputs and windows that differ from those that the models learnt from.

@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use ractor::rpc::CallResult;
+use verdict_config::definition::RecordMode;
 use verdict_consensus::{Log, ProposeError};
 use verdict_decisions::request::parse_body;
 use verdict_decisions::{DecideRequest, RequestRejected};
@@ -251,7 +252,16 @@ impl Handle {
             })
             .chain(challengers.filter_map(|hash| core.inference.rows_at_once(hash)))
             .fold(core.options.batch_concurrency, usize::min);
-        Ok(futures::stream::iter(deciding).buffered(concurrency).collect().await)
+        let mut results: Vec<Result<DecisionResponse, RuntimeError>> =
+            futures::stream::iter(deciding).buffered(concurrency).collect().await;
+
+        let journal = &core.recording.journal;
+        if served.flow.record_mode() == RecordMode::Durable
+            && !core.copying.confirm_durable(journal, Some(options.timing.deadline)).await
+        {
+            results.iter_mut().flatten().for_each(DecisionResponse::mark_not_replicated);
+        }
+        Ok(results)
     }
 
     /// Subscribes to the observations of all later decisions. `name` labels the metric of missed

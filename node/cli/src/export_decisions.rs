@@ -1,4 +1,4 @@
-//! The command `export-decisions`: the records of a node or of the cluster as lines of JSON.
+//! The command `export-decisions`: the records of the cluster as lines of JSON.
 
 mod numbers;
 
@@ -25,9 +25,10 @@ use crate::output::Output;
 pub const HELP: &str = "Each line has one decision with its input, windows, features and \
 outcomes, newest first. A decimal is a number with all its digits, also if it was sent as a text. \
 Only a key with the scope sensitive sees sensitive fields. The command ends with \
-status 3 if a record cannot be read, or the records of a member are missing.
+status 3 if a record cannot be read. If the records of a member or of a flow are missing, it \
+ends with status 3 and writes no file. Standard output still gets the other records.
 
-Example: verdict export-decisions --cluster --since 2026-12-01 --flow payment --out payments.jsonl";
+Example: verdict export-decisions --since 2026-12-01 --flow payment --out payments.jsonl";
 
 /// The most bytes of a page.
 const PAGE_BYTES_MAX: u64 = 256 << 20;
@@ -37,9 +38,12 @@ const PAGE_BYTES_MAX: u64 = 256 << 20;
 pub struct ExportDecisionsArgs {
     #[command(flatten)]
     filters: FilterArgs,
-    /// Export the records of all nodes, and not only of the one that is asked.
+    /// Export the records of all nodes. This is the default.
     #[arg(long)]
     cluster: bool,
+    /// Export only the records of the node that is asked.
+    #[arg(long, conflicts_with = "cluster")]
+    local: bool,
     /// Keep each number as it was sent, and decimal windows and features as texts.
     #[arg(long)]
     as_sent: bool,
@@ -62,6 +66,12 @@ struct Summary {
     other_nodes: Vec<u64>,
     #[serde(flatten)]
     coverage: SearchCoverage,
+}
+
+impl Summary {
+    fn is_whole(&self) -> bool {
+        self.other_nodes.is_empty() && self.coverage.flows_left_out.is_empty()
+    }
 }
 
 /// A page whose records stay as the node sent them.
@@ -93,17 +103,25 @@ pub fn export(
             let folder = path.parent().unwrap_or(Path::new("."));
             let mut file = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
             let summary = write_records(arguments, client, &mut file, output)?;
-            file.as_file().sync_all().map_err(failed)?;
-            file.persist(path).map_err(|error| failed(error.error))?;
+            let name = path.display();
+            if summary.is_whole() {
+                file.as_file().sync_all().map_err(failed)?;
+                file.persist(path).map_err(|error| failed(error.error))?;
+                output.print(format!("Wrote {} decisions to {name}.", summary.decisions));
+            } else {
+                output.error(format!(
+                    "{name} is not written, because records are missing. Without --out, standard \
+                     output gets the others"
+                ));
+            }
             if output.is_json() {
                 output.json(&summary);
             }
-            output.print(format!("Wrote {} decisions to {}.", summary.decisions, path.display()));
             summary
         }
     };
-    let is_whole = report_coverage(&summary.coverage, output);
-    Ok(if is_whole && summary.unreadable == 0 { EXIT_OK } else { EXIT_FAULTS })
+    report_coverage(&summary.coverage, output);
+    Ok(if summary.is_whole() && summary.unreadable == 0 { EXIT_OK } else { EXIT_FAULTS })
 }
 
 fn write_records(
@@ -112,9 +130,10 @@ fn write_records(
     target: &mut dyn Write,
     output: &Output,
 ) -> Result<Summary, Failure> {
-    let other_nodes = report_gaps(arguments, client, output)?;
-    let mut summary = Summary { other_nodes, ..Summary::default() };
-    let filter = arguments.filters.to_filter(arguments.cluster)?;
+    warn_of_unknown_flow(arguments, client, output)?;
+
+    let mut summary = Summary::default();
+    let filter = arguments.filters.to_filter(arguments.cluster || !arguments.local)?;
     let parameters = SearchParameters { filter, limit: Some(PAGE_MAX), ..Default::default() };
     let (bar, client) = (output.progress(0, "exporting decisions"), &*client);
     let written = std::thread::scope(|scope| {
@@ -176,12 +195,11 @@ fn write_lines(target: &mut dyn Write, page: &RawPage, as_sent: bool) -> std::io
     lines.flush()
 }
 
-/// Warns of an unknown flow and of other members, and returns the ids of these members.
-fn report_gaps(
+fn warn_of_unknown_flow(
     arguments: &ExportDecisionsArgs,
     client: &mut HttpClient,
     output: &Output,
-) -> Result<Vec<u64>, Failure> {
+) -> Result<(), Failure> {
     let status: NodeStatus = client.status()?.read()?;
     if let Some(flow) = arguments.filters.flow.as_ref().filter(|flow| !status.flows.contains(flow))
     {
@@ -190,15 +208,5 @@ fn report_gaps(
             status.flows.join(", ")
         ));
     }
-    let Some(cluster) = status.cluster.filter(|_| !arguments.cluster) else {
-        return Ok(Vec::new());
-    };
-    let members = cluster.peers.iter().map(|status| status.member.node_id);
-    let others: Vec<u64> = members.filter(|node_id| *node_id != cluster.node_id).collect();
-    for node_id in &others {
-        output.warn(format!(
-            "node {node_id} has decisions of its own: add --cluster, or export them with its --url"
-        ));
-    }
-    Ok(others)
+    Ok(())
 }

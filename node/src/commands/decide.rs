@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 use verdict_api::{DECIDE, DecideParameters, Problem, RouteCall};
@@ -32,7 +32,7 @@ use measure::Measures;
 use run::Run;
 
 pub const DECIDE_HELP: &str = "\
-Without --catalogue, a node makes real decisions, which count in its live windows unless you add --test.
+With --catalogue, the command decides offline and asks no node. On a node it needs --test or --live.
 
 Examples:
   verdict decide --catalogue ./catalogue --flow message --data messages.csv --out decided.csv
@@ -49,6 +49,7 @@ const BATCH_DURATION: Duration = Duration::from_secs(2);
 
 /// Arguments of `decide`.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("effect").required(true).multiple(true))]
 pub struct DecideArgs {
     /// Name of the flow.
     #[arg(long, value_name = "NAME")]
@@ -75,10 +76,13 @@ pub struct DecideArgs {
     #[arg(long, value_name = "COLUMN")]
     id: Option<String>,
     /// Make test decisions, which count in no window and no experiment.
-    #[arg(long)]
+    #[arg(long, group = "effect")]
     test: bool,
-    /// Catalogue folder for offline decisions.
-    #[arg(long, value_name = "DIR", conflicts_with = "url")]
+    /// Make real decisions on the node. They count in windows and experiments, and open cases.
+    #[arg(long, group = "effect", conflicts_with_all = ["test", "catalogue"])]
+    live: bool,
+    /// Catalogue folder for offline decisions. It takes precedence over the URL of a node.
+    #[arg(long, value_name = "DIR", group = "effect")]
     catalogue: Option<PathBuf>,
     #[command(flatten)]
     target: Target,
@@ -196,7 +200,7 @@ pub(super) struct RecordRequest {
 }
 
 fn decide_on_node(client: &mut HttpClient, run: Run<'_>) -> Result<Summary, Failure> {
-    let Run { arguments, output, .. } = run;
+    let arguments = run.arguments;
     /// The requests of one call.
     #[derive(Serialize)]
     struct Batch {
@@ -210,13 +214,6 @@ fn decide_on_node(client: &mut HttpClient, run: Run<'_>) -> Result<Summary, Fail
     let object = changes::read(client, ObjectKind::Flow, &arguments.flow)?;
     let definition: FlowDefinition = changes::value(&object)?;
     let mut run = run.start(&definition, &verdict_cli::tables::read_keys(client, &definition)?)?;
-    if !arguments.test {
-        output.warn(format!(
-            "the node makes real decisions of {}, which count in its live windows and experiments. \
-             To try a file, use --test or --catalogue",
-            arguments.flow
-        ));
-    }
     // The node checks the time of each record, and a record that fails does not end the run. So the
     // batch and its response have looser types than the route.
     let parameters =

@@ -87,21 +87,27 @@ impl Copying {
     /// Waits until all that is written to a journal is synced at its copy. Returns at once if no
     /// member can hold one, and after three seconds at the latest.
     pub async fn wait(&self, journal: &Journal) {
+        self.wait_within(journal, WAIT_MAX).await;
+    }
+
+    /// Returns `false` if a member should have the journal's end, and does not have it in time.
+    async fn wait_within(&self, journal: &Journal, timeout: Duration) -> bool {
         let (id, end, mut states) = (journal.id(), journal.places().end, self.states.subscribe());
         let is_copied =
             |states: &CopyStates| states.journals.get(&id).is_some_and(|it| it.end >= end);
         let is_over = |states: &CopyStates| states.reach != Reach::Reachable || is_copied(states);
         if journal.role() == JournalRole::Copy {
-            return;
+            return true;
         }
         if !is_over(&states.borrow()) {
             self.wanted.notify_one();
-            drop(tokio::time::timeout(WAIT_MAX, states.wait_for(is_over)).await);
+            drop(tokio::time::timeout(timeout, states.wait_for(is_over)).await);
         }
         let last = states.borrow();
         if last.reach != Reach::Unwanted && !is_copied(&last) {
             metrics::counter!("verdict_journal_copy_waits_missed_total").increment(1);
         }
+        matches!(last.reach, Reach::Unwanted | Reach::Forbidden) || is_copied(&last)
     }
 
     /// Makes the next decision wait until the holder has been told of it.
@@ -132,11 +138,17 @@ impl Copying {
         }
     }
 
-    /// Waits as the response of a `durable` flow does.
-    pub(crate) async fn wait_if_set(&self, journal: &Journal) {
-        if self.delays_durable {
-            // The box keeps the future of every decision small.
-            Box::pin(self.wait(journal)).await;
-        }
+    /// Waits as the response of a `durable` flow does, at most until a deadline. Returns `false` if
+    /// the replica lacks the record.
+    pub(crate) async fn confirm_durable(
+        &self,
+        journal: &Journal,
+        deadline: Option<Instant>,
+    ) -> bool {
+        let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+        let timeout = left.map_or(WAIT_MAX, |left| left.min(WAIT_MAX));
+
+        // The box keeps the future of every decision small.
+        !self.delays_durable || Box::pin(self.wait_within(journal, timeout)).await
     }
 }

@@ -112,7 +112,7 @@ impl FilterArgs {
     /// Returns the filters of a request.
     pub(crate) fn to_filter(&self, is_cluster: bool) -> Result<DecisionFilter, Failure> {
         let filter = DecisionFilter {
-            scope: is_cluster.then_some(SearchScope::Cluster),
+            scope: Some(if is_cluster { SearchScope::Cluster } else { SearchScope::Node }),
             flow: self.flow.clone(),
             outcome: self.outcome,
             reason: self.reason.clone(),

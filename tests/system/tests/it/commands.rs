@@ -202,6 +202,10 @@ fn each_command_prints_one_document_also_where_it_fails() {
     check(0, &["openapi"]);
     check(0, &["decide", "--catalogue", "good", "--flow", "payment", "--data", "rows.csv"]);
     check(2, &["decide", "--flow", "payment"]);
+    let at_node = ["decide", "--flow=payment", "--data=rows.csv", "--url=http://127.0.0.1:1"];
+    check(2, &at_node);
+    check(2, &[&at_node[..], &["--test", "--live"]].concat());
+    check(0, &[&at_node[..], &["--catalogue=good"]].concat());
     check(2, &["no-such-command"]);
     check(1, &["decide", "--catalogue", "good", "--flow", "none", "--data", "rows.csv"]);
     check(1, &["eval", "--model", "none", "--data", "rows.csv", "--label", "a"]);

@@ -48,11 +48,14 @@ impl<'a> Windows<'a> {
     pub async fn first_response(self, retry: &Retry) -> Result<FirstResponse, RuntimeError> {
         let Retry { flow, request_id, body_sha256 } = retry;
         match self.core.recording.reserve_request(flow, request_id, body_sha256).await {
-            Ok(RequestTurn::Decided(response)) => {
+            Ok(RequestTurn::Decided(mut response)) => {
                 let mode =
                     self.core.serving.state().flows.get(flow).map(|it| it.flow.record_mode());
-                if mode == Some(verdict_config::definition::RecordMode::Durable) {
-                    self.core.copying.wait_if_set(&self.core.recording.journal).await;
+                let journal = &self.core.recording.journal;
+                if mode == Some(verdict_config::definition::RecordMode::Durable)
+                    && !self.core.copying.confirm_durable(journal, None).await
+                {
+                    response.mark_not_replicated();
                 }
                 Ok(FirstResponse::Found(response))
             }

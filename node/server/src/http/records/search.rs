@@ -121,6 +121,21 @@ pub(in crate::http) async fn count(
     })
 }
 
+/// Fails an export that lacks records. A client that names its scope reads the gaps from the page.
+fn require_whole(coverage: &api::SearchCoverage) -> HandlerResult<()> {
+    const ADVICE: &str = "With scope=cluster you get the other records.";
+
+    if let Some(node) = coverage.missing.iter().flatten().next() {
+        let detail = format!("Records of node {node} are missing: see `verdict status`. {ADVICE}");
+        return Err(Problem::new(Code::PeerUnreachable, detail));
+    }
+    if let Some((flow, reason)) = coverage.flows_left_out.first_key_value() {
+        let detail = format!("The flow {flow} would be left out: {reason}. {ADVICE}");
+        return Err(Problem::new(Code::RequestInvalid, detail));
+    }
+    Ok(())
+}
+
 fn shown(tally: Tally) -> api::DecisionTally {
     api::DecisionTally { count: tally.count, amount: tally.amount as f64 / AMOUNT_SCALE }
 }
@@ -317,6 +332,10 @@ impl Asked {
             scanned,
             coverage: self.coverage(searcher.gaps, page.left_out),
         };
+        if view == View::Record && !self.names.iter().any(|name| name == "scope") {
+            require_whole(&end.coverage)?;
+        }
+
         let end = serde_json::to_string(&end).map_err(|_| Problem::of(Code::Internal))?;
         let lists: &[(&str, bool)] = match view {
             View::Record => &[("records", false), ("unreadable", true)],

@@ -62,7 +62,7 @@ fn payment(id: &str, card: &str, amount: u64) -> Json {
 /// Returns the window values that a node has recorded for its decision, by name.
 fn windows(cluster: &Regions, node: u64, decision: &Json) -> Json {
     let id = decision["request_id"].as_str().unwrap();
-    let page = cluster.get(node, &format!("/v1/records?test=true&request_id={id}")).body;
+    let page = cluster.get(node, &format!("/v1/records?scope=node&test=true&request_id={id}")).body;
     let windows = &page["records"][0]["windows"];
     assert!(windows["tries"].is_u64(), "{page}");
     windows.clone()

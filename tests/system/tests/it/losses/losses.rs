@@ -389,7 +389,7 @@ fn the_label_of_a_resolution_returns_after_its_loss() {
     );
     site.decide(0, "doubtful");
     let is_labelled = || {
-        let read = || site.get(0, "/v1/records?flow=pay").to_string();
+        let read = || site.get(0, "/v1/records?scope=node&flow=pay").to_string();
         eventually(read, |text| text.contains("verdict:resolution"));
     };
     let page_after = |page: &Json| {
