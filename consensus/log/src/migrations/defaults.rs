@@ -5,7 +5,7 @@
 #[cfg(test)]
 mod tests;
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use verdict_config::ObjectKind;
 
 use super::state::MIGRATION_AUTHOR;
@@ -16,7 +16,7 @@ use crate::digest::ContentHash;
 use crate::rollouts;
 
 /// The kinds whose values this migration can change.
-const KINDS: [ObjectKind; 1] = [ObjectKind::RuleSet];
+const KINDS: [ObjectKind; 2] = [ObjectKind::Flow, ObjectKind::RuleSet];
 
 /// Returns the changes of the objects that serve, also on the other side of a live rollout.
 pub(super) fn changes(catalogue: &Catalogue) -> Vec<Change> {
@@ -94,9 +94,25 @@ fn migrate_embedded(side: &Catalogue, kind: ObjectKind, key: &str, field: &str) 
 /// Edits a value so that it goes on working as before. Returns whether it changed.
 fn keep_behaviour(catalogue: &Catalogue, kind: ObjectKind, value: &mut Json) -> bool {
     match kind {
+        ObjectKind::Flow => keep_young_models(value),
         ObjectKind::RuleSet => remove_idle_flags(catalogue, value),
         _ => false,
     }
+}
+
+/// Lets the models of a flow go on while its windows are young. Only a node knows whether they are.
+fn keep_young_models(flow: &mut Json) -> bool {
+    let has_entries = |field: &str| flow[field].as_object().is_some_and(|map| !map.is_empty());
+    let has_model = has_entries("models") || !flow["classify"]["model"].is_null();
+    let has_windows = has_entries("windows") || flow["features"].to_string().contains("window_");
+    if !has_model || !has_windows || !flow["on_failure"]["young_windows"].is_null() {
+        return false;
+    }
+
+    let policies = flow.as_object_mut().map(|flow| flow.entry("on_failure").or_insert(json!({})));
+    let Some(Json::Object(policies)) = policies else { return false };
+    policies.insert("young_windows".to_owned(), "continue".into());
+    true
 }
 
 /// Removes `flag` from each rule whose flag is disabled or missing. Such a rule ran for everybody.

@@ -62,6 +62,26 @@ fn a_rule_behind_a_disabled_or_missing_flag_loses_its_flag() {
 }
 
 #[test]
+fn only_a_flow_with_a_model_and_windows_goes_on_with_young_windows() {
+    let policies = |mut flow: Json| {
+        keep_behaviour(&Catalogue::default(), ObjectKind::Flow, &mut flow);
+        flow["on_failure"].clone()
+    };
+    let models = json!({ "risk": { "model": "risk" } });
+    let windows = json!({ "day": { "of": "count", "over": "1d", "key": "card" } });
+
+    let scored =
+        json!({ "models": models, "windows": windows, "on_failure": { "model": "review" } });
+    assert_eq!(policies(scored), json!({ "model": "review", "young_windows": "continue" }));
+    let features = json!({ "tries": "window_count(\"1h\", card)" });
+    let classified = json!({ "classify": { "model": "kind" }, "features": features });
+    assert_eq!(policies(classified), json!({ "young_windows": "continue" }));
+
+    assert_eq!(policies(json!({ "models": models })), Json::Null);
+    assert_eq!(policies(json!({ "windows": windows })), Json::Null);
+}
+
+#[test]
 fn a_live_rollout_goes_on_with_both_sides_migrated() {
     let other_side = json!([{ "kind": "rule_set", "name": "pay", "body": rules(2) }]);
     let rollout = json!({ "rollout": "next", "changes": other_side });
