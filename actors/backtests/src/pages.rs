@@ -256,6 +256,10 @@ impl Reader<'_> {
         let later = later.filter(|(value, _)| row.label.is_none_or(|(own, _)| own != *value));
         let labels = row.label.into_iter().chain(later).collect();
         self.page.hidden.extend(row.hidden);
+        if let Sensitive::Plain(part) = &stored.sensitive {
+            let hidden: Map<String, Json> = serde_json::from_slice(part).unwrap_or_default();
+            self.page.hidden.extend(hidden.into_iter().map(|(name, _)| name));
+        }
         let (id, input) = (stored.id.0, Json::Object(row.input).to_string().into());
         Ok(Some(Entry {
             id,

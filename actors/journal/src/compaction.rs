@@ -1,8 +1,9 @@
 //! Compaction: it writes the frames of a closed segment that stay into compressed blocks.
 //!
-//! The same step later takes out what has expired, adds a newly indexed field, and forgets the terms of
-//! an erased unit.
+//! The same step later takes out what has expired, adds a newly indexed field, encrypts a newly marked
+//! one, and forgets the terms and texts of an erased unit.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,14 +21,14 @@ use super::event_part::Parts;
 use super::frame::{
     FILE_HEAD_BYTES, Frames, KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, KIND_RECORD, Step,
 };
-use super::head::{RecordHead, push_head, push_part, read_head, split_part};
+use super::head::{KeyRef, RecordHead, push_head, push_part, read_head, split_part};
 use super::index::{COPY_BODY, Index};
-use super::keys::NODE_SLOT;
+use super::keys::{KeyLookup, NODE_SLOT};
 use super::pack::blocks::{self, Effort, Frame, Pause, Writer, Written};
 use super::pack::{FlowSummary, Pack, PackName, Shelf, Summary};
 use super::policy::{Marks, Policy};
 use super::segment::{Segment, SegmentIndex};
-use super::{DecisionId, JournalError, StoredRecord, events, files, low_priority, tail};
+use super::{DecisionId, JournalError, Sensitive, StoredRecord, events, files, low_priority, tail};
 
 /// The pauses of a compaction beside decisions, in multiples of its work.
 const PAUSE_FACTOR: u32 = 3;
@@ -97,14 +98,13 @@ impl Origin {
     }
 }
 
-/// A record as a compacted segment has it, with the parts from which the index takes its facts.
-struct Shrunk<'a> {
+/// A record as a compacted segment has it, with what the index needs.
+struct Shrunk {
     payload: Vec<u8>,
     /// The time of the events of its units.
     recorded_ms: Option<i64>,
     head: RecordHead<'static>,
-    open: Vec<u8>,
-    sealed: &'a [u8],
+    stored: Result<StoredRecord, JournalError>,
 }
 
 impl Packer {
@@ -197,7 +197,7 @@ impl JournalCore {
     fn index_shrunk(
         &self,
         index: &mut Index,
-        record: Shrunk<'_>,
+        record: Shrunk,
         offsets: Range<u32>,
         marks: &mut Marks<'_>,
     ) -> Result<Vec<u8>, JournalError> {
@@ -206,10 +206,7 @@ impl JournalCore {
             index.push_events(recorded_ms, offsets.end.into());
         }
         index.push_record(&record.head, offset);
-
-        let damaged = |detail: &str| JournalError::corrupted(&self.folder, offset.into(), detail);
-        let stored = self.decrypt_record(&record.head, record.open, record.sealed, &damaged);
-        self.index_facts(index, offset, stored, marks)?;
+        self.index_facts(index, offset, record.stored, marks)?;
         Ok(record.payload)
     }
 
@@ -331,7 +328,7 @@ impl JournalCore {
 
     /// Returns a record without what a compacted segment does not need, and with its open
     /// part in full, which the block then compresses beside its neighbours.
-    fn shrink<'f>(&self, frame: &'f Frame, mut head: RecordHead<'static>) -> Option<Shrunk<'f>> {
+    fn shrink(&self, frame: &Frame, mut head: RecordHead<'static>) -> Option<Shrunk> {
         let Parts { plain, recorded_ms, .. } = Parts::split(frame.kind, &frame.payload).ok()?;
         let (_, rest) = split_part(plain)?;
         let (open, sealed) = split_part(rest)?;
@@ -339,25 +336,60 @@ impl JournalCore {
         head.request = head.request.map(|(request, body)| (low(request), low(body)));
         head.key.iter_mut().for_each(|key| key.unit = 0);
         head.windows = events::strip(&head.windows).unwrap_or(head.windows);
-        let erased = self.tombstones.may_cover(head.at_ms).then(|| self.erased_open_part(frame));
-        let erased = erased.flatten();
 
-        // No erasure destroys the node's key, so the sealed part itself must go.
-        let dropped_key = head.key.take_if(|key| erased.is_some() && key.slot == NODE_SLOT);
-        let sealed = if dropped_key.is_some() { &[] } else { sealed };
-
-        let open = erased.as_deref().unwrap_or(open);
-        let template = OpenRecord::stored_flow(open).map(|it| self.flows.template(ContentHash(it)));
-        let full = template.and_then(|template| OpenRecord::expand(open, &template.ok()?).ok());
-        let open = full.unwrap_or_else(|| open.to_vec());
+        let mut open = self.expand(open);
+        let mut sealed = Cow::Borrowed(sealed);
+        let at = frame.offsets.start.into();
+        let damaged = |detail: &str| JournalError::corrupted(&self.folder, at, detail);
+        let mut stored = self.decrypt_record(&head, open.clone(), &sealed, &damaged);
+        if let Ok(stored) = &mut stored
+            && let Some(parts) = self.protect(&head, stored)
+        {
+            if self.reseal(&mut head, &mut sealed, &parts.sensitive).is_some() {
+                open = self.expand(&parts.open);
+            }
+            stored.open = parts.open;
+            stored.sensitive = parts.sensitive;
+        }
 
         // A record has no sender, so its plain part is the end of the payload.
         let mut payload = Vec::with_capacity(frame.payload.len() + open.len());
         payload.extend_from_slice(&frame.payload[..frame.payload.len() - plain.len()]);
         push_head(&mut payload, &head).ok()?;
         push_part(&mut payload, &open);
-        payload.extend_from_slice(sealed);
-        Some(Shrunk { payload, recorded_ms, head, open, sealed })
+        payload.extend_from_slice(&sealed);
+        Some(Shrunk { payload, recorded_ms, head, stored })
+    }
+
+    fn expand(&self, open: &[u8]) -> Vec<u8> {
+        let template = OpenRecord::stored_flow(open).map(|it| self.flows.template(ContentHash(it)));
+        let full = template.and_then(|template| OpenRecord::expand(open, &template.ok()?).ok());
+        full.unwrap_or_else(|| open.to_vec())
+    }
+
+    /// Replaces the sealed part of a record. Returns `None` if the record must stay as it is.
+    fn reseal(
+        &self,
+        head: &mut RecordHead<'_>,
+        sealed: &mut Cow<'_, [u8]>,
+        sensitive: &Sensitive,
+    ) -> Option<()> {
+        let Sensitive::Plain(plain) = sensitive else {
+            // Without an erasure the key was lost, and a repair may bring it back.
+            self.tombstones.may_cover(head.at_ms).then_some(())?;
+            // No erasure destroys the node's key, so the sealed part itself must go.
+            if head.key.take_if(|key| key.slot == NODE_SLOT).is_some() {
+                *sealed = Cow::Borrowed(&[]);
+            }
+            return Some(());
+        };
+
+        // A new key of the unit could outlive an erasure that is on its way. Tombstones cover the node's.
+        let reference = head.key.unwrap_or(KeyRef { slot: NODE_SLOT, id: 0, unit: 0 });
+        let KeyLookup::Key(key) = self.keys.find(&reference).ok()? else { return None };
+        *sealed = Cow::Owned(key.seal(plain, &head.id.to_le_bytes()).ok()?);
+        head.key = Some(reference);
+        Some(())
     }
 
     /// Returns whether a frame is of a unit with a hold, or is an outcome of such a unit's decision.

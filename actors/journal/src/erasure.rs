@@ -1,7 +1,6 @@
 //! Erasure of a unit: its key, and its events.
 
 pub(crate) mod late_records;
-mod open_unit;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

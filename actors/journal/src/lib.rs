@@ -60,6 +60,7 @@ mod options;
 mod outcomes;
 mod pack;
 mod past;
+mod personal;
 mod places;
 mod policy;
 mod policy_changes;
@@ -141,7 +142,7 @@ pub use options::{
 pub use outcomes::KnownOutcome;
 pub use past::{Counted, PastEvents};
 pub use places::PAGE_ROWS_MAX;
-pub use policy::{FlowPolicy, Policy};
+pub use policy::{FieldMark, FlowPolicy, Policy};
 pub use position::{CheckedEnd, Cursor, EventCursor, Place};
 pub use query::IMPORT_PREFIX;
 pub use query::{FLAG_PREFIX, Hit, Page, Rank, SearchQuery};

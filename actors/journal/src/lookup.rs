@@ -8,7 +8,7 @@ use super::core::JournalCore;
 use super::event_part::Parts;
 use super::frame::KIND_RECORD;
 use super::head::{RecordHead, read_head, split_part};
-use super::keys::{KeyLookup, NODE_SLOT};
+use super::keys::KeyLookup;
 
 use super::requests::RequestGuard;
 use super::segment::{Segment, SegmentIndex};
@@ -45,11 +45,16 @@ impl JournalCore {
             return Err(damaged(NO_RECORD));
         }
         let (open, sealed) = split_part(rest).ok_or_else(|| damaged("the open part is cut off"))?;
-        let stored = self.decrypt_record(&head, open.to_vec(), sealed, damaged)?;
+        let mut stored = self.decrypt_record(&head, open.to_vec(), sealed, damaged)?;
+        if let Some(parts) = self.protect(&head, &stored) {
+            stored.open = parts.open;
+            stored.sensitive = parts.sensitive;
+        }
         Ok(StoredRecord { events: self.tombstones.filter(events), ..stored })
     }
 
-    /// Returns a record from its parts, without the events of its units.
+    /// Returns a record from its parts, without the events of its units. No reader may get it before
+    /// [`Self::protect`].
     pub fn decrypt_record(
         &self,
         head: &RecordHead<'_>,
@@ -72,7 +77,7 @@ impl JournalCore {
                     .ok_or_else(|| damaged("the sensitive part does not open with its key"))?,
             },
         };
-        let stored = StoredRecord {
+        Ok(StoredRecord {
             id,
             at: TimestampMs(head.at_ms),
             imported_at: head.imported_ms().map(TimestampMs),
@@ -82,10 +87,7 @@ impl JournalCore {
             open,
             sensitive,
             events: Vec::new(),
-        };
-
-        let has_unit_key = head.key.as_ref().is_some_and(|key| key.slot != NODE_SLOT);
-        Ok(self.without_erased_unit(stored, has_unit_key))
+        })
     }
 
     pub fn contains(&self, id: DecisionId) -> Result<bool, JournalError> {

@@ -29,6 +29,19 @@ pub struct FlowPolicy {
     pub amount: Option<String>,
 }
 
+/// What a flow says about the personal data in a field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FieldMark {
+    /// An erasure leaves it: it is no text, or says `sensitive: false`.
+    Harmless,
+    /// An erasure removes it.
+    Unmarked,
+    /// It says `sensitive: true`.
+    Sensitive,
+    /// The same, and this journal has known it without that mark. So files may have it in clear.
+    SensitiveLater,
+}
+
 /// The policy for all records.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
@@ -43,6 +56,9 @@ pub struct Policy {
     /// The file has it after the released part.
     #[serde(skip)]
     pub unit_fields: BTreeMap<String, String>,
+    /// The last mark of each field that a flow has had. The file has them after the units.
+    #[serde(skip)]
+    pub field_marks: BTreeMap<String, BTreeMap<String, FieldMark>>,
     /// The cluster's key of units.
     #[serde(skip)]
     pub unit_key: Option<[u8; 16]>,
@@ -82,6 +98,37 @@ impl Policy {
         }
     }
 
+    /// Adds the marks of fields that the flows no longer have, and notes the marks that are new.
+    pub(super) fn keep_field_marks(&mut self, earlier: &Self) {
+        let flows = earlier.field_marks.iter().filter(|(flow, _)| self.flows.contains_key(*flow));
+        for (flow, earlier_marks) in flows {
+            let marks = self.field_marks.entry(flow.clone()).or_default();
+            for (field, earlier_mark) in earlier_marks {
+                let mark = marks.entry(field.clone()).or_insert(*earlier_mark);
+                if *mark == FieldMark::Sensitive && *earlier_mark != FieldMark::Sensitive {
+                    *mark = FieldMark::SensitiveLater;
+                }
+            }
+        }
+    }
+
+    pub(super) fn sensitive_fields<'p>(
+        &'p self,
+        flow: &str,
+    ) -> impl Iterator<Item = &'p str> + use<'p> {
+        let marks = self.field_marks.get(flow).into_iter().flatten();
+        marks
+            .filter(|(_, mark)| matches!(mark, FieldMark::Sensitive | FieldMark::SensitiveLater))
+            .map(|(field, _)| field.as_str())
+    }
+
+    /// Returns whether an erasure leaves a field that JSON has as a text, as it has a decimal.
+    pub(super) fn outlives_erasure(&self, flow: &str, field: &str) -> bool {
+        let mark = self.field_marks.get(flow).and_then(|marks| marks.get(field));
+        let amount = self.flows.get(flow).and_then(|flow| flow.amount.as_deref());
+        mark == Some(&FieldMark::Harmless) || amount == Some(field)
+    }
+
     /// Returns the unit of a record from before its flow had a `unit`, from the parts of its input.
     pub(super) fn later_unit(
         &self,
@@ -107,7 +154,15 @@ impl Policy {
         let currency = self.currency_fields.get(flow).map_or("", String::as_str);
         let unit = self.unit_fields.get(flow).map(|field| format!(" {field}")).unwrap_or_default();
 
-        let text = format!("{wanted:?} {}{currency}{unit}", self.unit_key.is_some());
+        let mut text = format!("{wanted:?} {}{currency}{unit}", self.unit_key.is_some());
+
+        // A new mark makes compaction encrypt the old values.
+        let marks = self.field_marks.get(flow.strip_prefix(IMPORT_PREFIX).unwrap_or(flow));
+        for (field, mark) in marks.into_iter().flatten() {
+            if *mark == FieldMark::SensitiveLater {
+                text.extend(["\n", field.as_str()]);
+            }
+        }
         content_hash(text.as_bytes()) as u32 | 1
     }
 
@@ -164,9 +219,12 @@ impl RetentionFile {
         damage: &mut Vec<CorruptedRange>,
     ) -> Result<Self, JournalError> {
         let parse = |body: &[u8]| {
-            let (mut retention, rest) = read_head::<Retention>(body)?;
+            let (mut retention, mut rest) = read_head::<Retention>(body)?;
             if !rest.is_empty() {
-                (retention.policy.unit_fields, _) = read_head(rest)?;
+                (retention.policy.unit_fields, rest) = read_head(rest)?;
+            }
+            if !rest.is_empty() {
+                (retention.policy.field_marks, _) = read_head(rest)?;
             }
             Ok::<_, String>((retention, body.to_vec()))
         };

@@ -26,6 +26,7 @@ impl JournalCore {
         let mut bytes = Vec::new();
         push_head(&mut bytes, &next).map_err(JournalError::Failed)?;
         push_head(&mut bytes, &next.policy.unit_fields).map_err(JournalError::Failed)?;
+        push_head(&mut bytes, &next.policy.field_marks).map_err(JournalError::Failed)?;
         self.retention.current.store(Arc::new(next));
         if *stored != bytes && self.role != JournalRole::Copy {
             RETENTION.write(&self.folder, &bytes)?;
@@ -79,6 +80,7 @@ impl Journal {
 
         // A rollback of `unit` must not bring erased records back.
         policy.keep_unit_fields(&known.policy.unit_fields);
+        policy.keep_field_marks(&known.policy);
         if known.has_policy && known.policy == policy && known.served == served {
             return Ok(());
         }

@@ -66,6 +66,7 @@ impl FlowColumns {
         let flow = self.flow.as_ref().filter(|_| record.open.windows_read)?;
         let values = self.windows.iter().map(|(column, _)| {
             let value = flow.recorded_value(column, record);
+            let value = value.filter(|_| !flow.is_sensitive_in(column, record));
             (&*column.name, value.map_or(Json::Null, |value| value.to_json()))
         });
         Some(values.collect::<Json>().to_string())

@@ -24,6 +24,7 @@ pub mod number;
 pub mod ordered;
 pub mod party;
 mod party_links;
+pub mod personal;
 pub mod schema;
 pub mod time;
 pub mod value;

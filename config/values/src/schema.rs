@@ -72,8 +72,8 @@ pub struct Field {
     /// Meaning of its absence.
     #[serde(default)]
     pub need: Presence,
-    /// `true` encrypts the field in records and hides it from viewers. `false` says that it has no
-    /// personal data, so that an erasure leaves it. Without a mark, an erasure takes a text.
+    /// `true` encrypts the field in records and hides it from viewers, in older records too. An erasure
+    /// removes every text field that does not say `false`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sensitive: Option<bool>,
     /// Whether searches find records by the field's value. The index has only a keyed hash of it.
@@ -149,6 +149,13 @@ impl Field {
     #[must_use]
     pub const fn is_sensitive(&self) -> bool {
         matches!(self.sensitive, Some(true))
+    }
+
+    /// Returns the field for a content hash. `sensitive: false` changes no decision, and the hashes in
+    /// the records of earlier releases lack it.
+    #[must_use]
+    pub fn as_hashed(&self) -> Self {
+        Self { sensitive: self.is_sensitive().then_some(true), ..self.clone() }
     }
 
     /// Returns whether an empty text means that the field is absent.

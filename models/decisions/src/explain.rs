@@ -8,6 +8,7 @@ mod explanation;
 mod full_detail;
 mod stages;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
@@ -50,8 +51,13 @@ pub fn explain(
     let input = record.input().map_err(|error| ReplayError::Corrupted(error.to_string()))?;
     let outputs = session.stage_outputs();
     let assessment = session.assess(&outputs, None, scratch);
-    let reader =
-        Explainer { session: &session, outputs: &outputs, assessment: &assessment, options };
+    let reader = Explainer {
+        session: &session,
+        outputs: &outputs,
+        assessment: &assessment,
+        options,
+        unmarked_secrets: flow.unmarked_secrets(record),
+    };
     Ok(reader.explanation(record, input))
 }
 
@@ -60,9 +66,15 @@ struct Explainer<'a> {
     outputs: &'a StageOutputs,
     assessment: &'a Assessment,
     options: ExplainOptions,
+    unmarked_secrets: BTreeSet<String>,
 }
 
 impl Explainer<'_> {
+    /// Returns whether the reader must not see a value. `is_marked` is the mark of the deciding flow.
+    fn hides(&self, name: &str, is_marked: bool) -> bool {
+        !self.options.may_see_sensitive && (is_marked || self.unmarked_secrets.contains(name))
+    }
+
     fn flow(&self) -> &CompiledFlow {
         &self.session.inputs.flow
     }
@@ -70,7 +82,7 @@ impl Explainer<'_> {
     fn explanation(&self, record: &DecisionRecord, input: Map<String, Json>) -> Explanation {
         let inputs = &self.session.inputs;
         let on = inputs.stages.flow;
-        let hidden_unit = inputs.unit_sensitive && !self.options.may_see_sensitive;
+        let hidden_unit = record.open.unit.is_none() && !self.options.may_see_sensitive;
         let mut explanation = Explanation {
             decision_id: Arc::clone(&inputs.id),
             flow: Arc::clone(&self.flow().name),
@@ -107,12 +119,10 @@ impl Explainer<'_> {
     }
 
     fn input(&self, mut input: Map<String, Json>) -> Map<String, Json> {
-        if !self.options.may_see_sensitive {
-            for (name, value) in &mut input {
-                let slot = self.flow().schema.slot(name);
-                if slot.is_some_and(|slot| self.flow().is_sensitive(slot)) {
-                    *value = REDACTED.into();
-                }
+        for (name, value) in &mut input {
+            let slot = self.flow().schema.slot(name);
+            if self.hides(name, slot.is_some_and(|slot| self.flow().is_sensitive(slot))) {
+                *value = REDACTED.into();
             }
         }
         input
@@ -124,7 +134,7 @@ impl Explainer<'_> {
         values
             .map(|(read, value)| {
                 let sensitive = read.value_field.is_some_and(|slot| flow.is_sensitive(slot));
-                let hidden = sensitive && !self.options.may_see_sensitive;
+                let hidden = self.hides(&read.text, sensitive);
                 NamedValue {
                     name: read.text.as_str().into(),
                     value: ShownValue::of(value.as_ref(), hidden),
@@ -136,8 +146,9 @@ impl Explainer<'_> {
     fn derived(&self) -> Vec<NamedValue> {
         let flow = self.flow();
         let features = flow.computed_columns().iter().skip(flow.counters.len()).map(|it| {
-            let is_hidden = it.is_sensitive && !self.options.may_see_sensitive;
-            (format!("{FEATURE_PREFIX}{}", it.name).into(), is_hidden)
+            let name = format!("{FEATURE_PREFIX}{}", it.name);
+            let is_hidden = self.hides(&name, it.is_sensitive);
+            (name.into(), is_hidden)
         });
         let mut names: Vec<Arc<str>> =
             flow.risks.iter().map(|risk| Arc::clone(&risk.fact)).collect();
@@ -195,7 +206,10 @@ impl Explainer<'_> {
 
     fn rule(&self, set: &FlowSet, traced: RuleTrace) -> Option<RuleExplained> {
         let info = set.compiled.rules().get(traced.rule as usize)?;
-        let see = self.options.may_see_sensitive;
+        let is_hidden = |slot: u32| {
+            let name = set.slot_names.get(slot as usize).map_or("", |name| &**name);
+            self.hides(name, is_sensitive(set, slot))
+        };
         let clause = |clause: verdict_rules::Clause| ClauseTrace {
             text: clause.text,
             column: clause.column,
@@ -215,7 +229,7 @@ impl Explainer<'_> {
                 .reads
                 .into_iter()
                 .map(|read| {
-                    let hidden = is_sensitive(set, read.slot) && !see;
+                    let hidden = is_hidden(read.slot);
                     NamedValue {
                         name: read.name,
                         value: ShownValue::of(read.value.as_ref(), hidden),
@@ -235,7 +249,7 @@ impl Explainer<'_> {
             evidence: traced
                 .evidence
                 .iter()
-                .map(|evidence| shown_evidence(set, evidence, see))
+                .map(|evidence| shown_evidence(set, evidence, &is_hidden))
                 .collect(),
         })
     }

@@ -14,6 +14,7 @@
 mod compact;
 mod enforcement;
 mod lz4;
+mod personal;
 mod stored;
 mod view;
 
@@ -27,6 +28,7 @@ use verdict_config::{Code, EvaluationVersion, TimestampMs};
 
 pub use compact::RecordTemplate;
 pub(crate) use enforcement::unsealed_response;
+pub use personal::{erase_texts, may_need_sealing};
 pub use stored::{StoredCall, StoredFlag, StoredScores, StoredValue};
 pub use view::RecordView;
 

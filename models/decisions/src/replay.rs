@@ -233,9 +233,16 @@ pub fn replay(
     let text =
         serde_json::to_vec(&decision).map_err(|error| ReplayError::Corrupted(error.to_string()))?;
     // The decision is converted through text, like the recorded response.
-    let replayed: Json =
+    let mut replayed: Json =
         serde_json::from_slice(&text).map_err(|error| ReplayError::Corrupted(error.to_string()))?;
     older_response::convert(&mut recorded, &replayed);
+    // The flow shows evidence that the record hides, and a viewer may ask for a replay.
+    if !flow.unmarked_secrets(record).is_empty() {
+        record.redact_response(&mut recorded);
+        record.redact_response(&mut replayed);
+        decision = Decision::deserialize(&replayed)
+            .map_err(|error| ReplayError::Corrupted(error.to_string()))?;
+    }
     let mut differences = Vec::new();
     compare("", &recorded, &replayed, &mut differences);
     let tolerance = options.tolerance.unwrap_or(SCORE_TOLERANCE);

@@ -278,7 +278,9 @@ impl CompletedDecision {
         self.record.open.answer = Vec::with_capacity(2_048);
         self.decision
             .write_json(&mut self.record.open.answer)
-            .map_err(|error| RecordError::CorruptedPayload(error.to_string()))
+            .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
+        self.record.seal_by_form();
+        Ok(())
     }
 }
 

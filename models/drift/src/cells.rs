@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use verdict_config::model::{ColumnKind, ModelManifest, ModelScores, ModelTask, ModelValue};
+use verdict_config::personal;
 
 use crate::Distribution;
 
@@ -28,6 +29,13 @@ impl<'a> Cell<'a> {
             // A CSV file cannot distinguish an absent text from an empty one.
             (_, None | Some(ModelValue::Missing)) => Self::Missing,
             (_, Some(ModelValue::Text(text))) if text.is_empty() => Self::Missing,
+            // Profiles and reports keep categories and the edges of bins in clear.
+            (ColumnKind::Category, Some(ModelValue::Text(text))) if personal::is_in_text(text) => {
+                Self::Missing
+            }
+            (_, Some(ModelValue::Number(number))) if personal::is_in_number(*number) => {
+                Self::Missing
+            }
             (ColumnKind::Number, Some(ModelValue::Number(number))) => Self::number(*number),
             (ColumnKind::Category, Some(ModelValue::Text(text))) => Self::Category(text),
             (ColumnKind::Text, Some(ModelValue::Text(text))) => {

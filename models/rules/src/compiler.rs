@@ -169,7 +169,7 @@ fn content_hash(
     };
     add("rule_set", &definition.rule_set, serde_json::to_vec(definition));
     for (name, field) in environment.schema.fields() {
-        add("field", name, serde_json::to_vec(field));
+        add("field", name, serde_json::to_vec(&field.as_hashed()));
     }
     let mut lists: Vec<&str> = resources.keyword_lists.iter().map(|name| &**name).collect();
     lists.extend(resources.code_lists.iter().map(|(name, _)| &**name));

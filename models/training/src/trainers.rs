@@ -148,6 +148,13 @@ fn check(dataset: &Dataset, network: Network, options: &TrainOptions) -> Result<
             dataset.columns.len()
         ));
     }
+    if dataset.label_names.iter().any(verdict_config::personal::is_in_text) {
+        return refuse(
+            "a label is an e-mail address or a card number, which the model would store in clear: \
+             replace such labels by names"
+                .to_owned(),
+        );
+    }
     trees::check(dataset, network, options)?;
     // An ensemble checks each member with its own options.
     if network != Network::Ensemble {

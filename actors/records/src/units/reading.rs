@@ -12,6 +12,7 @@ use verdict_api::{
 };
 use verdict_cluster::ClusterError;
 use verdict_config::definition::NOTE_OUTCOME;
+use verdict_config::personal;
 use verdict_decisions::DecisionRecord;
 use verdict_decisions::decision::{ExposureKind, REDACTED, ShownValue};
 use verdict_experiments::event::{TextHash, UnitId};
@@ -360,7 +361,8 @@ impl<'a> Reader<'a> {
             else {
                 continue;
             };
-            let is_sensitive = read.value_field.is_some_and(|slot| served.flow.is_sensitive(slot));
+            let is_sensitive = read.value_field.is_some_and(|slot| served.flow.is_sensitive(slot))
+                || parts.value.as_ref().is_some_and(|value| personal::is_in_json(&value.to_json()));
             let value =
                 ShownValue::of(parts.value.as_ref(), is_sensitive && !self.grant.sees_sensitive);
             windows.push(UnitWindow {

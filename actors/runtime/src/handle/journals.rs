@@ -1,11 +1,13 @@
 //! The journals of this node: their policy, their list, and a handle for each.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use verdict_config::TimestampMs;
 use verdict_config::definition::allows_region;
-use verdict_journal::{FlowPolicy, Journal, JournalId, JournalRole, Policy};
+use verdict_config::{FieldType, TimestampMs};
+use verdict_decisions::CompiledFlow;
+use verdict_journal::{FieldMark, FlowPolicy, Journal, JournalId, JournalRole, Policy};
 use verdict_supervision::supervisor::ChildSpec;
 
 use crate::core::RuntimeCore;
@@ -49,7 +51,11 @@ pub(crate) fn policy_of(core: &RuntimeCore) -> Policy {
         .iter()
         .filter_map(|(name, served)| Some((name.clone(), served.flow.definition().unit.clone()?)));
 
+    let field_marks =
+        state.flows.iter().map(|(name, served)| (name.clone(), marks_of(&served.flow)));
+
     Policy {
+        field_marks: field_marks.collect(),
         unit_fields: unit_fields.collect(),
         flows: flows.collect(),
         currency_fields: currency_fields.collect(),
@@ -58,6 +64,24 @@ pub(crate) fn policy_of(core: &RuntimeCore) -> Policy {
         // Read last, so that they are as new as the contact.
         holds: crate::holds::held_units(&*core.log).into_iter().chain(monitored).collect(),
     }
+}
+
+fn marks_of(flow: &CompiledFlow) -> BTreeMap<String, FieldMark> {
+    let currency = flow.definition().currency_field();
+    let marks = flow.schema().fields().map(|(name, field)| {
+        let is_text = matches!(
+            field.field_type,
+            FieldType::String | FieldType::Symbol | FieldType::Set | FieldType::Parties
+        );
+        let mark = match field.sensitive {
+            Some(true) => FieldMark::Sensitive,
+            // Totals need the currency of an amount.
+            None if is_text && currency != Some(name) => FieldMark::Unmarked,
+            None | Some(false) => FieldMark::Harmless,
+        };
+        (name.to_owned(), mark)
+    });
+    marks.collect()
 }
 
 /// Gives the policy to the journals that this node writes, and to the one of `core`. Blocking if it has

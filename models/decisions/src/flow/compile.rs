@@ -445,7 +445,10 @@ impl<'a> Compiler<'a> {
         };
         // Tests do not affect decisions. A flow with other tests can therefore still replay earlier
         // decisions.
-        let decides = FlowDefinition { tests: Vec::new(), ..self.definition.clone() };
+        let mut decides = FlowDefinition { tests: Vec::new(), ..self.definition.clone() };
+        for field in decides.fields.values_mut() {
+            *field = field.as_hashed();
+        }
         member("flow", &json(serde_json::to_value(decides)));
         for set in &self.sets {
             member(&set.label, set.compiled.content_hash().as_bytes());

@@ -1,13 +1,15 @@
 //! The values that a recorded decision saw, as cells of a training row.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 use verdict_config::Value;
 use verdict_config::model::{ModelColumn, ModelValue};
 use verdict_config::schema::{Decimals, read_value_as};
-use verdict_rules::WindowRead;
+use verdict_rules::{FEATURE_PREFIX, WindowRead};
 
+use super::columns::is_sensitive_window;
 use super::{ColumnSource, CompiledFlow, FlowColumn, cell};
 use crate::record::DecisionRecord;
 
@@ -16,11 +18,44 @@ impl CompiledFlow {
     /// field, for an unknown value, and for a sensitive one without the record's sensitive part.
     #[must_use]
     pub fn recorded_value(&self, column: &FlowColumn, record: &DecisionRecord) -> Option<Value> {
-        record.computed(match column.source {
-            ColumnSource::Field(_) => return None,
-            ColumnSource::Window(at) => at,
-            ColumnSource::Feature(at) => self.windows.len() + at,
-        })
+        record.computed(self.recorded_position(column)?)
+    }
+
+    const fn recorded_position(&self, column: &FlowColumn) -> Option<usize> {
+        match column.source {
+            ColumnSource::Field(_) => None,
+            ColumnSource::Window(at) => Some(at),
+            ColumnSource::Feature(at) => Some(self.windows.len() + at),
+        }
+    }
+
+    /// Returns whether a column is sensitive in a record of this flow: by the flow's own mark, by a
+    /// later one, or by the form of its value.
+    #[must_use]
+    pub fn is_sensitive_in(&self, column: &FlowColumn, record: &DecisionRecord) -> bool {
+        column.is_sensitive
+            || match self.recorded_position(column) {
+                Some(position) => record.is_sealed(position),
+                None => record.sealed_fields().contains(&*column.name),
+            }
+    }
+
+    /// Returns what a record has sealed although this flow does not mark it, by the names that rules use.
+    pub(crate) fn unmarked_secrets(&self, record: &DecisionRecord) -> BTreeSet<String> {
+        let mut names = record.sealed_fields();
+        names.retain(|name| !self.schema.slot(name).is_some_and(|slot| self.is_sensitive(slot)));
+
+        for (position, read) in self.windows.iter().enumerate() {
+            if record.is_sealed(position) && !is_sensitive_window(read, &self.schema) {
+                names.insert(read.text.clone());
+            }
+        }
+        for column in self.computed_columns().iter().skip(self.counters.len()) {
+            if !column.is_sensitive && self.is_sensitive_in(column, record) {
+                names.insert(format!("{FEATURE_PREFIX}{}", column.name));
+            }
+        }
+        names
     }
 
     /// Returns the cell that a model with this column gets for a recorded input of this flow, or

@@ -8,6 +8,7 @@ use verdict_config::definition::Outcome;
 
 use super::compact::{COMPACT_VERSION, RecordTemplate, decompress};
 use super::enforcement::split_shadow_outcome;
+use super::personal::{has_other_personal, may_need_sealing};
 use super::{OPEN_MAGIC, RECORD_BYTES_MAX, RECORD_VERSION, RecordError, StoredValue, payload_of};
 use crate::stage::{ModelFailure, RulesFailure};
 
@@ -28,7 +29,7 @@ pub struct RecordView<'a> {
     _has_sensitive: bool,
     /// Input fields that are not sensitive, as canonical JSON.
     pub input: &'a [u8],
-    _windows: Vec<Option<StoredValue>>,
+    windows: Vec<Option<StoredValue>>,
     _windows_read: bool,
     _window_lag_ms: Option<u64>,
     _flags: Vec<FlagView<'a>>,
@@ -85,6 +86,12 @@ impl<'a> RecordView<'a> {
     pub fn read(payload: &'a [u8]) -> Option<Self> {
         let config = bincode::config::standard().with_limit::<RECORD_BYTES_MAX>();
         bincode::serde::borrow_decode_from_slice(payload, config).ok().map(|(view, _)| view)
+    }
+
+    /// Returns whether the record may have a marked field or a personal value.
+    #[must_use]
+    pub fn may_need_sealing<'m>(&self, marked: impl Iterator<Item = &'m str>) -> bool {
+        may_need_sealing(self.input, marked) || has_other_personal(self.unit, &self.windows)
     }
 
     /// Returns `NAME@VERSION` of each called model.

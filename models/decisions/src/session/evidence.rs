@@ -21,8 +21,9 @@ impl Session {
         hit: &EffectiveHit<'_>,
         derived: &[Option<Value>],
     ) -> Option<Evidence> {
+        let is_hidden = |slot| is_sensitive(hit.set, slot);
         let mut found =
-            hit.evidence.iter().map(|evidence| shown_evidence(hit.set, evidence, false));
+            hit.evidence.iter().map(|evidence| shown_evidence(hit.set, evidence, &is_hidden));
         match found.next() {
             Some(first) => Some(first.with_others(found.collect())),
             None => self.values_read(hit, derived),
@@ -47,15 +48,14 @@ pub(crate) fn is_sensitive(set: &FlowSet, slot: u32) -> bool {
     set.slot_sensitive.get(slot as usize).copied().unwrap_or(true)
 }
 
-/// Converts one piece of evidence to its visible form. Terms and names from sensitive fields are
-/// redacted unless `may_see_sensitive` is set.
+/// Converts one piece of evidence to its visible form. Terms and names from hidden slots are redacted.
 pub(crate) fn shown_evidence(
     set: &FlowSet,
     evidence: &rules::Evidence,
-    may_see_sensitive: bool,
+    is_hidden: &dyn Fn(u32) -> bool,
 ) -> Evidence {
     let name = |slot: &u32| set.slot_names.get(*slot as usize).cloned();
-    let hidden = |slot: &u32| is_sensitive(set, *slot) && !may_see_sensitive;
+    let hidden = |slot: &u32| is_hidden(*slot);
     let shown = |slot: &u32, text: Option<&Arc<str>>| {
         text.map(|text| if hidden(slot) { REDACTED.into() } else { Arc::clone(text) })
     };

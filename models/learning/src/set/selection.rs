@@ -160,6 +160,9 @@ impl<C: Candidate> Selection<C> {
                 row.weight *= row.context.traffic;
             }
             row.cells.truncate(self.query.columns.len());
+            for (cell, column) in row.cells.iter_mut().zip(&self.query.columns) {
+                verdict_config::personal::remove_from_cell(cell, column.kind);
+            }
             rows.push(row);
         }
         describe(self.query, rows, self.left_out)

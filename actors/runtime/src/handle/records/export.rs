@@ -114,6 +114,7 @@ impl<'a> Writer<'a> {
     }
 
     pub fn summary_of(&self, id: &str) -> Result<Json, RuntimeError> {
+        crate::handle::apply_policy(self.core);
         let (StoredRecord { at, flow, test, .. }, record) = self.core.recording.read(id)?;
         let outcome = record.open.outcome;
         let mut summary =
@@ -272,7 +273,7 @@ fn push_computed(
             if matches!(column.source, ColumnSource::Window(_)) != are_windows {
                 continue;
             }
-            let value = match (column.is_sensitive, record.is_erased()) {
+            let value = match (flow.is_sensitive_in(column, record), record.is_erased()) {
                 (true, true) => continue,
                 (true, false) if !sees_sensitive => REDACTED.into(),
                 _ => flow.recorded_value(column, record).map_or(Json::Null, |it| it.to_json()),

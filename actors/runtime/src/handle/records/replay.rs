@@ -165,6 +165,8 @@ impl Records<'_> {
         let text = decision_id.to_owned();
         self.handle
             .blocking("read record", move |core| {
+                // A new mark applies with its revision.
+                crate::handle::apply_policy(core);
                 let (stored, record) = core.recording.read(&text)?;
                 if record.is_erased() {
                     return Err(RuntimeError::UnitErased);
@@ -231,7 +233,7 @@ impl Records<'_> {
                 );
                 let (contributions, unavailable) = match explained.await {
                     Ok(contributions) => {
-                        (redact_contributions(contributions, &snapshot.flow, options), None)
+                        (redact_contributions(contributions, snapshot, options), None)
                     }
                     Err(InferenceError::DeadlineExceeded) => {
                         let text =
@@ -264,12 +266,15 @@ fn position_of_highest(bits: &[u32]) -> usize {
 /// Redacts what models read of sensitive fields, unless the reader may see them.
 fn redact_contributions(
     mut contributions: Vec<Contribution>,
-    flow: &CompiledFlow,
+    snapshot: &Snapshot,
     options: ExplainOptions,
 ) -> Vec<Contribution> {
+    let Snapshot { record, flow } = snapshot;
     for contribution in &mut contributions {
         let column = flow.column(&contribution.column);
-        if !options.may_see_sensitive && column.is_none_or(|column| column.is_sensitive) {
+        if !options.may_see_sensitive
+            && column.is_none_or(|column| flow.is_sensitive_in(column, record))
+        {
             REDACTED.clone_into(&mut contribution.feature);
             // Positions reveal the lengths of words.
             contribution.span = None;

@@ -169,9 +169,15 @@ impl Kept {
         let open: Map<String, Json> =
             serde_json::from_slice(&self.record.open.input).unwrap_or_default();
         let mut plain = later.definition().fields.iter().filter(|(_, field)| !field.is_sensitive());
-        let cause = match plain
-            .find(|(name, _)| self.input.contains_key(*name) && !open.contains_key(*name))
-        {
+        // The new record also seals what it recognises by its form.
+        let needs_mark = |name: &str| {
+            !open.contains_key(name)
+                && self
+                    .input
+                    .get(name)
+                    .is_some_and(|value| !verdict_config::personal::is_in_json(value))
+        };
+        let cause = match plain.find(|(name, _)| needs_mark(name)) {
             Some((name, _)) => {
                 format!("its field {name} is sensitive, and no longer so in the flow")
             }

@@ -106,6 +106,7 @@ fn find(journal: &Journal, mut query: SearchQuery) -> Result<Page, RuntimeError>
 }
 
 fn read_page(core: &RuntimeCore, query: &SearchQuery) -> Result<UnitPage, RuntimeError> {
+    crate::handle::apply_policy(core);
     let journal = &core.recording.journal;
     let (mut hits, mut seen) = (Vec::new(), None);
     for exposures in [false, true] {

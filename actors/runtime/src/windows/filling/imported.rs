@@ -66,7 +66,7 @@ pub struct ImportedRow {
     pub label: Option<(LabelValue, TimestampMs)>,
     /// Its fields.
     pub input: Map<String, Json>,
-    /// The names of the fields in the sensitive part.
+    /// The fields that the flow marked. The sensitive part also has those with a personal value.
     pub hidden: Vec<String>,
     /// The field of `input` with the unit, which the journal takes out after an erasure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -76,8 +76,10 @@ pub struct ImportedRow {
 impl ImportedRow {
     /// Returns the open and the sensitive part.
     pub(crate) fn encode(mut self) -> serde_json::Result<(Vec<u8>, Option<Vec<u8>>)> {
-        let (hidden, open): (Map<_, _>, Map<_, _>) =
-            self.input.into_iter().partition(|(name, _)| self.hidden.contains(name));
+        let is_hidden = |(name, value): &(String, Json)| {
+            self.hidden.contains(name) || verdict_config::personal::is_in_json(value)
+        };
+        let (hidden, open): (Map<_, _>, Map<_, _>) = self.input.into_iter().partition(is_hidden);
         self.input = open;
         let hidden = (!hidden.is_empty()).then(|| serde_json::to_vec(&hidden)).transpose()?;
         Ok((serde_json::to_vec(&self)?, hidden))
