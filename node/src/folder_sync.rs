@@ -33,6 +33,8 @@ use tokio_util::sync::CancellationToken;
 use verdict_actors::{Handle, Proposal, RuntimeError};
 use verdict_cli::catalogue_dir::{FolderError, accompanies, batches_with_sources};
 use verdict_cli::merge::{FolderSettings, WATCHED_REASON};
+use verdict_compiler::acceptance::{HARMS, refuse_unread_files};
+use verdict_config::accepted::add_to_reason;
 use verdict_config::catalogue::{CatalogueText, relax_flag_files};
 use verdict_config::model::ModelObject;
 use verdict_config::{Code, Fault, Faults, FromText, ObjectKind};
@@ -124,6 +126,8 @@ pub struct FolderSync {
     flags_strict: bool,
     /// Findings about files that were already logged.
     logged_remarks: HashSet<Fault>,
+    /// The faults for files that nothing read at the first look; `None` before it.
+    old_unread_files: Option<Faults>,
     known_hashes: KnownHashes,
 }
 
@@ -146,6 +150,7 @@ impl FolderSync {
             is_read_only: false,
             flags_strict: true,
             logged_remarks: HashSet::new(),
+            old_unread_files: None,
             known_hashes: KnownHashes::new(),
         }
     }
@@ -206,15 +211,20 @@ impl FolderSync {
             return Ok(Synced::Unchanged);
         }
         self.settled = None;
-        if let Err(faults) = FolderSettings::read(&files.files) {
-            return Ok(self.reject(fingerprint, faults));
-        }
+        let why = match FolderSettings::read(&files.files) {
+            Ok(settings) => settings.add_accepted(WATCHED_REASON),
+            Err(faults) => return Ok(self.reject(fingerprint, faults)),
+        };
         let text = match blocking(move || files.parse()).await? {
             Ok(text) => text,
             Err(faults) => return Ok(self.reject(fingerprint, faults)),
         };
         self.log_remarks(&text);
-        let applied = self.apply_saves(&text).await;
+        let unread = self.refuse_new_unread_files(&text, &why);
+        if !unread.is_empty() {
+            return Ok(self.reject(fingerprint, unread));
+        }
+        let applied = self.apply_saves(&text, &why).await;
         self.is_waiting = matches!(applied, Err(ApplyError { retryable: true, .. }));
         let applied = match applied {
             Ok(applied) => applied,
@@ -236,7 +246,7 @@ impl FolderSync {
         })
     }
 
-    /// Applies the folder to the catalogue without writing any files.
+    /// Applies the folder to a catalogue that serves no traffic, without writing any files.
     ///
     /// # Errors
     /// The folder cannot be read.
@@ -246,7 +256,7 @@ impl FolderSync {
             Ok(text) => text,
             Err(faults) => return Ok(Synced::Refused(faults)),
         };
-        Ok(match self.apply_saves(&text).await {
+        Ok(match self.apply_saves(&text, &add_to_reason(WATCHED_REASON, HARMS)).await {
             Ok(Some((revision, changes))) => Synced::Applied { revision, changes },
             Ok(None) => Synced::Unchanged,
             Err(ApplyError { faults, .. }) => Synced::Refused(faults),
@@ -267,6 +277,18 @@ impl FolderSync {
         self.logged_remarks = text.remarks.iter().cloned().collect();
     }
 
+    /// Returns the faults for files that nothing reads. Those that a stored catalogue has lived with
+    /// at the node's start hold up no save.
+    fn refuse_new_unread_files(&mut self, text: &CatalogueText, why: &str) -> Faults {
+        let mut unread = refuse_unread_files(&text.remarks, why);
+        let is_stored = !self.agreed.is_empty();
+        let old = self
+            .old_unread_files
+            .get_or_insert_with(|| if is_stored { unread.clone() } else { Faults::new() });
+        unread.retain(|fault| !old.contains(fault));
+        unread
+    }
+
     fn reject(&mut self, fingerprint: String, faults: Faults) -> Synced {
         self.rejected = Some(fingerprint);
         Synced::Refused(faults)
@@ -276,6 +298,7 @@ impl FolderSync {
     async fn apply_saves(
         &self,
         text: &CatalogueText,
+        why: &str,
     ) -> Result<Option<(u64, Vec<String>)>, ApplyError> {
         let catalogue = self.runtime.log().catalogue();
         let changes = aside(|| self.merge_saves(text, &catalogue))?;
@@ -302,15 +325,20 @@ impl FolderSync {
             changes.iter().chain(alone).map(|change| describe_change(change, &catalogue)).collect();
         let mut revision = 0;
         for part in batches_with_sources(changes, sources) {
-            revision = self.propose(text, part).await?;
+            revision = self.propose(text, part, why).await?;
         }
         Ok(Some((revision, descriptions)))
     }
 
-    async fn propose(&self, text: &CatalogueText, changes: Vec<Change>) -> Result<u64, ApplyError> {
+    async fn propose(
+        &self,
+        text: &CatalogueText,
+        changes: Vec<Change>,
+        why: &str,
+    ) -> Result<u64, ApplyError> {
         let touched: Vec<Change> = changes.clone();
         let id = merging::request_id(text, &changes);
-        let set = ChangeSet::new(id, WATCHED_REASON, changes);
+        let set = ChangeSet::new(id, why, changes);
         let locate = |error: RuntimeError| ApplyError {
             faults: located_faults(text, &touched, &error),
             retryable: error.is_retryable(),

@@ -61,6 +61,11 @@ pub struct SaveDraft {
     /// The reason of the change.
     #[schemars(length(min = 1, max = 512), regex(pattern = r"\S"))]
     pub why: String,
+    /// The findings in spite of which the change goes ahead, such as `refuses_requests`. The history
+    /// adds them to the reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub accept: Vec<String>,
     /// The changes. One without `expected_revision` replaces the object as it is now.
     pub changes: Vec<ObjectChange>,
     /// The `content` of the draft from which the edit began, or an empty text for a new draft. The
@@ -90,6 +95,13 @@ pub struct PublishDraft {
     /// The reason to publish without an approval. It raises an alert.
     #[serde(default)]
     pub emergency: Option<String>,
+    /// The findings in spite of which the draft is published at once, beside those that it accepts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub accept: Vec<String>,
+    /// The reason to accept them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why: Option<String>,
     /// Starts a rollout with the draft's name and changes, in place of serving them at once. It has
     /// `flow`, and may have `other_flows`, `steps`, `guardrails` and `watch_for`, as a rollout does.
     #[serde(default, skip_serializing_if = "Option::is_none")]

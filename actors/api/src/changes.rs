@@ -31,6 +31,11 @@ pub struct ChangeRequest {
     /// Reason for people to read: at least one word.
     #[schemars(length(min = 1, max = 512), regex(pattern = r"\S"))]
     pub why: String,
+    /// The findings in spite of which the change goes ahead, such as `refuses_requests`. The history
+    /// adds them to the reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub accept: Vec<String>,
     /// Only report what would happen.
     #[serde(default, skip_serializing_if = "is_false")]
     pub dry_run: bool,
@@ -91,8 +96,8 @@ pub struct Applied {
     pub revision: u64,
     /// The changes, in the order of the change set.
     pub applied: Vec<AppliedChange>,
-    /// Imported models that the change adds or activates without verification, and findings about its
-    /// experiments and regions; absent if there are none. A dry run lists the other kinds of findings.
+    /// The accepted findings, and warnings about the effects of the change; absent if there are none.
+    /// A dry run lists the other kinds of findings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<ObjectFinding>,
 }

@@ -93,6 +93,9 @@ pub struct DraftCheck {
     pub faults: Vec<DraftRemark>,
     /// Suspicious places, first those in the draft; at most 200.
     pub findings: Vec<DraftRemark>,
+    /// The names of the findings that refuse the changes, unless their request has them in `accept`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub harms: Vec<String>,
     /// The objects that somebody has changed since the edit began. They block the draft too.
     pub conflicts: Vec<ObjectReference>,
     /// The number of tests that ran.

@@ -72,6 +72,11 @@ pub struct ExperimentVerbRequest {
     /// Reason for people to read: at least one word.
     #[schemars(length(min = 1, max = 512), regex(pattern = r"\S"))]
     pub why: String,
+    /// The findings in spite of which the change goes ahead, such as `refuses_requests`. The history
+    /// adds them to the reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub accept: Vec<String>,
     /// Only report what would happen.
     #[serde(default, skip_serializing_if = "is_false")]
     pub dry_run: bool,

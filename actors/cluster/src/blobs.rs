@@ -7,12 +7,16 @@ use serde::{Deserialize, Serialize};
 use serde_bytes as as_bytes;
 use tokio::runtime::Handle;
 use verdict_actors::NodeBlobs;
-use verdict_actors::readiness::{Preparation, PreparedFuture, ReadyPeers, RequiredBlobs};
+use verdict_actors::readiness::{
+    Preparation, PreparedFuture, ReadyPeers, RequiredBlobs, TrialFuture,
+};
 use verdict_blobs::{BlobInventory, BlobSource, SourceError, StoredBlob};
+use verdict_compiler::FlowChange;
 use verdict_config::model::ModelFile;
-use verdict_consensus::{BlobRef, ContentHash, ProofV1};
+use verdict_consensus::{BlobRef, ContentHash, Proof, ProofV1};
 
 use crate::topic::{Incoming, Senders, Topic};
+use crate::trials::TrialRequest;
 use crate::{Cluster, ClusterError};
 
 /// The length of a chunk of a blob in bytes.
@@ -93,6 +97,19 @@ impl ReadyPeers for ClusterBlobs {
                 Ok(_) => Err("the answer is of another kind".to_owned()),
                 Err(error) => Err(error.to_string()),
             }
+        })
+    }
+
+    fn try_requests<'a>(
+        &'a self,
+        node_id: u64,
+        change: &'a FlowChange,
+        proof: Option<&'a Proof>,
+    ) -> TrialFuture<'a> {
+        Box::pin(async move {
+            let proof = proof.filter(|_| !self.cluster.is_voter()).map(ProofV1::from);
+            let request = TrialRequest { change: change.clone(), proof };
+            self.cluster.request(node_id, &request).await.map_err(|error| error.to_string())
         })
     }
 }

@@ -43,6 +43,7 @@ pub mod start;
 pub mod test_node;
 pub mod topic;
 mod topics;
+mod trials;
 mod webhooks;
 pub mod windows;
 pub mod wire;

@@ -10,6 +10,7 @@ use crate::membership::enrolment::OperatorRequest;
 use crate::membership::members::MemberRequest;
 use crate::orders::OrderRequest;
 use crate::topic::{TopicRow, row};
+use crate::trials::TrialRequest;
 use crate::windows::exact::ExactRequest;
 use crate::windows::exchange::{RetryRequest, WindowRequest};
 use crate::windows::imports::ImportRequest;
@@ -28,5 +29,6 @@ pub(crate) const TOPICS: &[TopicRow<Cluster>] = &[
     row::<OrderRequest>(),
     row::<RetryRequest>(),
     row::<TrafficRequest>(),
+    row::<TrialRequest>(),
     row::<WindowRequest>(),
 ];

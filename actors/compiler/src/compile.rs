@@ -9,6 +9,7 @@ pub(crate) mod flows;
 pub(super) mod ineffective_experiments;
 mod invisible_characters;
 mod list_entries;
+mod missing_flags;
 mod overdue_reviews;
 mod overlapping_experiments;
 mod rollout_findings;
@@ -94,6 +95,7 @@ pub fn compile(
     compiler.find_ineffective_experiments();
     if options.check {
         compiler.compile_unused_rule_sets();
+        compiler.report_missing_flags();
         compiler.report_invisible();
         compiler.report_entries();
         compiler.report_cases_without_money();

@@ -45,7 +45,7 @@ pub use rollouts::{ServedRollout, ServedRollouts};
 pub use short_retention::find_short_retentions;
 pub use state::FlowWindows;
 pub use state::{ServedFlow, ServingState};
-pub use traffic::TrafficTrial;
+pub use traffic::{FlowChange, TrafficTrial, TrialCounts};
 pub use validator::CompilingValidator;
 pub use validator::is_compiled;
 pub use way_back::check_ways_back;

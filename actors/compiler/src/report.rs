@@ -71,6 +71,10 @@ pub struct CheckReport {
     pub faults: Vec<ObjectFault>,
     /// Suspicious places.
     pub findings: Vec<ObjectFinding>,
+    /// The harms that a checked change introduces, and its effects on recent requests. `findings`
+    /// does not repeat them.
+    #[serde(skip)]
+    pub introduced: Vec<ObjectFinding>,
     /// Results of the rule sets' own tests, by name; empty if they did not run.
     pub tests: Vec<RuleSetTests>,
     /// Results of the flows' own tests, by name; empty if they did not run.

@@ -3,28 +3,32 @@
 //! A finding has names and counts, but no value. The values of sensitive fields are not read at all:
 //! an editor could guess them with a list of symbols.
 
+mod flow_change;
+
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::{FlowDefinition, UnknownFields};
 use verdict_config::schema::{CHARS_MAX, ITEMS_MAX, read_value};
-use verdict_config::{Field, FromText, ObjectId, ObjectKind, Presence};
-use verdict_consensus::{Difference, FormerFields, Version};
+use verdict_config::{Field, FromText, ObjectId, ObjectKind, ObjectName, Presence};
+use verdict_consensus::FormerFields;
 use verdict_decisions::decision::REDACTED;
 
 use crate::ObjectFinding;
+pub use flow_change::FlowChange;
 
 /// The most findings of one flow. Clients choose the names of ignored fields.
 const FINDINGS_MAX: usize = 50;
 
 /// What a change does to a request, because of one field.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 enum Effect {
     Missing,
     Invalid,
     Unknown,
     Unread,
+    AbsentInput,
     Unstored,
     Ignored,
 }
@@ -37,10 +41,37 @@ struct Record {
     erased: bool,
 }
 
+impl Record {
+    fn lacks(&self, name: &str, field: &Field) -> bool {
+        match self.input.get(name) {
+            Some(value) => field.means_absent(value),
+            None => !self.decision.ignored_fields.iter().any(|ignored| ignored == name),
+        }
+    }
+}
+
 #[derive(Deserialize)]
 struct Response {
     #[serde(default)]
     ignored_fields: Vec<String>,
+}
+
+/// The number of tried requests, and of those with each effect.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct TrialCounts {
+    requests: usize,
+    effects: BTreeMap<(Effect, String), usize>,
+}
+
+impl TrialCounts {
+    fn add(&mut self, effect: (Effect, String), count: usize) {
+        let total = self.effects.entry(effect).or_default();
+        *total = total.saturating_add(count);
+        // The mildest effect goes, so that ignored fields cannot hide a refusal.
+        if self.effects.len() > FINDINGS_MAX {
+            self.effects.pop_last();
+        }
+    }
 }
 
 /// A change of a flow, with its effects on the requests that were tried so far.
@@ -49,26 +80,40 @@ pub struct TrafficTrial {
     before: FlowDefinition,
     /// `None` if the change deletes the flow.
     after: Option<FlowDefinition>,
+    model_inputs: Vec<String>,
     former: FormerFields,
-    requests: usize,
-    effects: BTreeMap<(Effect, String), usize>,
+    counts: TrialCounts,
 }
 
 impl TrafficTrial {
-    /// Begins the trial of a difference. Returns `None` if it cannot change which requests are valid.
+    /// Begins the trial of a change. Returns `None` if it cannot affect a request.
     #[must_use]
-    pub fn begin(difference: &Difference, former: &FormerFields) -> Option<Self> {
-        let read = |version: &Version| FlowDefinition::from_text(version.body.as_deref()?).ok();
-        let is_flow = difference.object.kind == ObjectKind::Flow;
+    pub fn begin(change: &FlowChange, former: &FormerFields) -> Option<Self> {
+        let read = |text: &str| FlowDefinition::from_text(text.as_bytes()).ok();
+        let kind = ObjectKind::Flow;
         let trial = Self {
-            before: read(difference.before.as_ref().filter(|_| is_flow)?)?,
-            after: difference.after.as_ref().and_then(read),
-            object: difference.object.clone(),
+            object: ObjectId { kind, name: ObjectName::new(kind, change.flow.as_str()).ok()? },
+            before: read(&change.before)?,
+            after: change.after.as_deref().and_then(read),
+            model_inputs: change.model_inputs.clone(),
             former: former.clone(),
-            requests: 0,
-            effects: BTreeMap::new(),
+            counts: TrialCounts::default(),
         };
         trial.can_affect_requests().then_some(trial)
+    }
+
+    /// Adds the result of the same trial on a node.
+    pub fn add_counts(&mut self, counts: TrialCounts) {
+        self.counts.requests = self.counts.requests.saturating_add(counts.requests);
+        for (effect, count) in counts.effects {
+            self.counts.add(effect, count);
+        }
+    }
+
+    /// Ends the trial.
+    #[must_use]
+    pub fn into_counts(self) -> TrialCounts {
+        self.counts
     }
 
     /// Returns the name of the flow.
@@ -83,6 +128,7 @@ impl TrafficTrial {
         (ignores_unknown(&self.before) && !ignores_unknown(after))
             || self.before.fields.keys().any(|name| !after.fields.contains_key(name))
             || after.fields.iter().any(asks_more)
+            || !self.model_inputs.is_empty()
     }
 
     /// Returns whether the new form of a field can refuse a request that the flow has accepted.
@@ -102,11 +148,9 @@ impl TrafficTrial {
     pub fn add_record(&mut self, json: &str) {
         let record = serde_json::from_str::<Record>(json).ok();
         let Some(record) = record.filter(|record| !record.erased) else { return };
-        self.requests += 1;
+        self.counts.requests += 1;
         for effect in self.effects_on(&record) {
-            if self.effects.len() < FINDINGS_MAX || self.effects.contains_key(&effect) {
-                *self.effects.entry(effect).or_default() += 1;
-            }
+            self.counts.add(effect, 1);
         }
     }
 
@@ -116,6 +160,13 @@ impl TrafficTrial {
         for (name, field) in after.fields.iter().filter(|(name, it)| self.asks_more(name, it)) {
             let effect = self.effect_of_field(name, field, record);
             effects.extend(effect.map(|effect| (effect, name.clone())));
+        }
+        for name in &self.model_inputs {
+            // A request without a required field is refused, and never reaches the model.
+            let field = after.fields.get(name).filter(|field| field.need != Presence::Required);
+            if field.is_some_and(|field| record.lacks(name, field)) {
+                effects.push((Effect::AbsentInput, name.clone()));
+            }
         }
         for name in record.input.keys().chain(&record.decision.ignored_fields) {
             if after.fields.contains_key(name) || verdict_config::schema::is_supplied(name) {
@@ -154,7 +205,7 @@ impl TrafficTrial {
     /// Returns the findings, those about refusals first.
     #[must_use]
     pub fn findings(&self) -> Vec<ObjectFinding> {
-        let requests = self.requests;
+        let requests = self.counts.requests;
         if self.after.is_none() && requests > 0 {
             let message = format!(
                 "the flow has decided at least {requests} requests in the last hour, and such \
@@ -167,7 +218,7 @@ impl TrafficTrial {
             let message = format!("{count} of {requests} tried requests of the last hour {text}");
             self.finding(kind, format!("fields.{name}"), message)
         };
-        self.effects.iter().map(describe).collect()
+        self.counts.effects.iter().map(describe).collect()
     }
 
     /// Returns the finding for a trial that lacks records, with the reason.
@@ -194,6 +245,10 @@ impl Effect {
                 "have the sensitive field {name}, and may be refused by its new type or limits: \
                  check what the application sends"
             ),
+            Self::AbsentInput => format!(
+                "lack the field {name}, which a model always had, and would not be approved: change \
+                 the application first, or train the model without the field"
+            ),
             Self::Unstored => format!(
                 "have the field {name}, whose values were ignored and not stored: check that they \
                  fit its type"
@@ -202,7 +257,8 @@ impl Effect {
         };
         let kind = match self {
             Self::Missing | Self::Invalid | Self::Unknown | Self::Unread => "refuses_requests",
-            Self::Unstored => "requests_untried",
+            Self::AbsentInput => "absent_input",
+            Self::Unstored => "values_untried",
             Self::Ignored => "ignores_field",
         };
         (kind, text)
@@ -229,8 +285,6 @@ fn is_narrower(new: &Field, old: &Field) -> bool {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use verdict_config::ObjectName;
-    use verdict_consensus::{Object, Op};
 
     use super::*;
 
@@ -242,25 +296,22 @@ mod tests {
         }})
     }
 
-    fn begin(after: Option<&Json>) -> Option<TrafficTrial> {
-        let kind = ObjectKind::Flow;
-        let object = ObjectId { kind, name: ObjectName::new(kind, "pay").unwrap() };
-        let version = |value: &Json| {
-            Version::from(&Object::new(object.clone(), value.to_string().into_bytes().into(), 1))
-        };
-        let difference = Difference {
-            before: Some(version(&flow())),
-            after: after.map(version),
-            object: object.clone(),
-            op: Op::Put,
-            unchanged: false,
-        };
-        TrafficTrial::begin(&difference, &FormerFields::default())
+    fn change(after: Option<&Json>) -> FlowChange {
+        FlowChange {
+            flow: "pay".to_owned(),
+            before: flow().to_string(),
+            after: after.map(Json::to_string),
+            model_inputs: Vec::new(),
+        }
+    }
+
+    fn begin(change: &FlowChange) -> Option<TrafficTrial> {
+        TrafficTrial::begin(change, &FormerFields::default())
     }
 
     /// Returns the messages for three requests, one of which is erased.
-    fn try_requests(after: Option<&Json>) -> Vec<String> {
-        let mut trial = begin(after).unwrap();
+    fn try_requests(change: &FlowChange) -> Vec<String> {
+        let mut trial = begin(change).unwrap();
         for (input, ignored, erased) in [
             (json!({"amount": 5, "card": "4111", "device": "d1"}), json!([]), false),
             (json!({"amount": 500, "card": "4222"}), json!(["colour"]), false),
@@ -276,7 +327,7 @@ mod tests {
     fn check(edit: impl FnOnce(&mut Json), expected: &[&str]) {
         let mut after = flow();
         edit(&mut after);
-        let messages = try_requests(Some(&after));
+        let messages = try_requests(&change(Some(&after)));
         assert_eq!(messages.len(), expected.len(), "{messages:?}");
         for (message, expected) in messages.iter().zip(expected) {
             let message = message.replace(" tried requests of the last hour", "");
@@ -295,7 +346,15 @@ mod tests {
         check(|it| it["fields"]["colour"] = typed, &["1 of 2 have the field colour, whose"]);
         let fewer = json!({"amount": {"type": "int"}, "card": {"type": "string"}});
         check(|it| it["fields"] = fewer, &["1 of 2 have the field device, which"]);
-        assert!(try_requests(None)[0].contains("at least 2 requests"));
+        assert!(try_requests(&change(None))[0].contains("at least 2 requests"));
+    }
+
+    #[test]
+    fn requests_without_a_new_input_of_a_model_are_counted() {
+        let model_inputs = ["amount", "device"].map(str::to_owned).to_vec();
+        let messages = try_requests(&FlowChange { model_inputs, ..change(Some(&flow())) });
+        assert_eq!(messages.len(), 1, "{messages:?}");
+        assert!(messages[0].starts_with("1 of 2") && messages[0].contains("lack the field device"));
     }
 
     #[test]
@@ -311,6 +370,6 @@ mod tests {
     fn a_wider_flow_needs_no_trial() {
         let mut wider = flow();
         wider["fields"]["card"]["max_chars"] = json!(CHARS_MAX + 1);
-        assert!(begin(Some(&wider)).is_none());
+        assert!(begin(&change(Some(&wider))).is_none());
     }
 }

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use verdict_blobs::UNREFERENCED_RETENTION;
+use verdict_compiler::{FlowChange, TrialCounts};
 use verdict_consensus::{BlobRef, Proof};
 
 use crate::placement::Progress;
@@ -74,10 +75,21 @@ impl RequiredBlobs {
 pub type PreparedFuture<'a> =
     Pin<Box<dyn Future<Output = Result<Vec<Preparation>, String>> + Send + 'a>>;
 
-/// Interface for asking other nodes to prepare.
+/// The counts of a node, or the reason why there are none.
+pub type TrialFuture<'a> = Pin<Box<dyn Future<Output = Result<TrialCounts, String>> + Send + 'a>>;
+
+/// Interface for asking other nodes whether they are ready for a change.
 pub trait ReadyPeers: Send + Sync {
     /// Asks a node to prepare. It responds at once with its progress: models, then objects.
     fn prepare<'a>(&'a self, node_id: u64, needs: &'a RequiredBlobs) -> PreparedFuture<'a>;
+
+    /// Asks a node to try a changed flow with its recent requests.
+    fn try_requests<'a>(
+        &'a self,
+        node_id: u64,
+        change: &'a FlowChange,
+        proof: Option<&'a Proof>,
+    ) -> TrialFuture<'a>;
 }
 
 /// A node's readiness for everything that a change needs.

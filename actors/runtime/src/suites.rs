@@ -176,17 +176,31 @@ pub fn wanted_runs(catalogue: &Catalogue) -> Vec<(SuiteRun, bool)> {
     runs
 }
 
-/// Returns a finding for each model that changes promote without a passing result.
-pub(crate) fn untested_models(catalogue: &Catalogue, changes: &[Change]) -> Vec<ObjectFinding> {
-    let findings = runs_of_changes(catalogue, changes).into_iter().filter_map(|(id, run)| {
-        let (kind, problem) = match run.judge(catalogue.objects_by_id(), 0) {
-            SuiteGate::NoSuite | SuiteGate::Passed => return None,
-            SuiteGate::Pending(problem) => ("model_untested", problem),
-            SuiteGate::Failed(problem) => ("model_failed_tests", problem),
-        };
-        let (suite, model) = (&run.suite.id.name, &run.model.name);
-        let message = format!("{problem}; see `verdict model suite run {suite} {model}`");
-        Some(ObjectFinding::new(id, kind, String::new(), message))
+/// Returns the runs that changes need, each with the changed object and its stored state.
+pub(crate) fn gates_of_changes(
+    catalogue: &Catalogue,
+    changes: &[Change],
+) -> Vec<(ObjectId, SuiteRun, SuiteGate)> {
+    let gates = runs_of_changes(catalogue, changes).into_iter().map(|(id, run)| {
+        let gate = run.judge(catalogue.objects_by_id(), 0);
+        (id, run, gate)
     });
-    findings.collect()
+    gates.collect()
+}
+
+/// Returns the finding for a model that a change of an object activates without a passing result.
+pub(crate) fn describe_gate(
+    id: ObjectId,
+    run: &SuiteRun,
+    gate: SuiteGate,
+) -> Option<ObjectFinding> {
+    let (kind, problem) = match gate {
+        SuiteGate::NoSuite | SuiteGate::Passed => return None,
+        SuiteGate::Pending(problem) => ("model_untested", problem),
+        SuiteGate::Failed(problem) => ("model_failed_tests", problem),
+    };
+    let suite = &run.suite.id.name;
+    let model = &run.model.name;
+    let message = format!("{problem}; see `verdict model suite run {suite} {model}`");
+    Some(ObjectFinding::new(id, kind, String::new(), message))
 }

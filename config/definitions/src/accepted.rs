@@ -23,6 +23,12 @@ pub fn is_accepted(why: &str, finding: &str) -> bool {
     lists.flat_map(|(names, _)| names.split(", ")).any(|name| name == finding)
 }
 
+/// Returns the part of a reason before the accepted findings.
+#[must_use]
+pub fn own_words(why: &str) -> &str {
+    why.split_once(OPENING).map_or(why, |(words, _)| words.trim_end())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -33,6 +39,7 @@ mod tests {
         assert_eq!(why, "the set is unused [accepts dead, always]");
         assert!(is_accepted(&why, "dead") && is_accepted(&why, "always"));
         assert!(!is_accepted(&why, "unused"));
+        assert_eq!(own_words(&why), "the set is unused");
 
         assert_eq!(add_to_reason(&why, &["dead"]), why);
         let longer = add_to_reason(&format!("{why} (from staging)"), &["unused"]);

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Value as Json, json};
+use verdict_compiler::acceptance::{refuse_harms, refuse_unread_files};
 use verdict_compiler::{
     CatalogueObjects, CheckReport, ObjectFault, ObjectFinding, check_catalogue_with_models,
 };
@@ -17,6 +18,7 @@ use verdict_config::{Code, Fault, Faults};
 use verdict_rules::RuleLimits;
 
 use super::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
+use crate::accept::AcceptArgs;
 use crate::catalogue_dir;
 use crate::output::{BAD, GOOD, Output, WARN};
 pub use models::FolderModels;
@@ -35,6 +37,11 @@ struct FolderArgs {
     /// Catalogue folder.
     #[arg(value_name = "DIR")]
     dir: PathBuf,
+    #[command(flatten)]
+    accepted: AcceptArgs,
+    /// Reason to accept the findings, as for `apply`.
+    #[arg(long, value_name = "TEXT", requires = "accept")]
+    why: Option<String>,
 }
 
 /// Arguments of `test`.
@@ -47,15 +54,23 @@ pub struct TestArgs {
     coverage: bool,
 }
 
+/// The result of a folder's check.
+struct CheckedFolder {
+    text: CatalogueText,
+    report: CheckReport,
+    models: FolderModels,
+    /// The faults for the findings that announce harm and are not accepted.
+    harms: Faults,
+}
+
 /// Reads and compiles a folder, and runs the tests of its rules and flows.
-fn check_folder(
-    arguments: &FolderArgs,
-    output: &Output,
-) -> Result<(CatalogueText, CheckReport, FolderModels), Failure> {
+fn check_folder(arguments: &FolderArgs, output: &Output) -> Result<CheckedFolder, Failure> {
     let files =
         catalogue_dir::read_dir(&arguments.dir).map_err(|error| Failure::new(error.to_string()))?;
     let text = read_files(&files).map_err(Failure::Faults)?;
-    crate::merge::FolderSettings::read(&files)?;
+    let settings = crate::merge::FolderSettings::read(&files)?;
+    let why = settings.add_accepted(arguments.why.as_deref().unwrap_or_default());
+    let why = arguments.accepted.add_to(&why);
     let models = FolderModels::new(files);
     let bar = output.progress(0, "compiling");
     let mut objects = CatalogueObjects::from(&text);
@@ -78,7 +93,10 @@ fn check_folder(
             tests.flow
         ));
     }
-    Ok((text, report, models))
+
+    let mut harms = refuse_unread_files(&text.remarks, &why);
+    harms.extend(located_faults(&text, &refuse_harms(&report.findings, &why)));
+    Ok(CheckedFolder { text, report, models, harms })
 }
 
 fn located_faults(text: &CatalogueText, faults: &[ObjectFault]) -> Faults {
@@ -111,13 +129,15 @@ fn finding_json(text: &CatalogueText, finding: &ObjectFinding) -> Json {
 
 /// Checks a folder and reports every fault with file, line and column.
 pub fn check(arguments: &CheckArgs, output: &Output) -> CommandResult {
-    let (text, mut report, models) = check_folder(&arguments.folder, output)?;
+    let CheckedFolder { text, mut report, models, harms } =
+        check_folder(&arguments.folder, output)?;
     let watched_since = unused::add_findings(&arguments.node, &text, &mut report.findings, output)?;
     let mut faults = located_faults(&text, &report.blocking());
     if faults.is_empty() {
         faults = located_faults(&text, &models.find_unloadable(&text));
         faults.extend(new_cluster::find_faults(&text)?);
     }
+    faults.extend(harms);
     if output.is_json() {
         let of_files = text.remarks.iter().map(remark_json);
         let findings: Vec<Json> = of_files
@@ -156,7 +176,15 @@ pub fn check(arguments: &CheckArgs, output: &Output) -> CommandResult {
 
 /// Runs the tests of rules and flows.
 pub fn test(arguments: &TestArgs, output: &Output) -> CommandResult {
-    let (text, report, _) = check_folder(&arguments.folder, output)?;
+    let CheckedFolder { text, report, harms, .. } = check_folder(&arguments.folder, output)?;
+    let mut faults = located_faults(&text, &report.faults);
+    faults.extend(harms);
+    if text.objects.is_empty() {
+        let folder = arguments.folder.dir.display();
+        let message = format!("{folder} has no object to test: name the catalogue folder");
+        faults.push(Fault::new(Code::MissingKey, "", message));
+    }
+
     let never_hit = report.never_hit();
     let (run, failed) = (report.tests_run(), report.tests_failed());
     let covered = report.rules.saturating_sub(never_hit.len());
@@ -165,7 +193,7 @@ pub fn test(arguments: &TestArgs, output: &Output) -> CommandResult {
             "run": run, "passed": run - failed, "failed": failed,
             "rules": report.rules, "rules_hit": covered, "never_hit": never_hit,
             "rule_sets": report.tests, "flows": report.flow_tests,
-            "faults": located_faults(&text, &report.faults),
+            "faults": faults,
         });
         if arguments.coverage {
             report_json["unreached"] = coverage::unreached_json(&report);
@@ -178,8 +206,8 @@ pub fn test(arguments: &TestArgs, output: &Output) -> CommandResult {
             coverage::print_unreached(&report, output);
         }
     }
-    if !report.faults.is_empty() {
-        return Err(Failure::Faults(located_faults(&text, &report.faults)));
+    if !faults.is_empty() {
+        return Err(Failure::Faults(faults));
     }
     Ok(if failed == 0 { EXIT_OK } else { EXIT_FAULTS })
 }
@@ -204,7 +232,7 @@ fn print_tests(text: &CatalogueText, report: &CheckReport, output: &Output) {
         ]);
     }
     if rows.is_empty() && report.flow_tests.is_empty() {
-        if report.faults.is_empty() {
+        if report.faults.is_empty() && !text.objects.is_empty() {
             output.print("There are no rules here.");
         }
         return;

@@ -14,6 +14,7 @@ use verdict_history::backtest::{effect_table, false_alarm_text, impact_text, out
 
 pub use saving::Drafting;
 
+use crate::accept::AcceptArgs;
 use crate::admin::changes::show_lines;
 use crate::backtest::print_table;
 use crate::backtest::records::run_job;
@@ -99,6 +100,12 @@ pub enum DraftCommand {
         /// Publish without an approval, for this reason. It raises an alert.
         #[arg(long, value_name = "REASON", conflicts_with = "at")]
         emergency: Option<String>,
+        /// The accepted findings.
+        #[command(flatten)]
+        accepted: AcceptArgs,
+        /// Reason to accept them.
+        #[arg(long, value_name = "TEXT", requires = "accept", conflicts_with = "at")]
+        why: Option<String>,
     },
     /// Cancel a scheduled publication.
     #[command(after_help = "Example: verdict drafts unschedule stricter")]
@@ -170,12 +177,14 @@ pub fn run(command: &DraftCommand, client: &mut dyn Client, output: &Output) -> 
             let content = whole.unwrap_or_else(|| content.clone());
             draft.call(&api::APPROVE_DRAFT).body(&api::ApproveDraft { content })
         }
-        DraftCommand::Publish { draft, at, emergency } => {
+        DraftCommand::Publish { draft, at, emergency, accepted, why } => {
             let (content, emergency) = (draft.read(client)?.draft.content, emergency.clone());
             draft.call(&api::PUBLISH_DRAFT).body(&PublishDraft {
                 content,
                 at: *at,
                 emergency,
+                accept: accepted.accept.clone(),
+                why: why.clone(),
                 rollout: None,
             })
         }

@@ -65,6 +65,8 @@ pub struct FlagdArgs {
     #[arg(long, value_name = "TEXT", default_value = "verdict import flagd")]
     why: String,
     #[command(flatten)]
+    accepted: crate::accept::AcceptArgs,
+    #[command(flatten)]
     target: Target,
 }
 
@@ -137,8 +139,8 @@ fn import_flagd(arguments: &FlagdArgs, output: &Output) -> CommandResult {
                 catalogue_dir::changes(&text, &present, false).map_err(anyhow::Error::from)?;
             report.changes = Some(changes.len());
             if !changes.is_empty() {
-                let (why, dry_run) = (&arguments.why, arguments.dry_run);
-                let response = objects::propose(&mut client, &changes, why, dry_run)?;
+                let why = arguments.accepted.add_to(&arguments.why);
+                let response = objects::propose(&mut client, &changes, &why, arguments.dry_run)?;
                 report.revision = Some(match changes::read_change(&response)? {
                     ChangeResponse::Applied(done) => done.revision,
                     ChangeResponse::DryRun(effect) => effect.revision,

@@ -3,6 +3,7 @@
 //! Each module has the arguments of its commands and the functions that run them. The crate
 //! `verdict-node` lists all commands.
 
+pub mod accept;
 pub mod admin;
 pub mod admin_target;
 mod advice;

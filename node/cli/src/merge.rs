@@ -28,7 +28,7 @@ pub use settings::FolderSettings;
 pub use values::Edit;
 pub(crate) use values::entry_place;
 
-/// The reason that a node gives for the saves in a folder that it watches.
+/// The beginning of the reason that a node gives for the saves in a folder that it watches.
 pub const WATCHED_REASON: &str = "saved in the catalogue folder";
 
 /// The fields of a model that follow from its content hash, apart from the version's number.

@@ -27,6 +27,7 @@ use super::Failure;
 use super::admin::changes;
 use super::client::{Client, Response};
 use super::connect::Target;
+use crate::accept::AcceptArgs;
 use crate::catalogue_dir::{self, PresentObject};
 pub use applying::apply;
 pub use exporting::{ExportArgs, export};
@@ -39,6 +40,9 @@ const APPLY_PREFIX: &str = "apply-";
 pub const APPLY_HELP: &str = "The command merges: it keeps what others have changed since the folder was last \
 applied or exported. After a conflict it applies nothing, and exits with 3. A version that learning \
 has promoted from the folder's model stays, with its thresholds.
+
+A finding that announces harm, such as refuses_requests, refuses the change. --accept with --why \
+lets it pass, and the audit keeps both.
 
 With --from, the command shows the difference and asks. Members, keys, \
 experiments, rollouts and snoozes stay as they are.
@@ -59,6 +63,8 @@ pub struct ApplyArgs {
     /// Reason for the history.
     #[arg(long, value_name = "TEXT", default_value = "verdict apply")]
     why: String,
+    #[command(flatten)]
+    accepted: AcceptArgs,
     /// Delete objects that the folder, or the cluster of --from, no longer has. With --no-merge,
     /// delete all objects that it lacks.
     #[arg(long)]
@@ -96,6 +102,7 @@ impl ApplyArgs {
             dir: Some(dir),
             source,
             why: why.to_owned(),
+            accepted: AcceptArgs::default(),
             prune: false,
             merge: false,
             no_merge: false,

@@ -24,7 +24,6 @@ mod objects;
 mod offsets;
 mod openapi;
 mod operations;
-mod recent_requests;
 mod records;
 mod rollouts;
 mod router;

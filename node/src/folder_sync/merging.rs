@@ -123,10 +123,11 @@ fn find_undone(id: &ObjectId, save: &Change, catalogue: &Catalogue) -> Option<Fa
 
     let entries = catalogue.history_entries().filter(|entry| entry.object == *id);
     let mut unseen = entries.take_while(|entry| {
-        entry.head.why != WATCHED_REASON || entry.head.request_id.starts_with(MERGED_PREFIX)
+        !entry.head.why.starts_with(WATCHED_REASON)
+            || entry.head.request_id.starts_with(MERGED_PREFIX)
     });
     unseen.find_map(|entry| {
-        if entry.head.why == WATCHED_REASON {
+        if entry.head.why.starts_with(WATCHED_REASON) {
             return None;
         }
 

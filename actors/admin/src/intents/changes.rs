@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use verdict_api::{self as api, RouteCall};
 use verdict_config::ObjectKind;
+use verdict_config::accepted::add_to_reason;
 use verdict_consensus::Op;
 use verdict_consensus::experiments::{Intent, StateChange};
 
@@ -22,6 +23,7 @@ impl ExperimentRequest {
     #[must_use]
     pub fn intent(&self) -> Intent {
         let api::ExperimentVerbRequest { request_id, why, arm, everyone, .. } = self.body.clone();
+        let why = add_to_reason(&why, &self.body.accept);
         let key = self.key.clone();
         let state = self.verb.state();
         Intent::State(StateChange { request_id, why, key, state, arm, everyone })

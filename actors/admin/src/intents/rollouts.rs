@@ -1,6 +1,7 @@
 //! Requests for the verbs of rollouts and for answers to their gates.
 
 use verdict_api::{self as api, RouteCall};
+use verdict_config::accepted::add_to_reason;
 use verdict_config::definition::{GateAnswer, RolloutAction, Transition};
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::rollouts::RolloutChange;
@@ -23,7 +24,7 @@ impl RolloutRequest {
         let Self { key, verb, body } = self.clone();
         let transition = Transition {
             action: verb,
-            reason: body.why,
+            reason: add_to_reason(&body.why, &body.accept),
             by: author.to_owned(),
             strategy: body.strategy,
             segment: body.segment,

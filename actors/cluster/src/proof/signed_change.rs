@@ -7,6 +7,7 @@ use verdict_admin::{AnswerRequest, ExperimentRequest, LearningRequest, RolloutRe
 use verdict_api::{
     self as api, ExperimentVerb, JobVerb, MemberAction, Operation, ROLLOUT_VERBS, RouteCall,
 };
+use verdict_config::accepted::add_to_reason;
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::{Change, ChangeSet, Op};
 
@@ -98,7 +99,7 @@ fn read_learning_request(call: &RouteCall) -> Option<LearningRequest> {
 
 fn to_change_set(request: api::ChangeRequest) -> ChangeSet {
     let changes = request.changes.into_iter().map(to_change).collect();
-    ChangeSet::new(request.request_id, request.why, changes)
+    ChangeSet::new(request.request_id, add_to_reason(&request.why, &request.accept), changes)
 }
 
 fn to_change(change: api::ObjectChange) -> Change {

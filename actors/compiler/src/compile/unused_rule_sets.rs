@@ -36,6 +36,16 @@ impl Compiler<'_> {
         }
     }
 
+    /// Returns whether an arm names a set. It then runs while its experiment does.
+    fn is_named_by_experiment(&self, set: &ObjectId) -> bool {
+        let objects = self.objects.objects.range_by(|id| id.kind < ObjectKind::Experiment);
+        let experiments = objects.take_while(|(id, _)| id.kind == ObjectKind::Experiment);
+        let mut references = experiments.flat_map(|(id, object)| {
+            id.object_type().references_in_text(&object.body, &|_, _| BTreeSet::new())
+        });
+        references.any(|found| found.kinds.contains(&set.kind) && found.name == set.name.as_str())
+    }
+
     fn compile_unused_rule_set(&mut self, id: &ObjectId, definition: &RuleSetDefinition) {
         let flow = self.object(ObjectKind::Flow, &definition.flow).map(|flow| flow.value.clone());
         let Some(TypedValue::Flow(flow)) = flow else {
@@ -70,10 +80,12 @@ impl Compiler<'_> {
         match verdict_rules::compile(definition, &environment) {
             Ok(set) => {
                 self.report_findings(&set);
-                let message =
-                    format!("flow {} does not name this set: no rule of it runs", flow.flow);
-                let finding = ObjectFinding::new(id.clone(), "unused", String::new(), message);
-                self.report.findings.push(finding);
+                if !self.is_named_by_experiment(id) {
+                    let message =
+                        format!("flow {} does not name this set: no rule of it runs", flow.flow);
+                    let finding = ObjectFinding::new(id.clone(), "unused", String::new(), message);
+                    self.report.findings.push(finding);
+                }
                 let report = set.run_tests_with(definition, &features);
                 let rule_set = definition.rule_set.clone();
                 self.report.tests.push(RuleSetTests { rule_set, report });

@@ -3,6 +3,7 @@
 use verdict_actors::Proposal;
 use verdict_api::{self as api, DraftState, DraftView, ObjectChange, Operation};
 use verdict_cluster::ClusterError;
+use verdict_config::accepted::{add_to_reason, own_words};
 use verdict_config::definition::{
     ChangeDraft, DraftApproval, DraftBacktest, DraftComment, DraftedChange, Publication,
 };
@@ -164,8 +165,10 @@ impl Asked<'_> {
     }
 
     pub(crate) async fn save_draft(&self) -> Answer {
-        let (api::SaveDraft { why, changes, base }, name) = (self.body()?, &self.call.key);
-        check_text("why", &why)?;
+        let api::SaveDraft { why, accept, changes, base } = self.body()?;
+        let name = &self.call.key;
+        check_text("why", own_words(&why))?;
+        let why = add_to_reason(&why, &accept);
         let named = ObjectName::new(ObjectKind::ChangeDraft, name);
         named.map_err(|fault| ClusterError::new(fault.code, fault.message, false))?;
         self.once(async |catalogue| {
@@ -288,7 +291,8 @@ impl Asked<'_> {
     }
 
     pub(crate) async fn publish_draft(&self) -> Answer {
-        let api::PublishDraft { content, at, emergency, rollout } = self.body()?;
+        let api::PublishDraft { content, at, emergency, accept, why, rollout } = self.body()?;
+        let why = why.unwrap_or_default();
         emergency.iter().try_for_each(|reason| check_text("emergency", reason))?;
         let (writer, now) = (self.writer(), clock::now());
         if at.is_some_and(|at| at <= now || emergency.is_some() || rollout.is_some()) {
@@ -296,11 +300,20 @@ impl Asked<'_> {
                 "`at` must be in the future, and an emergency or a rollout has none.",
             ));
         }
+        if !accept.is_empty() {
+            check_text("why", &why)?;
+            if at.is_some() {
+                return Err(invalid("A draft with a set time accepts findings when it is saved."));
+            }
+        }
         self.once(async |catalogue| {
             let mut found = self.open_draft(catalogue)?;
             check_current(&found, &content)?;
             let stepwise = rollout.as_ref().map(|pace| as_rollout(&found, pace)).transpose()?;
-            let set = writer.plan(stepwise.as_ref().unwrap_or(&found.draft)).await?;
+            let mut set = writer.plan(stepwise.as_ref().unwrap_or(&found.draft)).await?;
+            if !accept.is_empty() {
+                set.why = add_to_reason(&format!("{}; {why}", set.why), &accept);
+            }
             self.caller.require_permission(Action::Change(&set))?;
             self.caller.require_objects(&set, catalogue)?;
             let lacking = demand(catalogue, &set.changes).filter(|it| !it.is_met_by(&found.draft));

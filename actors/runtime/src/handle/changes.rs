@@ -2,12 +2,15 @@
 
 mod failing_tests;
 mod flags;
+mod harms;
 mod managed_lists;
 mod outside;
 pub(crate) mod plan;
 mod plans;
+mod recent_requests;
 mod trials;
 mod watches;
+mod withdrawn_rules;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,8 +28,8 @@ use verdict_consensus::{
 };
 
 use verdict_compiler::{
-    CatalogueObjects, CheckReport, CompileOptions, ObjectFault, ObjectFinding, check_rollouts,
-    check_ways_back, compile, run_flow_tests, starts_rollout,
+    CatalogueObjects, CheckReport, CompileOptions, FlowChange, ObjectFault, ObjectFinding,
+    check_rollouts, check_ways_back, compile, run_flow_tests, starts_rollout,
 };
 use verdict_decisions::{ModelCall, TestScorer};
 use verdict_inference::Inference;
@@ -114,11 +117,15 @@ impl Changes<'_> {
     /// that did not load a model in time.
     pub async fn propose(self, proposal: Proposal) -> Result<Proposed, RuntimeError> {
         let _admitted = self.handle.admit()?;
-        let (Proposal { change_set, author }, check) = self.prepare_proposal(proposal).await?;
+        let (Proposal { change_set, author }, mut check) = self.prepare_proposal(proposal).await?;
+        let restored = restored_flows(&self.core.log.catalogue(), &change_set);
+        let proof = author.proof.clone();
         let applied = self.core.log.propose(change_set, author).await?;
         // A retry waits too: the change may have been applied a moment ago through another node.
         let reached = self.core.serving.reached(applied.revision, SERVED_TIMEOUT).await;
         let served = reached >= applied.revision;
+        // A rollback is served before anybody reads records for its warnings.
+        check.introduced.extend(self.try_recent_requests(&restored, proof.as_ref()).await);
         Ok(Proposed { applied, check, served })
     }
 
@@ -132,8 +139,11 @@ impl Changes<'_> {
         proposal: Proposal,
     ) -> Result<(Proposal, CheckReport), RuntimeError> {
         let proposal = mark_large_values(proposal);
-        let CheckedProposal { fresh, check, mut activation } =
+        let CheckedProposal { fresh, mut check, mut activation } =
             self.check_before_proposing(&proposal).await?;
+        if fresh && proposal.change_set.restores.is_none() {
+            check = self.judge_harms(&proposal, check).await?;
+        }
         let Proposal { mut change_set, author } = proposal;
         let proof = author.proof.as_ref();
         if fresh {
@@ -176,10 +186,6 @@ impl Changes<'_> {
             let changes = &proposal.change_set.changes;
             if log.compiles() && (is_withdrawal(changes) || !changes.iter().any(affects_tests)) {
                 let mut check = CheckReport::default();
-                if !is_withdrawal(changes) && proposal.change_set.restores.is_none() {
-                    // A flag can select a model.
-                    check.findings = crate::suites::untested_models(&log.catalogue(), changes);
-                }
                 if changes.iter().any(flags::may_warn) {
                     let changes = changes.clone();
                     let find = move |core: &RuntimeCore| Ok(flags::find_warnings(core, &changes));
@@ -207,7 +213,11 @@ impl Changes<'_> {
         let turn = take_turn(&proposal.change_set.changes).await;
         let _admitted = self.handle.admit()?;
         let proposal = mark_large_values(proposal.clone());
-        self.check_proposal(proposal, turn).await.map(|(dry, check, _)| (dry, check))
+        let (dry, mut check, _) = self.check_proposal(proposal.clone(), turn).await?;
+        if dry.repeated.is_none() {
+            check = self.judge_harms(&proposal, check).await?;
+        }
+        Ok((dry, check))
     }
 
     /// Checks a change set without waiting for a turn, as a step that a guarded change must take.
@@ -217,7 +227,8 @@ impl Changes<'_> {
     pub async fn check_at_once(self, proposal: Proposal) -> Result<CheckReport, RuntimeError> {
         let _admitted = self.handle.admit()?;
         let proposal = mark_large_values(proposal);
-        self.check_proposal(proposal, None).await.map(|(_, check, _)| check)
+        let (_, check, _) = self.check_proposal(proposal.clone(), None).await?;
+        self.judge_harms(&proposal, check).await
     }
 
     /// Restores objects to their state at a revision, as a new change.
@@ -249,6 +260,15 @@ impl Changes<'_> {
         };
         self.handle.blocking("check", check).await
     }
+}
+
+/// Returns the stored flows that a rollback changes, and none for any other change set.
+fn restored_flows(catalogue: &Catalogue, change_set: &ChangeSet) -> Vec<FlowChange> {
+    let changes = change_set.changes.iter().filter(|_| change_set.restores.is_some());
+    let flows = changes.filter(|change| change.kind == ObjectKind::Flow).filter_map(|change| {
+        Some(FlowChange::new(catalogue.find(change.kind, &change.name)?, change.body.as_deref()))
+    });
+    flows.collect()
 }
 
 /// Marks large values for storage outside the log.
@@ -331,7 +351,6 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         if let Some(state) = &compilation.state {
             report.findings.extend(region_findings(state, &core.placement(), &put));
         }
-        report.findings.extend(crate::suites::untested_models(&catalogue, &change_set.changes));
     }
     if !report.faults.is_empty() {
         return (report, Activation::default());
@@ -353,7 +372,6 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         if change_set.restores.is_none() {
             report.faults.extend(state.flipped_risks(&serving));
             report.faults.extend(outside::shrinking_lists(&change_set.changes, &objects, &serving));
-            report.findings.extend(outside::unusable_sources(core, &state));
             report.faults.extend(outside::unusable_valkey(core, &state, &serving));
             let models = NodeModels(&core.inference);
             report.flow_tests = run_flow_tests(&state, Some(&serving), &models);
@@ -384,14 +402,16 @@ fn add_switches_to_shadow(
     }
 }
 
-/// Returns a finding for each withdrawn challenger that a change set brings back. It is no fault,
-/// because an emergency may require the change.
+/// Returns a finding for each withdrawn challenger that a change set brings back.
 fn withdrawn_challengers(catalogue: &Catalogue, change_set: &ChangeSet) -> Vec<ObjectFinding> {
+    let advice = match change_set.restores {
+        Some(_) => format!("if you do not want that, restore revision {}", catalogue.revision()),
+        None => "correct it, or try it in a new rollout".to_owned(),
+    };
     let describe = |(key, object)| {
         let message = format!(
-            "all units get the challenger that the rollout {key} withdrew, without guardrails: if \
-             you do not want that, restore revision {}",
-            catalogue.revision()
+            "all units get the challenger that the rollout {key} withdrew, without guardrails: \
+             {advice}"
         );
         ObjectFinding::new(object, "withdrawn_challenger", String::new(), message)
     };

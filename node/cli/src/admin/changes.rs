@@ -12,6 +12,7 @@ use verdict_api::{ChangeResponse, Object, ObjectDifference, ObjectFinding, Opera
 use verdict_config::ObjectKind;
 use verdict_consensus::Op;
 
+use crate::accept::AcceptArgs;
 use crate::client::{Client, Response, Sent, read_part, unreadable};
 use crate::output::{BAD, FAINT, GOOD, Output, WARN};
 use crate::{CommandResult, EXIT_OK, Failure};
@@ -21,7 +22,7 @@ const LINES_SHOWN: usize = 200;
 const DIFFERENCE_TIME: Duration = Duration::from_secs(2);
 
 /// Arguments of every command that writes.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub struct WriteArgs {
     /// Reason for the history.
     #[arg(long, value_name = "TEXT")]
@@ -29,6 +30,16 @@ pub struct WriteArgs {
     /// Only show the diff.
     #[arg(long)]
     pub dry_run: bool,
+    /// The accepted findings.
+    #[command(flatten)]
+    pub accepted: AcceptArgs,
+}
+
+impl WriteArgs {
+    /// Returns the reason for the history, with the accepted findings.
+    pub fn reason(&self, default: &str) -> String {
+        self.accepted.add_to(self.why.as_deref().unwrap_or(default))
+    }
 }
 
 /// Returns a new request id, which makes a repeated request harmless.
@@ -153,7 +164,7 @@ pub fn send(
 ) -> Result<Response, Failure> {
     let request = ChangeRequest {
         request_id: request_id(),
-        why: write.why.clone().unwrap_or_else(|| default_why.to_owned()),
+        why: write.reason(default_why),
         dry_run: write.dry_run,
         changes,
     };

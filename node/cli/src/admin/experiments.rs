@@ -104,10 +104,10 @@ pub struct VerbArgs {
 
 impl VerbArgs {
     fn to_request(&self, verb: ExperimentVerb) -> ExperimentRequest {
-        let default_why = || format!("verdict admin experiment {} {}", verb.as_str(), self.key);
+        let default_why = format!("verdict admin experiment {} {}", verb.as_str(), self.key);
         let body = ExperimentVerbRequest {
             request_id: self.request_id.clone().unwrap_or_else(changes::request_id),
-            why: self.write.why.clone().unwrap_or_else(default_why),
+            why: self.write.reason(&default_why),
             dry_run: self.write.dry_run,
             ..ExperimentVerbRequest::default()
         };

@@ -74,7 +74,7 @@ pub fn run(command: &MembersCommand, client: &mut dyn Client, output: &Output) -
     let (request, write, done) = match command {
         C::List => return list(client, output),
         C::Token { valid_s, learner, write } => {
-            let WriteArgs { why, dry_run } = write.clone();
+            let WriteArgs { why, dry_run, .. } = write.clone();
             let body = TokenRequest { valid_s: *valid_s, voter: !learner, why, dry_run };
             (MAKE_TOKEN.call(&Default::default()).body(&body).into(), write, None)
         }

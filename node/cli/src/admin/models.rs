@@ -228,7 +228,7 @@ mod tests {
             responses: vec![model.clone(), readiness(false), readiness(true), present, applied],
             requests: &mut requests,
         };
-        let write = WriteArgs { why: None, dry_run: false };
+        let write = WriteArgs::default();
         let arguments = PushArgs {
             dir: folder.path().to_owned(),
             name: "risk".to_owned(),

@@ -108,7 +108,11 @@ fn freeze(
     let LiveProfile { name, body } =
         call_route(client, api::LIVE_PROFILE.call(parameters))?.read()?;
     let change = changes::put(ObjectKind::Profile, &name, None, changes::to_value(&body)?);
-    let write = WriteArgs { why: arguments.why.clone(), dry_run: arguments.dry_run };
+    let write = WriteArgs {
+        why: arguments.why.clone(),
+        dry_run: arguments.dry_run,
+        ..WriteArgs::default()
+    };
     let why = format!("freeze the live window of {} as its reference", body.model);
     changes::propose(client, vec![change], &write, &why, output)
 }

@@ -85,8 +85,7 @@ pub struct RolloutArgs {
 
 impl RolloutArgs {
     fn why(&self, verb: &str) -> String {
-        let default = || format!("verdict admin rollout {verb} {}", self.key);
-        self.write.why.clone().unwrap_or_else(default)
+        self.write.reason(&format!("verdict admin rollout {verb} {}", self.key))
     }
 }
 

@@ -166,7 +166,7 @@ pub fn run(command: &RulesCommand, client: &mut dyn Client, output: &Output) -> 
         }
         RulesCommand::Check { file } => {
             let change = prepare_put(client, file, false, output)?;
-            let write = WriteArgs { why: None, dry_run: true };
+            let write = WriteArgs { dry_run: true, ..WriteArgs::default() };
             changes::propose(client, vec![change], &write, "check", output)
         }
         RulesCommand::Draft { file, overwrite, write } => {

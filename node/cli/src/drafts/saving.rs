@@ -10,6 +10,8 @@ use verdict_api::{
     CHANGE, CHANGE_EXPERIMENT, ChangeRequest, DraftParameters, DraftView, DryRun, GET_DRAFT,
     ObjectChange, ObjectDifference, ROLLBACK, RouteCall, SAVE_DRAFT, SaveDraft,
 };
+use verdict_compiler::acceptance::HARMS;
+use verdict_config::accepted::add_to_reason;
 use verdict_consensus::lists::{OLDER_EDITION, OLDER_EDITION_PREFIX};
 
 use super::CONTENT_CHARS;
@@ -53,7 +55,8 @@ impl<'a> Drafting<'a> {
             (None, Some(hash)) if hash.len() < CONTENT_CHARS || !present.starts_with(hash) => hash,
             (None, _) => present,
         };
-        let draft = SaveDraft { why, changes: self.changes.clone(), base: Some(base.into()) };
+        let changes = self.changes.clone();
+        let draft = SaveDraft { why, accept: Vec::new(), changes, base: Some(base.into()) };
         let reply = call_route(self.client, SAVE_DRAFT.call(&parameters).body(&draft))?;
         let content = reply.read()?.draft.content;
         if let Some(old) = replaced.filter(|old| old.content != content) {
@@ -66,7 +69,7 @@ impl<'a> Drafting<'a> {
     }
 
     /// Returns the changes that a request would make, from its dry run. A draft is no rollback, so its
-    /// reason must ask for an older edition.
+    /// reason must ask for an older edition, and accept the findings that the dry run let pass.
     fn planned(
         &mut self,
         dry_run: &RouteCall,
@@ -81,6 +84,9 @@ impl<'a> Drafting<'a> {
         if effect.findings.iter().any(|found| found.finding == OLDER_EDITION) {
             why.insert_str(0, OLDER_EDITION_PREFIX);
         }
+        let is_found = |harm: &&str| effect.findings.iter().any(|found| found.finding == *harm);
+        let harms: Vec<&str> = HARMS.iter().copied().filter(is_found).collect();
+        *why = add_to_reason(why, &harms);
         Ok(effect.differences.into_iter().map(change).collect())
     }
 }

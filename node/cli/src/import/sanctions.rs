@@ -281,7 +281,7 @@ fn send_edition(
     arguments: &SanctionsArgs,
 ) -> Result<Vec<String>, Failure> {
     let prefix = if arguments.allow_older { OLDER_EDITION_PREFIX } else { "" };
-    let reason = arguments.write.why.as_deref().unwrap_or("verdict import sanctions");
+    let reason = arguments.write.reason("verdict import sanctions");
     let suffix = time.map(EditionTime::to_suffix).unwrap_or_default();
     let request = ChangeRequest {
         request_id: format!("{EDITION_PREFIX}{}{suffix}", changes::request_id()),

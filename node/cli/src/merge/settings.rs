@@ -1,8 +1,10 @@
-//! The file in which a folder has its name.
+//! The file in which a folder has its name, and the findings that it accepts.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
+use verdict_compiler::acceptance::HARMS;
+use verdict_config::accepted::add_to_reason;
 use verdict_config::catalogue::{FOLDER_FILE, decode_utf8, read_yaml};
 use verdict_config::name::is_plain_name;
 use verdict_config::{Code, Fault, Faults};
@@ -14,6 +16,8 @@ pub struct FolderSettings {
     pub name: Option<String>,
     /// Whether the file says `merge: false`. Exports have written that line, so it is no error.
     pub asks_to_overwrite: bool,
+    /// The findings that every change from the folder accepts, each with its reason.
+    accepted: BTreeMap<String, String>,
 }
 
 impl FolderSettings {
@@ -28,7 +32,8 @@ impl FolderSettings {
         let json = read_yaml(FOLDER_FILE, text)?.json;
 
         let invalid = |field: &str| {
-            let message = "the only field is `name`, with up to 64 of a-z, 0-9, `.`, `_` and `-`";
+            let message = "the fields are `name`, with up to 64 of a-z, 0-9, `.`, `_` and `-`, and \
+                           `accept`, with a reason for each finding: `accept: { unused: TEXT }`";
             let line = text.lines().position(|line| line.starts_with(field)).unwrap_or(0);
             vec![Fault::new(Code::InvalidValue, field, message).at(FOLDER_FILE, line as u32 + 1, 1)]
         };
@@ -38,10 +43,29 @@ impl FolderSettings {
                     settings.name = Some(name.clone());
                 }
                 ("merge", Json::Bool(merge)) => settings.asks_to_overwrite = !merge,
+                ("accept", Json::Object(reasons)) => {
+                    for (finding, why) in reasons {
+                        let why = why.as_str().map(str::trim).unwrap_or_default();
+                        if why.is_empty() || !HARMS.contains(&finding.as_str()) {
+                            return Err(invalid(field));
+                        }
+                        settings.accepted.insert(finding.clone(), why.to_owned());
+                    }
+                }
                 _ => return Err(invalid(field)),
             }
         }
         Ok(settings)
+    }
+
+    /// Returns the reason of a change from the folder, with the findings that the folder accepts.
+    #[must_use]
+    pub fn add_accepted(&self, why: &str) -> String {
+        let mut reason = why.to_owned();
+        for (finding, text) in &self.accepted {
+            reason = add_to_reason(&format!("{reason}; {text}"), &[finding]);
+        }
+        reason
     }
 
     /// Returns the text of a new file.

@@ -2,6 +2,7 @@
 
 use serde_json::{Value as Json, json};
 use verdict_api::{ChangeResponse, GET_SESSION, Role};
+use verdict_compiler::acceptance::refuse_unread_files;
 use verdict_config::ObjectKind;
 use verdict_config::catalogue::{EXPORT_FILE, FOLDER_FILE, read_files};
 use verdict_consensus::{Change, Op};
@@ -25,10 +26,15 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
     };
     let files = read_catalogue(dir)?;
     let text = read_files(&files)?;
+    let settings = FolderSettings::read(&files)?;
+    let why = arguments.accepted.add_to(&settings.add_accepted(&arguments.why));
+    let unread = refuse_unread_files(&text.remarks, &why);
+    if !unread.is_empty() {
+        return Err(Failure::Faults(unread));
+    }
     for remark in &text.remarks {
         output.note(remark.to_string());
     }
-    let settings = FolderSettings::read(&files)?;
     if settings.asks_to_overwrite && !arguments.no_merge {
         output.note(format!(
             "`merge: false` in {FOLDER_FILE} has no effect: remove it. Only --no-merge overwrites."
@@ -65,7 +71,7 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
         staged.push(model.read::<models::ModelFolder>()?.content_hash);
     }
     models::wait_until_loaded(&mut client, &staged, output)?;
-    send(&mut client, &plan, &arguments.why, arguments, output)
+    send(&mut client, &plan, &why, arguments, output)
 }
 
 /// Sends a plan whose models are staged, and prints the result.

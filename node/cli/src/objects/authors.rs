@@ -120,7 +120,7 @@ impl LaterChange {
 }
 
 pub(super) fn is_by_folder(entry: &HistoryEntry) -> bool {
-    entry.request_id.starts_with(APPLY_PREFIX) || entry.why == WATCHED_REASON
+    entry.request_id.starts_with(APPLY_PREFIX) || entry.why.starts_with(WATCHED_REASON)
 }
 
 /// Returns whether an object has the value that a person's own `apply` wrote, also after a rollback to it.

@@ -166,10 +166,10 @@ impl Comparison<'_> {
 
         let mut saved = None;
         walk_history(client, id, true, &mut |entry| {
-            if entry.why == WATCHED_REASON {
+            if entry.why.starts_with(WATCHED_REASON) {
                 saved = entry.after.as_ref().map(|version| version.body.clone());
             }
-            entry.why != WATCHED_REASON
+            !entry.why.starts_with(WATCHED_REASON)
         });
         saved.filter(Json::is_object).map(|body| base_of(id, &body))
     }

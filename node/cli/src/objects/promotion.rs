@@ -268,6 +268,6 @@ pub(super) fn promote(arguments: &ApplyArgs, url: &str, output: &Output) -> Comm
         }
     }
     models::wait_until_loaded(&mut target, &staged, output)?;
-    let why = format!("{} (from {origin})", arguments.why);
+    let why = arguments.accepted.add_to(&format!("{} (from {origin})", arguments.why));
     send(&mut target, &plan, &why, arguments, output)
 }

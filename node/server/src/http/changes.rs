@@ -9,6 +9,7 @@ use verdict_api::{
     self as api, ChangeRequest, ObjectChange, ObjectReference, Operation, RollbackRequest,
 };
 use verdict_compiler::{CheckReport, ObjectFinding};
+use verdict_config::accepted::{add_to_reason, own_words};
 use verdict_config::flags::relax_flag;
 use verdict_config::number::first_rounded_in_json;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName, ObjectType, is_invisible};
@@ -28,7 +29,7 @@ use super::{Handled, Incoming, Services, SharedServices, body, caller, json, jso
 
 /// Rejects a change without a reason, because people read the history years later.
 pub(super) fn require_reason(why: &str) -> HandlerResult<()> {
-    if why.chars().all(|one| one.is_whitespace() || is_invisible(one)) {
+    if own_words(why).chars().all(|one| one.is_whitespace() || is_invisible(one)) {
         let detail = "`why` is empty: say in a sentence why the change is made.";
         return Err(Problem::new(Code::RequestInvalid, detail));
     }
@@ -64,7 +65,7 @@ pub(super) async fn post_changes(
     reject_rounded_numbers(&body.changes)?;
     let strict = services.flags_strict;
     let changes = body.changes.into_iter().map(|change| into_change(change, strict)).collect();
-    let set = ChangeSet::new(body.request_id, body.why, changes);
+    let set = ChangeSet::new(body.request_id, add_to_reason(&body.why, &body.accept), changes);
     caller.require_permission(Action::Change(&set))?;
     reject_cluster_objects(&set)?;
     plan_and_propose(&services, &caller, Intent::Changes(set), body.dry_run).await
@@ -173,15 +174,14 @@ async fn respond(
     let notes: Vec<_> = notes.into_iter().map(note_response).collect();
     let proposal = Proposal { change_set: set, author: caller.author() };
     if dry_run {
-        let (run, mut check) = services
+        let (run, check) = services
             .runtime
             .changes()
             .dry_run(&proposal)
             .await
             .map_err(|error| problem_of(&error))?;
-        // Even a small change searches recent records, and may show a long list as it was before.
+        // Even a small change may show a long list as it was before.
         let writing = async {
-            super::recent_requests::add_findings(services, caller, &run, &mut check).await?;
             let mut effect = dry_run_response(&run, &check);
             effect.findings = [notes, effect.findings].concat();
             effect.findings.truncate(FINDINGS_MAX);
@@ -189,14 +189,9 @@ async fn respond(
         };
         return verdict_supervision::spawn::aside(Box::pin(writing)).await;
     }
-    let is_rollback = proposal.change_set.restores.is_some();
     let mut applied = propose(services, proposal).await?;
     applied.findings = [notes, applied.findings].concat();
     let revision = applied.revision;
-    if is_rollback {
-        let findings = super::recent_requests::of_revision(services, caller, revision).await?;
-        applied.findings.extend(findings.iter().take(FINDINGS_MAX).map(finding_response));
-    }
     json_with_revision(&api::ChangeResponse::Applied(applied), revision)
 }
 
@@ -265,7 +260,7 @@ pub(super) const fn operation(op: Op) -> Operation {
 pub(super) const FINDINGS_MAX: usize = 200;
 
 /// Kinds of findings that a change can cause in objects it does not touch.
-const INDIRECT_FINDINGS: [&str; 7] = [
+const INDIRECT_FINDINGS: &[&str] = &[
     "flag_disabled",
     "windows_partial",
     "model_misfit",
@@ -276,7 +271,7 @@ const INDIRECT_FINDINGS: [&str; 7] = [
 ];
 
 /// Kinds of findings that also the response to an applied change has.
-const APPLIED_FINDINGS: [&str; 16] = [
+const APPLIED_FINDINGS: &[&str] = &[
     "flag_disabled",
     "cannot_finish",
     "share_unreachable",
@@ -284,26 +279,23 @@ const APPLIED_FINDINGS: [&str; 16] = [
     "shadow_mode",
     "undone_patches",
     "model_unverified",
-    "model_untested",
-    "model_failed_tests",
     "regions",
     "withdrawn_challenger",
     "ends_watch",
+    "legal_retention_shortened",
     "list_unread",
     "edition_patched",
     lists::WITHDRAWN_EDITION,
     "tests_failing",
 ];
 
-/// The same for findings of the kind `flow`, by path: the end of monitoring or of legal retention.
-const APPLIED_FLOW_PATHS: [&str; 2] = ["review", "record.legal_days"];
-
 fn dry_run_response(run: &DryRun, check: &CheckReport) -> api::DryRun {
     let is_relevant = |finding: &&ObjectFinding| {
         INDIRECT_FINDINGS.contains(&finding.kind.as_str())
             || run.differences.iter().any(|changed| changed.object == finding.object)
     };
-    let findings = check.findings.iter().filter(is_relevant).take(FINDINGS_MAX);
+    let others = check.findings.iter().filter(is_relevant);
+    let findings = check.introduced.iter().chain(others).take(FINDINGS_MAX);
     let differences = run.differences.iter().filter(|it| it.object.kind != ObjectKind::Source);
     api::DryRun {
         dry_run: true,
@@ -331,8 +323,9 @@ fn applied_response(applied: &Applied, check: &CheckReport) -> api::Applied {
     let findings = check.findings.iter().filter(|finding| {
         APPLIED_FINDINGS.contains(&finding.kind.as_str())
             || is_changed_experiment(&finding.object)
-            || (finding.kind == "flow" && APPLIED_FLOW_PATHS.contains(&finding.path.as_str()))
+            || (finding.kind == "flow" && finding.path == "review")
     });
+    let findings = check.introduced.iter().chain(findings);
     let findings = findings.take(FINDINGS_MAX).map(finding_response).collect();
     api::Applied { revision: applied.revision, applied: changes.collect(), findings }
 }

@@ -1,14 +1,16 @@
 //! The route `/v1/checks`: from the texts of a draft to its faults, or to its change set.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::extract::State;
 use verdict_actors::{Proposal, RuntimeError};
 use verdict_api::{self as api, DraftCheck, DraftObject, DraftRemark, Operation};
 use verdict_compiler::CheckReport;
+use verdict_compiler::acceptance::HARMS;
+use verdict_config::accepted::add_to_reason;
 use verdict_config::catalogue::{CatalogueText, are_equivalent, file_path, read_files};
 use verdict_config::kinds::{FileFormat, Ownership};
-use verdict_config::{Code, Fault, ObjectId, ObjectName};
+use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::sources::put_source;
 use verdict_consensus::{Catalogue, Change, ChangeSet, split_fault_path};
@@ -143,13 +145,16 @@ impl Draft {
     }
 
     fn add_report(&mut self, report: &CheckReport) {
-        let mut findings: Vec<_> = report.findings.iter().collect();
+        let mut findings: Vec<_> = report.introduced.iter().chain(&report.findings).collect();
         findings.sort_by_key(|finding| !self.has(&finding.object));
         for finding in findings.into_iter().take(FINDINGS_MAX) {
             let fault = Fault::new(Code::InvalidValue, &finding.path, finding.message.as_str());
             let fault = self.locate(&finding.object, fault);
             self.result.findings.push(remark(Some(&finding.object), &finding.kind, fault));
         }
+        let harms = report.introduced.iter().filter(|finding| finding.is_harm());
+        let harms: BTreeSet<String> = harms.map(|finding| finding.kind.clone()).collect();
+        self.result.harms = harms.into_iter().collect();
         self.result.tests_run = report.tests_run() as u64;
         self.result.untested = report.never_hit();
     }
@@ -176,15 +181,21 @@ pub(super) async fn post_check(
     let (mut draft, catalogue) = reading.await.map_err(|_| Problem::of(Code::Internal))?;
     if draft.result.faults.is_empty() {
         let (changes, mut sent) = (services.runtime.changes(), draft.checked.clone());
-        let set = ChangeSet::new(ulid::Ulid::generate().to_string(), "a check", sent.clone());
+        // The editor needs the changes also to accept their harms, which the result names.
+        let why = add_to_reason("a check", HARMS);
+        let set = ChangeSet::new(ulid::Ulid::generate().to_string(), why, sent.clone());
         let checking = async {
             let (change_set, _) = changes.plan(Intent::Changes(set)).await?;
             sent.clone_from(&change_set.changes);
             changes.dry_run(&Proposal { change_set, author }).await
         };
         match checking.await {
-            Ok((run, mut report)) => {
-                super::recent_requests::add_findings(&services, &caller, &run, &mut report).await?;
+            Ok((_, mut report)) => {
+                // The counts of a flow's requests are only for its readers.
+                report.introduced.retain(|finding| {
+                    finding.object.kind != ObjectKind::Flow
+                        || caller.may_read_flow(Some(finding.object.name.as_str()))
+                });
                 draft.add_report(&report);
             }
             Err(error) if error.is_retryable() => return Err(problem_of(&error)),

@@ -1,4 +1,4 @@
-//! The checks of a change for lists of names, sources and the duties of compliance.
+//! The checks of a change for lists of names, Valkey and the duties of compliance.
 
 use verdict_compiler::{CatalogueObjects, ObjectFault, ObjectFinding, ServingState};
 use verdict_config::definition::{ListDefinition, ListPatch, Maintainer, RolloutDefinition};
@@ -45,26 +45,6 @@ pub(super) fn shrinking_lists(
     changes.iter().filter_map(fault_of).collect()
 }
 
-/// Returns a finding for each source that this node's settings do not allow.
-pub(super) fn unusable_sources(core: &RuntimeCore, state: &ServingState) -> Vec<ObjectFinding> {
-    let mut findings = Vec::new();
-    for object in state.objects_of(ObjectKind::Flow) {
-        let Some(served) = state.flows.get(object.id.name.as_str()) else { continue };
-        for name in served.flow.definition().sources.keys() {
-            if let Err(cause) = core.sources.find(served.flow.definition(), name) {
-                let message = format!("every call of this node fails: {cause}");
-                findings.push(ObjectFinding::new(
-                    object.id.clone(),
-                    "flow",
-                    format!("sources.{name}"),
-                    message,
-                ));
-            }
-        }
-    }
-    findings
-}
-
 /// Returns a finding for each flow that gives up the monitoring of its units, or legal retention.
 pub(super) fn dropped_duties(state: &ServingState, before: &ServingState) -> Vec<ObjectFinding> {
     let mut findings = Vec::new();
@@ -73,19 +53,17 @@ pub(super) fn dropped_duties(state: &ServingState, before: &ServingState) -> Vec
             let flow = state.flows.get(object.id.name.as_str()).map(|it| it.flow.definition());
             flow.map_or((false, None), |it| (it.monitoring().is_some(), it.record.0.legal_days))
         });
-        let mut add = |path: &str, message: &str| {
-            findings.push(ObjectFinding::new(
-                object.id.clone(),
-                "flow",
-                path.to_owned(),
-                message.to_owned(),
-            ))
+        let mut add = |kind: &str, path: &str, message: &str| {
+            let id = object.id.clone();
+            findings.push(ObjectFinding::new(id, kind, path.to_owned(), message.to_owned()));
         };
         if old.0 && !new.0 {
-            add("review", "the monitoring of all units ends, and their records go after keep_days");
+            let message = "the monitoring of all units ends, and their records go after keep_days";
+            add("flow", "review", message);
         }
         if new.1 < old.1 {
-            add("record.legal_days", "units that are under legal retention now can then be erased");
+            let message = "units that are under legal retention now can then be erased";
+            add("legal_retention_shortened", "record.legal_days", message);
         }
     }
     findings

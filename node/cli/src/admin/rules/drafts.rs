@@ -8,6 +8,8 @@ use verdict_api::{
     self as api, DraftParameters, DraftState, DraftView, DryRun, Object, ObjectChange, Operation,
     PublishDraft, SaveDraft,
 };
+use verdict_compiler::acceptance::HARMS;
+use verdict_config::accepted::{add_to_reason, is_accepted};
 use verdict_config::definition::DraftedChange;
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName};
 
@@ -171,26 +173,34 @@ pub(super) fn publish(
     if write.dry_run || client.is_drafting() {
         return changes::propose(client, put, write, &stored.why, output);
     }
-    let trial = WriteArgs { why: None, dry_run: true };
+    let trial = WriteArgs { why: None, dry_run: true, accepted: write.accepted.clone() };
     let effect: DryRun = changes::send(client, put, &trial, &stored.why)?.read()?;
 
     // The reason is part of the content, so a new one would void approvals and the backtest.
-    let why = write.why.as_ref().unwrap_or(&stored.why);
+    let accept = write.accepted.accept.clone();
+    let why = write.why.as_ref().filter(|_| accept.is_empty()).unwrap_or(&stored.why);
+    let why = &keep_accepted(why, &stored.why);
     let is_reviewed = draft.view.needs.is_some() || stored.backtest.is_some();
     let mut content = stored.content.clone();
     if is_outdated || (*why != stored.why && !is_reviewed) {
-        content = draft.save_again(client, why)?;
+        content = draft.save_again(client, &write.accepted.add_to(why))?;
     } else if *why != stored.why {
         output.note(format!("The draft keeps the reason that people have read: {}", stored.why));
     }
 
-    let order = PublishDraft { content, at: None, emergency: None, rollout: None };
+    let order = PublishDraft { content, accept, why: write.why.clone(), ..PublishDraft::default() };
     let call = api::PUBLISH_DRAFT.call(&draft.parameters()).body(&order);
     let revision = call_route(client, call)?.read()?.revision;
 
     let json =
         json!({ "revision": revision, "applied": effect.applied, "findings": effect.findings });
     changes::show_applied(&Response { node_id: None, json }, output)
+}
+
+/// Returns a new reason that accepts the same findings as the old one.
+fn keep_accepted(why: &str, old: &str) -> String {
+    let accepted: Vec<&str> = HARMS.iter().copied().filter(|harm| is_accepted(old, harm)).collect();
+    add_to_reason(why, &accepted)
 }
 
 impl RuleDraft {
@@ -274,7 +284,8 @@ impl RuleDraft {
         let texts = stored.changes.iter().filter(|change| is_current && change.kind != KIND);
         let changes = std::iter::once(&self.change).chain(texts).map(to_request).collect();
 
-        let saved = SaveDraft { why: why.to_owned(), changes, base: Some(stored.content.clone()) };
+        let base = Some(stored.content.clone());
+        let saved = SaveDraft { why: why.to_owned(), accept: Vec::new(), changes, base };
         let call = api::SAVE_DRAFT.call(&self.parameters()).body(&saved);
         Ok(call_route(client, call)?.read()?.draft.content)
     }
