@@ -20,6 +20,8 @@ mod flag_events;
 mod folder;
 #[path = "it/gateway.rs"]
 mod gateway;
+#[path = "it/harms.rs"]
+mod harms;
 #[path = "it/heads.rs"]
 mod heads;
 #[path = "it/hub.rs"]

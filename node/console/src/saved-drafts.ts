@@ -37,13 +37,24 @@ export function noteSaved(saved: Api["DraftView"]): Saved {
 }
 
 /** Saves a draft, unless it now has other content than `base`. A new draft has the base "". */
-export function storeDraft(name: string, why: string, changes: Change[], base?: string): Promise<Saved> {
-  return post("/v1/drafts/{key}", { why, changes, base }, { key: name }).then(noteSaved);
+export function storeDraft(
+  name: string,
+  why: string,
+  changes: Change[],
+  base?: string,
+  accept?: string[],
+): Promise<Saved> {
+  return post("/v1/drafts/{key}", { why, accept, changes, base }, { key: name }).then(noteSaved);
 }
 
 /** Saves a draft, and shows its page. It replaces only the draft from which the edit came. */
-export async function saveDraft(name: string, why: string, changes: Change[], origin?: Edit["origin"]): Promise<void> {
-  await storeDraft(name, why, changes, origin?.name === name ? origin.content : "");
+export async function saveDraft(
+  name: string,
+  why: string,
+  changes: Change[],
+  { origin, accept }: { origin?: Edit["origin"]; accept?: string[] } = {},
+): Promise<void> {
+  await storeDraft(name, why, changes, origin?.name === name ? origin.content : "", accept);
   go(link(["drafts", name]));
 }
 

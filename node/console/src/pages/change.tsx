@@ -80,7 +80,8 @@ function SaveForm({ changes, close }: { changes: Api["ObjectChange"][]; close: (
       verb="Save as a draft"
       close={close}
       disabled={!changes.length}
-      onSubmit={() => saveDraft(name, why, changes, origin).then(() => setDraft([]))}
+      accepts
+      onSubmit={(accept) => saveDraft(name, why, changes, { origin, accept }).then(() => setDraft([]))}
     >
       <DraftName value={name} onChange={setName} origin={origin?.name} />
       <Input

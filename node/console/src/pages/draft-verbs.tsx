@@ -1,7 +1,7 @@
 // What people do with a saved draft. An approval and a publication name the content that was read.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, may, mayDraft, object, objects, post, remove, session } from "../api";
+import { type Api, type Failure, failureOf, may, mayDraft, object, objects, post, remove, session } from "../api";
 import { draft as edits } from "../draft";
 import { plural } from "../format";
 import { useLoad } from "../load";
@@ -18,6 +18,7 @@ import {
 } from "../saved-drafts";
 import { Form, Opens } from "../ui/action";
 import { type Child, Input, Note } from "../ui/basics";
+import { AcceptHarms } from "../ui/harms";
 import { Rivals } from "../ui/rivals";
 import { Pace, paceOf } from "./ship";
 
@@ -34,19 +35,21 @@ function Verb({
   title,
   look,
   disabled,
+  accepts,
   run,
   children,
 }: {
   title: string;
   look?: string;
   disabled?: boolean;
-  run: () => Promise<unknown>;
+  accepts?: boolean;
+  run: (accept: string[]) => Promise<unknown>;
   children: Child;
 }): VNode {
   return (
     <Opens title={title} look={look} disabled={disabled}>
       {(close) => (
-        <Form verb={title} onSubmit={run} close={close} disabled={disabled}>
+        <Form verb={title} onSubmit={run} accepts={accepts} close={close} disabled={disabled}>
           {children}
         </Form>
       )}
@@ -65,8 +68,25 @@ function Publishing({ saved: { name, state, needs, draft }, content = "", flow }
     changed.every((it) => !it.patch && ["rule_set", "flow", "table", "list", "flag", "alias"].includes(it.kind));
   const [time, setTime] = useState("");
   const [emergency, setEmergency] = useState("");
-  const publish = (order?: Partial<Api["PublishDraft"]>): Promise<unknown> =>
-    post("/v1/drafts/{key}/publish", { content, ...order }, { key: name }).then(noteSaved);
+  const [refusal, setRefusal] = useState<Failure>();
+  const [accept, setAccept] = useState<string[]>([]);
+  const [why, setWhy] = useState("");
+  const publish = async (order?: Partial<Api["PublishDraft"]>): Promise<void> => {
+    const accepted = accept.length && !order?.at ? { accept, why } : {};
+    try {
+      noteSaved(await post("/v1/drafts/{key}/publish", { content, ...accepted, ...order }, { key: name }));
+    } catch (error) {
+      setRefusal(failureOf(error));
+      throw error;
+    }
+  };
+  // Traffic can bring a finding after the draft was saved.
+  const acceptance = (
+    <>
+      <AcceptHarms failure={refusal} accepted={accept} onChange={setAccept} />
+      {accept.length > 0 && <Input label="Reason" value={why} onChange={setWhy} required maxLength={512} />}
+    </>
+  );
   const isReady = state === "ready" || state === "scheduled";
   const guards = useLoad(() => objects<{ override_role?: Api["Role"] }>("guard"), []).value;
   const mayOverride = guards?.some((it) => may(it.body.override_role ?? "operator"));
@@ -85,6 +105,7 @@ function Publishing({ saved: { name, state, needs, draft }, content = "", flow }
           </Note>
           <Rivals changes={changed} />
           <Input label="The emergency" value={emergency} onChange={setEmergency} required autofocus maxLength={2_000} />
+          {acceptance}
         </Verb>
       )}
       {state !== "outdated" &&
@@ -123,11 +144,13 @@ function Publishing({ saved: { name, state, needs, draft }, content = "", flow }
               run={() => publish({ rollout: paceOf(flow, pace, others) })}
             >
               <Pace flow={flow} changes={changed} pace={[pace, setPace]} others={[others, setOthers]} />
+              {acceptance}
             </Verb>
           )}
           <Verb title="Publish now" look={canRollOut ? undefined : "primary"} disabled={!content} run={() => publish()}>
             <Note tone="warn">Every node serves the change at once.</Note>
             <Rivals changes={changed} />
+            {acceptance}
           </Verb>
         </>
       )}
@@ -138,18 +161,18 @@ function Publishing({ saved: { name, state, needs, draft }, content = "", flow }
 /** A rollout that has ended cannot start again once a colleague has changed the same object. */
 function Again({ saved }: { saved: Saved }): VNode | null {
   const phase = useLoad(() => object<{ phase: string }>("rollout_state", saved.name), []).value?.body.phase;
-  const save = async (): Promise<void> => {
+  const save = async (accept: string[]): Promise<void> => {
     // After a change by the API, the text can differ everywhere.
     const values = saved.draft.changes.filter((it) => it.kind !== "source");
     const changes = await mergeNewer(saved).catch(() =>
       mergeNewer({ ...saved, draft: { ...saved.draft, changes: values } }),
     );
     if (!changes.length) throw new Error("This change is served already.");
-    await saveDraft(newName([saved]), saved.draft.why, changes);
+    await saveDraft(newName([saved]), saved.draft.why, changes, { accept });
   };
   if (phase !== "failed" && phase !== "rolled_back") return null;
   return (
-    <Verb title="Merge into a new draft" run={save}>
+    <Verb title="Merge into a new draft" accepts run={save}>
       <p>This makes the same change to what is served now. The new draft needs its own approval.</p>
     </Verb>
   );
@@ -160,8 +183,8 @@ export function DraftVerbs(props: Props): VNode | null {
   const { name, state, draft } = saved;
   if (!mayDraft()) return null;
   if (state === "published") return draft.published?.rollout ? <Again saved={saved} /> : null;
-  const saveAgain = async (): Promise<void> =>
-    onSaved((await storeDraft(name, draft.why, await mergeNewer(saved), content)).draft.content);
+  const saveAgain = async (accept: string[]): Promise<void> =>
+    onSaved((await storeDraft(name, draft.why, await mergeNewer(saved), content, accept)).draft.content);
   const mayReplace = may("editor") || (!draft.schedule && draft.authors.includes(session.value?.name ?? ""));
   return (
     <>
@@ -189,7 +212,7 @@ export function DraftVerbs(props: Props): VNode | null {
         </Verb>
       )}
       {state === "outdated" && mayReplace && (
-        <Verb title="Merge" look="primary" disabled={!content} run={saveAgain}>
+        <Verb title="Merge" look="primary" disabled={!content} accepts run={saveAgain}>
           <p>This adds the newer changes to the draft. It fails if both alter the same place.</p>
           <p>You become an author. The draft needs a new backtest and new approvals.</p>
         </Verb>

@@ -9,6 +9,7 @@ import { changesOf, NAME_PATTERN, newName, saveDraft } from "../saved-drafts";
 import { noun, phrase } from "../wording";
 import { type Child, Command, Data, Failed, Input, Note, Notes } from "./basics";
 import { Diff } from "./diff";
+import { AcceptHarms } from "./harms";
 import { Rivals } from "./rivals";
 import { Shortcut } from "./shortcut";
 
@@ -65,7 +66,9 @@ export function Opens({
 
 interface FormProps {
   verb: string;
-  onSubmit: () => unknown;
+  onSubmit: (accept: string[]) => unknown;
+  /** Whether the form offers to accept the findings that refuse it, which `onSubmit` then gets. */
+  accepts?: boolean;
   close?: () => void;
   disabled?: boolean;
   /** Whether the button has the focus at first, so that Enter confirms. */
@@ -75,13 +78,14 @@ interface FormProps {
   children: Child;
 }
 
-export function Form({ verb, onSubmit, close, disabled, autofocus, staysOpen, children }: FormProps): VNode {
+export function Form({ verb, onSubmit, accepts, close, disabled, autofocus, staysOpen, children }: FormProps): VNode {
   const [state, setState] = useState<{ isBusy?: boolean; failure?: Failure }>({});
+  const [accepted, setAccepted] = useState<string[]>([]);
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
     setState({ isBusy: true });
     try {
-      await onSubmit();
+      await onSubmit(accepted);
       setState({});
       if (!staysOpen) close?.();
     } catch (error) {
@@ -92,6 +96,7 @@ export function Form({ verb, onSubmit, close, disabled, autofocus, staysOpen, ch
     <form class="stack" onSubmit={(event) => void submit(event)}>
       {children}
       <Failed failure={state.failure} />
+      {accepts && <AcceptHarms failure={state.failure} accepted={accepted} onChange={setAccepted} />}
       <div class="row">
         <button class="primary" autofocus={autofocus} disabled={state.isBusy || disabled}>
           {state.isBusy ? "Working…" : verb}
@@ -198,11 +203,13 @@ export function ChangeForm({
   useEffect(() => onReason?.(why), [why]);
   const [refusal, setRefusal] = useState<Failure>();
   const [name, setName] = useState("");
-  const sent = JSON.stringify(body ?? {});
+  const [accepted, setAccepted] = useState<string[]>([]);
+  const request = accepted.length ? { ...body, accept: accepted } : body;
+  const sent = JSON.stringify(request ?? {});
   // One id for all tries, so that a change whose response got lost is not applied twice.
   const id = useMemo(newId, [sent, why]);
   // The type of the props has checked the route against its body and its parameters.
-  const submit = <T,>(fields: Fields): Promise<T> => call("post", route, parameters, { ...body, ...fields });
+  const submit = <T,>(fields: Fields): Promise<T> => call("post", route, parameters, { ...request, ...fields });
   const tryOut = (): Promise<Api["DryRun"]> => submit({ request_id: newId(), why: "a dry run", dry_run: true });
   const effect = useLoad(tryOut, [route, parameters?.key, sent], { delayMs: 150, isFixed: true, keeps: true });
   const apply = async (): Promise<void> => {
@@ -220,16 +227,17 @@ export function ChangeForm({
   };
   const changes = (): Api["ObjectChange"][] =>
     route === "/v1/changes" ? body.changes : changesOf(effect.value?.differences ?? []);
-  const save = async (): Promise<void> => {
+  const save = async (accept: string[]): Promise<void> => {
     await guard?.();
     // A draft is no rollback, so its reason must ask for the older edition.
     const goesBack = effect.value?.findings.some(({ finding }) => finding === "older_edition");
-    await saveDraft(name, goesBack ? `older edition: ${why}` : why, changes());
+    const reason = goesBack ? `older edition: ${why}` : why;
+    await saveDraft(name, reason, changes(), { accept: [...accepted, ...accept] });
     onDrafted?.();
   };
   if (refusal) {
     return (
-      <Form key="draft" verb="Save as a draft" onSubmit={save} close={close}>
+      <Form key="draft" verb="Save as a draft" onSubmit={save} accepts close={close}>
         <Note tone="warn">
           <code>{APPROVAL_MISSING} </code>
           {refusal.message}
@@ -278,7 +286,10 @@ export function ChangeForm({
           </>
         )}
       </Data>
-      {words && <Command words={[...words, "--why", why || "REASON"]} />}
+      <AcceptHarms failure={effect.failure} accepted={accepted} onChange={setAccepted} />
+      {words && (
+        <Command words={[...words, ...accepted.flatMap((harm) => ["--accept", harm]), "--why", why || "REASON"]} />
+      )}
     </Form>
   );
 }

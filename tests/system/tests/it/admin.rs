@@ -132,8 +132,7 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
     let operator = Operator::new(1);
     let bob = operator.enrol_operator("bob", &["--role", "editor"]);
     let write = |ids: &[&str]| {
-        let rule =
-            |id: &&str| json!({ "id": id, "when": "false", "then": { "outcome": "review" } });
+        let rule = |id: &&str| json!({ "id": id, "when": "name == 'n1'", "then": { "outcome": "review" } });
         let mut body = json!({ "rule_set": "extra", "flow": "merchant_onboarding" });
         body["rules"] = ids.iter().map(rule).collect();
         std::fs::write(operator.path("extra.yaml"), format!("{body:#}")).unwrap();
@@ -145,7 +144,8 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
     let publish_file = ["rules", "publish", "extra.yaml"];
 
     write(&["first"]);
-    let good = operator.run(&publish_file)["revision"].to_string();
+    let accepting = [&publish_file[..], &["--accept", "unused", "--why", "a spare set"]].concat();
+    let good = operator.run(&accepting)["revision"].to_string();
     write(&["first", "bad"]);
     operator.run_with(&bob, &publish_file).json();
     write(&["first", "bad", "mine"]);
@@ -178,15 +178,15 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
     write(&["first", "mine"]);
     let file = operator.path("extra.yaml");
     let text = std::fs::read_to_string(&file).unwrap();
-    for (key, condition) in [(&bob, "1 > 2"), (&operator.key, "1 > 3")] {
-        std::fs::write(&file, text.replace("false", condition)).unwrap();
+    for (key, name) in [(&bob, "n2"), (&operator.key, "n3")] {
+        std::fs::write(&file, text.replace("n1", name)).unwrap();
         operator.run_with(key, &["rules", "draft", "extra.yaml"]).json();
     }
     operator.run(&["rules", "publish", "extra"]);
     assert_eq!(operator.run_with(&bob, &["rules", "publish", "extra"]).code, Some(3));
     let kept = operator.run(&["rules", "show", "extra", "--draft"]);
-    assert_eq!(kept["body"]["rules"][0]["when"], "1 > 2");
-    std::fs::write(&file, text.replace("false", "1 > 4")).unwrap();
+    assert_eq!(kept["body"]["rules"][0]["when"], "name == 'n2'");
+    std::fs::write(&file, text.replace("n1", "n4")).unwrap();
     assert_eq!(operator.run_with(&bob, &["rules", "draft", "extra.yaml"]).code, Some(3));
     operator.run_with(&bob, &["rules", "draft", "extra.yaml", "--overwrite"]).json();
 
@@ -209,7 +209,7 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
 
     // An older copy is merged.
     write(&["first", "new", "newer"]);
-    let text = std::fs::read_to_string(&file).unwrap().replace("false", "1 > 3");
+    let text = std::fs::read_to_string(&file).unwrap().replace("n1", "n3");
     let revision = operator.run(&["rules", "show", "extra"])["revision"].to_string();
     write(&["first", "theirs"]);
     operator.run(&publish_file);
@@ -218,7 +218,7 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
 
     let shown = operator.run(&["rules", "show", "extra"]);
     assert_eq!(shown["body"]["rules"].as_array().unwrap().len(), 4, "{shown}");
-    assert_eq!(shown["body"]["rules"][0]["when"], "1 > 3");
+    assert_eq!(shown["body"]["rules"][0]["when"], "name == 'n3'");
 }
 
 #[test]

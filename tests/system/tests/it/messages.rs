@@ -334,7 +334,7 @@ fn by_errors(messages: &mut Messages) {
 
 /// Codes without a message in this test, each with the reason. Other tests cause them.
 const ELSEWHERE: &[(Code, &str)] = &[
-    (Code::FileUnread, "a finding: it has no fault, see folder.rs of node"),
+    (Code::FileUnread, "needs a misspelt folder: see harms.rs of node"),
     (Code::FlagNotFound, "OFREP has names of its own for errors"),
     (Code::UnitFull, "needs a full row: see experiments/homes.rs"),
     (Code::RowsFull, "needs a full node: see experiments/homes.rs"),

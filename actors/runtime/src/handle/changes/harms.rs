@@ -178,13 +178,24 @@ fn compare(core: &RuntimeCore, set: ChangeSet, mut harms: Vec<ObjectFinding>) ->
     let changed: Vec<ObjectId> = set.changes.iter().flat_map(Change::object).collect();
     harms.retain(|harm| !is_step || harm.kind != "unused" || changed.contains(&harm.object));
 
-    let mut introduced: Vec<ObjectFinding> = Vec::new();
+    Comparison { harms: subtract(harms, known), flows, is_first: before_state.flows.is_empty() }
+}
+
+/// Returns the harms that are not known. Two rules can have the same message, so each known finding
+/// excuses only one harm.
+fn subtract(harms: Vec<ObjectFinding>, mut known: Vec<ObjectFinding>) -> Vec<ObjectFinding> {
+    let mut distinct: Vec<ObjectFinding> = Vec::new();
     for harm in harms {
-        if !known.iter().chain(&introduced).any(|other| other.is_same_harm(&harm)) {
-            introduced.push(harm);
+        if !distinct.contains(&harm) {
+            distinct.push(harm);
         }
     }
-    Comparison { harms: introduced, flows, is_first: before_state.flows.is_empty() }
+
+    distinct.retain(|harm| {
+        let position = known.iter().position(|old| old.is_same_harm(harm));
+        position.map(|position| known.swap_remove(position)).is_none()
+    });
+    distinct
 }
 
 /// Returns the objects after some changes, and after the promotion of each rollout that they start.

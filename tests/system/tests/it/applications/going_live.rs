@@ -77,6 +77,16 @@ fn a_flow_is_ready_with_its_history_and_the_inputs_of_its_training() {
     let (status, text) = verdict(&node, "readiness payment");
     assert!(status == Some(3) && text.contains("import history"), "{text}");
 
+    let mut live = node.get("/v1/objects/flow/payment").json()["body"].take();
+    live["mode"] = json!("live");
+    let go_live = |node: &Node| {
+        let put = json!({ "kind": "flow", "name": "payment", "op": "put", "body": live });
+        let request =
+            json!({ "request_id": "live", "why": "w", "dry_run": true, "changes": [put] });
+        node.post("/v1/changes", &request).json()["faults"].to_string()
+    };
+    assert!(go_live(&node).contains("windows_young"));
+
     let (status, text) = verdict(&node, "import events past.csv --flow payment --label fraud");
     assert_eq!(status, Some(0), "{text}");
     node.kill();
@@ -87,10 +97,15 @@ fn a_flow_is_ready_with_its_history_and_the_inputs_of_its_training() {
     pay(&node, 100, 1);
     until_blocking("a ready flow", || verdict(&node, "readiness payment").0 == Some(0));
 
+    assert_eq!(go_live(&node), "null");
+
     // The application begins to send cents.
     pay(&node, 200, 100);
     until_blocking("the other unit", || {
         let (status, text) = verdict(&node, "readiness payment");
         status == Some(3) && text.contains("other values than in training (amount)")
     });
+
+    node.post("/v1/decisions/payment", &json!({ "input": { "card": "c1" } }));
+    assert!(go_live(&node).contains("absent_input"));
 }

@@ -102,7 +102,7 @@ fn revision_of(response: &Json) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rollback_refuses_no_payment_and_a_dry_run_warns_of_what_would() {
+async fn a_rollback_refuses_no_payment_and_a_change_that_would_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let layout = Layout::near(&[Place::voter("local", "local"), Place::voter("local", "local")]);
     let cluster = &Cluster::start_in(Path::new(VERDICT), folder.path(), layout).await.unwrap();
@@ -123,7 +123,12 @@ async fn a_rollback_refuses_no_payment_and_a_dry_run_warns_of_what_would() {
     // Only node 2 has had a request, and node 1 gets the dry runs.
     fields["amount"]["max"] = json!(100);
     fields["shop"] = json!({ "type": "string", "need": "required" });
-    let findings = dry_run(cluster, "/v1/changes", put_flow("3", &fields)).await;
+    let mut narrower = put_flow("3", &fields);
+    narrower["why"] = json!("a test");
+    let refused = post(cluster, 1, "/v1/changes", &narrower, 0).await.body;
+    assert_eq!(refused["faults"][0]["code"], "VD0618", "{refused}");
+    narrower["accept"] = json!(["refuses_requests"]);
+    let findings = dry_run(cluster, "/v1/changes", narrower).await;
     assert_eq!(findings, ["refuses_requests fields.shop", "refuses_requests fields.amount"]);
     let rollback = json!({ "request_id": "back", "to_revision": first });
     let findings = dry_run(cluster, "/v1/rollback", rollback.clone()).await;

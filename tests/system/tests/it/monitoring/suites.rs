@@ -72,18 +72,22 @@ fn guarded_cluster() -> Cluster {
 }
 
 #[test]
-fn a_promotion_by_hand_needs_a_result_that_the_leader_wrote() {
+fn a_promotion_by_hand_needs_a_model_that_passes_its_suite() {
     let cluster = guarded_cluster();
     let command = |line: &str| run(cluster.folder.path(), Some(&cluster), line);
     let finding = |change: Json| {
         let body = json!({ "changes": [change], "dry_run": true });
         let response = send(&cluster, 1, "/v1/changes", body);
-        assert_eq!(response.status, 200, "{}", response.body);
-        let findings = response.body["findings"].to_string();
-        ["model_untested", "model_failed_tests"].into_iter().find(|kind| findings.contains(kind))
+        let faults = response.body["faults"].to_string();
+        let kinds = ["model_untested", "model_failed_tests"];
+        let found = kinds.into_iter().find(|kind| faults.contains(kind));
+        assert_eq!(response.status == 200, found.is_none(), "{}", response.body);
+        found
     };
     let activate = |model: &str| put("alias", "risk", &json!({ "model": model }));
-    assert_eq!(finding(activate("good")), Some("model_untested"));
+    // Without a stored result, the node runs the suite.
+    assert_eq!(finding(activate("good")), None);
+    assert_eq!(finding(activate("shuffled")), Some("model_failed_tests"));
     let (status, passed) = command("model suite run risk good");
     assert_eq!((status, &check(&passed, "champion.auc")["status"]), (Some(0), &json!("passed")));
     assert_eq!(finding(activate("good")), None);
@@ -112,7 +116,7 @@ fn a_promotion_by_hand_needs_a_result_that_the_leader_wrote() {
         send(&cluster, 1, "/v1/changes", json!({ "changes": [put("flag", "choice", &flag)] })).body
     };
     select("old");
-    assert_eq!(select("new")["findings"][0]["finding"], "model_failed_tests");
+    assert!(select("new")["faults"].to_string().contains("model_failed_tests"));
     for node in 0..3 {
         let forged = json!({ "changes": [put("test_result", "forged", &passed)] });
         let response = send(&cluster, node, "/v1/changes", forged);
@@ -122,7 +126,7 @@ fn a_promotion_by_hand_needs_a_result_that_the_leader_wrote() {
     let mut table = value("table/holdout");
     table["rows"].as_array_mut().unwrap().pop();
     send(&cluster, 1, "/v1/changes", json!({ "changes": [put("table", "holdout", &table)] }));
-    assert_eq!(finding(activate("good")), Some("model_untested"));
+    assert_eq!(finding(activate("good")), Some("model_failed_tests"));
     let (status, result) = command("model suite run risk good");
     assert_eq!((status, &check(&result, "pin.holdout")["status"]), (Some(3), &json!("not_run")));
 }

@@ -260,11 +260,11 @@ fn an_edition_outlasts_a_failing_test_an_old_folder_and_a_rollback() {
     unscreened["rules"] = json!([]);
     unscreened["review"] = json!({ "queue": "desk" });
     let patch = json!({ "kind": "list", "name": "names", "op": "patch", "body": { "add": [{ "value": "Own Firm" }] } });
-    let change = json!({ "request_id": "off", "why": "w", "changes": [put("flow", "join", &unscreened), patch] });
+    let change = json!({ "request_id": "off", "why": "w", "accept": ["list_unread"], "changes": [put("flow", "join", &unscreened), patch] });
     let done = team.ok("operator", "POST /v1/changes", &change);
     assert_eq!(
         each(&done["findings"], "finding"),
-        json!(["flow", "list_unread", "edition_patched"])
+        json!(["list_unread", "flow", "edition_patched"])
     );
 
     // The folder is ahead of the cluster, as after a restore.

@@ -107,6 +107,29 @@ fn masked_decisions_stay_outside_and_the_others_show_the_harm() {
 }
 
 #[test]
+fn harm_that_a_rollout_has_proven_is_neither_forced_nor_brought_back() {
+    let shop = Shop::open(&["eu"], "");
+    let steps = json!([{ "share": 50, "samples_min": 1_000_000 }]);
+    shop.roll_out("r", json!({ "changes": [stricter()], "steps": steps }));
+    shop.pay_until("r", SMALL, "canary");
+    shop.verb(0, "r:freeze");
+    let force = || send(&shop.cluster, 0, "/v1/rollouts/r:force", json!({ "dry_run": true })).body;
+    let is_refused = |_: &Json| force()["faults"].to_string().contains("harm_proven");
+    shop.drive(0, REPORT, || shop.pay(0, LARGE), is_refused);
+    shop.verb(0, "r:abort");
+
+    let withdrawn = stricter()["body"].take();
+    let mut extended = withdrawn.clone();
+    let rule = json!({ "id": "new", "when": "amount > 1", "then": { "points": 1 } });
+    extended["rules"].as_array_mut().unwrap().push(rule);
+    for rules in [withdrawn, extended] {
+        let changes = json!({ "changes": [put("rule_set", "limits", &rules)] });
+        let refused = send(&shop.cluster, 0, "/v1/changes", changes).body;
+        assert!(refused["faults"].to_string().contains("withdrawn_challenger"), "{refused}");
+    }
+}
+
+#[test]
 fn a_rollback_by_hand_names_the_withdrawn_challenger_that_it_restores() {
     let shop = Shop::open(&["eu"], "");
     shop.roll_out("r", json!({ "changes": [stricter()], "steps": [quick(50)] }));

@@ -1,0 +1,141 @@
+//! Tests of the refusal of known harm, and of its acceptance by name.
+
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value as Json, json};
+use verdict_config::Code;
+use verdict_node::folder_sync::{FolderSync, Synced};
+
+use crate::gateway::{Reply, World, payment, write};
+
+const SPARE: &str = "rule_set: spare\nflow: payment\nrules: []\n";
+
+fn put(kind: &str, name: &str, body: &Json) -> Json {
+    let change = json!({ "kind": kind, "name": name, "op": "put", "body": body });
+    json!({ "why": "a test", "changes": [change] })
+}
+
+async fn send(world: &World, mut request: Json) -> Reply {
+    request["request_id"] = json!(format!("r{}", world.handle.log().catalogue().revision()));
+    world.post("/v1/changes", request).await
+}
+
+async fn stored(world: &World, id: &str) -> Json {
+    world.get(&format!("/v1/objects/{id}")).await.json()["body"].take()
+}
+
+/// Asserts that a change and its dry run fail because of a finding, and then applies the change.
+async fn accept_refused(world: &World, mut request: Json, finding: &str) -> Json {
+    request["accept"] = json!(["another"]);
+    for dry_run in [true, false] {
+        request["dry_run"] = json!(dry_run);
+        let refused = send(world, request.clone()).await;
+        let fault = &refused.json()["faults"][0];
+        assert_eq!(fault["code"], "VD0618", "{}", refused.text);
+        assert!(fault["message"].as_str().unwrap().starts_with(finding), "{fault}");
+    }
+
+    request["accept"] = json!([finding]);
+    let applied = send(world, request).await.json();
+    assert_eq!(applied["findings"][0]["finding"], finding, "{applied}");
+    applied
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flow_that_refuses_todays_requests_needs_an_acceptance_and_its_rollback_none() {
+    let world = World::start(|_| {}).await;
+    assert_eq!(world.post("/v1/decisions/payment", payment(5.0)).await.status, 200);
+    let lenient = stored(&world, "flow/payment").await;
+    let mut strict = lenient.clone();
+    strict["fields"]["device"] = json!({ "type": "string", "need": "required" });
+
+    let applied = accept_refused(&world, put("flow", "payment", &strict), "refuses_requests").await;
+    let entry = world.get("/v1/history?limit=1").await.json()["entries"][0].take();
+    assert_eq!(entry["why"], "a test [accepts refuses_requests]");
+
+    assert_eq!(send(&world, put("flow", "payment", &lenient)).await.status, 200);
+    let rollback = json!({ "request_id": "back", "why": "w", "to_revision": applied["revision"] });
+    let restored = world.post("/v1/rollback", rollback).await.json();
+    assert_eq!(restored["findings"][0]["finding"], "refuses_requests", "{restored}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_change_that_introduces_a_harm_is_refused() {
+    let world = World::start(|_| {}).await;
+    let spare = json!({ "rule_set": "spare", "flow": "payment", "rules": [] });
+    accept_refused(&world, put("rule_set", "spare", &spare), "unused").await;
+
+    let mut rules = stored(&world, "rule_set/payment").await;
+    rules["rules"][0]["flag"] = json!("gate");
+    rules["rules"][0]["tests"] = json!([]);
+    accept_refused(&world, put("rule_set", "payment", &rules), "flag_missing").await;
+
+    rules["rules"][0]["when"] = json!("amount > 6000");
+    let edited = send(&world, put("rule_set", "payment", &rules)).await;
+    assert_eq!(edited.status, 200, "{}", edited.text);
+
+    let flag = json!({ "state": "ENABLED", "variants": { "on": true }, "defaultVariant": "on" });
+    assert_eq!(send(&world, put("flag", "gate", &flag)).await.status, 200);
+    let deletion = json!({ "kind": "flag", "name": "gate", "op": "delete" });
+    accept_refused(&world, json!({ "why": "w", "changes": [deletion] }), "flag_missing").await;
+
+    rules["rules"][0]["when"] = json!("amount > 6000 && amount < 10");
+    rules["rules"][0]["flag"] = Json::Null;
+    accept_refused(&world, put("rule_set", "payment", &rules), "dead").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watched_folder_accepts_a_finding_in_its_own_file() {
+    let world = World::start(|_| {}).await;
+    let catalogue = world.folder.path().join("catalogue");
+    let watch = || {
+        let memory = world.folder.path().join("memory.json");
+        FolderSync::new(catalogue.clone(), memory, world.handle.clone())
+    };
+    let refusal = |synced: Synced| match synced {
+        Synced::Refused(faults) => faults[0].code,
+        other => panic!("{other:?}"),
+    };
+    let mut folder = watch();
+    folder.synchronise().await.unwrap();
+
+    write(&catalogue, "rule/spare.yaml", SPARE);
+    assert_eq!(refusal(folder.synchronise().await.unwrap()), Code::FileUnread);
+
+    // A node that starts with such a file goes on with the others.
+    let mut folder = watch();
+    write(&catalogue, "rules/spare.yaml", SPARE);
+    assert_eq!(refusal(folder.synchronise().await.unwrap()), Code::HarmNotAccepted);
+
+    write(&catalogue, "verdict-folder.yaml", "accept: { unused: for the sale }\n");
+    let synced = folder.synchronise().await.unwrap();
+    assert!(matches!(synced, Synced::Applied { .. }), "{synced:?}");
+    let history = world.get("/v1/history?limit=1").await.text;
+    assert!(history.contains("for the sale [accepts unused]"), "{history}");
+}
+
+fn exit_status(folder: &Path, line: &str) -> Option<i32> {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_verdict"));
+    command.args(line.split(' ')).current_dir(folder).output().unwrap().status.code()
+}
+
+#[test]
+fn check_and_test_fail_for_a_rule_file_that_never_runs() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
+    assert_eq!(exit_status(folder, "test ."), Some(3));
+
+    write(folder, "flows/payment.yaml", "flow: payment\nfields: { amount: { type: int } }\n");
+    write(folder, "deploy.sh", "");
+    for (path, finding) in [("rules/spare.yaml", "unused"), ("rule/spare.yaml", "file_unread")] {
+        write(folder, path, SPARE);
+        for command in ["check .", "test ."] {
+            assert_eq!(exit_status(folder, command), Some(3), "{command} with {path}");
+            let accepting = format!("{command} --accept {finding}");
+            assert_eq!(exit_status(folder, &accepting), Some(2), "it needs a reason");
+            assert_eq!(exit_status(folder, &format!("{accepting} --why later")), Some(0));
+        }
+        std::fs::remove_file(folder.join(path)).unwrap();
+    }
+}
