@@ -111,13 +111,15 @@ pub(crate) fn applicable<'a>(
 ) -> impl Iterator<Item = (u8, &'a RolloutGuardrail)> {
     let is_canary = rollout.state.phase == RolloutPhase::Canary;
     // A backtest predicts the next hours, and not the weeks of a watch.
-    let is_outdated = rollout.predicted().is_some() && rollout.state.phase.is_promoted();
+    let is_watch = rollout.predicted().is_some() && rollout.state.phase.is_promoted();
+    let definition = rollout.definition;
+    let is_outdated = move |measure: &Measure| is_watch && definition.leaves_default(measure);
     (0..=u8::MAX).zip(rollout.guardrails).filter(move |(_, guardrail)| match guardrail.measure {
         // A shadow run has another priority than a request, and causes no outcomes.
         Measure::Latency | Measure::Outcome(_) => is_canary,
         Measure::Disagreement => !is_canary,
-        Measure::LostDeclines => !is_canary && !is_outdated,
-        Measure::ReviewRate => !is_outdated,
+        Measure::LostDeclines => !is_canary && !is_outdated(&guardrail.measure),
+        Measure::ReviewRate => !is_outdated(&guardrail.measure),
         _ => true,
     })
 }

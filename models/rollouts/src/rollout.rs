@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use verdict_config::TimestampMs;
 use verdict_config::definition::{
-    PredictedRates, RolloutDefinition, RolloutGuardrail, RolloutState,
+    Measure, PredictedRates, RolloutDefinition, RolloutGuardrail, RolloutState,
 };
 
 /// A rollout's definition and progress at one revision.
@@ -22,6 +22,11 @@ impl Rollout<'_> {
     /// Returns whether the default guardrails judge a model by its decisions.
     pub(crate) fn judges_model(&self) -> bool {
         self.definition.judges_model(self.state)
+    }
+
+    /// Returns whether the defaults for a model apply to a measure.
+    pub(crate) fn judges_model_by(&self, measure: &Measure) -> bool {
+        self.judges_model() && self.definition.leaves_default(measure)
     }
 
     /// Returns the backtest with which the default guardrails compare.

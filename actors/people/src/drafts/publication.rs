@@ -32,7 +32,8 @@ pub(super) fn put(found: &DraftView) -> Change {
 }
 
 /// The keys of a rollout that change no object, and so need no approval of their own.
-const PACE_KEYS: [&str; 5] = ["flow", "other_flows", "steps", "guardrails", "watch_for"];
+const PACE_KEYS: [&str; 6] =
+    ["flow", "other_flows", "steps", "guardrails", "without_guardrails", "watch_for"];
 
 /// Returns a draft that starts the rollout of another one's changes.
 pub(super) fn as_rollout(

@@ -167,6 +167,7 @@ fn with_facts(
     RolloutState {
         has_label: label_of(champion, rollout).is_some() && !goes_live,
         swaps_model: !old.is_subset(&new) && !new.is_subset(&old),
+        adds_guardrails: true,
         ..state
     }
 }
@@ -193,8 +194,8 @@ fn check_labels(
     if let Some(step) = waiting.filter(|step| step.expiry(label.mature_after) <= label.mature_after)
     {
         let message = format!(
-            "a step expires after {}, but its labels take {}: raise `duration_max`, or list \
-             `guardrails` that need no labels",
+            "a step expires after {}, but its labels take {}: raise `duration_max`, or name \
+             the measures that need labels in `without_guardrails`",
             step.duration_max, label.mature_after
         );
         return Err(invalid("steps", message));

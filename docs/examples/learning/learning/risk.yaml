@@ -13,5 +13,6 @@ rollout:
     - { share: 25, samples_min: 200, duration_min: 1s }
     - { share: 50, samples_min: 400, duration_min: 1s }
   guardrails: [{ measure: brier }, { measure: error_rate, tolerance: 0.05 }]
+  without_guardrails: [latency, missed_rate, lost_declines, decline_rate, review_rate] # too few decisions
   alpha: 0.001
   watch_for: 1s

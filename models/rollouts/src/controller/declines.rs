@@ -45,22 +45,25 @@ impl Round<'_> {
         let is_quiet =
             control >= canary.saturating_mul(ALARMS_RATIO_MAX).saturating_add(LOST_LEAD_MIN);
 
-        let missed = self.totals(|measure| *measure == Measure::MissedRate)?;
+        let missed = self.totals(|measure| *measure == Measure::MissedRate);
+        let missed = missed.filter(|_| self.rollout.judges_model_by(&Measure::MissedRate))?;
         let is_cleared = counts.positives >= POSITIVES_MIN && missed[0].sum <= missed[1].sum;
         (is_quiet && !is_cleared).then(|| {
             format!(
                 "the challenger reviews or declines {canary} requests, and the champion {control}: if \
-                 you intend that, list your own `guardrails`"
+                 you intend that, guard `missed_rate` with a tolerance that you accept"
             )
         })
     }
 
     fn find_lost_declines(&self) -> Option<String> {
-        let [lost, kept] = self.totals(|measure| *measure == Measure::LostDeclines)?;
+        let totals = self.totals(|measure| *measure == Measure::LostDeclines);
+        let [lost, kept] =
+            totals.filter(|_| self.rollout.judges_model_by(&Measure::LostDeclines))?;
         (lost.sum.saturating_sub(kept.sum) >= LOST_LEAD_MIN).then(|| {
             format!(
                 "the challenger approves {} of the champion's declines, and stops {}: if you intend \
-                 that, list `guardrails` without `lost_declines`",
+                 that, name `lost_declines` in `without_guardrails`",
                 lost.sum, kept.sum
             )
         })
@@ -69,15 +72,19 @@ impl Round<'_> {
     /// Describes the challenger's further declines or reviews, if they outnumber all known fraud.
     pub(super) fn find_unexplained_stops(&self) -> Option<String> {
         let judges_model = self.rollout.judges_model();
-        let has_rate = self.totals(|measure| *measure == Measure::DeclineRate).is_some();
         let is_early_shadow = self.phase() == RolloutPhase::Shadow && !self.is_last;
-        if has_rate || (is_early_shadow && !judges_model) {
+        if is_early_shadow && !judges_model {
             return None;
         }
 
         let counts = &self.assessment.counts;
-        let fraud = self.known_fraud_rate()?;
-        let describe = |name: &str, events: [i64; 2], allowed: f64| {
+        let fraud = self.known_fraud_rate().or(judges_model.then_some(0.0))?;
+        let describe = |measure: Measure, name: &str, events: [i64; 2], allowed: f64| {
+            let has_rate = self.rollout.guardrails.iter().any(|other| other.measure == measure);
+            if has_rate || !self.rollout.definition.leaves_default(&measure) {
+                return None;
+            }
+
             let [canary, control] = counts.rates(events);
             let noise = ERRORS_MAX * counts.standard_error(events);
             (canary - control > fraud + allowed + noise).then(|| {
@@ -90,10 +97,10 @@ impl Round<'_> {
         };
 
         if !judges_model {
-            return describe("decline", counts.declines, UNEXPLAINED_MAX);
+            return describe(Measure::DeclineRate, "decline", counts.declines, UNEXPLAINED_MAX);
         }
-        describe("decline", counts.declines, MODEL_DECLINES_MAX)
-            .or_else(|| describe("review", counts.reviews, UNEXPLAINED_MAX))
+        describe(Measure::DeclineRate, "decline", counts.declines, MODEL_DECLINES_MAX)
+            .or_else(|| describe(Measure::ReviewRate, "review", counts.reviews, UNEXPLAINED_MAX))
     }
 
     /// Returns the highest share of fraud that mature labels or early chargebacks show.

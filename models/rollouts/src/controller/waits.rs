@@ -190,15 +190,18 @@ impl Round<'_> {
             return;
         }
         // Default steps leave labels to the watch. Listed guardrails still get them before the promotion.
-        if self.follows_traffic()
-            && (!self.is_last || self.rollout.definition.guardrails.is_empty())
-        {
+        let listed = self.rollout.definition.guardrails.len();
+        if self.follows_traffic() && (!self.is_last || listed == 0) {
             return;
         }
 
         let experiment = self.evidence.experiment.as_ref().filter(|_| self.is_last);
         waits.add(WaitKind::Labels, experiment.and_then(|it| it.blind.clone()));
         for (position, guardrail) in applicable(self.rollout) {
+            if self.follows_traffic() && usize::from(position) >= listed {
+                break;
+            }
+
             let subject = Subject::mean(position, guardrail);
             let totals = self.assessment.counts.measure(position, None).map(|arm| arm.total());
             // A missing outcome counts as 0, and silence as a negative label. So a broken feed would
@@ -206,7 +209,7 @@ impl Round<'_> {
             let is_blind = self.is_last && totals.iter().all(|arm| arm.sum == 0);
             let (kind, values) = match &guardrail.measure {
                 // Good models may miss nothing. The Brier score beside it waits for the labels.
-                Measure::MissedRate if self.rollout.judges_model() => continue,
+                Measure::MissedRate if self.rollout.judges_model_by(&guardrail.measure) => continue,
                 Measure::Outcome(_) | Measure::MissedRate if is_blind => {
                     waits.add(WaitKind::Labels, format!("the {subject} is still 0 in both arms"));
                     continue;

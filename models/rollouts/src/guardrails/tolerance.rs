@@ -32,7 +32,10 @@ pub(super) fn accepted_loss(
     guardrail: &RolloutGuardrail,
     counts: &Counts,
 ) -> f64 {
-    if guardrail.measure == Measure::MissedRate && rollout.judges_model() {
+    if !rollout.judges_model_by(&guardrail.measure) {
+        return guardrail.tolerance;
+    }
+    if guardrail.measure == Measure::MissedRate {
         // A champion that floods the reviews misses less by that alone.
         let [canary, control] = counts.rates(counts.reviews);
         return tolerated_fraud_share(rollout) * (control - canary).max(0.0);

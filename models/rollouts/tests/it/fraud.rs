@@ -58,6 +58,7 @@ impl Shop {
     fn open(fields: Json, hourly: u32) -> Self {
         let mut cluster = Cluster::started(fields, 1);
         cluster.state.is_paced = true;
+        cluster.state.adds_guardrails = true;
         cluster.guardrails = cluster.definition.guardrails(&cluster.state).into_owned();
         cluster.evidence.label_delay.0 = MATURITY_MS;
 
@@ -245,6 +246,14 @@ fn rates_are_compared_with_the_backtest() {
     let mut expected = backtest();
     expected["predicted"]["challenger"]["review_rate"] = json!(0.15);
     assert_eq!(Shop::open(expected, 1_000).run(6, &flood), RolloutPhase::Champion);
+}
+
+#[test]
+fn a_listed_guardrail_does_not_let_a_flood_of_reviews_pass() {
+    let mut fields = backtest();
+    fields["guardrails"] = json!([{"measure": "decline_rate", "tolerance": 0.5}]);
+    let flood = [good(0.01, [Review; 2]), good(0.5, [Review, Approve])];
+    assert_eq!(Shop::open(fields, 1_000).run(6, &flood), RolloutPhase::RolledBack);
 }
 
 #[test]

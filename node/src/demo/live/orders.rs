@@ -65,6 +65,7 @@ rollout:
     - { measure: error_rate, tolerance: 0.01 }
     - { measure: review_rate, tolerance: 0.05 }
     - { measure: decline_rate, tolerance: 0.05 }
+  without_guardrails: [latency, brier, missed_rate, lost_declines]
   steps:
     - { share: 100, shadow: true, samples_min: 30, duration_min: 15s }
     - { share: 50, samples_min: 30, duration_min: 30s }

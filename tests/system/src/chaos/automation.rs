@@ -55,7 +55,8 @@ fn objects() -> Vec<Json> {
     let step = json!({ "share": 100, "shadow": true, "samples_min": 200, "duration_min": "1s" });
     let learning = json!({ "learning": "risk", "flow": "checkout", "triggers": [],
         "budget": { "jobs_per_day": 48, "promotions_per_day": 48 },
-        "rollout": { "watch_for": "1s", "guardrails": [{ "measure": "brier" }], "steps": [step] } });
+        "rollout": { "watch_for": "1s", "guardrails": [{ "measure": "brier" }], "steps": [step],
+            "without_guardrails": ["missed_rate", "lost_declines", "decline_rate", "review_rate"] } });
     let arms = json!([{ "name": "control", "weight": 50 }, { "name": "same", "weight": 50 }]);
     let experiment =
         json!({ "experiment": "visits", "flow": records::FLOW, "metrics": ["note"], "arms": arms });

@@ -28,6 +28,7 @@ pub fn learning(members: &Json) -> Json {
     let mut body = json!({ "learning": "risk", "flow": "checkout", "triggers": [],
         "budget": { "jobs_per_day": 20 },
         "rollout": { "watch_for": "1s", "guardrails": [{ "measure": "brier" }],
+            "without_guardrails": ["missed_rate", "lost_declines", "decline_rate", "review_rate"],
             "steps": [{ "share": 100, "shadow": true, "samples_min": 200, "duration_min": "1s" }] } });
     body.as_object_mut()
         .expect("an object")

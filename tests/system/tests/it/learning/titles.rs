@@ -49,6 +49,7 @@ fn install(cluster: &Cluster) -> u64 {
         "outcomes": [{ "outcome": "chargeback", "means": "positive" }] });
     let learning = json!({ "learning": "industry", "flow": "apply",
         "rollout": { "watch_for": "1s", "guardrails": [{ "measure": "error_rate", "margin": 0.5 }],
+            "without_guardrails": ["brier", "missed_rate", "lost_declines", "decline_rate", "review_rate"],
             "steps": [{ "share": 100, "shadow": true, "samples_min": 20, "duration_min": "1s" }] } });
     change(
         cluster,

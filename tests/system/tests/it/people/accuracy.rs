@@ -103,7 +103,7 @@ fn a_reviewed_sample_gives_each_model_version_its_threshold() {
 
     // The challenger is measured on the same reviews before it decides.
     let rollout = json!({ "rollout": "next", "flow": "kinds", "aliases": { "kind": "good" },
-        "guardrails": [{ "measure": "error_rate" }], "steps": [{ "share": 100, "shadow": true }] });
+        "without_guardrails": ["brier", "missed_rate", "review_rate"], "steps": [{ "share": 100, "shadow": true }] });
     team.put(&[put("rollout", "next", &rollout)]);
     eventually(|| team.get("viewer", "/v1/rollouts/next"), |it| it["phase"] == "shadow");
     let measured = eventually(

@@ -123,10 +123,9 @@ fn a_shadow_is_compared_waits_for_its_approval_and_ends_with_an_edit_by_hand() {
     let shop = Shop::open(&["eu"], "");
     let shadow = json!({ "share": 100, "shadow": true, "samples_min": 5, "duration_min": "0s" });
     let steps = json!([shadow, { "share": 5, "approval": "1h" }]);
-    let guardrails = json!([{ "measure": "error_rate" }]);
     shop.roll_out(
         "r",
-        json!({ "changes": [stricter()], "steps": steps, "guardrails": guardrails }),
+        json!({ "changes": [stricter()], "steps": steps, "guardrails": [], "without_guardrails": ["decline_rate"] }),
     );
     shop.drive(0, "/v1/alerts", || assert!(shop.approves_all(0)), fires("rollout_needs_approval"));
     let compared = &shop.get(0, REPORT)["shadow"];
@@ -212,7 +211,7 @@ fn an_unreachable_step_doubled_reviews_and_the_end_of_a_watch_are_reported() {
         "rollout": "r",
         "flow": "pay",
         "levels": { "medium": 50, "high": 100, "critical": 900 },
-        "guardrails": [{ "measure": "error_rate" }],
+        "without_guardrails": ["latency", "review_rate"],
         "steps": [{ "share": 50, "samples_min": 1_000_000 }],
     });
     let changes = json!({ "changes": [put("rollout", "r", &rollout)] });
@@ -276,6 +275,7 @@ fn a_trained_classifier_is_judged_by_outcomes_that_name_no_class() {
     change(cluster, &[put("label", "lost", &label), put("flow", "loan", &flow("good"))]);
     let rollout = json!({
         "rollout": "r", "flow": "loan", "guardrails": [{ "measure": "brier" }],
+        "without_guardrails": ["latency", "missed_rate", "lost_declines", "decline_rate", "review_rate"],
         "changes": [{ "kind": "flow", "name": "loan", "body": flow("inverted") }],
     });
     change(cluster, &[put("rollout", "r", &rollout)]);

@@ -54,7 +54,8 @@ fn roll_back(cluster: &mut Cluster, removes_member: bool) -> u64 {
     install(cluster, &[]);
     change(cluster, &[chargeback_label("0s")]);
     let rollout = json!({ "rollout": "lenient", "flow": "checkout", "steps": [{ "share": 50 }],
-        "levels": { "medium": 990, "high": 995, "critical": 999 }, "guardrails": [{ "measure": "missed_rate" }] });
+        "levels": { "medium": 990, "high": 995, "critical": 999 }, "guardrails": [{ "measure": "missed_rate" }],
+        "without_guardrails": ["latency", "decline_rate"] });
     change(cluster, &[put("rollout", "lenient", &rollout)]);
     get_when(cluster, STATE, |state| state["body"]["phase"] == "canary");
     let revision = verb(cluster, "freeze");

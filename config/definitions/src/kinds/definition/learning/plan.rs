@@ -24,9 +24,10 @@ pub const JOBS_PER_DAY_MAX: u32 = 48;
 /// The largest `rollout` in bytes. Every job has a copy.
 const ROLLOUT_BYTES_MAX: usize = 8 << 10;
 /// The keys of a rollout that do not describe its challenger.
-const ROLLOUT_KEYS: [&str; 9] = [
+const ROLLOUT_KEYS: [&str; 10] = [
     "steps",
     "guardrails",
+    "without_guardrails",
     "segments",
     "alpha",
     "windows",

@@ -170,6 +170,7 @@ fn check_gate(path: &str, gate: &ExternalGate, check: &mut Requirements) {
 fn check_guardrails(rollout: &RolloutDefinition, check: &mut Requirements) {
     check.require((1e-9..=0.2).contains(&rollout.alpha), "alpha", "write 1e-9 to 0.2");
     check.limit("guardrails", rollout.guardrails.len(), ROLLOUT_GUARDRAILS_MAX);
+    check.limit("without_guardrails", rollout.without_guardrails.len(), ITEMS_MAX);
     for rates in rollout.predicted.iter().flat_map(|both| [both.champion, both.challenger]) {
         let is_share = |rate: f64| (0.0..=1.0).contains(&rate);
         let are_shares = is_share(rates.review_rate) && is_share(rates.decline_rate);

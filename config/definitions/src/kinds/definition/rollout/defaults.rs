@@ -79,19 +79,30 @@ impl RolloutDefinition {
     /// label as soon as it arrives.
     #[must_use]
     pub fn judges_model(&self, state: &RolloutState) -> bool {
-        state.is_paced && self.guardrails.is_empty() && self.is_scored(state)
+        state.is_paced && self.has_defaults(state) && self.is_scored(state)
+    }
+
+    fn has_defaults(&self, state: &RolloutState) -> bool {
+        state.adds_guardrails || self.guardrails.is_empty()
+    }
+
+    /// Returns whether the rollout neither lists a measure nor switches it off.
+    #[must_use]
+    pub fn leaves_default(&self, measure: &Measure) -> bool {
+        let listed = self.guardrails.iter().map(|guardrail| &guardrail.measure);
+        listed.chain(&self.without_guardrails).all(|other| other != measure)
     }
 
     fn is_scored(&self, state: &RolloutState) -> bool {
         state.has_label && (state.swaps_model || self.moves_model())
     }
 
-    /// Returns the guardrails of a run. The defaults are errors and latency, then the Brier score
-    /// and missed fraud for a model with labels, and the rates of outcomes for all else.
+    /// Returns the listed guardrails of a run, then the defaults. These are errors and latency, then
+    /// the Brier score and missed fraud for a model with labels, and the rates of outcomes for all else.
     /// A ramp has none, because those of its experiment apply.
     #[must_use]
     pub fn guardrails(&self, state: &RolloutState) -> Cow<'_, [RolloutGuardrail]> {
-        if !self.guardrails.is_empty() || self.experiment.is_some() || self.flow.is_none() {
+        if !self.has_defaults(state) || self.experiment.is_some() || self.flow.is_none() {
             return Cow::Borrowed(&self.guardrails);
         }
         let guard =
@@ -111,7 +122,9 @@ impl RolloutDefinition {
                 (state.has_label && !is_scored).then(|| guard(Measure::MissedRate, 0.01, None)),
             );
         }
-        all.into()
+
+        all.retain(|default| self.leaves_default(&default.measure));
+        self.guardrails.iter().cloned().chain(all).collect()
     }
 
     /// Returns whether the challenger has an alias or a model.

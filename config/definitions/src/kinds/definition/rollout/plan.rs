@@ -60,9 +60,12 @@ pub struct RolloutDefinition {
     /// The steps. If empty: shadow, then those of 1, 5, 25 and 50 percent that the traffic fills.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<RolloutStep>,
-    /// Measures that must not get worse. If empty, the default guardrails.
+    /// Measures that must not get worse, beside the defaults. Each replaces the default of its measure.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guardrails: Vec<RolloutGuardrail>,
+    /// The measures whose default guardrails do not apply.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without_guardrails: Vec<Measure>,
     /// JsonLogic conditions by name. Guardrails also apply within each segment.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub segments: IndexMap<String, Json>,

@@ -31,6 +31,10 @@ pub struct RolloutState {
     /// Runs that began before cluster version 13 keep the defaults of that time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_paced: bool,
+    /// Whether listed guardrails add to the defaults. In runs that began before cluster version 14,
+    /// they replace the defaults.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub adds_guardrails: bool,
     /// The releaser who put this value.
     pub author: String,
     /// SHA-256 that each object of the challenger, and each model that it needs, must have in the

@@ -101,7 +101,8 @@ impl Shop {
     /// Puts a rollout. By default it has one long step, and guards the rates of outcomes.
     pub fn roll_out(&self, key: &str, members: Json) {
         let mut rollout = json!({ "rollout": key, "flow": "pay", "steps": [{ "share": 50 }],
-            "guardrails": [{ "measure": "decline_rate" }, { "measure": "review_rate" }] });
+            "guardrails": [{ "measure": "decline_rate" }, { "measure": "review_rate" }],
+            "without_guardrails": ["latency"] });
         for (name, value) in members.as_object().expect("members") {
             rollout[name] = value.clone();
         }

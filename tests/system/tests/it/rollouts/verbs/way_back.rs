@@ -130,5 +130,26 @@ fn a_step_must_outlast_the_delay_of_its_labels() {
     let short = json!({ "steps": [{ "share": 5, "duration_max": "30d" }] });
     assert_refused(put(short), "expires after 30d, but its labels take 60d");
     put(json!({ "steps": [{ "share": 5, "duration_max": "70d" }] })).unwrap();
-    put(json!({ "guardrails": [{ "measure": "error_rate" }] })).unwrap();
+    let steps = json!([{ "share": 5, "duration_max": "30d" }]);
+    put(json!({ "steps": steps, "without_guardrails": ["brier", "missed_rate"] })).unwrap();
+}
+
+#[test]
+fn listed_guardrails_add_to_the_defaults() {
+    let mut leader = Leader::new();
+    let value = rollout(json!({ "without_guardrails": ["latency"],
+        "guardrails": [{ "measure": "decline_rate", "tolerance": 0.3 }] }));
+    leader.put("ann", "rollout/r", &value).unwrap();
+    leader.begin();
+
+    let definition: RolloutDefinition = serde_json::from_value(value).unwrap();
+    let guardrails = definition.guardrails(&leader.state());
+    let found: Vec<_> =
+        guardrails.iter().map(|each| (each.measure.clone(), each.tolerance)).collect();
+    let expected =
+        [(Measure::DeclineRate, 0.3), (Measure::ErrorRate, 0.0), (Measure::ReviewRate, 0.05)];
+    assert_eq!(found, expected);
+
+    let running_since_upgrade = RolloutState { adds_guardrails: false, ..leader.state() };
+    assert_eq!(definition.guardrails(&running_since_upgrade).len(), 1);
 }
