@@ -20,6 +20,7 @@ pub const HARMS: &[&str] = &[
     "model_failed_tests",
     "model_untested",
     "never_equal",
+    "overridden_arm",
     "refuses_requests",
     "requests_untried",
     "source_unusable",

@@ -12,6 +12,7 @@ pub(crate) mod inline;
 mod plan;
 mod restore;
 mod rights;
+pub(crate) mod rule_sets;
 mod rules;
 mod ship;
 mod start;

@@ -9,6 +9,7 @@
 //! computes a migration from its own state, and a restart may compute it again. A released migration
 //! must therefore never change its result.
 
+mod arms;
 mod defaults;
 pub(crate) mod entries;
 pub(crate) mod folder;

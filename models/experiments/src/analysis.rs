@@ -142,7 +142,7 @@ impl<'a> Analysis<'a> {
             return self.history.timeline.clone();
         }
         let interval = |comparison: &ArmComparison| {
-            let ends = comparison.anytime.as_ref()?.ci.map(|end| end as f32);
+            let ends = comparison.test.as_ref()?.ci?.map(|end| end as f32);
             ends.iter().all(|end| end.is_finite()).then_some(ends)
         };
         let primary = metrics.iter().filter(|metric| metric.role == MetricRole::Primary);

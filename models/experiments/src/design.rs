@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use verdict_config::definition::{ExperimentDefinition, LabelDefinition, MetricDefinition};
+use verdict_config::definition::{
+    DEFAULT_GUARDRAILS, DecisionValue, Direction, ExperimentDefinition, LabelDefinition,
+    MetricDefinition, MetricSource, MetricType,
+};
 use verdict_config::{Code, Fault, Faults};
 
 /// An experiment with everything that its result depends on.
@@ -11,7 +14,7 @@ use verdict_config::{Code, Fault, Faults};
 pub struct Design {
     /// The experiment.
     pub experiment: ExperimentDefinition,
-    /// Its metrics, then those of its guardrails, each once. Summaries have the same order.
+    /// Its metrics, then those of its own and default guardrails, each once. Summaries have the same order.
     pub metrics: Vec<MetricDefinition>,
     /// The labels that the metrics read, by name.
     pub labels: BTreeMap<String, LabelDefinition>,
@@ -30,6 +33,11 @@ impl Design {
         for (_, name) in named_metrics(&experiment) {
             if metrics.iter().all(|known| known.metric != *name) {
                 metrics.extend(all_metrics.get(name).map(|metric| (**metric).clone()));
+            }
+        }
+        for name in experiment.default_guardrails() {
+            if metrics.iter().all(|known| known.metric != name) {
+                metrics.extend(default_metric(name));
             }
         }
         let labels =
@@ -60,6 +68,33 @@ impl Design {
         };
         named_metrics(&self.experiment).filter_map(check).collect()
     }
+}
+
+/// Returns the metric of a default guardrail: the share of a unit's decisions with some outcomes.
+fn default_metric(name: &str) -> Option<MetricDefinition> {
+    let (_, outcomes) = DEFAULT_GUARDRAILS.into_iter().find(|(known, _)| *known == name)?;
+    let source = MetricSource {
+        decision: Some(DecisionValue::Outcome),
+        outcomes: outcomes.to_vec(),
+        ..MetricSource::default()
+    };
+    Some(MetricDefinition {
+        metric: name.to_owned(),
+        description: None,
+        owner: None,
+        purpose: None,
+        review_by: None,
+        r#type: MetricType::Mean,
+        source,
+        denominator: None,
+        quantile: None,
+        direction: Direction::Decrease,
+        window: None,
+        cap: None,
+        winsorize: None,
+        events_min: None,
+        covariate: None,
+    })
 }
 
 /// Returns the path and the name of each metric and guardrail.

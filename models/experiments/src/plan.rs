@@ -13,6 +13,8 @@ use crate::result::MetricRole;
 pub const UNITS_MIN: u64 = 100;
 /// The power that a plan may lack, because calculators differ in their approximations.
 const POWER_TOLERANCE: f64 = 0.02;
+/// The further share of declines or of reviews that a default guardrail accepts, as in rollouts.
+const DEFAULT_MARGIN: f64 = 0.05;
 
 /// The test of one metric, for every arm against the control.
 #[derive(Debug, Clone, Copy)]
@@ -23,6 +25,8 @@ pub(crate) struct MetricTest<'a> {
     pub role: MetricRole,
     pub method: AnalysisMethod,
     pub margin: Option<f64>,
+    /// Whether it is a default guardrail. That can only prevent shipping, and needs no proof to pass.
+    pub is_default: bool,
 }
 
 impl MetricTest<'_> {
@@ -62,13 +66,13 @@ pub(crate) fn spending(plan: &AnalysisPlan) -> testing::Spending {
     }
 }
 
-/// Returns the tests of the metrics, then those of the guardrails.
+/// Returns the tests of the metrics, then those of the own and the default guardrails.
 pub(crate) fn tests(design: &Design) -> Vec<MetricTest<'_>> {
     let (experiment, plan) = (&design.experiment, &design.experiment.analysis);
     let test = |name: &str, role, method, margin| {
         let (position, metric) =
             design.metrics.iter().enumerate().find(|(_, metric)| metric.metric == name)?;
-        Some(MetricTest { position, metric, role, method, margin })
+        Some(MetricTest { position, metric, role, method, margin, is_default: false })
     };
     let metrics = experiment.metrics.iter().enumerate().map(|(index, name)| match index {
         0 => test(name, MetricRole::Primary, method(plan), plan.margin),
@@ -78,10 +82,16 @@ pub(crate) fn tests(design: &Design) -> Vec<MetricTest<'_>> {
         let method = plan.units.map_or(AnalysisMethod::AlwaysValid, |_| guardrail.method);
         test(&guardrail.metric, MetricRole::Guardrail, method, guardrail.margin)
     });
-    metrics.chain(guardrails).flatten().collect()
+    let defaults = experiment.default_guardrails().map(|name| {
+        let margin = Some(DEFAULT_MARGIN);
+        let plain = test(name, MetricRole::Guardrail, AnalysisMethod::AlwaysValid, margin)?;
+        Some(MetricTest { is_default: true, ..plain })
+    });
+    metrics.chain(guardrails).chain(defaults).flatten().collect()
 }
 
-/// Returns the number of comparisons that the correction spans.
+/// Returns the number of comparisons that the correction spans. Default guardrails cannot make an
+/// arm win, so they are a family of their own and cost the plan no power.
 pub(crate) fn family_size(design: &Design) -> usize {
     let experiment = &design.experiment;
     let tests = experiment.metrics.len() + experiment.guardrails.len();

@@ -289,7 +289,8 @@ pub struct PlannedTest {
     pub look: Option<usize>,
     /// Arm minus control.
     pub estimate: Option<f64>,
-    /// An interval that holds for all looks, metrics and arms together, by Bonferroni's method.
+    /// An interval that holds for all looks, metrics and arms together, by Bonferroni's method. Until
+    /// a look decides, it is the always-valid one of the present data.
     pub ci: Option<[f64; 2]>,
     /// The two-sided p-value against zero or the margin. It allows for all looks.
     pub p_value: Option<f64>,
@@ -385,6 +386,6 @@ pub struct TimelinePoint {
     pub at: TimestampMs,
     /// Exposed units in all arms.
     pub units: u64,
-    /// The always-valid interval of each arm after the control. The estimate is its middle.
+    /// The interval of the planned test for each arm after the control. The estimate is its middle.
     pub intervals: Vec<Option<[f32; 2]>>,
 }

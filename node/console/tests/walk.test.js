@@ -281,7 +281,8 @@ test("a model is uploaded, and a draft becomes an experiment that starts", async
   await page.getByLabel("Reason").fill("is it worth it");
   await button("Start the experiment").click();
   await page.getByRole("heading", { name: "trial" }).waitFor();
-  assert.equal((await api("/v1/objects/experiment/trial?consistency=linearizable")).body.state, "running");
+  const { state, arms } = (await api("/v1/objects/experiment/trial?consistency=linearizable")).body;
+  assert.deepEqual([state, arms[1].changes.length, arms[1].rules], ["running", 1, undefined]);
 });
 
 test("a tab that has missed a change does not roll its draft out over it", async () => {

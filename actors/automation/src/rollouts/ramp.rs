@@ -13,15 +13,20 @@ impl Automation {
         let Some(design) = runtime.serving().experiments.designs.get(key).cloned() else {
             return incomplete(format!("this node does not serve the experiment {key}"));
         };
-        let evaluated =
-            self.experiments.evaluate_run(runtime, design, |run| summarise(&run.result())).await;
+        let listed = design.experiment.guardrails.len();
+        let evaluated = self
+            .experiments
+            .evaluate_run(runtime, design, move |run| summarise(listed, &run.result()))
+            .await;
         evaluated.unwrap_or_else(|error| incomplete(error.detail))
     }
 }
 
-fn summarise(result: &ExperimentResult) -> ExperimentEvidence {
+fn summarise(listed_count: usize, result: &ExperimentResult) -> ExperimentEvidence {
     let guardrails = || result.metrics.iter().filter(|metric| metric.role == MetricRole::Guardrail);
-    let mature = guardrails().flat_map(|metric| &metric.arms).map(|arm| arm.sums.n);
+    // The defaults read decisions, so they neither mature nor depend on a feed.
+    let listed = || guardrails().take(listed_count);
+    let mature = listed().flat_map(|metric| &metric.arms).map(|arm| arm.sums.n);
     let units = mature.chain(result.arms.iter().map(|arm| arm.units)).min().unwrap_or(0);
     let failed = result.health.iter().find(|check| check.status == HealthCheckStatus::Failed);
     let incomplete = failed.map(|check| check.detail.clone()).or_else(|| {
@@ -35,13 +40,12 @@ fn summarise(result: &ExperimentResult) -> ExperimentEvidence {
                 metric: metric.metric.clone(),
                 arm: comparison.arm.clone(),
                 estimate: test.estimate?,
-                interval: comparison.anytime.as_ref().map(|anytime| anytime.ci).or(test.ci)?,
+                interval: test.ci.or(test.estimate.map(|exact| [exact; 2]))?,
             })
         })
     });
     // A missing outcome counts as 0, so a broken feed would look like equal arms.
-    let empty =
-        guardrails().find(|metric| metric.arms.iter().all(|arm| arm.sums.sum_squares == 0.0));
+    let empty = listed().find(|metric| metric.arms.iter().all(|arm| arm.sums.sum_squares == 0.0));
     let blind =
         empty.map(|metric| format!("the guardrail {} is still 0 in all arms", metric.metric));
     ExperimentEvidence { units, incomplete, blind, harm }

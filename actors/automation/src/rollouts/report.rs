@@ -90,7 +90,10 @@ impl Automation {
         let experiments = Arc::clone(&runtime.serving().experiments);
         let ramped =
             run.definition.experiment.as_ref().and_then(|key| experiments.designs.get(key));
-        if ramped.is_some_and(|design| design.experiment.guardrails.is_empty()) {
+        if let Some(experiment) = ramped.map(|design| &design.experiment)
+            && experiment.guardrails.is_empty()
+            && experiment.default_guardrails().next().is_none()
+        {
             report
                 .warnings
                 .push("the experiment has no guardrail, so no harm stops the ramp".into());

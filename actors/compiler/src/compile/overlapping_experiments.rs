@@ -44,7 +44,9 @@ fn overlap(own: &ExperimentDefinition, other: &ExperimentDefinition) -> bool {
     let share_a_part = |left: &ArmDefinition, right: &ArmDefinition| {
         left.levels.and(right.levels).is_some()
             || left.models.keys().any(|key| right.models.contains_key(key))
-            || left.rules.keys().any(|name| right.rules.contains_key(name))
+            || left
+                .rule_sets()
+                .any(|own| right.rule_sets().any(|other| own.rule_set == other.rule_set))
     };
     own.flow == other.flow
         && own.arms.iter().any(|left| other.arms.iter().any(|right| share_a_part(left, right)))

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use verdict_config::definition::RuleSetDefinition;
+use verdict_config::definition::{ExperimentState, RuleSetDefinition};
 use verdict_config::flags::FlagSet;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, Schema};
 use verdict_decisions::CompiledFlow;
@@ -36,14 +36,11 @@ impl Compiler<'_> {
         }
     }
 
-    /// Returns whether an arm names a set. It then runs while its experiment does.
-    fn is_named_by_experiment(&self, set: &ObjectId) -> bool {
-        let objects = self.objects.objects.range_by(|id| id.kind < ObjectKind::Experiment);
-        let experiments = objects.take_while(|(id, _)| id.kind == ObjectKind::Experiment);
-        let mut references = experiments.flat_map(|(id, object)| {
-            id.object_type().references_in_text(&object.body, &|_, _| BTreeSet::new())
-        });
-        references.any(|found| found.kinds.contains(&set.kind) && found.name == set.name.as_str())
+    /// Returns whether a set waits for the start or the shipping of an experiment.
+    fn is_copy_of_arm(&self, name: &str) -> bool {
+        let open =
+            self.experiment_objects().filter(|found| found.state != ExperimentState::Archived);
+        open.flat_map(|experiment| experiment.copied_rule_sets()).any(|copy| copy == name)
     }
 
     fn compile_unused_rule_set(&mut self, id: &ObjectId, definition: &RuleSetDefinition) {
@@ -80,7 +77,7 @@ impl Compiler<'_> {
         match verdict_rules::compile(definition, &environment) {
             Ok(set) => {
                 self.report_findings(&set);
-                if !self.is_named_by_experiment(id) {
+                if !self.is_copy_of_arm(&definition.rule_set) {
                     let message =
                         format!("flow {} does not name this set: no rule of it runs", flow.flow);
                     let finding = ObjectFinding::new(id.clone(), "unused", String::new(), message);

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 use verdict_config::definition::{
-    ArmDefinition, ExperimentDefinition, ExperimentState, FlowDefinition, ModelChoice,
-    RuleDefinition, RuleSetDefinition, Switches,
+    ArmDefinition, ArmRules, ArmVersion, ExperimentDefinition, ExperimentState, FlowDefinition,
+    ModelChoice, RuleDefinition, RuleSetDefinition, Switches,
 };
 use verdict_config::flags::{EvaluationContext, FlagSet, Percent};
 use verdict_config::kinds::ExpressionNames;
@@ -269,11 +269,21 @@ impl Search<'_> {
                 self.add(Condition::Off { flag }, &format!("the rule {}", rule.id));
             }
         }
+        // An edited rule reaches every arm. A list or a table does not reach one that dropped its readers.
+        if !edited.is_empty() {
+            return;
+        }
         let overlay = self.states[1];
-        let hides_change = |other: &String| {
-            other != name && !(edited.is_empty() && rules_of(overlay, other).iter().any(is_reader))
+        let hides_change = |edit: ArmRules<'_>| {
+            let rules = || match edit.version {
+                ArmVersion::Copy(copy) => rules_of(overlay, copy),
+                ArmVersion::Value(value) => {
+                    serde_json::from_value(value["rules"].clone()).unwrap_or_default()
+                }
+            };
+            edit.rule_set == name && !rules().iter().any(is_reader)
         };
-        self.arms(|arm| arm.rules.get(name).is_some_and(hides_change), part);
+        self.arms(|arm| arm.rule_sets().any(hides_change), part);
     }
 
     /// A redefined column acts through the models that read it.

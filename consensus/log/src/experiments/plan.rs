@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 use verdict_config::definition::{ExperimentDefinition, ExperimentState, Holdout};
-use verdict_config::{Code, Fault, Faults, ObjectKind, TimestampMs};
+use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind, TimestampMs};
 
 use super::rules::check_successor;
 use super::{
-    find, find_experiment, inline, read_flag, read_policy, ship, state_fault, under_change,
+    find, find_experiment, inline, read_flag, read_policy, rule_sets, ship, state_fault,
+    under_change,
 };
 use crate::catalogue::{Catalogue, Object, reference_index};
 use crate::command::{Change, ChangeSet};
@@ -229,6 +230,18 @@ impl Planner<'_> {
         }
     }
 
+    /// Adds the deletion of a stored object, in place of the request's own change of it.
+    fn delete(&mut self, id: &ObjectId) {
+        let Some(stored) = self.base.get(id) else { return };
+        let delete = Change::delete(id.kind, id.name.as_str()).expecting(stored.revision);
+        apply_unchecked(&mut self.next, &delete);
+        let position = self.position(id.kind, id.name.as_str());
+        match position.and_then(|position| self.set.changes.get_mut(position)) {
+            Some(own) => *own = delete.expecting(own.expected_revision.unwrap_or(stored.revision)),
+            None => self.set.changes.push(delete),
+        }
+    }
+
     /// Fills in what the cluster writes, if a change puts an experiment.
     fn complete_put(&mut self, position: usize, everyone: bool) -> Result<(), Faults> {
         let change = self.set.changes.get(position).filter(|it| it.kind == ObjectKind::Experiment);
@@ -242,7 +255,13 @@ impl Planner<'_> {
         let stored = find_experiment(self.base, &key);
         let json = serde_json::from_slice(&text).unwrap_or_default();
         let mut put = ExperimentDefinition::from_put(&key, &json, stored.as_ref())?;
+        if stored.as_ref().is_none_or(|stored| stored.started_at.is_none()) {
+            rule_sets::write_bases(self.base, &self.next, &mut put);
+        }
         if put.state == ExperimentState::Draft {
+            if !put.rule_bases.is_empty() {
+                self.put(ObjectKind::Experiment, &key, &put.to_json());
+            }
             return Ok(());
         }
         if let Some(stored) = stored.as_ref().filter(|stored| stored.state != put.state) {
@@ -260,13 +279,21 @@ impl Planner<'_> {
         } else if put.stopped_at.is_none() {
             put.stopped_at = Some(self.time(&key, "stopped_at")).max(put.started_at);
         }
-        if put.state == ExperimentState::Shipped && stored.is_some_and(|it| it.state != put.state) {
-            let edits = ship::plan_edits(&self.next, &put).map_err(|fault| vec![fault])?;
+        let is_new_state = stored.is_some_and(|stored| stored.state != put.state);
+        if is_new_state && put.state == ExperimentState::Shipped {
+            let edits =
+                ship::plan_edits(self.base, &self.next, &put).map_err(|fault| vec![fault])?;
             if !edits.is_empty() && !everyone {
                 ship::require_all_eligible(&put).map_err(|fault| vec![fault])?;
             }
             for (id, value) in edits {
                 self.put(id.kind, id.name.as_str(), &value);
+            }
+        }
+        if is_new_state && matches!(put.state, ExperimentState::Shipped | ExperimentState::Archived)
+        {
+            for id in rule_sets::spent_copies(&self.next, &put) {
+                self.delete(&id);
             }
         }
         self.put(ObjectKind::Experiment, &key, &put.to_json());

@@ -24,6 +24,9 @@ pub fn restored_value(catalogue: &Catalogue, then: &Object, revision: u64) -> Op
         if is_final(later.state, restored.state) {
             (restored.state, restored.stopped_at) = (later.state, later.stopped_at);
         }
+        if restored.started_at.is_some() {
+            restored.rule_bases = later.rule_bases;
+        }
         if later.slices.starts_with(&restored.slices) {
             restored.slices = later.slices;
         }

@@ -179,6 +179,7 @@ fn check_assignment(before: &ExperimentDefinition, after: &ExperimentDefinition)
         ("arms", before.arms.iter().map(treatment).eq(after.arms.iter().map(treatment))),
         ("slices", after.slices.starts_with(&before.slices)),
         ("own_homes", before.own_homes == after.own_homes),
+        ("rule_bases", before.rule_bases == after.rule_bases),
         ("layer", before.layer == after.layer),
         ("holdouts", before.holdouts == after.holdouts),
         // Exposures store the positions of segments, and the equality of maps ignores the order.

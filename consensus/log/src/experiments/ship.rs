@@ -1,13 +1,17 @@
-//! The edits of flags, aliases and flows that give the shipped arm to all units.
+//! The edits of flags, aliases, rule sets and flows that give the shipped arm to all units.
 //!
 //! They edit JSON and not typed values, so that every other member stays as its author wrote it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Map, Value as Json, json};
-use verdict_config::definition::{AliasDefinition, ArmDefinition, ExperimentDefinition};
+use verdict_config::definition::{
+    AliasDefinition, ArmDefinition, ArmVersion, ExperimentDefinition, merge_rules,
+};
+use verdict_config::flags::{FlagSet, FlagSources};
 use verdict_config::{Code, Fault, ObjectId, ObjectKind};
 
+use super::rule_sets::{edited_value, value_of};
 use super::{find, find_value, flags_of, state_fault};
 use crate::catalogue::{Catalogue, Object};
 
@@ -17,8 +21,10 @@ const GATES: [&str; 3] = ["segments", "prerequisites", "regions"];
 /// New values of objects.
 type Edits = BTreeMap<ObjectId, Json>;
 
-/// Returns the edits that are missing for the shipped arm of an experiment.
+/// Returns the edits that are missing for the shipped arm of an experiment. `stored` is the
+/// catalogue before the request, which may itself delete the copy of a rule set.
 pub(super) fn plan_edits(
+    stored: &Catalogue,
     catalogue: &Catalogue,
     experiment: &ExperimentDefinition,
 ) -> Result<Edits, Fault> {
@@ -27,14 +33,16 @@ pub(super) fn plan_edits(
     let mut edits = Edits::new();
     for id in flags_of(catalogue, &experiment.experiment) {
         if let Some(flag) = find_value(catalogue, id.kind, id.name.as_str()) {
-            edits.insert(id.clone(), edit_flag(flag, experiment, arm));
+            let edited = edit_flag(flag, experiment, arm);
+            require_reachable(id, &edited, arm)?;
+            edits.insert(id.clone(), edited);
         }
     }
     if let Some(name) = experiment.flow.as_ref().filter(|_| arm.changes_flow()) {
         let flow = find(catalogue, ObjectKind::Flow, name).ok_or_else(|| gone("flow", name))?;
         let before = flow.json().ok().filter(Json::is_object).ok_or_else(|| gone("flow", name))?;
         let mut value = before.clone();
-        replace_rule_sets(&mut value, arm)?;
+        edits.extend(edit_rule_sets(stored, catalogue, flow, experiment, arm)?);
         for (key, model) in &arm.models {
             let stage =
                 value.pointer_mut(&stage_pointer(&before, key)).filter(|stage| stage.is_object());
@@ -73,6 +81,25 @@ pub(super) fn require_all_eligible(experiment: &ExperimentDefinition) -> Result<
     }
     let message = "the experiment had targeting or regions, and a shipped arm applies to all units: \
                    confirm that with the option `everyone` of `ship`";
+    Err(state_fault("state", message))
+}
+
+/// Rejects a variant that nobody would get. A flag that refers to other objects does not compile
+/// alone, and passes.
+fn require_reachable(id: &ObjectId, flag: &Json, arm: &ArmDefinition) -> Result<(), Fault> {
+    let key = id.name.as_str();
+    let sources = FlagSources { flags: [(key, flag)].into(), ..FlagSources::default() };
+    let Some(variant) = &arm.variant else { return Ok(()) };
+    let Ok(flags) = FlagSet::compile(&sources) else { return Ok(()) };
+
+    let is_given =
+        flags.variant_reach(key).iter().any(|found| found.reachable && found.name == variant);
+    if is_given || flags.is_switched_off(key) || !flags.targeting_always_wins(key) {
+        return Ok(());
+    }
+    let message = format!(
+        "the targeting of {id} gives everybody another variant than {variant}: change the targeting first"
+    );
     Err(state_fault("state", message))
 }
 
@@ -131,19 +158,35 @@ fn has_one_use(catalogue: &Catalogue, alias: &Object, experiment: &ExperimentDef
         && !flags.any(|flag| String::from_utf8_lossy(&flag.body).contains(&quoted))
 }
 
-fn replace_rule_sets(flow: &mut Json, arm: &ArmDefinition) -> Result<(), Fault> {
-    let references = ObjectKind::Flow
-        .object_type()
-        .references_in_text(flow.to_string().as_bytes(), &|_, _| BTreeSet::new());
-    let mut in_use = BTreeSet::new();
-    for reference in references.iter().filter(|it| it.kinds == [ObjectKind::RuleSet]) {
-        let name = arm.rules.get(&reference.name).unwrap_or(&reference.name);
-        let pointer = format!("/{}", reference.path.replace(['.', '['], "/").replace(']', ""));
-        if let Some(place) = flow.pointer_mut(&pointer) {
-            *place = name.as_str().into();
-            in_use.insert(name);
+/// Applies the arm's edits to the flow's own rule sets, which keep what was published meanwhile.
+fn edit_rule_sets(
+    stored: &Catalogue,
+    catalogue: &Catalogue,
+    flow: &Object,
+    experiment: &ExperimentDefinition,
+    arm: &ArmDefinition,
+) -> Result<Edits, Fault> {
+    let find_used = |name: &str| {
+        let rule_set = find(catalogue, ObjectKind::RuleSet, name)?;
+        catalogue.referrers_of(&rule_set.id).any(|id| *id == flow.id).then(|| rule_set.id.clone())
+    };
+
+    let mut edits = Edits::new();
+    for edit in arm.rule_sets() {
+        if matches!(edit.version, ArmVersion::Copy(copy) if find_used(copy).is_some()) {
+            continue;
+        }
+
+        let missing = || gone("rule set", edit.rule_set);
+        let id = find_used(edit.rule_set).ok_or_else(missing)?;
+        let published = value_of(catalogue, edit.rule_set).ok_or_else(missing)?;
+        let edited = edited_value(catalogue, edit).or_else(|| edited_value(stored, edit));
+        let edited = edited.ok_or_else(|| gone("copy of the rule set", edit.rule_set))?;
+
+        let merged = merge_rules(experiment.rule_bases.get(&edit.base_key()), &edited, &published);
+        if merged.value != published {
+            edits.insert(id, merged.value);
         }
     }
-    let lost = arm.rules.iter().find(|(_, new)| !in_use.contains(new));
-    lost.map_or(Ok(()), |(old, _)| Err(gone("rule set", old)))
+    Ok(edits)
 }

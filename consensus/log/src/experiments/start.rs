@@ -183,7 +183,8 @@ impl<'a> StartCheck<'a> {
         for arm in &experiment.arms {
             let Some(flow) = experiment.flow.as_deref() else { break };
             parts.extend(arm.models.keys().map(|key| (flow, format!("the model {key}"))));
-            let rule_sets = arm.rules.keys().chain(arm.rules.values());
+            let copies = arm.rules.values().map(String::as_str);
+            let rule_sets = arm.rule_sets().map(|edit| edit.rule_set).chain(copies);
             parts.extend(rule_sets.map(|name| (flow, format!("the rule set {name}"))));
             parts.extend(arm.levels.map(|_| (flow, "the levels".to_owned())));
         }

@@ -220,10 +220,13 @@ fn find_replaced(catalogue: &Catalogue, experiment: &ExperimentDefinition) -> Ve
     let flow = experiment.flow.as_ref().filter(|_| arms.iter().any(ArmDefinition::changes_flow));
     let Some(flow) = flow else { return Vec::new() };
     let mut replaced = vec![(ObjectKind::Flow, flow.clone())];
-    let rule_sets = arms.iter().flat_map(|arm| arm.rules.keys());
-    replaced.extend(rule_sets.map(|name| (ObjectKind::RuleSet, name.clone())));
+    let edits = arms.iter().flat_map(ArmDefinition::rule_sets);
+    replaced.extend(edits.map(|edit| (ObjectKind::RuleSet, edit.rule_set.to_owned())));
+    let mut values = arms.iter().flat_map(|arm| &arm.changes);
     let mut replacements = arms.iter().flat_map(|arm| arm.rules.values());
-    if replacements.any(|name| has_allow(stored(catalogue, ObjectKind::RuleSet, name))) {
+    if replacements.any(|name| has_allow(stored(catalogue, ObjectKind::RuleSet, name)))
+        || values.any(|change| has_allow(change.body.to_string().as_bytes()))
+    {
         replaced.extend(find_used(catalogue, flow, ObjectKind::RuleSet));
     }
     if arms.iter().any(|arm| !arm.models.is_empty()) {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use verdict_config::{ObjectId, ObjectKind};
 
 use super::entries::CLUSTER_VERSION;
-use super::{defaults, key_scopes, objects};
+use super::{arms, defaults, key_scopes, objects};
 use crate::apply::{LogPosition, apply_unchecked, replace_objects};
 use crate::catalogue::{Catalogue, FormerFields};
 use crate::command::{Author, Change, ChangeSet, EnvelopeError, Propose};
@@ -36,6 +36,8 @@ type Step = fn(&Catalogue) -> Vec<Change>;
 const STEPS_TO_14: &[Step] = &[
     // Each object gets its one form.
     objects::changes,
+    // Arms become differences.
+    arms::changes,
     // What runs today goes on running.
     defaults::changes,
     key_scopes::changes,

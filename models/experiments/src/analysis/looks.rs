@@ -12,9 +12,6 @@ use crate::history::{Evidence, Looks};
 use crate::plan::{self, MetricTest};
 use crate::result::PlannedLook;
 
-/// The growth of the units that justifies one more look after a stop.
-const LAST_LOOK_GROWTH_MIN: f64 = 1.01;
-
 impl Analysis<'_> {
     /// Returns the planned units and the number of looks; `None` for an always-valid test.
     pub(super) fn schedule(&self, test: &MetricTest<'_>) -> Option<(u64, u8)> {
@@ -41,19 +38,18 @@ impl Analysis<'_> {
     }
 
     /// Returns whether a look is due and can test an arm.
-    ///
-    /// An early stop gets one more look, at its real fraction. It must not spend the remaining
-    /// alpha, because a team may stop when the numbers look good.
     pub(super) fn is_look_due(&self, test: &MetricTest<'_>) -> bool {
-        let Some(next) = self.next_look(test) else { return false };
-        let mature = self.mature_units(test.position);
-        let is_last = test.method == AnalysisMethod::GroupSequential
-            && self.has_ended()
-            && !self.awaits_maturity(test)
-            && mature as f64 > self.units_at_last_look(test) as f64 * LAST_LOOK_GROWTH_MIN;
-        (mature >= next || is_last)
+        self.next_look(test).is_some_and(|next| self.mature_units(test.position) >= next)
             && self.has_arrived(test.position)
             && self.estimates(test).pairs.iter().any(|pair| pair.guarded().is_ok())
+    }
+
+    /// Returns whether a group-sequential test has ended before its last look, and has all its units.
+    pub(super) fn is_stopped_early(&self, test: &MetricTest<'_>) -> bool {
+        test.method == AnalysisMethod::GroupSequential
+            && self.has_ended()
+            && self.next_look(test).is_some()
+            && !self.awaits_maturity(test)
     }
 
     /// Returns the looks of a test with one more, if that is due.

@@ -15,12 +15,22 @@ use crate::result::{MetricResult, MetricRole, PlannedTest, TestFinding};
 /// The relative error of an order statistic of a histogram.
 const QUANTILE_ERROR: f64 = 1.0 / 128.0;
 
+/// One comparison before the correction.
+struct Tested<'a> {
+    test: &'a MetricTest<'a>,
+    /// The evidence that decides, or the reason why there is none.
+    evidence: Result<Evidence, String>,
+    /// The evidence that has the interval until a look decides.
+    present: Option<Evidence>,
+}
+
 impl Analysis<'_> {
     pub(super) fn add_planned_tests(
         &self,
         estimates: &[MetricEstimates<'_>],
         metrics: &mut [MetricResult],
     ) {
+        let plan = &self.design.experiment.analysis;
         let mut family = Vec::new();
         for (MetricEstimates { test, pairs, .. }, metric) in estimates.iter().zip(&mut *metrics) {
             let looks = self.history.looks.get(&test.key());
@@ -30,19 +40,34 @@ impl Analysis<'_> {
                 let stored = looks.and_then(|looks| *looks.evidence.get(index)?);
                 let stored =
                     stored.map(|stored| self.refutation(test, pair, &stored).unwrap_or(stored));
-                let own = stored.map_or_else(|| self.evidence(test, pair), Ok);
+                let present = self.between_looks(test, pair, stored);
+                // A team may stop when the numbers look good, and only this evidence allows for that.
+                let at_stop = present.filter(|present| {
+                    self.is_stopped_early(test)
+                        && stored.is_none_or(|stored| {
+                            stored.p_value > plan.alpha || present.p_value < stored.p_value
+                        })
+                });
+                let own = at_stop.or(stored).map_or_else(|| self.evidence(test, pair), Ok);
                 let hidden = uncapped.get(index).and_then(|it| self.harm_above_cap(test, it, &own));
                 let hidden = hidden.or_else(|| self.quantile_at_cap(test, pair, &own).map(Err));
-                family.push((test, hidden.unwrap_or(own)));
+                let present = present.filter(|_| hidden.is_none());
+                family.push(Tested { test, evidence: hidden.unwrap_or(own), present });
             }
         }
-        let p_values: Vec<_> = (family.iter())
-            .map(|(_, each)| each.as_ref().ok().map(|each| (each.p_value, each.p_dunnett)))
-            .collect();
-        let plan = &self.design.experiment.analysis;
-        let adjusted = correction::adjust(plan.correction, metrics.len(), &p_values);
+        let adjusted = [false, true].into_iter().flat_map(|is_default| {
+            let tests = self.tests.iter().filter(|test| test.is_default == is_default).count();
+            let members = family.iter().filter(|member| member.test.is_default == is_default);
+            let p_values: Vec<_> = members
+                .map(|member| member.evidence.as_ref().ok().map(|own| (own.p_value, own.p_dunnett)))
+                .collect();
+            correction::adjust(plan.correction, tests, &p_values)
+        });
+        let adjusted: Vec<f64> = adjusted.collect();
+
         let comparisons = metrics.iter_mut().flat_map(|metric| &mut metric.comparisons);
-        for ((comparison, (test, evidence)), adjusted) in comparisons.zip(family).zip(adjusted) {
+        for ((comparison, tested), adjusted) in comparisons.zip(family).zip(adjusted) {
+            let Tested { test, evidence, present } = tested;
             let known = evidence.as_ref().ok().copied();
             let interval = |Evidence { estimate, half_width, .. }| {
                 Some([estimate - half_width?, estimate + half_width?])
@@ -57,12 +82,28 @@ impl Analysis<'_> {
                 },
                 look: known.and_then(|known| known.look),
                 estimate: known.map(|known| known.estimate),
-                ci: known.and_then(interval),
+                ci: present.or(known).and_then(interval),
                 p_value: known.map(|known| known.p_value),
                 p_adjusted: known.map(|_| adjusted),
                 reason: evidence.err(),
             });
         }
+    }
+
+    /// Returns the always-valid evidence of a test that has looks left, unless a look has decided.
+    /// Its interval holds at any time, so a stop does not change it.
+    fn between_looks(
+        &self,
+        test: &MetricTest<'_>,
+        pair: &Pair,
+        look: Option<Evidence>,
+    ) -> Option<Evidence> {
+        let is_decided =
+            look.is_some_and(|look| look.p_value <= plan::comparison_alpha(self.design));
+        if is_decided || self.next_look(test).is_none() || !self.has_arrived(test.position) {
+            return None;
+        }
+        self.always_valid(test, &pair.guarded().ok()?).ok()
     }
 
     /// Returns the present evidence, if it proves the opposite of a look. Late outcomes revise the
@@ -138,6 +179,21 @@ impl Analysis<'_> {
         // Without this, a guardrail with a misspelled outcome would pass.
         if !self.has_arrived(test.position) {
             return Err("no value of the metric has arrived".to_owned());
+        }
+        // Rules can give all units of an arm the same outcome, and the difference is then exact.
+        if test.is_default
+            && difference == Err(Undefined::ZeroVariance)
+            && let Ok(exact) = pair.difference()
+        {
+            let estimate = exact.value;
+            let p_value = if test.distance(estimate) < 0.0 { 0.0 } else { 1.0 };
+            return Ok(Evidence {
+                look: None,
+                estimate,
+                half_width: None,
+                p_value,
+                p_dunnett: None,
+            });
         }
         // One value in all units shows no harm, though it cannot prove a margin.
         let is_constant = difference == Err(Undefined::ZeroVariance)

@@ -31,6 +31,9 @@ impl Claim<'_> {
     fn allows_shipping(&self) -> bool {
         match (self.plan.role, self.test.finding) {
             (MetricRole::Secondary, _) | (_, Better | NonInferior) => true,
+            (MetricRole::Guardrail, Undecided) if self.plan.is_default => {
+                self.test.estimate.is_some_and(|estimate| self.plan.distance(estimate) >= 0.0)
+            }
             (MetricRole::Guardrail, Undecided) => self.plan.margin.is_none(),
             _ => false,
         }
@@ -88,7 +91,8 @@ impl Analysis<'_> {
         if experiment.state == ExperimentState::Archived && self.units == 0 {
             return nothing("the experiment is archived, and no checkpoint has units");
         }
-        if self.tests.len() < experiment.metrics.len() + experiment.guardrails.len() {
+        let listed = self.tests.iter().filter(|test| !test.is_default).count();
+        if listed < experiment.metrics.len() + experiment.guardrails.len() {
             return nothing("the catalogue lacks a metric of the experiment");
         }
         // An arm that never had a weight beside the control can neither win nor lose.
@@ -184,12 +188,16 @@ impl Analysis<'_> {
             );
             return Some(advise(Action::Inconclusive, sentence));
         }
-        let verb = if experiment.shipped_arm.is_some() { "The data support" } else { "Ship" };
+        let verb = match experiment.shipped_arm.as_deref() {
+            None => "Ship".to_owned(),
+            Some(shipped) if shipped == primary.arm => "The data support".to_owned(),
+            Some(shipped) => format!("The arm {shipped} was shipped, but the data favour"),
+        };
         let mut sentence = format!("{verb} {}: it {}", primary.arm, primary.predicate());
         if other_winners > 0 {
             sentence += &format!(", has the best estimate of {} such arms", other_winners + 1);
         }
-        if !experiment.guardrails.is_empty() {
+        if claims.iter().any(|claim| claim.plan.role == MetricRole::Guardrail) {
             sentence += " and passes every guardrail";
         }
         let present = primary.benefit * plan::sign(primary.plan.metric.direction);

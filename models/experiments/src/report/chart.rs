@@ -20,7 +20,7 @@ const TIME_TICKS: u8 = 4;
 /// A time, and the ends of an interval.
 type Point = (f64, [f64; 2]);
 
-/// Returns the always-valid interval of the primary metric over time, as an SVG document.
+/// Returns the interval of the primary metric over time, as an SVG document.
 #[must_use]
 pub fn svg(result: &ExperimentResult) -> String {
     verdict_html::finish(chart(result))
@@ -40,7 +40,7 @@ pub(super) fn chart(result: &ExperimentResult) -> Markup {
     if let Some(axes) = result.metrics.first().and_then(|metric| Axes::new(metric, &series)) {
         title = format!("{}: difference from {} over time", axes.metric.metric, result.control);
         hint = format!(
-            "Always-valid {} % interval, before the correction. {} is better. Times are UTC.",
+            "The {} % interval, valid for all looks. {} is better. Times are UTC.",
             text::number(100.0 * (1.0 - result.alpha), 4),
             if axes.metric.direction == Direction::Increase { "Higher" } else { "Lower" }
         );

@@ -54,6 +54,7 @@ impl Run {
         });
         let experiment = serde_json::from_value(merged(merged(base, &arms(2)), &members)).unwrap();
         let mut design = Design::resolve(experiment, &Default::default(), &Default::default());
+        let defaults = std::mem::take(&mut design.metrics);
         let guardrails = design.experiment.guardrails.iter().map(|guardrail| &guardrail.metric);
         for name in design.experiment.metrics.iter().chain(guardrails) {
             let own = match name.as_str() {
@@ -75,6 +76,7 @@ impl Run {
             let base = json!({ "metric": name, "type": "binary", "window": "2d", "source": { "outcome": name } });
             design.metrics.push(serde_json::from_value(merged(base, &own)).unwrap());
         }
+        design.metrics.extend(defaults);
         let now = design.experiment.started_at.unwrap();
         let (summary, coverage, history) = Default::default();
         Self { design, summary, coverage, history, now }

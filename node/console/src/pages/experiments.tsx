@@ -15,6 +15,8 @@ interface Experiment {
   description?: string;
   flow?: string;
   arms: { name: string }[];
+  shipped_arm?: string;
+  analysis?: { method?: string };
 }
 const VERBS: Record<string, string[]> = {
   draft: ["start"],
@@ -71,9 +73,13 @@ interface Scale {
   difference: string;
 }
 
-function scaleOf(type?: Api["MetricType"]): Scale {
-  if (type === "binary") return { factor: 100, value: "%", difference: " pp" };
-  const unit = type === "duration" ? " s" : "";
+/** The default guardrails are means of shares. */
+const SHARES = ["decline_rate", "review_rate"];
+
+function scaleOf(metric?: Api["MetricResult"]): Scale {
+  const isShare = metric?.type === "binary" || (metric?.type === "mean" && SHARES.includes(metric.metric));
+  if (isShare) return { factor: 100, value: "%", difference: " pp" };
+  const unit = metric?.type === "duration" ? " s" : "";
   return { factor: 1, value: unit, difference: unit };
 }
 
@@ -87,10 +93,10 @@ function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
     metric.comparisons.map((compared) => {
       const valueOf = (arm: string): number | null | undefined => metric.arms.find((it) => it.arm === arm)?.value;
       const control = valueOf(result.control);
-      // The interval of the planned test is the one on which the advice rests.
-      const interval = compared.test?.ci ?? compared.anytime?.ci;
+      // The advice rests on this interval, and the chart ends with it.
+      const interval = compared.test?.ci;
       const [low, high] = control && interval ? interval.map((end) => Number(end) / Math.abs(control)) : [];
-      const scale = scaleOf(metric.type);
+      const scale = scaleOf(metric);
       return { metric, compared, scale, control, value: valueOf(compared.arm), interval, low, high };
     }),
   );
@@ -122,7 +128,7 @@ function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
           "Lower or higher than the control",
           ({ low, high, compared }) =>
             low === undefined || high === undefined ? (
-              <small>{compared.test?.reason ?? compared.reason ?? "No interval yet."}</small>
+              <small>{compared.test?.reason ?? (compared.test?.ci ? "The control has 0." : "No interval.")}</small>
             ) : (
               <Span
                 from={low}
@@ -161,6 +167,14 @@ function timeLeft({
   return [days_to_go > 0 ? `about ${time}` : "none", goal];
 }
 
+/** Returns the advice without the terms of statistics. The page names the planned units elsewhere. */
+function adviceOf({ recommendation }: Api["ExperimentResult"]): string {
+  const sentence = recommendation.sentence
+    .replace(/( at look \d+)?, adjusted p [^)]*/g, "")
+    .replace(/has no test on (\S+) \(the test waits for \d+ mature units\)/g, "has too few units to judge $1");
+  return words(sentence);
+}
+
 function Result({ name }: { name: string }): VNode {
   const loaded = useLoad(() => get("/v1/experiments/{key}/results", { key: name }), [name], {
     everyMs: 10_000,
@@ -169,7 +183,7 @@ function Result({ name }: { name: string }): VNode {
     <Data of={loaded}>
       {(result) => {
         const arms = result.arms.filter(({ arm }) => arm !== result.control);
-        const scale = scaleOf(result.metrics[0]?.type);
+        const scale = scaleOf(result.metrics[0]);
         const series = arms.flatMap(({ arm }, at) =>
           ["lower", "upper"].map((name, end) => ({
             name: `${arm}, ${name} end`,
@@ -180,7 +194,7 @@ function Result({ name }: { name: string }): VNode {
         return (
           <>
             <Note tone={result.recommendation.action === "none" ? "plain" : toneOf(result.recommendation.action)}>
-              <strong>{words(result.recommendation.sentence.replace(/, adjusted p [^)]*/g, ""))}</strong>
+              <strong>{adviceOf(result)}</strong>
             </Note>
             <Notes notes={result.notes} tone="warn" />
             <Stats
@@ -236,7 +250,8 @@ export function ExperimentPage({ name }: { name: string }): VNode {
         about={
           experiment && (
             <>
-              <Badge word={state} /> {experiment.description}
+              <Badge word={state} /> {experiment.shipped_arm && `Everybody gets the arm ${experiment.shipped_arm}.`}{" "}
+              {experiment.description}
             </>
           )
         }
@@ -253,7 +268,14 @@ export function ExperimentPage({ name }: { name: string }): VNode {
                 route="/v1/experiments/{key}"
                 parameters={{ key: `${name}:${verb}` }}
                 words={["admin", "experiment", verb, name]}
-              />
+              >
+                {verb === "stop" && (
+                  <p>
+                    It cannot start again, and what is not proven by then stays open.{" "}
+                    {experiment.analysis?.method === "fixed" && "A fixed test proves nothing before its planned units."}
+                  </p>
+                )}
+              </Action>
             ))}
             {shippable?.map(({ name: arm }) => (
               <Action

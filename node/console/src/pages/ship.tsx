@@ -31,9 +31,13 @@ const PACES: Record<string, [title: string, settings: Fields]> = {
     },
   ],
   rehearsal: [
-    "Immediate: seconds for each step, and only errors stop it",
+    "Immediate: seconds for each step, and only errors or a jump in declines or reviews stop it",
     {
-      guardrails: [{ measure: "error_rate" }],
+      guardrails: [
+        { measure: "decline_rate", tolerance: 0.05, harm: "change" },
+        { measure: "review_rate", tolerance: 0.05 },
+      ],
+      without_guardrails: ["latency", "brier", "missed_rate", "lost_declines"],
       steps: [
         { share: 100, shadow: true, samples_min: 20, duration_min: "2s" },
         { share: 50, samples_min: 20, duration_min: "2s" },
@@ -147,16 +151,15 @@ export const StartRollout = (props: Props): VNode => (
   </Opens>
 );
 
-/** Returns an arm with the draft's effect and the rule sets that it needs, or `null` if no arm can have it. */
-function armOf({ flow, changes }: Props, name: string): { arm: Fields; sets: Props["changes"] } | null {
+/** Returns an arm with the draft's effect, or `null` if no arm can have it. */
+function armOf({ flow, changes }: Props): Fields | null {
   const withoutLevels = (body?: Flow): string => JSON.stringify({ ...body, score: { ...body?.score, levels: null } });
-  const [arm, sets]: [Fields, Props["changes"]] = [{}, []];
+  const arm: Fields = {};
+  const ruleSets: Fields[] = [];
   for (const change of withoutTexts(changes)) {
     const body = change.body as Flow | undefined;
     if (change.kind === "rule_set" && flow.body.rules?.includes(change.name)) {
-      const copy = sets.length ? `${name}-${sets.length + 1}` : name;
-      sets.push(create("rule_set", copy, { ...body, rule_set: copy }));
-      arm.rules = { ...(arm.rules as Fields), [change.name]: copy };
+      ruleSets.push({ kind: change.kind, name: change.name, body });
     } else if (
       change.kind === "flow" &&
       change.name === flow.name &&
@@ -167,7 +170,7 @@ function armOf({ flow, changes }: Props, name: string): { arm: Fields; sets: Pro
       return null;
     }
   }
-  return { arm, sets };
+  return { ...arm, changes: ruleSets };
 }
 
 function ExperimentForm({ metrics, ...props }: FormProps & { metrics: string[] }): VNode {
@@ -184,7 +187,7 @@ function ExperimentForm({ metrics, ...props }: FormProps & { metrics: string[] }
   // As a running one, its dry run shows a clash with another experiment.
   const state = may("releaser") ? "running" : undefined;
   const [metric, setMetric] = useState(metrics[0] ?? APPROVAL_RATE.metric);
-  const found = hasEdits ? armOf(props, name) : { arm: { levels: toScores(props.flow.body, numbers) }, sets: [] };
+  const found = hasEdits ? armOf(props) : { levels: toScores(props.flow.body, numbers) };
   if (!found)
     return (
       <Note tone="warn">
@@ -193,10 +196,9 @@ function ExperimentForm({ metrics, ...props }: FormProps & { metrics: string[] }
     );
   const arms = [
     { name: "control", weight: 50 },
-    { name: "new", weight: 50, ...found.arm },
+    { name: "new", weight: 50, ...found },
   ];
   const changes = [
-    ...found.sets,
     ...(metrics.length ? [] : [create("metric", metric, APPROVAL_RATE)]),
     create("experiment", name, {
       experiment: name,

@@ -5,18 +5,23 @@ mod check;
 mod conversion;
 mod life_cycle;
 mod policy;
+mod rule_changes;
 
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 
-use super::{AnalysisPlan, AutomaticAllocation, Guardrail, LevelThresholds, allows_region};
+use super::{
+    AnalysisPlan, AutomaticAllocation, Guardrail, LevelThresholds, ObjectValue, Outcome,
+    allows_region,
+};
 use crate::flags::Percent;
 use crate::{Date, TimestampMs};
 
 pub use conversion::inline_experiment;
 pub use policy::{EXPERIMENT_POLICY_NAME, ExperimentPolicy};
+pub use rule_changes::{ArmRules, ArmVersion, MergedRules, RuleHashes, hash_rules, merge_rules};
 
 /// The most arms of an experiment.
 pub const ARMS_MAX: usize = 32;
@@ -26,6 +31,11 @@ pub const SLICES_MAX: usize = 128;
 pub const METRICS_MAX: usize = 64;
 /// The most segments that [`ExperimentPolicy`] can permit. An exposure has one bit for each.
 pub const SEGMENTS_MAX: usize = 64;
+/// The guardrails of every test of a flow, each with the outcomes whose share it measures.
+pub const DEFAULT_GUARDRAILS: [(&str, [Outcome; 2]); 2] = [
+    ("decline_rate", [Outcome::Decline, Outcome::Block]),
+    ("review_rate", [Outcome::Review, Outcome::Challenge]),
+];
 
 /// An experiment; the file is `experiments/KEY.yaml`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -93,9 +103,12 @@ pub struct ExperimentDefinition {
     /// Names of metrics. The first one is the primary metric.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metrics: Vec<String>,
-    /// Metrics that must not get worse.
+    /// Metrics that must not get worse. With `flow`, they add to `decline_rate` and `review_rate`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guardrails: Vec<Guardrail>,
+    /// The default guardrails that do not apply.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without_guardrails: Vec<String>,
     /// JsonLogic conditions by name, at most 64. A unit's first exposure decides its segments.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub segments: IndexMap<String, Json>,
@@ -118,6 +131,10 @@ pub struct ExperimentDefinition {
     /// the start, if the experiment or its flow has regions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_homes: bool,
+    /// The rules from which each arm's version of a rule set was made, by `ARM/RULE_SET`. The cluster
+    /// writes them.
+    #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
+    pub rule_bases: IndexMap<String, RuleHashes>,
 }
 
 const fn weights_total_default() -> u32 {
@@ -190,7 +207,11 @@ pub struct ArmDefinition {
     /// means the model of the classification.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub models: IndexMap<String, String>,
-    /// Rule sets, by the name of the flow's rule set that each replaces.
+    /// Edited rule sets of the flow, written as in a rollout. Only the rules that differ apply.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<ObjectValue>,
+    /// Like `changes`, with each edited copy as a rule set of another name, by the name of its
+    /// original. Shipping or archiving the experiment deletes the copy.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub rules: IndexMap<String, String>,
     /// Thresholds in place of the flow's.

@@ -94,7 +94,7 @@ fn a_fixed_test_looks_once() {
 }
 
 #[test]
-fn an_early_stop_waits_for_maturity_and_spends_only_its_share() {
+fn an_early_stop_waits_for_maturity_and_allows_for_peeking() {
     let mut run =
         Run::new(json!({ "state": "stopped", "analysis": { "units": 20_000, "looks": 2 } }));
     run.both(4_000, &[400], &[470]).expose(cell(0, 0), 1);
@@ -103,7 +103,46 @@ fn an_early_stop_waits_for_maturity_and_spends_only_its_share() {
     run.measure(cell(0, 0), 0, [0.0, 0.0], 1);
     run.checkpoint();
     assert!(run.result().metrics[0].comparisons[0].p_value.unwrap() < 0.02);
-    run.advises(Action::Inconclusive, "at look 1");
+    run.advises(Action::Inconclusive, "ended without proof");
+}
+
+#[test]
+fn a_stop_keeps_the_interval_of_table_and_chart() {
+    for (planned, ones, action) in [
+        (10_000, 125, Action::Ship),
+        (10_000, 60, Action::Inconclusive),
+        (4_000, 60, Action::Inconclusive),
+    ] {
+        let mut run = Run::new(json!({ "analysis": { "units": planned } }));
+        run.both(500, &[50], &[ones]).checkpoint();
+        let running = run.primary_test().ci.unwrap();
+
+        run.design.experiment.state = ExperimentState::Stopped;
+        run.checkpoint();
+        run.advises(action, "");
+        assert_eq!(run.primary_test().ci, Some(running));
+        let charted = run.result().timeline.pop().unwrap().intervals;
+        assert_eq!(charted, [Some(running.map(|end| end as f32))]);
+    }
+}
+
+#[test]
+fn a_test_of_a_flow_guards_declines_and_reviews() {
+    // The ones of each arm are those of fraud, declines and reviews.
+    let judged = |without: Json, control: [u64; 3], arm: [u64; 3]| {
+        let members = json!({ "flow": "pay", "metrics": ["fraud"], "without_guardrails": without });
+        let mut run = Run::new(members);
+        let metrics = run.design.metrics.len();
+        run.both(1_000, &control[..metrics], &arm[..metrics]);
+        run.summary.arrivals.iter_mut().for_each(|arrivals| arrivals.count += 1);
+        run
+    };
+
+    judged(json!([]), [200, 0, 0], [0, 1_000, 0]).advises(Action::KeepControl, "decline_rate");
+    judged(json!([]), [200, 9, 50], [0, 9, 400]).advises(Action::KeepControl, "review_rate");
+    judged(json!([]), [200, 100, 0], [0, 160, 0]).advises(Action::Continue, "decline_rate");
+    judged(json!([]), [200, 100, 0], [0, 130, 0]).advises(Action::Ship, "every guardrail");
+    judged(json!(["review_rate"]), [200, 9, 50], [0, 9, 400]).advises(Action::Ship, "fraud");
 }
 
 #[test]
@@ -182,7 +221,7 @@ fn thompson_sampling_keeps_the_floor_and_obeys_guardrails() {
 }
 
 #[test]
-fn an_erased_unit_does_not_hold_back_the_last_look() {
+fn an_erased_unit_does_not_hold_back_the_result_of_a_stop() {
     let mut run =
         Run::new(json!({ "state": "stopped", "analysis": { "units": 20_000, "looks": 2 } }));
     run.both(4_000, &[400], &[700]).expose(cell(0, 0), 1);
@@ -191,7 +230,7 @@ fn an_erased_unit_does_not_hold_back_the_last_look() {
     run.advises(Action::Continue, "Wait until all units are mature");
     run.now.0 += 48 * HOUR_MS;
     run.checkpoint();
-    run.advises(Action::Ship, "at look 1");
+    run.advises(Action::Ship, "better on paid");
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn facts(experiment: &ExperimentDefinition) -> Vec<(&'static str, String)> {
         ("from", join(experiment.from)),
         ("until", join(experiment.until)),
         ("metrics", join(&experiment.metrics)),
-        ("guardrails", join(experiment.guardrails.iter().map(|guardrail| &guardrail.metric))),
+        ("guardrails", list_guardrails(experiment)),
         ("segments", join(experiment.segments.keys())),
         ("planned", join(experiment.analysis.units.map(|units| format!("{units} units")))),
         ("started", join(experiment.started_at)),
@@ -106,12 +106,18 @@ fn describe_state(experiment: &ExperimentDefinition, output: &Output) -> String 
     output.styled(style, experiment.state.as_str()) + &arm
 }
 
+fn list_guardrails(experiment: &ExperimentDefinition) -> String {
+    let listed = experiment.guardrails.iter().map(|guardrail| guardrail.metric.clone());
+    join(listed.chain(experiment.default_guardrails().map(str::to_owned)))
+}
+
 fn describe_arm(arm: &ArmDefinition) -> String {
     let variant = arm.variant.iter().map(|variant| format!("variant {variant}"));
     let models = arm.models.iter().map(|(key, model)| format!("model {model} for {key}"));
     let rules = arm.rules.iter().map(|(old, new)| format!("rules {new} for {old}"));
+    let edits = arm.changes.iter().map(|change| format!("edits of {}", change.name));
     let levels = arm.levels.map(|it| format!("levels {}/{}/{}", it.medium, it.high, it.critical));
-    join(variant.chain(models).chain(rules).chain(levels))
+    join(variant.chain(models).chain(rules).chain(edits).chain(levels))
 }
 
 fn percent(share: Percent) -> String {

@@ -74,6 +74,11 @@ fn objects_of(edits: &Json) -> CatalogueObjects {
 #[test]
 fn an_experiment_that_cannot_work_is_refused() {
     let failing_test = json!([{ "given": {}, "expect": { "hit": true } }]);
+    let embedded = |rule: Json| {
+        let body = json!({ "rule_set": "old", "flow": "pay", "rules": [rule] });
+        json!({ "experiment/e.arms.1.rules": null, "rule_set/new": null,
+            "experiment/e.arms.1.changes": [{ "kind": "rule_set", "name": "old", "body": body }] })
+    };
     for (edits, text) in [
         (json!({ "experiment/e.unit": "user" }), "no symbol, string or int field \"user\""),
         (json!({ "experiment/e.flow": "other" }), "there is no flow other"),
@@ -83,6 +88,11 @@ fn an_experiment_that_cannot_work_is_refused() {
         (json!({ "metric/spent.covariate.field": "age" }), "does not exist"),
         (json!({ "metric/spent": null }), "there is no metric spent"),
         (json!({ "segment/paying": null }), "is no segment"),
+        (embedded(json!({ "id": "r", "when": "amont > 1" })), "experiment/e.arms[1].changes"),
+        (
+            embedded(json!({ "id": "r", "when": "amount > 1", "tests": failing_test })),
+            "rules[0].tests",
+        ),
         (json!({ "flow/pay.rules": [] }), "no rule set old to replace"),
         (json!({ "rule_set/new.rules.0.tests": failing_test }), "rule_set/new.rules[0].tests"),
     ] {

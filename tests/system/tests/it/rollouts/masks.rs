@@ -47,9 +47,7 @@ fn a_challenger_that_is_masked_for_all_units_is_refused() {
         "levels": { "medium": 300, "high": 600, "critical": 850 } });
     start_experiment(&shop.cluster, "pay", [arm.clone(), arm]);
     refuses(declining(), "the experiment e replaces the levels");
-    for challenger in [stricter(), list("DE")] {
-        refuses(json!({ "changes": [challenger] }), "replaces the rule set limits");
-    }
+    refuses(json!({ "changes": [list("DE")] }), "replaces the rule set limits");
     verb(&shop.cluster, "e", "stop");
 
     let mut dark = stricter();

@@ -3,12 +3,14 @@
 use serde_json::Value as Json;
 
 use super::{
-    ARMS_MAX, ArmDefinition, ExperimentDefinition, ExperimentState, Holdout, METRICS_MAX,
-    SEGMENTS_MAX, SLICES_MAX,
+    ARMS_MAX, ArmDefinition, DEFAULT_GUARDRAILS, ExperimentDefinition, ExperimentState, Holdout,
+    METRICS_MAX, SEGMENTS_MAX, SLICES_MAX,
 };
 use crate::flags::{EXTENSION_ITEMS_MAX, POSITIONS, Percent, validate_condition};
 use crate::kinds::definition::requirements::Requirements;
-use crate::kinds::definition::{AnalysisMethod, AutomaticAllocation, ModelChoice};
+use crate::kinds::definition::{
+    AnalysisMethod, AutomaticAllocation, ModelChoice, RuleSetDefinition,
+};
 use crate::kinds::{
     CompiledInto, FileFormat, FileSpelling, FlowScope, Kind, PartsOf, Properties, Reference,
 };
@@ -29,6 +31,7 @@ impl Kind for ExperimentDefinition {
         title: "Experiments",
         flow: FlowScope::Key,
         has_regions: true,
+        has_exact_numbers: true,
         compiled_into: CompiledInto::Flows,
         refers_to: &[
             ObjectKind::Metric,
@@ -91,6 +94,10 @@ impl Kind for ExperimentDefinition {
                 let path = format!("arms[{position}].rules.{key}");
                 references.push(Reference::new(&[ObjectKind::RuleSet], rules, path));
             }
+            for (index, change) in arm.changes.iter().enumerate() {
+                let path = format!("arms[{position}].changes[{index}].name");
+                references.push(Reference::new(&[ObjectKind::RuleSet], &change.name, path));
+            }
         }
         references
     }
@@ -131,6 +138,7 @@ fn check_arms(experiment: &ExperimentDefinition, check: &mut Requirements) {
         check.require(is_flag_key(&arm.name), &path("name"), "write 1 to 256 bytes on one line");
         check.limit(&path("models"), arm.models.len(), EXTENSION_ITEMS_MAX);
         check.limit(&path("rules"), arm.rules.len(), EXTENSION_ITEMS_MAX);
+        check_changes(arm, &path("changes"), check);
         if let Some(levels) = arm.levels {
             let ascends = [0, levels.medium, levels.high, levels.critical, 1_000].is_sorted();
             check.require(ascends, &path("levels"), "write ascending thresholds from 0 to 1000");
@@ -140,6 +148,23 @@ fn check_arms(experiment: &ExperimentDefinition, check: &mut Requirements) {
     check.require(has_flow, "flow", "name the flow whose models, rules or levels the arms set");
     let is_known = experiment.shipped_arm.as_ref().is_none_or(|arm| experiment.arm(arm).is_some());
     check.require(is_known, "shipped_arm", &list_arms(experiment));
+}
+
+fn check_changes(arm: &ArmDefinition, path: &str, check: &mut Requirements) {
+    check.limit(path, arm.changes.len(), EXTENSION_ITEMS_MAX);
+    let names = arm.changes.iter().map(|change| &change.name);
+    check.require_distinct(path, names.chain(arm.rules.keys()));
+
+    for (position, change) in arm.changes.iter().enumerate().take(EXTENSION_ITEMS_MAX) {
+        if change.kind != ObjectKind::RuleSet {
+            let message = "write rule_set: an arm sets `models` and `levels` directly, and other \
+                           objects need a rollout";
+            check.require(false, &format!("{path}[{position}].kind"), message);
+        } else if let Err(faults) = RuleSetDefinition::parse(&change.name, &change.body) {
+            let path = format!("{path}[{position}].body");
+            check.0.extend(faults.into_iter().map(|fault| fault.under(&path)));
+        }
+    }
 }
 
 fn list_arms(experiment: &ExperimentDefinition) -> String {
@@ -216,6 +241,9 @@ fn check_metrics(experiment: &ExperimentDefinition, check: &mut Requirements) {
     check.limit("metrics", experiment.metric_names().len(), METRICS_MAX);
     check.require_distinct("metrics", metrics.iter());
     check.require_distinct("guardrails", guardrails.iter().map(|guardrail| &guardrail.metric));
+    let is_default = |name: &String| DEFAULT_GUARDRAILS.iter().any(|(known, _)| known == name);
+    let are_defaults = experiment.without_guardrails.iter().all(is_default);
+    check.require(are_defaults, "without_guardrails", "list only decline_rate and review_rate");
     for (position, guardrail) in guardrails.iter().enumerate() {
         check.require_positive(&format!("guardrails[{position}].margin"), guardrail.margin);
         let fits = match guardrail.method {

@@ -37,6 +37,7 @@ impl ExperimentDefinition {
             forced: Vec::new(),
             metrics: Vec::new(),
             guardrails: Vec::new(),
+            without_guardrails: Vec::new(),
             segments: IndexMap::new(),
             analysis: AnalysisPlan::default(),
             automatic: None,
@@ -44,6 +45,7 @@ impl ExperimentDefinition {
             stopped_at: None,
             shipped_arm: None,
             own_homes: false,
+            rule_bases: IndexMap::new(),
         }
     }
 
@@ -77,6 +79,7 @@ impl ExperimentDefinition {
             weight: arm.weight,
             variant: Some(arm.variant.clone()),
             models: IndexMap::new(),
+            changes: Vec::new(),
             rules: IndexMap::new(),
             levels: None,
         };

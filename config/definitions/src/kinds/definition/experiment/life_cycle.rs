@@ -6,7 +6,7 @@ use std::fmt;
 use serde_json::Value as Json;
 
 use super::check::check_slices;
-use super::{ArmDefinition, ExperimentDefinition, ExperimentState, Slice};
+use super::{ArmDefinition, DEFAULT_GUARDRAILS, ExperimentDefinition, ExperimentState, Slice};
 use crate::flags::Percent;
 use crate::kinds::Kind;
 use crate::kinds::definition::requirements::Requirements;
@@ -62,7 +62,7 @@ impl ArmDefinition {
     /// Returns whether the arm sets a model, a rule set or thresholds.
     #[must_use]
     pub fn changes_flow(&self) -> bool {
-        !self.models.is_empty() || !self.rules.is_empty() || self.levels.is_some()
+        !self.models.is_empty() || self.rule_sets().next().is_some() || self.levels.is_some()
     }
 }
 
@@ -80,6 +80,15 @@ impl ExperimentDefinition {
         let mut seen = BTreeSet::new();
         let names = self.metrics.iter().chain(guarded).map(String::as_str);
         names.filter(|name| seen.insert(*name)).collect()
+    }
+
+    /// Returns the names of the default guardrails that apply. A listed guardrail replaces the
+    /// default of its name.
+    pub fn default_guardrails(&self) -> impl Iterator<Item = &'static str> {
+        DEFAULT_GUARDRAILS.into_iter().map(|(name, _)| name).filter(|name| {
+            let listed = self.guardrails.iter().map(|guardrail| &guardrail.metric);
+            self.flow.is_some() && listed.chain(&self.without_guardrails).all(|other| other != name)
+        })
     }
 
     /// Returns the number of positions that the open slices cover, 0 to 100,000.
@@ -119,6 +128,9 @@ impl ExperimentDefinition {
     /// The faults of the value.
     pub fn from_put(name: &str, json: &Json, stored: Option<&Self>) -> Result<Self, Faults> {
         let mut put = Self::parse(name, json)?;
+        if let Some(stored) = stored.filter(|_| put.rule_bases.is_empty()) {
+            put.rule_bases.clone_from(&stored.rule_bases);
+        }
         let Some(stored) = stored.filter(|stored| stored.started_at.is_some()) else {
             return Ok(put);
         };

@@ -1,0 +1,84 @@
+//! The rule sets of arms in the catalogue: the bases of their edits, and the end of their copies.
+
+use serde_json::Value as Json;
+use verdict_config::definition::{
+    ArmDefinition, ArmRules, ArmVersion, ExperimentDefinition, ExperimentState, SourceValue,
+    hash_rules,
+};
+use verdict_config::{ObjectId, ObjectKind};
+
+use super::{find, read_experiment};
+use crate::catalogue::Catalogue;
+
+/// Adds the missing bases of an experiment, and removes those that no arm needs. `stored` has the
+/// history, and `next` the objects after the change.
+pub(crate) fn write_bases(
+    stored: &Catalogue,
+    next: &Catalogue,
+    experiment: &mut ExperimentDefinition,
+) {
+    let mut known = std::mem::take(&mut experiment.rule_bases);
+    for edit in experiment.arms.iter().flat_map(ArmDefinition::rule_sets) {
+        let then = match edit.version {
+            // A draft can still name another copy.
+            ArmVersion::Copy(_) if experiment.state == ExperimentState::Draft => continue,
+            ArmVersion::Copy(copy) => original_of(stored, edit.rule_set, copy),
+            ArmVersion::Value(_) => None,
+        };
+        let original = then.or_else(|| value_of(next, edit.rule_set));
+
+        let key = edit.base_key();
+        if let Some(base) = known.swap_remove(&key).or_else(|| original.as_ref().map(hash_rules)) {
+            experiment.rule_bases.insert(key, base);
+        }
+    }
+}
+
+/// Returns a rule set as it was at the creation of its copy, or as far back as the history has it.
+fn original_of(catalogue: &Catalogue, rule_set: &str, copy: &str) -> Option<Json> {
+    let original = find(catalogue, ObjectKind::RuleSet, rule_set)?;
+    let copy = find(catalogue, ObjectKind::RuleSet, copy)?;
+    let entries = catalogue.history.of_object_after(&copy.id, 0);
+    let creation = entries.filter(|entry| entry.before.is_none()).last();
+    let copied_at = creation.map_or(0, |entry| entry.head.revision);
+
+    let mut later = catalogue.history.of_object_after(&original.id, copied_at);
+    let then = later.find_map(|entry| entry.before.as_ref()?.body.as_deref());
+    serde_json::from_slice(then.unwrap_or(&original.body)).ok()
+}
+
+pub(super) fn value_of(catalogue: &Catalogue, rule_set: &str) -> Option<Json> {
+    find(catalogue, ObjectKind::RuleSet, rule_set)?.json().ok()
+}
+
+/// Returns an arm's version of a rule set.
+pub(super) fn edited_value(catalogue: &Catalogue, edit: ArmRules<'_>) -> Option<Json> {
+    match edit.version {
+        ArmVersion::Value(value) => Some(value.clone()),
+        ArmVersion::Copy(copy) => value_of(catalogue, copy),
+    }
+}
+
+/// Returns the copies that nothing needs once an experiment is shipped or archived, with their texts.
+pub(super) fn spent_copies(catalogue: &Catalogue, ended: &ExperimentDefinition) -> Vec<ObjectId> {
+    let all = catalogue.of_kind(ObjectKind::Experiment).map(|object| read_experiment(object));
+    let others: Vec<ExperimentDefinition> = all
+        .filter(|other| other.experiment != ended.experiment)
+        .filter(|other| {
+            !matches!(other.state, ExperimentState::Shipped | ExperimentState::Archived)
+        })
+        .collect();
+
+    let mut spent = Vec::new();
+    for name in ended.copied_rule_sets() {
+        let Some(copy) = find(catalogue, ObjectKind::RuleSet, name) else { continue };
+        let is_served =
+            catalogue.referrers_of(&copy.id).any(|id| id.kind != ObjectKind::Experiment);
+        let mut tested = others.iter().flat_map(ExperimentDefinition::copied_rule_sets);
+        if !is_served && !tested.any(|other| other == name) {
+            spent.push(copy.id.clone());
+            spent.extend(SourceValue::id_for(&copy.id));
+        }
+    }
+    spent
+}

@@ -1,0 +1,75 @@
+//! The migration that turns the copied rule sets of arms into differences.
+//!
+//! No unit changes its arm. The rules that were published since the copy was made now reach all arms.
+
+use verdict_config::ObjectKind;
+use verdict_config::definition::ExperimentState;
+
+use crate::catalogue::Catalogue;
+use crate::command::Change;
+use crate::experiments::read_experiment;
+use crate::experiments::rule_sets::write_bases;
+
+/// Returns the puts of the experiments that have started and can still be shipped.
+pub(super) fn changes(catalogue: &Catalogue) -> Vec<Change> {
+    let mut changes = Vec::new();
+    for object in catalogue.of_kind(ObjectKind::Experiment) {
+        let mut experiment = read_experiment(object);
+        if experiment.state.is_active() || experiment.state == ExperimentState::Stopped {
+            write_bases(catalogue, catalogue, &mut experiment);
+        }
+
+        if !experiment.rule_bases.is_empty() {
+            let value = experiment.to_json().to_string();
+            changes.push(Change::put(ObjectKind::Experiment, object.id.name.as_str(), value));
+        }
+    }
+    changes
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value as Json, json};
+    use verdict_config::TimestampMs;
+    use verdict_config::definition::hash_rules;
+
+    use super::*;
+    use crate::CLUSTER_VERSION;
+    use crate::apply::apply;
+    use crate::command::{Author, ChangeSet, Command, Propose};
+    use crate::experiments::{find_experiment, restored_value};
+    use crate::migrations::state::raise;
+    use crate::validate::NoValidation;
+
+    fn store(catalogue: &Catalogue, kind: ObjectKind, name: &str, value: &Json) -> Catalogue {
+        let changes = vec![Change::put(kind, name, value.to_string())];
+        let change_set = ChangeSet::new(format!("r{}", catalogue.revision()), "w", changes);
+        let propose = Propose { change_set, author: Author::named("ann"), at: TimestampMs(1_000) };
+        apply(catalogue, &Command::Propose(propose), 0, &NoValidation).unwrap().catalogue
+    }
+
+    #[test]
+    fn a_running_arm_gets_the_base_from_which_it_was_copied() {
+        let rules = |id: &str| json!({ "rules": [{ "id": id, "when": "amount > 1" }] });
+        let experiment = json!({ "experiment": "e", "flow": "pay", "state": "running",
+            "started_at": "2026-01-01", "slices": [{ "until": 100, "weights": [50, 50] }],
+            "arms": [{ "name": "a", "weight": 50 }, { "name": "b", "weight": 50, "rules": { "pay": "copy" } }] });
+        let mut stored = Catalogue::default().at_version(13);
+        for (name, id) in
+            [("pay", "oldest"), ("pay", "copied"), ("copy", "tried"), ("pay", "later")]
+        {
+            stored = store(&stored, ObjectKind::RuleSet, name, &rules(id));
+        }
+        stored = store(&stored, ObjectKind::Experiment, "e", &experiment);
+
+        let mut migrated = stored.clone();
+        raise(&mut migrated, CLUSTER_VERSION, 7);
+        let mut expected = find_experiment(&stored, "e").unwrap();
+        expected.rule_bases.insert("b/pay".to_owned(), hash_rules(&rules("copied")));
+        assert_eq!(find_experiment(&migrated, "e").unwrap(), expected);
+
+        let then = stored.find(ObjectKind::Experiment, "e").unwrap();
+        let restored = restored_value(&migrated, then, stored.revision());
+        assert_eq!(restored, Some(expected.to_json().to_string().into_bytes()));
+    }
+}
