@@ -29,6 +29,8 @@ pub(super) struct Comparison {
     backtest: Backtest,
     /// The fields whose values can show in the result.
     shown: BTreeSet<String>,
+    /// Those of them that the changes read.
+    revealed: BTreeSet<String>,
     /// Whether the draft or the base changes a label.
     is_relabelled: bool,
 }
@@ -106,14 +108,16 @@ impl Comparison {
                 other => other,
             })?;
         let mut shown = BTreeSet::new();
+        let mut revealed = BTreeSet::new();
         let served = Conditions::of(&access.serving(), flow);
         for (version, changes) in [&draft, &base].into_iter().zip(&changes) {
-            shown.extend(version.revealed_fields(&served, changes));
+            revealed.extend(version.revealed_fields(&served, changes));
             shown.extend(fields(&version.flow, false));
         }
+        shown.extend(revealed.iter().cloned());
         let backtest = Backtest::new(draft.timeline(), Some(base.timeline()), options);
         let backtest = backtest.map_err(|fault| invalid(fault.under("options")))?;
-        Ok(Self { draft, base, backtest, shown, is_relabelled })
+        Ok(Self { draft, base, backtest, shown, revealed, is_relabelled })
     }
 
     /// Returns what a reader of the result needs, and checks that the grant has the right to see it.
@@ -144,9 +148,11 @@ impl Comparison {
         period: Period,
         keeps_rows: bool,
     ) -> Result<(), RuntimeError> {
-        let Self { draft, base, mut backtest, shown, is_relabelled } = self;
+        let Self { draft, base, mut backtest, shown, revealed, is_relabelled } = self;
         let records = Records::gather(work, &[&draft, &base], period)?;
-        work.admit_fields(&shown, &records.hidden)?;
+        // A report hides addresses and card numbers by their form, so only a change can reveal these.
+        work.admit_fields(&shown, &records.marked)?;
+        work.admit_fields(&revealed, &records.hidden)?;
         let layout = RowLayout::new(&draft.flow, &base.flow, &records.hidden);
         let mut rows = keeps_rows.then(|| Rows::new(layout.columns()));
         let models = work.handle.job_access().scorer();

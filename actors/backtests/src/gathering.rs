@@ -116,6 +116,8 @@ pub(super) struct Records {
     pub origins: BTreeMap<Origin, Extent>,
     /// The fields that some record holds as sensitive.
     pub hidden: BTreeSet<String>,
+    /// Those of them with a value that only its mark shows to be sensitive.
+    pub marked: BTreeSet<String>,
     definitions: BTreeMap<[u8; 32], Vec<String>>,
     /// The latest time before which a node has dropped records.
     retained_since: Option<TimestampMs>,
@@ -129,6 +131,7 @@ impl Records {
             selection: None,
             origins: BTreeMap::new(),
             hidden: BTreeSet::new(),
+            marked: BTreeSet::new(),
             definitions: BTreeMap::new(),
             retained_since: None,
         }
@@ -164,6 +167,7 @@ impl Records {
             self.count += 1;
         }
         self.hidden.extend(page.hidden);
+        self.marked.extend(page.marked);
         self.definitions.extend(page.definitions);
         self.retained_since = self.retained_since.max(page.retained_since);
         Ok(())

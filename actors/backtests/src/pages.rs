@@ -58,6 +58,8 @@ pub struct Page {
     pub(super) definitions: BTreeMap<[u8; 32], Vec<String>>,
     /// The fields that some of the records hold as sensitive.
     pub(super) hidden: BTreeSet<String>,
+    /// Those of them with a value that only its mark shows to be sensitive.
+    pub(super) marked: BTreeSet<String>,
     pub(super) erased: u64,
     pub(super) unreadable: u64,
     /// The time before which retention has dropped records.
@@ -104,6 +106,19 @@ pub(super) struct Origin {
     /// The number of its window values.
     pub windows: usize,
     pub is_partial: bool,
+}
+
+impl Page {
+    /// Notes the fields in the sensitive part of a record.
+    fn note_hidden(&mut self, input: &[u8]) {
+        let fields: Map<String, Json> = serde_json::from_slice(input).unwrap_or_default();
+        for (name, value) in fields {
+            if !verdict_config::personal::is_in_json(&value) {
+                self.marked.insert(name.clone());
+            }
+            self.hidden.insert(name);
+        }
+    }
 }
 
 impl Entry {
@@ -255,10 +270,8 @@ impl Reader<'_> {
         let later = self.read_arrivals(stored.id)?.into_iter();
         let later = later.filter(|(value, _)| row.label.is_none_or(|(own, _)| own != *value));
         let labels = row.label.into_iter().chain(later).collect();
-        self.page.hidden.extend(row.hidden);
         if let Sensitive::Plain(part) = &stored.sensitive {
-            let hidden: Map<String, Json> = serde_json::from_slice(part).unwrap_or_default();
-            self.page.hidden.extend(hidden.into_iter().map(|(name, _)| name));
+            self.page.note_hidden(part);
         }
         let (id, input) = (stored.id.0, Json::Object(row.input).to_string().into());
         Ok(Some(Entry {
@@ -294,8 +307,7 @@ impl Reader<'_> {
         }
         let input = record.input().map_err(record_error)?;
         if let Some(part) = &record.sensitive {
-            let hidden: Map<String, Json> = serde_json::from_slice(&part.input).unwrap_or_default();
-            self.page.hidden.extend(hidden.into_iter().map(|(name, _)| name));
+            self.page.note_hidden(&part.input);
         }
         // Without the deciding flow, the backtest computes the windows.
         let unit_field = self.units.entry(open.flow_hash).or_insert_with(|| {

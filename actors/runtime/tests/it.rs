@@ -29,6 +29,8 @@ mod models;
 mod observations;
 #[path = "it/outbox.rs"]
 mod outbox;
+#[path = "it/personal.rs"]
+mod personal;
 #[path = "it/search.rs"]
 mod search;
 #[path = "it/sets.rs"]

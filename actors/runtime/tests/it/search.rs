@@ -16,7 +16,7 @@ use crate::sets::fixture::{flow, label, pay, publish, report, review, shop};
 use crate::support::{decide, found, request, until};
 
 /// Compacts all records.
-async fn compact(handle: &Handle) {
+pub async fn compact(handle: &Handle) {
     handle.windows().install_window_key([7; 32]).await.unwrap();
     let journal = handle.journals().current();
     until("the compaction", || {

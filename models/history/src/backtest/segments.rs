@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use verdict_config::Value;
 use verdict_decisions::Session;
+use verdict_decisions::decision::REDACTED;
 
 use super::BacktestSegment;
 use super::options::{Plan, value_of};
@@ -34,7 +35,10 @@ impl Key {
     fn of(value: Option<&Value>, is_money: bool) -> Self {
         let Some(value) = value else { return Self::Unknown };
         let number = value.as_f64().filter(|_| is_money || !matches!(value, Value::Int(_)));
-        let text = |text: &str| Self::Text(text.chars().take(CHARACTERS_MAX).collect());
+        let text = |text: &str| {
+            let shown = if verdict_config::personal::is_in_text(text) { REDACTED } else { text };
+            Self::Text(shown.chars().take(CHARACTERS_MAX).collect())
+        };
         match (number, value) {
             (Some(number), _) if number < 0.0 => Self::Negative,
             (Some(number), _) => Self::Digits((number.max(0.5).log10().floor() as i32) + 1),

@@ -112,7 +112,9 @@ impl Side {
         let columns = self.timeline.flow().columns();
         for fault in &mut rejected.faults {
             let mut parts = fault.path.split(['.', '[']);
-            if parts.any(|part| columns.iter().any(|it| it.is_sensitive && *it.name == *part)) {
+            if parts.any(|part| columns.iter().any(|it| it.is_sensitive && *it.name == *part))
+                || verdict_config::personal::is_in_text(&fault.message)
+            {
                 fault.message = "this sensitive value is absent, or does not fit its field".into();
             }
         }
