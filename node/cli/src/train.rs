@@ -21,6 +21,7 @@ mod store;
 mod tally;
 mod titles;
 mod trees;
+mod unsafe_columns;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -223,8 +224,9 @@ fn read_examples(
         (None, None) => None,
     };
     if let Some(path) = &arguments.from_titles {
-        let dataset = titles::read(path, arguments, &mut options, output)?;
+        let mut dataset = titles::read(path, arguments, &mut options, output)?;
         arguments.networks.apply(&mut options)?;
+        unsafe_columns::remove_personal(&mut dataset, &options);
         return Ok(Examples { dataset, options, flow, history: None, sampled: None });
     }
 
@@ -243,7 +245,7 @@ fn read_examples(
     };
     options.head = arguments.heads.read_head(&table, &arguments.out, &mut columns, output)?;
     options.ensemble = arguments.heads.read_ensemble(&arguments.out, &mut columns)?;
-    let (dataset, history) = if let Some(history) = history {
+    let (mut dataset, history) = if let Some(history) = history {
         let (dataset, report) = history.read(&columns, arguments, output)?;
         if report.negative_weight > 1.0 {
             sampled = Some(Sampled { label: "0".to_owned(), weight: report.negative_weight });
@@ -267,6 +269,15 @@ fn read_examples(
         (dataset, None)
     };
     arguments.networks.apply(&mut options)?;
+
+    unsafe_columns::remove_personal(&mut dataset, &options);
+    let exceptions = unsafe_columns::Exceptions {
+        features: selection(arguments.features.as_deref()),
+        fields: serving.and_then(ServingFlow::fields),
+        flow: flow.as_deref(),
+    };
+    unsafe_columns::remove_leaks(&mut dataset, &options, &exceptions);
+
     sampled.iter().try_for_each(|it| it.prepare(&dataset, &mut options))?;
     Ok(Examples { dataset, options, flow, history, sampled })
 }
