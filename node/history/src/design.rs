@@ -104,6 +104,7 @@ impl Design {
             mature_after,
             ..Self::default()
         };
+        design.mark_identifiers();
         design.propose();
         design.keep_defaults();
         design

@@ -109,7 +109,10 @@ fn field(design: &Design, at: usize) -> String {
     let is_party = parties(design).contains(&at);
     let is_text_key = field.field_type == FieldType::Symbol && (is_party || is_key(design, at));
     let optional = [
-        ("sensitive", json!(field.is_personal.then_some(true))),
+        (
+            "sensitive",
+            json!((field.is_personal || field.is_harmless()).then_some(field.is_personal)),
+        ),
         ("indexed", json!(is_party.then_some(true))),
         ("empty", json!(is_text_key.then_some("absent"))),
         ("absent", json!(Some(field.absent_texts()).filter(|texts| !texts.is_empty()))),
@@ -186,6 +189,7 @@ fn record(Found { description, design, .. }: &Found) -> Json {
 fn flow_values(design: &Design) -> Vec<String> {
     let mut lines = vec![
         "\n# What a request has. `sensitive: true` encrypts a field in the records.\n\
+         # An erasure removes every text that does not say `sensitive: false`.\n\
          # A model reads all but keys and times, unless `learn` says otherwise.\nfields:"
             .to_owned(),
     ];

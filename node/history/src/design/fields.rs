@@ -275,6 +275,9 @@ impl Design {
         }
         self.check_given_money(description)?;
         self.find_roles(trial);
+        if description.personal.is_none() {
+            self.mark_identifiers();
+        }
         self.find_currency(description)
     }
 

@@ -2,8 +2,8 @@
 
 use verdict_config::FieldType;
 
-use super::FieldDesign;
 use super::signs::{CATEGORY_WORDS, KEY_WORDS};
+use super::{Design, FieldDesign};
 use crate::names::{has_ending, has_word, is_named};
 
 const PERSONAL_ENDINGS: &str = "email emailaddress phone phonenumber iban pan ssn passport cardnumber \
@@ -11,6 +11,12 @@ const PERSONAL_ENDINGS: &str = "email emailaddress phone phonenumber iban pan ss
     fullname cardname holdername customername shoppername billingname shippingname \
     customerdescription";
 const CONTACT_ENDINGS: &str = "fingerprint phone phonenumber iban ip ipaddress deviceid";
+/// Words in the names of the identifiers of a person, or of what a person owns.
+const PERSON_WORDS: &str = "customer cust client user account card pan device fingerprint wallet payer \
+    buyer shopper sender member";
+/// Words in the names of the identifiers of a business.
+const BUSINESS_WORDS: &str = "merchant shop store terminal seller business company";
+const HARMLESS_ENDINGS: &str = "mcc country currency category type channel language";
 /// With these, a column is about such a value, and does not have it.
 const DERIVED_WORDS: &str = "has is same new per count age days since";
 /// A column with fewer values tells no people apart.
@@ -30,6 +36,18 @@ impl FieldDesign {
             || (is_named(&self.name, "name")
                 && self.distinct >= VALUES_MIN
                 && self.cells.words > self.cells.given)
+    }
+
+    /// Returns whether an erasure may leave it, because many people share each of its values.
+    #[must_use]
+    pub fn is_harmless(&self) -> bool {
+        let is_business = has_word(&self.name, BUSINESS_WORDS)
+            && !has_word(&self.name, PERSON_WORDS)
+            && self.ends_with(KEY_WORDS);
+        self.field_type == FieldType::Symbol
+            && !self.is_personal
+            && !self.looks_personal()
+            && (is_business || has_ending(&self.name, HARMLESS_ENDINGS))
     }
 
     /// Returns whether it has the last four digits of a card, which many cards share.
@@ -72,5 +90,19 @@ impl FieldDesign {
             false => &self.cells.example,
         };
         Some(text).filter(|text| !text.is_empty())
+    }
+}
+
+impl Design {
+    /// Marks the identifiers of people, cards and devices. Only the roles of the fields show these.
+    pub(super) fn mark_identifiers(&mut self) {
+        for (position, field) in self.fields.iter_mut().enumerate() {
+            let is_of_person = has_word(&field.name, PERSON_WORDS);
+            field.is_personal |= if self.unit == Some(position) {
+                is_of_person || !has_word(&field.name, BUSINESS_WORDS)
+            } else {
+                is_of_person && field.is_party()
+            };
+        }
     }
 }
