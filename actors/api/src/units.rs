@@ -27,6 +27,9 @@ pub struct UnitViewParameters {
     #[serde(default)]
     #[schemars(range(min = 1, max = UNIT_RECORDS_MAX))]
     pub limit: Option<u64>,
+    /// Whether the response names other units that share an indexed value. Leave it out for an access request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub linked: Option<bool>,
 }
 
 /// A page of all that the cluster keeps of a unit.
@@ -46,7 +49,7 @@ pub struct UnitView {
     pub exposures: Vec<UnitExposure>,
     /// The present values of the windows for the keys that these decisions have.
     pub windows: Vec<UnitWindow>,
-    /// The indexed values of these decisions that other units have too.
+    /// The indexed values of these decisions that other units have too; empty without `linked=true`.
     pub linked: Vec<SharedValue>,
     /// The records of this page that cannot be read.
     pub unreadable: Vec<UnreadableRecord>,
@@ -232,7 +235,7 @@ pub struct ReleaseParameters {
 pub const GET_UNIT: Typed<UnitViewParameters, (), UnitView> = Route::get(
     "/v1/units/{key}",
     "get_unit",
-    "Returns a unit's decisions, outcomes, exposures, windows and linked units from all nodes.",
+    "Returns a unit's decisions, outcomes, exposures and windows from all nodes.",
 )
 .area(Area::Deciding)
 .role(Role::Viewer)

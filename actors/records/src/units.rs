@@ -108,16 +108,31 @@ struct Inquiry<'a> {
     unit: &'a str,
 }
 
-/// Returns a page of all that the cluster keeps of a unit, as far as the caller may see it here.
+/// Does what [`read_view`] does for an investigation, which needs the linked units.
 ///
 /// # Errors
-/// An invalid cursor, or a cluster without a key for units.
+/// Those of [`read_view`].
 pub async fn view(
     cluster: Option<&Records>,
     runtime: &Handle,
     caller: &Caller,
     unit: &str,
+    page: (Option<String>, usize),
+) -> Result<UnitView, ClusterError> {
+    read_view(cluster, runtime, caller, unit, page, true).await
+}
+
+/// Returns a page of all that the cluster keeps of a unit, as far as the caller may see it here.
+///
+/// # Errors
+/// An invalid cursor, or a cluster without a key for units.
+pub async fn read_view(
+    cluster: Option<&Records>,
+    runtime: &Handle,
+    caller: &Caller,
+    unit: &str,
     (cursor, limit): (Option<String>, usize),
+    with_linked: bool,
 ) -> Result<UnitView, ClusterError> {
     cursor.as_deref().map(str::parse::<Rank>).transpose().map_err(RuntimeError::from)?;
     let unit_hash = holds::unit_hash(runtime, unit)?;
@@ -149,7 +164,9 @@ pub async fn view(
         }
     }
     let links = merge(&mut view, parts, limit);
-    view.linked = inquiry.find_linked(&reached, links).await;
+    if with_linked {
+        view.linked = inquiry.find_linked(&reached, links).await;
+    }
     if !caller.is_limited() || !view.decisions.is_empty() {
         view.hold = holds::list(runtime, &runtime.log().catalogue(), Some(&view.unit_hash)).pop();
     }

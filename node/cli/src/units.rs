@@ -21,7 +21,7 @@ use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
 /// Commands for units.
 #[derive(Debug, Subcommand)]
 pub enum UnitCommand {
-    /// Show the data of a customer or card (unit): decisions, outcomes, exposures, windows, links.
+    /// Show the data of a customer or card (unit): decisions, outcomes, exposures, windows.
     #[command(after_help = "Example: verdict decisions unit acc-17")]
     Unit {
         /// The customer or card (unit); `-` reads it from standard input.
@@ -33,6 +33,9 @@ pub enum UnitCommand {
         /// Continue after an earlier page.
         #[arg(long, value_name = "CURSOR")]
         cursor: Option<String>,
+        /// Also name the other units that share an indexed value, such as a card.
+        #[arg(long)]
+        linked: bool,
     },
     /// Place a hold: keep a unit's data from erasure and expiry. Repeat to change reason and end.
     #[command(
@@ -77,9 +80,10 @@ pub struct HoldArgs {
 /// Runs a command for units. A view that lacks records ends with [`EXIT_FAULTS`].
 pub fn run(command: &UnitCommand, client: &mut dyn Client, output: &Output) -> CommandResult {
     match command {
-        UnitCommand::Unit { unit, limit, cursor } => {
+        UnitCommand::Unit { unit, limit, cursor, linked } => {
             let (key, cursor) = (read_key(unit)?, cursor.clone());
-            let call = GET_UNIT.call(&UnitViewParameters { key, cursor, limit: *limit });
+            let linked = linked.then_some(true);
+            let call = GET_UNIT.call(&UnitViewParameters { key, cursor, limit: *limit, linked });
             let response = call_route(client, call)?;
             let view = response.read()?;
             response.show(output, |view| show_view(&view, output))?;

@@ -77,7 +77,7 @@ function Sharers({ value, decisions }: { value: Named; decisions: Found[] }): VN
 }
 
 function OfUnit({ name }: { name: string }): VNode {
-  const view = useLoad(() => get("/v1/units/{key}", { key: name, limit: 50 }), [name], { isFixed: true });
+  const view = useLoad(() => get("/v1/units/{key}", { key: name, limit: 50, linked: true }), [name], { isFixed: true });
   const describe = ({ window, value, flow, key, partial }: Api["UnitWindow"]): [string, string] => [
     key.value === REDACTED ? `${noun(key.field)} ${key.hash.slice(0, 4)}` : show(key.value),
     describeFact({ name: window, value }, flowOf(flow)) + (partial ? " (partial)" : ""),

@@ -40,13 +40,14 @@ pub(super) async fn get(
     request: Incoming<api::UnitViewParameters>,
 ) -> Handled<api::UnitView> {
     let caller = caller(&request)?;
-    let (api::UnitViewParameters { key, cursor, limit }, faults) =
+    let (api::UnitViewParameters { key, cursor, limit, linked }, faults) =
         request.parameters_and_faults()?;
     let unit = read_unit(&services, "key", &key)?;
     faults.finish()?;
     let page = (cursor, limit.unwrap_or(RECORDS_DEFAULT) as usize);
     let (cluster, runtime) = (records(&services), &services.runtime);
-    let mut view = units::view(cluster, runtime, &caller, &unit, page).await?;
+    let mut view =
+        units::read_view(cluster, runtime, &caller, &unit, page, linked == Some(true)).await?;
     // An alias must not give its value away.
     for named in view.outcomes.iter_mut().filter_map(|it| it.unit.as_mut()).chain([&mut view.unit])
     {

@@ -51,7 +51,9 @@ fn a_unit_is_shown_held_released_and_erased() {
     ]});
     assert_eq!(node.post("/v1/outcomes", &outcomes).status, 200);
 
-    let view = node.get(PATH).json();
+    let with_linked = format!("{PATH}?linked=true");
+    assert!(!node.get(PATH).json().to_string().contains("other-card"));
+    let view = node.get(&with_linked).json();
     let count = |view: &Json, list: &str| view[list].as_array().map(Vec::len);
     assert_eq!((count(&view, "decisions"), count(&view, "outcomes")), (Some(2), Some(2)), "{view}");
     assert_eq!(view["decisions"][0]["decision_id"], ids[3]);
@@ -63,7 +65,7 @@ fn a_unit_is_shown_held_released_and_erased() {
     let second = node.get(&format!("{PATH}?cursor={}", first["next"].as_str().unwrap())).json();
     assert_eq!((&second["decisions"][0]["decision_id"], &second["next"]), (&ids[0], &Json::Null));
 
-    let seen = node.request("GET", PATH, &[("X-API-Key", VIEWER_KEY)], b"").json();
+    let seen = node.request("GET", &with_linked, &[("X-API-Key", VIEWER_KEY)], b"").json();
     assert!(!seen.to_string().contains("phone-") && !seen.to_string().contains("other-card"));
     assert_eq!(
         (window(&seen, "window_count"), window(&seen, "window_sum")),
@@ -90,7 +92,7 @@ fn a_unit_is_shown_held_released_and_erased() {
     assert_eq!(node.delete(PATH).json()["found"], true);
     let erased = node.get(PATH).json();
     assert_eq!((count(&erased, "decisions"), count(&erased, "outcomes")), (Some(0), Some(0)));
-    assert_eq!(count(&node.get("/v1/units/other-card").json(), "linked"), Some(0));
+    assert_eq!(count(&node.get("/v1/units/other-card?linked=true").json(), "linked"), Some(0));
     let history = node.get("/v1/history?kind=hold").json();
     assert_eq!(history["entries"][2]["name"], view["unit_hash"], "{history}");
     let written = history.to_string() + &node.log();

@@ -192,7 +192,10 @@ fn a_terminated_merchant_is_known_by_its_account_in_any_spelling() {
             .len(),
         2
     );
-    assert_eq!(team.get("operator", "/v1/units/X-1")["linked"].as_array().unwrap().len(), 1);
+    assert_eq!(
+        team.get("operator", "/v1/units/X-1?linked=true")["linked"].as_array().unwrap().len(),
+        1
+    );
     team.put(&[put("list", "cards", &json!({ "entries": [{ "value": "DE1 2-Y" }] }))]);
     team.wait_for_open(1);
     team.text("ann", "cases take 1");
