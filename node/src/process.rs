@@ -109,6 +109,9 @@ pub fn run(
     on_event: impl Fn(NodeEvent) + Send + Sync + 'static,
 ) -> Result<(), NodeError> {
     let on_event = runtime::adapt_to_platform(&mut start.settings, on_event);
+    // Before any migration of the state folder, so that the previous release still opens it.
+    verdict_records::backups::wrapping::check_settings(&start.settings)
+        .map_err(|fault| NodeError::Settings(vec![fault]))?;
     checks::select_device(&start.settings).map_err(|fault| NodeError::Settings(vec![fault]))?;
     runtime::trim_journal(&start.settings)?;
     let restart = Restart::prepare(&mut start.settings);

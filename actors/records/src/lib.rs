@@ -38,6 +38,7 @@ pub const TABLES: Tables<Records> = Tables {
         always::<duties::outbox::DeliverOutbox>().lasting_hours(1),
         always::<duties::doubles::FollowDoubles>(),
         always::<backups::notes::UploadErasures>(),
+        always::<backups::revocations::NoteKeyChanges>(),
         always::<backups::jobs::WatchBackups>(),
         always::<copies::PushCopies>(),
         always::<copies::KeepCopies>().lasting_hours(1),

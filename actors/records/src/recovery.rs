@@ -35,6 +35,7 @@ use verdict_supervision::spawn;
 
 use crate::Records;
 use crate::backups::ownership::Ownership;
+use crate::backups::places::{Places, Step};
 use crate::losses::ledger::{Ledger, OldMember};
 
 pub use journals::TakenJournal;
@@ -281,10 +282,23 @@ pub fn restore(
     require_no_state(&data_dir)?;
     let state = data_dir.join("restore.state");
     let new = NewCluster::from_file(settings, is_drill);
-    let restored = unpack(backup, &state, &data_dir.join("blobs"))
-        .and_then(|info| begin_cluster(&state, &info, settings, &new).map(|rows| (info, rows)));
+    let restored = unpack(backup, &state, &data_dir.join("blobs")).and_then(|info| {
+        let revoked = find_revoked_keys(settings, &state, &info).map_err(|error| {
+            let advice = "repair it, or restore without archive.url and revoke them again";
+            format!("the store cannot say which keys were revoked ({error}): {advice}")
+        })?;
+        begin_cluster(&state, &info, settings, &new, &revoked).map(|rows| (info, rows))
+    });
     let _ = std::fs::remove_file(&state);
     restored
+}
+
+fn find_revoked_keys(settings: &Settings, state: &Path, info: &BackupInfo) -> Step<Vec<String>> {
+    if settings.archive.url.is_empty() {
+        return Ok(Vec::new());
+    }
+    let places = Places::require(settings)?;
+    places.revoked_keys(&places.owners()?, state, info)
 }
 
 /// Creates the log and the identity of a new cluster from the state of a backup.
@@ -293,6 +307,7 @@ pub(crate) fn begin_cluster(
     info: &BackupInfo,
     settings: &Settings,
     new: &NewCluster,
+    revoked: &[String],
 ) -> Result<RowsReport, String> {
     let data_dir = Path::new(&settings.node.data_dir);
     let stored_identity = new_cluster_identity(
@@ -313,7 +328,7 @@ pub(crate) fn begin_cluster(
     let raft = data_dir.join("raft");
     let mut rows = RowsReport::default();
     let mut ownership_written = Ok(());
-    restore_backup(state, &raft, &identity, attributes, &[], |catalogue, checkpoints| {
+    restore_backup(state, &raft, &identity, attributes, revoked, |catalogue, checkpoints| {
         rows = RowsReport::record_restore(catalogue, checkpoints, new.has_rows, now());
         ownership_written = new.ownership(checkpoints, &info.cluster_id).write(checkpoints);
 

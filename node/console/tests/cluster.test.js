@@ -12,6 +12,7 @@ const basePort = 21_100 + (process.pid % 8) * 100;
 const env = {
   ...process.env,
   VERDICT_ARCHIVE_URL: join(folder, "archive"),
+  VERDICT_BACKUP_SECRET: "a-secret-for-the-backups-of-a-test",
   VERDICT_BACKUP_INTERVAL_SECONDS: "10",
 };
 let cluster, browser, page, troubles, leader, follower, victim;

@@ -53,6 +53,7 @@ pub fn check_settings(settings: &Settings) -> Faults {
         logging::check_settings(&settings.log).err().map(|it| invalid("log.level", it)),
         check_folder("archive.url", &settings.archive.url),
         verdict_store::Store::open(&settings.archive).err(),
+        verdict_records::backups::wrapping::check_settings(settings).err(),
         Telemetry::check(&settings.telemetry),
         select_device(settings).err(),
     ];

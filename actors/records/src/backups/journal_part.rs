@@ -164,7 +164,7 @@ fn write_files(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPa
             let path = path_in(&trial, UNITS)?;
             damaged.extend((!copy_units(&folder.join(UNITS), &path)?).then_some(name));
             // Erasures change the object, so it has no hash.
-            places.keys.put_file(&object, &path)?;
+            places.put_key_file(&object, &path)?;
             let bytes = path.metadata()?.len();
             keys.push(Item { name: UNITS.to_owned(), object, bytes, sha256: None, key: None });
             std::fs::remove_file(path)?;

@@ -137,7 +137,7 @@ fn apply_new_notes(cluster: &Records, applied: &mut AppliedNotes) -> Step<()> {
 }
 
 /// Returns the id of the backup that has an object with keys.
-fn backup_of(object: &str) -> &str {
+pub(super) fn backup_of(object: &str) -> &str {
     object.split('/').nth(1).unwrap_or_default()
 }
 
@@ -183,9 +183,9 @@ fn apply_notes(
 
         let scratch = cluster.backups.scratch()?;
         let path = path_in(&scratch.0, "keys/units")?;
-        places.keys.get_to_file(units, &path)?;
+        let envelope = places.get_key_file(units, &path)?;
         if erase_in_folder(&scratch.0, &due)? {
-            places.keys.put_file(units, &path)?;
+            places.replace_key_file(units, &path, envelope)?;
         }
     }
     Ok(())

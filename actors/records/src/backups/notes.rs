@@ -19,9 +19,11 @@ use verdict_experiments::event::UnitId;
 use verdict_journal::{ErasureNote, Journal, JournalId, files};
 use verdict_supervision::clock::now;
 
+use super::keys::backup_of;
 use super::places::{Step, path_in};
 use super::shared::blocking;
 use super::stored_notes::{StoredNote, note_object};
+use super::wrapping::Locked;
 use crate::Records;
 use crate::handle::Agent;
 
@@ -170,10 +172,18 @@ fn upload(cluster: &Records, runtime: &Handle, path: PathBuf) -> Step<()> {
         others.retain(|journal, _| notes.iter().all(|(own, _)| own != journal));
         for (journal, units) in others {
             let scratch = backups.scratch()?;
-            let master = master_object(&units);
-            places.keys.get_to_file(&master, &path_in(&scratch.0, "keys/master")?)?;
+            let master = path_in(&scratch.0, "keys/master")?;
+            if let Err(error) = places.get_key_file(&master_object(&units), &master) {
+                // Another cluster in this store may have its own secret.
+                let is_foreign = error.is::<Locked>()
+                    && !own.may_change(places.owners()?.owner_of(backup_of(&units)));
+                if is_foreign {
+                    continue;
+                }
+                return Err(error);
+            }
             // The note names the keys, because their member may be away and never return.
-            places.keys.get_to_file(&units, &scratch.0.join("keys/units"))?;
+            places.get_key_file(&units, &scratch.0.join("keys/units"))?;
             put(journal, ErasureNote::new(&scratch.0, &name, unit, Some(ordered))?)?;
         }
     }

@@ -6,22 +6,28 @@
 //! backups/ID/...              what changes: state, open segments, windows, rows, outboxes
 //! backups/models/HASH.tar     models, which all backups share
 //! journals/JOURNAL/...        compacted segments, shared with the archive and held by pins/JOURNAL/ID
-//! keys/ID/...                 keys, in their own store if the settings name one
+//! keys/ID/...                 keys: wrapped by a secret, or in their own store
+//! wrapping/HASH               the key of a former secret, beside those keys
+//! revocations/CLUSTER/...     notes of revoked keys
 //! erasures/JOURNAL/ID         notes of erasures
 //! owners/CLUSTER/...          the relations between the clusters that share the store
 //! ```
 
+use std::fs::File;
 use std::io::Read;
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
 
 use rand::Rng;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::digest::{Context, SHA256, digest};
 use serde::{Deserialize, Serialize};
 use verdict_config::settings::Settings;
-use verdict_config::{Fault, TimestampMs};
+use verdict_config::{Code, Fault, TimestampMs};
 use verdict_journal::{Contents, JournalId, Place, files};
 use verdict_store::{Store, StoreError};
+
+use super::wrapping::{Envelope, Wrapping};
 
 /// The result of a step. Its error is a text for the operator.
 pub type Step<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -153,7 +159,7 @@ pub(crate) fn hash_bytes(bytes: &[u8]) -> String {
 
 /// Returns the SHA-256 of a file of any size.
 fn hash_file(path: &Path) -> Step<String> {
-    let mut file = std::fs::File::open(path)?;
+    let mut file = File::open(path)?;
     let mut hash = Context::new(&SHA256);
     let mut buffer = vec![0; 1 << 16];
     loop {
@@ -202,6 +208,11 @@ fn cipher(key: &[u8]) -> Step<(LessSafeKey, Nonce)> {
 pub(crate) struct Places {
     pub data: Store,
     pub keys: Store,
+    wrapping: Arc<Wrapping>,
+}
+
+fn is_key(object: &str) -> bool {
+    object.starts_with("keys/")
 }
 
 impl Places {
@@ -213,7 +224,14 @@ impl Places {
         let of_keys =
             |fault: Fault| Fault { path: fault.path.replace("archive", "backup.keys"), ..fault };
         let keys = Store::open(&settings.backup.keys).map_err(of_keys)?;
-        Ok(Some(Self { keys: keys.unwrap_or_else(|| data.clone()), data }))
+        let keys = keys.unwrap_or_else(|| data.clone());
+
+        let mut wrapping = Wrapping::from_settings(settings)?;
+        if let Some(data_dir) = data_dir {
+            let unwritable = |error| Fault::new(Code::SettingsInvalid, "node.data_dir", error);
+            wrapping.remember(data_dir).map_err(|error| unwritable(error.to_string()))?;
+        }
+        Ok(Some(Self { data, keys, wrapping: Arc::new(wrapping) }))
     }
 
     /// Returns the stores of the settings, for a command that runs without a node.
@@ -224,18 +242,83 @@ impl Places {
     }
 
     pub fn store_of(&self, object: &str) -> &Store {
-        if object.starts_with("keys/") { &self.keys } else { &self.data }
+        if is_key(object) { &self.keys } else { &self.data }
+    }
+
+    /// Lets the present secrets open what former ones have wrapped.
+    pub fn link_former_keys(&self) -> Step<()> {
+        self.wrapping.link_former_keys(&self.keys)
+    }
+
+    /// Stores a new file of keys, which may exceed the memory.
+    pub fn put_key_file(&self, object: &str, path: &Path) -> Step<()> {
+        self.replace_key_file(object, path, self.wrapping.new_envelope()?)
+    }
+
+    /// Stores a file of keys in the envelope that [`Self::get_key_file`] has returned, so that the
+    /// same secrets open it.
+    pub fn replace_key_file(
+        &self,
+        object: &str,
+        path: &Path,
+        envelope: Option<Envelope>,
+    ) -> Step<()> {
+        let Some(envelope) = envelope else { return Ok(self.keys.put_file(object, path)?) };
+        let wrapped = path.with_added_extension("wrapped");
+        envelope.wrap(&mut File::open(path)?, &mut File::create(&wrapped)?)?;
+        self.keys.put_file(object, &wrapped)?;
+        Ok(std::fs::remove_file(wrapped)?)
+    }
+
+    /// Copies keys to a file. Returns their envelope, if they are wrapped in the store.
+    pub fn get_key_file(&self, object: &str, path: &Path) -> Step<Option<Envelope>> {
+        self.keys.get_to_file(object, path)?;
+        let mut stored = File::open(path)?;
+        let Some(envelope) = self.wrapping.open_envelope(&self.keys, &mut stored)? else {
+            return Ok(None);
+        };
+
+        // The open file stays readable.
+        std::fs::remove_file(path)?;
+        let mut plain = files::open_private(path)?;
+        envelope.unwrap_into(&mut stored, &mut plain)?;
+        plain.sync_all()?;
+        Ok(Some(envelope))
+    }
+
+    fn put_key(&self, object: &str, mut bytes: &[u8]) -> Step<()> {
+        let Some(envelope) = self.wrapping.new_envelope()? else {
+            return Ok(self.keys.put(object, bytes)?);
+        };
+        let mut wrapped = Vec::new();
+        envelope.wrap(&mut bytes, &mut wrapped)?;
+        Ok(self.keys.put(object, &wrapped)?)
+    }
+
+    fn get_key(&self, object: &str) -> Step<Vec<u8>> {
+        let stored = self.keys.get(object, None)?;
+        let mut rest = stored.as_slice();
+        let Some(envelope) = self.wrapping.open_envelope(&self.keys, &mut rest)? else {
+            return Ok(stored);
+        };
+        let mut plain = Vec::new();
+        envelope.unwrap_into(&mut rest, &mut plain)?;
+        Ok(plain)
     }
 
     pub fn put(&self, name: &str, object: String, bytes: &[u8]) -> Step<Item> {
-        self.store_of(&object).put(&object, bytes)?;
+        if is_key(&object) {
+            self.put_key(&object, bytes)?;
+        } else {
+            self.data.put(&object, bytes)?;
+        }
         let name = name.to_owned();
         let sha256 = Some(hash_bytes(bytes));
         Ok(Item { name, object, bytes: bytes.len() as u64, sha256, key: None })
     }
 
     pub fn put_file(&self, name: &str, object: String, path: &Path) -> Step<Item> {
-        self.store_of(&object).put_file(&object, path)?;
+        self.data.put_file(&object, path)?;
         let (bytes, sha256) = (path.metadata()?.len(), Some(hash_file(path)?));
         Ok(Item { name: name.to_owned(), object, bytes, sha256, key: None })
     }
@@ -253,7 +336,11 @@ impl Places {
 
     /// Reads an object, checks it and decrypts it.
     pub fn get(&self, item: &Item) -> Step<Vec<u8>> {
-        let mut bytes = self.store_of(&item.object).get(&item.object, None)?;
+        let mut bytes = if is_key(&item.object) {
+            self.get_key(&item.object)?
+        } else {
+            self.data.get(&item.object, None)?
+        };
         item.compare(bytes.len() as u64, || Ok(hash_bytes(&bytes)))?;
         if let Some(key) = &item.key {
             let (key, nonce) = cipher(&self.get(key)?)?;
@@ -272,7 +359,11 @@ impl Places {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             files::replace_file(parent, &name, &self.get(item)?)?;
         } else {
-            self.store_of(&item.object).get_to_file(&item.object, &path)?;
+            if is_key(&item.object) {
+                self.get_key_file(&item.object, &path)?;
+            } else {
+                self.data.get_to_file(&item.object, &path)?;
+            }
             item.compare(path.metadata()?.len(), || hash_file(&path))?;
             files::sync_folder(parent)?;
         }

@@ -227,30 +227,41 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
         accept_loss,
         takes_rows: new.has_rows,
     };
-    let checks = unpacking.run(options.progress);
+    let mut checks = unpacking.run(options.progress);
     require_no_fault(&checks, places, manifest, accept_loss)?;
 
     let info = check_backup(&folder.join(state))?;
     let rows = recovery::check_state(&folder.join(state), &info, settings, &new)?;
+    let revoked = places.revoked_keys(owners, &folder.join(state), &info)?;
+    checks.extend(describe_revoked(&revoked));
     if !is_trial {
-        let mut names = files::names(folder)?;
-        names.retain(|name| name != state);
-        // A node that waits for a restore has made some folders.
-        for path in names.iter().map(|name| data_dir.join(name)).filter(|it| has_only_folders(it)) {
-            std::fs::remove_dir_all(path)?;
-        }
-        if let Some(name) = names.iter().find(|name| data_dir.join(name).exists()) {
-            return Err(
-                format!("{} has {name}: restore into a new folder", data_dir.display()).into()
-            );
-        }
-        for name in names {
-            std::fs::rename(folder.join(&name), data_dir.join(&name))?;
-        }
-        files::sync_folder(data_dir)?;
-        recovery::begin_cluster(&folder.join(state), &info, settings, &new)?;
+        move_all_but(state, folder, data_dir)?;
+        recovery::begin_cluster(&folder.join(state), &info, settings, &new, &revoked)?;
     }
     Ok(Restored { backup: manifest.describe(), info, rows, checks, left_out, warnings })
+}
+
+/// Moves the unpacked parts into the state folder.
+fn move_all_but(state: &str, folder: &Path, data_dir: &Path) -> Step<()> {
+    let mut names = files::names(folder)?;
+    names.retain(|name| name != state);
+    // A node that waits for a restore has made some folders.
+    for path in names.iter().map(|name| data_dir.join(name)).filter(|it| has_only_folders(it)) {
+        std::fs::remove_dir_all(path)?;
+    }
+    if let Some(name) = names.iter().find(|name| data_dir.join(name).exists()) {
+        return Err(format!("{} has {name}: restore into a new folder", data_dir.display()).into());
+    }
+    for name in names {
+        std::fs::rename(folder.join(&name), data_dir.join(&name))?;
+    }
+    files::sync_folder(data_dir)?;
+    Ok(())
+}
+
+fn describe_revoked(names: &[String]) -> Option<BackupCheck> {
+    let found = Some(format!("{} stay revoked", names.join(", ")));
+    (!names.is_empty()).then(|| BackupCheck { part: "access".to_owned(), found, fault: None })
 }
 
 /// Refuses a backup with a part that failed its check, and names the ways to go on.

@@ -167,10 +167,16 @@ impl Unpacking<'_> {
         };
 
         let url = &self.places.keys.settings().url;
-        match missing.map(describe).collect::<String>() {
-            missing if missing.is_empty() => Ok(format!("{} files in {url}", needed.len())),
-            missing => Err(format!("{url} lacks these keys; set backup.keys.url:{missing}").into()),
+        let missing: String = missing.map(describe).collect();
+        if !missing.is_empty() {
+            return Err(format!("{url} lacks these keys; set backup.keys.url:{missing}").into());
         }
+
+        // Without the secret, every later part would fail with the same message.
+        if let Some(key) = &state.key {
+            self.places.get(key)?;
+        }
+        Ok(format!("{} files in {url}", needed.len()))
     }
 
     fn state(&self) -> Step<String> {

@@ -21,7 +21,10 @@ use super::load::ClientContext;
 use super::records::{self, ARRIVAL_TIMEOUT, Kept, fetch};
 
 /// The settings of backups. Rotation deletes none, so that the end can check each.
-pub const SETTINGS: &str = "[backup]\ninterval_seconds = 120\nkeep = 1000\n";
+pub const SETTINGS: &str = "[backup]\ninterval_seconds = 120\nkeep = 1000\n\
+    secret = 'a secret for the backups of one run'\n";
+/// The settings with which a restore opens these backups.
+const RESTORE_SETTINGS: &str = "[backup]\nsecret = 'a secret for the backups of one run'\n";
 const PATH: &str = "/v1/admin/backups";
 /// A job reads thousands of small objects, which took a minute on a busy machine.
 pub const JOB_TIMEOUT: Duration = Duration::from_secs(600);
@@ -114,7 +117,7 @@ pub async fn record_restores(
     let folder = std::path::absolute(folder)?;
     let store = folder.join("store");
     shared.services.write_store(&store)?;
-    let archive = format!("[archive]\nurl = {store:?}\nparquet = false\n");
+    let archive = format!("[archive]\nurl = {store:?}\nparquet = false\n{RESTORE_SETTINGS}");
     let settings = folder.join("verify.toml");
     std::fs::write(
         &settings,

@@ -17,7 +17,9 @@ use verdict_test_support::until_blocking;
 
 use crate::commands::run;
 use crate::fixture::FILES;
-use crate::process::{KEY, Node, VERDICT, VIEWER_KEY, eventually, reserve_addresses, write_files};
+use crate::process::{
+    BACKUP_SECRET, KEY, Node, VERDICT, VIEWER_KEY, eventually, reserve_addresses, write_files,
+};
 
 /// Writes the settings of a node without a watched folder. `more` continues the section `http`.
 /// Returns the HTTP address.
@@ -79,7 +81,10 @@ fn state_and_backups_are_private_under_any_umask() {
         command.current_dir(folder).env("VERDICT_API_KEY", KEY);
         command
     };
-    let address = write_settings(folder, &format!("[archive]\nurl = {store:?}\n"));
+    let address = write_settings(
+        folder,
+        &format!("[archive]\nurl = {store:?}\n[backup]\nsecret = {BACKUP_SECRET:?}\n"),
+    );
     let node = Node::spawn_by(without_umask(), folder, address);
     crate::flows::copy(&demo_model("payment-risk"), &folder.join("catalogue/models/risk"));
     apply(&node, FILES);

@@ -11,7 +11,9 @@ use crate::admin::Operator;
 use crate::commands::run;
 use crate::fixture::FILES;
 use crate::guards_files::{admin, apply, demo_model, succeed, write_settings};
-use crate::process::{KEY, Node, VERDICT, VIEWER_KEY, eventually, reserve_addresses, write_files};
+use crate::process::{
+    BACKUP_SECRET, KEY, Node, VERDICT, VIEWER_KEY, eventually, reserve_addresses, write_files,
+};
 
 /// Returns the findings of a doctor as lines `CHECK RESULT: FOUND`, after checking their form.
 fn findings(output: &Output) -> String {
@@ -38,8 +40,10 @@ fn assert_has(text: &str, parts: &[&str]) {
 fn the_doctor_checks_a_node_by_either_key_and_by_its_settings() {
     let folder = tempfile::tempdir().unwrap();
     let (folder, clock) = (folder.path(), folder.path().join("clock"));
-    let more =
-        format!("[archive]\nurl = {:?}\n[backup]\ninterval_seconds = 0\n", folder.join("store"));
+    let more = format!(
+        "[archive]\nurl = {:?}\n[backup]\nsecret = {BACKUP_SECRET:?}\ninterval_seconds = 0\n",
+        folder.join("store")
+    );
     let mut node = Node::spawn_with(folder, write_settings(folder, &more), &[(CLOCK_FILE, &clock)]);
     let address = node.address.clone();
     let by_url = |key| findings(&run(folder, key, &["doctor", "--json", "--url", &address]));

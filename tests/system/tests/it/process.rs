@@ -14,6 +14,8 @@ pub use verdict_test_support::eventually;
 pub const VERDICT: &str = env!("CARGO_BIN_EXE_verdict-under-test");
 /// API key with the highest role on test nodes.
 pub const KEY: &str = "test-key-with-every-role";
+/// `backup.secret` of test nodes with a store.
+pub const BACKUP_SECRET: &str = "a-secret-for-the-backups-of-a-test";
 /// API key with the role viewer on test nodes.
 pub const VIEWER_KEY: &str = "test-key-that-only-looks";
 const NODE_ID: u64 = 7;

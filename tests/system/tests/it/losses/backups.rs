@@ -4,18 +4,23 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
 use verdict_config::TimestampMs;
+use verdict_config::model::sha256_hex;
 use verdict_config::time::DAY_MS;
+use verdict_harness::http::ApiRequest;
 use verdict_supervision::clock::system_now;
 
-use crate::process::{eventually, files_in};
+use crate::process::{BACKUP_SECRET, eventually, files_in};
 use crate::regions::support::{Layout, Place, Regions};
 
 const FLOW: &str = "flow: pay\nunit: card\nscore: { base: 500 }\nfields:\n  \
     card: { type: symbol, need: required, sensitive: true }\n";
 
+/// `sections` continues the section `[backup]`.
 fn layout(store: &Path, sections: &str) -> Layout {
     let mut layout = Layout::near(&[Place::voter("local", "local")]);
-    layout.setup.sections = format!("[archive]\nurl = {store:?}\n{sections}").leak();
+    layout.setup.sections =
+        format!("[archive]\nurl = {store:?}\n[backup]\nsecret = {BACKUP_SECRET:?}\n{sections}")
+            .leak();
     layout
 }
 
@@ -117,7 +122,7 @@ fn a_backup_reports_success_only_with_intact_records() {
 fn a_wrong_clock_stops_no_backups_and_the_verified_one_stays() {
     let folder = tempfile::tempdir().unwrap();
     let store = folder.path().join("store");
-    let node = start(&store, "[backup]\ninterval_seconds = 1\nkeep = 2\n");
+    let node = start(&store, "interval_seconds = 1\nkeep = 2\n");
     let is_verified = |backup: &Json| backup["verified_at"].is_string();
     let backups = wait_for_backups(&node, |backups| backups.len() == 3);
     assert_eq!(backups.iter().map(is_verified).collect::<Vec<_>>(), [false, false, true]);
@@ -155,8 +160,10 @@ fn a_restore_suggests_the_fullest_cluster_first() {
     std::fs::rename(other.join("backups").join(&empty), store.join("backups").join(&empty))
         .unwrap();
     let (settings, data) = (folder.path().join("new.toml"), folder.path().join("new"));
-    std::fs::write(&settings, format!("node.data_dir = {data:?}\narchive.url = {store:?}\n"))
-        .unwrap();
+    let text = format!(
+        "node.data_dir = {data:?}\narchive.url = {store:?}\nbackup.secret = {BACKUP_SECRET:?}\n"
+    );
+    std::fs::write(&settings, text).unwrap();
     let (status, text) = attempt(&node, &["restore", "--config", settings.to_str().unwrap()]);
     assert!(status != Some(0) && text.contains(&format!("such as {full}")), "{text}");
     assert!(text.contains(&format!("{empty}: 0 records")), "{text}");
@@ -205,4 +212,55 @@ fn backups_share_their_models() {
     assert!(!models.is_empty());
     make_backup(&node);
     assert_eq!(find_files(&store, ".tar"), models);
+}
+
+#[test]
+fn a_restore_needs_the_present_secret_and_keeps_revocations_and_erasures() {
+    const NEW_SECRET: &str = "another-secret-for-the-backups-of-a-test";
+    let folder = tempfile::tempdir().unwrap();
+    let store = folder.path().join("store");
+    let node = start(&store, "");
+    let kept = pay(&node);
+    node.decide(1, "pay", &json!({ "input": { "card": "5500" } }));
+    for name in ["leaked", "shop"] {
+        let key = json!({ "role": "decider", "hash": sha256_hex(name.as_bytes()) });
+        assert_eq!(node.put(1, "key", name, &key).status, 200);
+    }
+    make_backup(&node);
+
+    let units = find_files(&store, "/units").remove(0);
+    let before = std::fs::read(&units).unwrap();
+    let erasure =
+        ApiRequest { method: "DELETE".parse().unwrap(), ..ApiRequest::get("/v1/units/5500") };
+    assert_eq!(node.send(1, erasure).status, 200);
+    eventually(|| std::fs::read(&units).unwrap() != before, |is_rewritten| *is_rewritten);
+    node.admin(&["keys", "revoke", "leaked", "--why", "a test"]);
+    eventually(|| files_in(&store.join("revocations")).len(), |notes| *notes > 0);
+
+    let path = node.dir(1).join("node.toml");
+    let settings = std::fs::read_to_string(&path).unwrap();
+    let set_secret =
+        |secret: &str| std::fs::write(&path, settings.replace(BACKUP_SECRET, secret)).unwrap();
+    node.stop(1);
+    set_secret(NEW_SECRET);
+    node.start_again(1);
+    eventually(|| files_in(&store.join("wrapping")).len(), |links| *links > 0);
+    node.stop(1);
+    std::fs::remove_dir_all(node.dir(1).join("data")).unwrap();
+
+    let restore = ["restore", "--config", "node-1/node.toml"];
+    set_secret("");
+    for command in [&restore[..], &["check-config", "--config", "node-1/node.toml"]] {
+        let (status, text) = attempt(&node, command);
+        assert!(status != Some(0) && text.contains("backup.secret"), "{text}");
+    }
+
+    set_secret(NEW_SECRET);
+    let trial = node.run(1, &[&restore[..], &["--dry-run"]].concat());
+    assert!(trial.contains("(1 erased)") && trial.contains("leaked stay revoked"), "{trial}");
+    node.run(1, &restore);
+    node.start_again(1);
+    node.record(1, &kept);
+    assert_eq!(node.get(1, "/v1/objects/key/leaked").status, 404);
+    assert_eq!(node.get(1, "/v1/objects/key/shop").status, 200);
 }

@@ -10,7 +10,7 @@ use verdict_disk::{OnDamage, StateFile};
 
 use super::run;
 use crate::fixture::FILES;
-use crate::process::{Node, eventually, write_files};
+use crate::process::{BACKUP_SECRET, Node, eventually, write_files};
 
 const GARBAGE: &[u8] = b"\xff\x00 garbage";
 /// The files that a node reads only while it joins a cluster or counts a rollout. Unit tests cover them.
@@ -104,7 +104,10 @@ fn a_node_reports_each_other_corrupted_file_and_keeps_its_records() {
     }
 
     let archive = first.folder.join("archive");
-    let variables = [("VERDICT_ARCHIVE_URL", archive.as_path())];
+    let variables = [
+        ("VERDICT_ARCHIVE_URL", archive.as_path()),
+        ("VERDICT_BACKUP_SECRET", Path::new(BACKUP_SECRET)),
+    ];
     let mut node = Node::spawn_with(&first.folder, first.address.clone(), &variables);
 
     // The damage of other files has made the node replace windows.lost before reading it.
@@ -121,7 +124,7 @@ fn a_node_reports_each_other_corrupted_file_and_keeps_its_records() {
     // Only a node with an address of Valkey reads windows.seen.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let urls = json!([format!("redis://{}", silent.local_addr().unwrap())]).to_string();
-    let variables = [variables[0], ("VERDICT_WINDOWS_VALKEY", Path::new(&urls))];
+    let variables = [variables[0], variables[1], ("VERDICT_WINDOWS_VALKEY", Path::new(&urls))];
     let restarted = Node::spawn_with(&node.folder, node.address.clone(), &variables);
     for file in [WINDOWS_LOST, WINDOWS_SEEN] {
         eventually(|| unreported(&restarted), |names| !names.contains(&file.name));

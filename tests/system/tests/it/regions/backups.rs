@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use verdict_harness::http::ApiRequest;
 
 use super::support::{Layout, Place, Regions};
-use crate::process::{eventually, files_in};
+use crate::process::{BACKUP_SECRET, eventually, files_in};
 
 const FLOW: &str = "flow: pay\nunit: card\nrules: [pay]\nscore: { base: 500 }\nfields:\n  \
     card: { type: symbol, need: required, sensitive: true }\n";
@@ -18,7 +18,15 @@ const ERASED: &str = "card-that-is-erased";
 pub(super) fn layout(store: &Path, nodes: usize) -> Layout {
     let mut layout = Layout::near(&vec![Place::voter("local", "local"); nodes]);
     layout.setup.sections =
-        format!("[journal]\nsegment_seconds = 1\n[archive]\nurl = {store:?}\n").leak();
+        format!("[journal]\nsegment_seconds = 1\n[archive]\nurl = {store:?}\n[backup]\nsecret = {BACKUP_SECRET:?}\n").leak();
+    layout
+}
+
+/// Returns a layout whose keys are in a store of their own, where [`live_keys`] can read them.
+fn with_vault(store: &Path, nodes: usize) -> Layout {
+    let mut layout = layout(store, nodes);
+    let vault = store.with_file_name("vault");
+    layout.setup.sections = format!("[journal]\nsegment_seconds = 1\n[archive]\nurl = {store:?}\n[backup.keys]\nurl = {vault:?}\n").leak();
     layout
 }
 
@@ -40,7 +48,9 @@ fn start_experiment(cluster: &Regions) {
 
 /// Counts the live keys of units in the backups of keys.
 fn live_keys(store: &Path) -> usize {
-    let files = files_in(&store.join("keys")).into_iter().filter(|it| it.0.ends_with("/units"));
+    let files = files_in(&store.with_file_name("vault").join("keys"))
+        .into_iter()
+        .filter(|it| it.0.ends_with("/units"));
     files.map(|(_, slots)| slots.chunks(128).filter(|slot| slot[0] == 1).count()).sum()
 }
 
@@ -61,12 +71,12 @@ fn refusal(cluster: &Regions, arguments: &[&str]) -> String {
 fn a_restored_cluster_changes_the_old_backups_only_after_their_adoption() {
     let folder = tempfile::tempdir().unwrap();
     let store = folder.path().join("store");
-    let production = Regions::start(layout(&store, 1));
+    let production = Regions::start(with_vault(&store, 1));
     production.apply(&[("flows/pay.yaml", FLOW), ("rules/pay.yaml", RULES)]);
     production.decide(1, "pay", &json!({ "input": { "card": ERASED } }));
     production.run(1, &["backup"]);
 
-    let staging = Regions::restore_from_store(layout(&store, 1));
+    let staging = Regions::restore_from_store(with_vault(&store, 1));
     staging.run(1, &["backup"]);
     erase(&staging, ERASED);
     eventually(|| live_keys(&store), |left| *left == 1);
@@ -96,7 +106,7 @@ fn a_restored_cluster_changes_the_old_backups_only_after_their_adoption() {
 fn a_restore_names_what_it_takes_from_a_cluster_that_may_be_a_test() {
     let folder = tempfile::tempdir().unwrap();
     let store = folder.path().join("store");
-    let production = Regions::start(layout(&store, 1));
+    let production = Regions::start(with_vault(&store, 1));
     production.apply(&[("flows/pay.yaml", FLOW), ("rules/pay.yaml", RULES)]);
     production.decide(1, "pay", &json!({ "input": { "card": ERASED } }));
     let made: Json = serde_json::from_str(&production.run(1, &["--json", "backup"])).unwrap();
@@ -104,7 +114,7 @@ fn a_restore_names_what_it_takes_from_a_cluster_that_may_be_a_test() {
     production.stop(1);
 
     let steps = tempfile::NamedTempFile::new().unwrap();
-    let with_steps = layout(&store, 1).with("UNDER_TEST_STEPS", steps.path().to_str().unwrap());
+    let with_steps = with_vault(&store, 1).with("UNDER_TEST_STEPS", steps.path().to_str().unwrap());
     let staging = Regions::restore_from_store(with_steps);
     let own: Json = serde_json::from_str(&staging.run(1, &["--json", "backup"])).unwrap();
     let staging_id = own["cluster_id"].as_str().unwrap();
@@ -219,7 +229,7 @@ fn records_of_a_limited_flow_go_only_to_the_store_of_their_region() {
 fn a_destroyed_cluster_comes_back_from_its_store_without_an_erased_unit() {
     let folder = tempfile::tempdir().unwrap();
     let store = folder.path().join("store");
-    let old = Regions::start(layout(&store, 3));
+    let old = Regions::start(with_vault(&store, 3));
     old.apply(&[("flows/pay.yaml", FLOW), ("rules/pay.yaml", RULES)]);
     start_experiment(&old);
     let pay = |node, card: &str| old.decide(node, "pay", &json!({ "input": { "card": card } }));
@@ -243,7 +253,7 @@ fn a_destroyed_cluster_comes_back_from_its_store_without_an_erased_unit() {
         assert!(!text.contains(ERASED) && !text.contains(BUSY), "{name}");
     }
 
-    let new = Regions::restore_from_store(layout(&store, 1));
+    let new = Regions::restore_from_store(with_vault(&store, 1));
     assert!(payments.iter().all(|payment| new.record(1, payment).to_string().contains(BUSY)));
     let path = format!("/v1/decisions/{}", erased["decision_id"].as_str().unwrap());
     assert_eq!(new.get(1, &path).body["code"], "VD0406");
@@ -275,6 +285,6 @@ fn a_destroyed_cluster_comes_back_from_its_store_without_an_erased_unit() {
     bytes[0] ^= 1;
     std::fs::write(&state, bytes).unwrap();
     assert!(matches!(verify(), (Some(3), text) if text.contains("corrupted")));
-    std::fs::remove_dir_all(store.join("keys")).unwrap();
+    std::fs::remove_dir_all(store.with_file_name("vault").join("keys")).unwrap();
     assert!(matches!(verify(), (Some(3), text) if text.contains("state.key")));
 }

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::support::{
     Release, check_replay, decide, read_json, test_later_releases, wait_for_response,
 };
-use crate::process::{Node, eventually, reserve_addresses};
+use crate::process::{BACKUP_SECRET, Node, eventually, reserve_addresses};
 
 const PERSON: &str = "ann@example.com";
 /// The unit that a resolution has put on a list.
@@ -34,7 +34,8 @@ fn unpack(release: &Release, temporary: &TempDir) -> (PathBuf, String) {
     // Another program may listen at the address that the other member had.
     let [nobody, ..] = reserve_addresses();
     let archive = folder.join("archive");
-    (folder, format!("peer_routes = {{ 2 = {nobody:?} }}\n[archive]\nurl = {archive:?}\n"))
+    let store = format!("[archive]\nurl = {archive:?}\n[backup]\nsecret = {BACKUP_SECRET:?}\n");
+    (folder, format!("peer_routes = {{ 2 = {nobody:?} }}\n{store}"))
 }
 
 /// Sends a request that must succeed, with the person's session.

@@ -6,7 +6,7 @@ use tempfile::TempDir;
 use super::support::{
     Release, check_replay, differences, read_json, test_later_releases, wait_for_responses,
 };
-use crate::process::{Node, eventually};
+use crate::process::{BACKUP_SECRET, Node, eventually};
 
 const SCREENINGS: &str = "/v1/screenings/onboarding";
 
@@ -102,7 +102,10 @@ fn the_backup_restores_dismissals_and_lists(release: &Release) {
     let folder = release.unpack_folder("onboarding", temporary.path());
     std::fs::remove_dir_all(folder.join("state")).unwrap();
 
-    let settings = format!("[archive]\nurl = {:?}\n", folder.join("archive"));
+    let settings = format!(
+        "[backup]\nsecret = {BACKUP_SECRET:?}\n[archive]\nurl = {:?}\n",
+        folder.join("archive")
+    );
     let node = release.restore_unpacked(&folder, 0, &settings, None);
 
     check_units(&node, &read_json(&folder.join("recorded.json")));

@@ -14,7 +14,7 @@ use super::support::{
     check_replay, decide, differences, read_json, start_valkey, wait_for_migration,
     wait_for_response, wait_for_responses, write_settings_at,
 };
-use crate::process::{KEY, Node, VERDICT, eventually, files_in, reserve_addresses};
+use crate::process::{BACKUP_SECRET, KEY, Node, VERDICT, eventually, files_in, reserve_addresses};
 
 const WATCH: &str = "/v1/rollouts/trees";
 
@@ -45,7 +45,10 @@ impl Voters {
     }
 
     fn archive_settings(&self) -> String {
-        format!("[archive]\nurl = {:?}\n", self.folder.join("archive"))
+        format!(
+            "[backup]\nsecret = {BACKUP_SECRET:?}\n[archive]\nurl = {:?}\n",
+            self.folder.join("archive")
+        )
     }
 
     /// Writes the settings of all nodes, with further sections.

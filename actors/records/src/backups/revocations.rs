@@ -1,0 +1,150 @@
+//! Notes of revoked keys in the store, so that no restore accepts such a key again.
+//!
+//! A note is the empty object `revocations/CLUSTER/REVISION-FINGERPRINT`. Every member writes the same
+//! ones, so each region's store has them, and a lost leader takes none with it.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use verdict_cluster::duty::{Duty, DutyResult, Next};
+use verdict_cluster::keys::sessions::is_session;
+use verdict_config::definition::{KeyDefinition, SESSION_PREFIX};
+use verdict_config::{FromText, ObjectKind};
+use verdict_consensus::{BackupInfo, Catalogue, HistoryEntry, read_backup};
+
+use super::owners::Owners;
+use super::places::{Places, Step, hash_bytes};
+use super::shared::blocking;
+use crate::Records;
+use crate::handle::Agent;
+
+const FOLDER: &str = "revocations/";
+/// The pause after a failure. The alerts of the archive report a store that is away.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// Returns the hash of what a key accepts: an API key, an operator's signature or a group.
+fn fingerprint(body: &[u8]) -> Option<String> {
+    let key = KeyDefinition::from_text(body).ok()?;
+    let digits = key.hash.or(key.public_key).map(|digits| digits.to_ascii_lowercase());
+    Some(hash_bytes(digits.or(key.group)?.as_bytes()))
+}
+
+/// Returns the names of the notes for the changes after a revision.
+fn notes_after(catalogue: &Catalogue, revision: u64) -> Vec<String> {
+    let changes = catalogue.history_entries().take_while(|entry| entry.head.revision > revision);
+    let mut revoked: Vec<(u64, String)> = changes.filter_map(|entry| ended_key(entry)).collect();
+    if !revoked.is_empty() {
+        let keys = catalogue.of_kind(ObjectKind::Key);
+        let present: BTreeSet<String> = keys.filter_map(|key| fingerprint(&key.body)).collect();
+        revoked.retain(|(_, fingerprint)| !present.contains(fingerprint));
+    }
+    revoked.iter().map(|(revision, fingerprint)| format!("{revision}-{fingerprint}")).collect()
+}
+
+/// Returns the revision and the fingerprint of a key that a change has replaced or deleted.
+fn ended_key(entry: &HistoryEntry) -> Option<(u64, String)> {
+    let id = &entry.object;
+    if id.kind != ObjectKind::Key || id.name.as_str().starts_with(SESSION_PREFIX) {
+        return None;
+    }
+    let before = entry.before.as_ref()?.body.as_deref()?;
+    Some((entry.head.revision, fingerprint(before)?))
+}
+
+impl Places {
+    /// Returns the names of the keys in a backup's state that must not return. Sessions never do.
+    pub fn revoked_keys(
+        &self,
+        owners: &Owners,
+        state: &Path,
+        info: &BackupInfo,
+    ) -> Step<Vec<String>> {
+        let mut revoked = BTreeSet::new();
+        for object in self.data.list(FOLDER)? {
+            let Some((author, revision, fingerprint)) = parse_note(&object.name) else { continue };
+            if revision > info.revision && owners.erases_in_backups(author, &info.cluster_id) {
+                revoked.insert(fingerprint.to_owned());
+            }
+        }
+
+        let (catalogue, _) = read_backup(state)?;
+        let keys = catalogue.of_kind(ObjectKind::Key).filter(|key| {
+            is_session(key) || fingerprint(&key.body).is_some_and(|print| revoked.contains(&print))
+        });
+        Ok(keys.map(|key| key.id.name.to_string()).collect())
+    }
+}
+
+fn parse_note(object: &str) -> Option<(&str, u64, &str)> {
+    let (cluster_id, name) = object.strip_prefix(FOLDER)?.split_once('/')?;
+    let (revision, fingerprint) = name.split_once('-')?;
+    Some((cluster_id, revision.parse().ok()?, fingerprint))
+}
+
+fn write_notes(cluster: &Records, catalogue: &Catalogue, after: u64) -> Step<()> {
+    let notes = notes_after(catalogue, after);
+    if notes.is_empty() {
+        return Ok(());
+    }
+
+    let places = cluster.backups.places()?;
+    let own = cluster.ownership();
+    if !own.origin.ancestors.is_empty() {
+        // A restore needs the origin to apply these notes to an ancestor's backup.
+        places.publish(&own)?;
+    }
+
+    let folder = format!("{FOLDER}{}/", own.cluster_id);
+    let stored = places.data.list(&folder)?;
+    let stored: BTreeSet<&str> = stored.iter().map(|object| object.name.as_str()).collect();
+    for note in notes {
+        let object = format!("{folder}{note}");
+        if !stored.contains(object.as_str()) {
+            places.data.put(&object, b"")?;
+        }
+    }
+    Ok(())
+}
+
+/// Duty of every member: to store what a restore must know about changed keys and secrets.
+#[derive(Default)]
+pub(crate) struct NoteKeyChanges {
+    /// The revision up to which the store has all notes; `None` before the first success.
+    noted: Option<u64>,
+}
+
+impl Duty for NoteKeyChanges {
+    type Feature = Records;
+    const NAME: &'static str = "key_notes";
+    const PERIOD: Duration = Duration::from_millis(100);
+
+    fn new(_: &Agent) -> Self {
+        Self::default()
+    }
+
+    async fn run(&mut self, agent: &Agent) -> DutyResult {
+        let catalogue: Arc<Catalogue> = agent.cluster.log().catalogue();
+        let revision = catalogue.revision();
+        if agent.cluster.backups.places.is_none() || self.noted == Some(revision) {
+            return Ok(Next::Change);
+        }
+
+        let cluster = agent.cluster.clone();
+        let noted = self.noted;
+        let writing = blocking(move || {
+            if noted.is_none() {
+                cluster.backups.places()?.link_former_keys()?;
+            }
+            write_notes(&cluster, &catalogue, noted.unwrap_or(0))
+        });
+        if let Err(error) = writing.await {
+            tracing::debug!(%error, "the store lacks notes of changed keys");
+            return Ok(Next::After(RETRY_PAUSE));
+        }
+
+        self.noted = Some(revision);
+        Ok(Next::Change)
+    }
+}
