@@ -21,13 +21,14 @@ mod labels;
 mod last_key;
 mod operators;
 mod people;
+mod reads;
 pub mod sessions;
 mod stream_token;
 
 pub use catalogue::CatalogueKeys;
-pub use labels::unstated_scopes;
 pub use last_key::LastKey;
 pub use operators::{is_enrolled, operator_key, public_key_of};
+pub use reads::Reader;
 pub use stream_token::StreamSecret;
 
 /// SHA-256 of a key.
@@ -48,6 +49,8 @@ pub struct KeyEntry {
     pub role: Role,
     /// The key's SHA-256.
     pub digest: KeyDigest,
+    /// Whether it has the scope `labels`. If the key does not state that, only an operator's has.
+    pub labels: Option<bool>,
 }
 
 impl std::fmt::Debug for KeyEntry {
@@ -68,8 +71,6 @@ pub(crate) struct KnownKey {
     flows: Option<Vec<String>>,
     /// Regions whose objects the key may change; all, if absent.
     regions: Option<Vec<String>>,
-    /// Whether the key has the scope `labels`.
-    sends_labels: bool,
     /// Whether the key has the scope `backups`.
     makes_backups: bool,
     /// Whether the key has the scope `drafts`, and the scope `cases`.
@@ -91,7 +92,6 @@ impl KnownKey {
             entry,
             flows: None,
             regions: None,
-            sends_labels: true,
             makes_backups: false,
             drafts: false,
             reviews: false,
@@ -133,9 +133,8 @@ impl Caller {
     pub fn operator(key: OperatorKey, sealed: Option<Arc<[u8]>>) -> Self {
         let OperatorKey { name, role, flows, regions, expires, .. } = key;
         // The key cannot be used over HTTP, because no key has a digest of zeros.
-        let entry = KeyEntry { name, role, digest: [0; 32] };
-        let known =
-            KnownKey { flows, regions, sends_labels: false, expires, ..KnownKey::new(entry) };
+        let entry = KeyEntry { name, role, digest: [0; 32], labels: Some(false) };
+        let known = KnownKey { flows, regions, expires, ..KnownKey::new(entry) };
         let caller = Self::from_key(&Arc::new(known));
         Self { proof: sealed.map(Proof::Envelope), ..caller }
     }
@@ -199,7 +198,13 @@ impl Caller {
     pub fn require_objects(&self, set: &ChangeSet, catalogue: &Catalogue) -> Result<(), Denied> {
         check_release(self.role, set, catalogue).map_err(|missing| self.forbid(&missing))?;
         let covered = self.scope().covers(set, catalogue);
-        covered.map_err(|outside| Denied::new(Code::OutOfScope, format!("{outside}.")))
+        covered.map_err(|outside| Denied::new(Code::OutOfScope, format!("{outside}.")))?;
+
+        // A rollback only brings back what the flows have used.
+        if set.restores.is_some() {
+            return Ok(());
+        }
+        self.reader(catalogue).require_references(&set.changes)
     }
 
     /// Returns whether the key has the scope `backups`.
@@ -368,8 +373,12 @@ mod tests {
     }
 
     fn ring() -> KeyRing {
-        let entry =
-            |name: &str, role, key| KeyEntry { name: name.into(), role, digest: digest(key) };
+        let entry = |name: &str, role, key| KeyEntry {
+            name: name.into(),
+            role,
+            digest: digest(key),
+            labels: None,
+        };
         KeyRing::new(vec![
             entry("shop", Role::Decider, "vk_shop"),
             entry("desk", Role::Editor, "vk_desk"),

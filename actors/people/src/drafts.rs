@@ -65,6 +65,9 @@ fn check_scope(
     caller: &Caller,
     draft: &ChangeDraft,
 ) -> Result<(), ClusterError> {
+    for change in &draft.changes {
+        caller.require_kind(change.kind)?;
+    }
     let covered = caller.scope().covers(&ChangeSet::new("", "", changes_of(draft)), catalogue);
     covered.map_err(|outside| ClusterError::new(Code::OutOfScope, format!("{outside}."), false))
 }

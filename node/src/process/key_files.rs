@@ -15,11 +15,16 @@ use crate::node_error::NodeError;
 pub(super) fn key_ring(settings: &Settings, keys: Vec<KeyEntry>) -> Result<KeyRing, NodeError> {
     let mut entries = keys;
     for (position, key) in settings.keys.iter().enumerate() {
-        let (name, role) = (key.name.clone(), key.role);
+        let entry = |digest| KeyEntry {
+            name: key.name.clone(),
+            role: key.role,
+            digest,
+            labels: key.labels,
+        };
         if let Some(secret) = &key.key {
             let secret = read_secret(&format!("keys[{position}].key"), secret.expose());
             let secret = secret.map_err(|fault| NodeError::Settings(vec![fault]))?;
-            entries.push(KeyEntry { name, role, digest: digest(&secret) });
+            entries.push(entry(digest(&secret)));
             continue;
         }
         // Validation guarantees 64 hex digits.
@@ -28,7 +33,7 @@ pub(super) fn key_ring(settings: &Settings, keys: Vec<KeyEntry>) -> Result<KeyRi
             let message = format!("keys: {} has no SHA-256", key.name);
             NodeError::Process(message)
         })?;
-        entries.push(KeyEntry { name, role, digest });
+        entries.push(entry(digest));
     }
     Ok(KeyRing::new(entries))
 }
@@ -83,7 +88,7 @@ pub fn key_file(path: &Path, name: &str, role: Role) -> Result<(String, KeyEntry
             key
         }
     };
-    let entry = KeyEntry { name: name.into(), role, digest: digest(&key) };
+    let entry = KeyEntry { name: name.into(), role, digest: digest(&key), labels: None };
     Ok((key, entry))
 }
 

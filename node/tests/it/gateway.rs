@@ -87,7 +87,12 @@ impl World {
         assert!(matches!(synced, Synced::Applied { .. }), "{synced:?}");
         let revision = handle.log().catalogue().revision();
         handle.wait_for_revision(revision, std::time::Duration::from_secs(20)).await.unwrap();
-        let key = |name: &str, role| KeyEntry { name: name.into(), role, digest: digest(name) };
+        let key = |name: &str, role| KeyEntry {
+            name: name.into(),
+            role,
+            digest: digest(name),
+            labels: None,
+        };
         let gateway = Gateway::new(GatewayOptions {
             routes: verdict_server::http::route_table(),
             telemetry: None,

@@ -164,3 +164,74 @@ async fn a_watch_from_before_the_history_gets_the_oldest_revision() {
     assert_eq!(seen, (oldest + 1..=newest).collect::<Vec<_>>());
     assert_eq!(polled["next"], newest);
 }
+
+/// Adds a flow whose rule names a list. The rule's limit and the list's entry occur nowhere else.
+async fn add_brand(world: &World, brand: &str, limit: u32) {
+    let put = |kind, body| json!({"kind": kind, "name": brand, "op": "put", "body": body});
+    let fields = json!({"email": {"type": "symbol"}, "amount": {"type": "decimal"}});
+    let changes = json!([
+        put("list", json!({"entries": [{"value": format!("customer-of-{brand}")}]})),
+        put("flow", json!({"flow": brand, "rules": [brand], "fields": fields})),
+        put("rule_set", brand_rules(brand, limit, brand)),
+    ]);
+    let reply = change(world, "operator", brand, changes).await;
+    assert_eq!(reply.status, 200, "{reply:?}");
+}
+
+fn brand_rules(brand: &str, limit: u32, list: &str) -> Json {
+    let when = format!("amount > {limit} || listed({list:?}, email)");
+    let rule = json!({"id": "limit", "when": when, "then": {"outcome": "decline"}});
+    json!({"rule_set": brand, "flow": brand, "rules": [rule]})
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_for_one_flow_reads_only_what_that_flow_uses() {
+    let world = World::start(|_| {}).await;
+    add_brand(&world, "north", 111_222).await;
+    add_brand(&world, "south", 777_888).await;
+    let put = put_key("north", "vk_north", "editor", json!({"flows": ["north"]}));
+    assert_eq!(change(&world, "operator", "key", put).await.status, 200);
+
+    for (path, own) in [
+        ("/v1/objects/list", "customer-of-north"),
+        ("/v1/objects/list/north", "customer-of-north"),
+        ("/v1/objects/rule_set?revision=3", "111222"),
+        ("/v1/files/rule_set/north", "111222"),
+        ("/v1/history", "111222"),
+        ("/v1/history?limit=1", "north"),
+        ("/v1/admin/diff?from=1", "111222"),
+        ("/v1/watch?from=1&poll_ms=1000", "north"),
+        ("/v1/status", "north"),
+    ] {
+        let text = world.send("vk_north", "GET", path, b"").await.json().to_string();
+        assert!(text.contains(own), "{path}: {text}");
+        assert!(!text.contains("south") && !text.contains("777888"), "{path}: {text}");
+    }
+    for path in ["/v1/objects/list/south", "/v1/files/rule_set/south"] {
+        assert_eq!(world.send("vk_north", "GET", path, b"").await.status, 404, "{path}");
+    }
+
+    // A rule with the other brand's list would make that list readable, and a test would probe it.
+    let body = brand_rules("north", 1, "south");
+    let put = json!([{"kind": "rule_set", "name": "north", "op": "put", "body": body}]);
+    assert_eq!(change(&world, "vk_north", "borrow", put).await.code(), "VD0818");
+    let check = json!({"objects": [{"kind": "rule_set", "name": "north", "body": body}]});
+    let checked = world.send("vk_north", "POST", "/v1/checks", check.to_string().as_bytes()).await;
+    assert_eq!(checked.code(), "VD0818");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_operators_read_keys() {
+    let world = World::start(|_| {}).await;
+    let put = put_key("shop", "vk_shop", "decider", json!({}));
+    assert_eq!(change(&world, "operator", "key", put).await.status, 200);
+    let hash = hex::encode(digest("vk_shop"));
+
+    for path in ["/v1/objects/key", "/v1/objects/key/shop", "/v1/history", "/v1/admin/diff?from=1"]
+    {
+        for (key, reads) in [("releaser", false), ("operator", true)] {
+            let text = world.send(key, "GET", path, b"").await.json().to_string();
+            assert_eq!(text.contains(&hash), reads, "{path} by {key}: {text}");
+        }
+    }
+}

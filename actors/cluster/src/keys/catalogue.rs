@@ -99,16 +99,13 @@ pub(super) fn read_key(object: &Object) -> Option<Arc<KnownKey>> {
     let key: KeyDefinition = object.parse().ok()?;
     let digest = hex::decode(key.hash.as_ref()?).ok()?.try_into().ok()?;
     let name = key.person.unwrap_or_else(|| object.id.name.as_str().to_owned());
-    let entry = KeyEntry { name, role: key.role, digest };
-    let KeyDefinition { flows, regions, labels, backups, requests_per_s, expires, .. } = key;
+    let entry = KeyEntry { name, role: key.role, digest, labels: key.labels };
+    let KeyDefinition { flows, regions, backups, requests_per_s, expires, .. } = key;
     let makes_backups = backups.unwrap_or(false);
-    // Keys from before the scope existed must keep working.
-    let sends_labels = labels.unwrap_or(true);
     Some(Arc::new(KnownKey {
         entry,
         flows,
         regions,
-        sends_labels,
         makes_backups,
         drafts: key.drafts.unwrap_or(false),
         reviews: key.cases.unwrap_or(false),

@@ -3,13 +3,13 @@
 //! The sender of labels steers the next model. The node that receives a request checks the scope,
 //! before it records, forwards or queues any outcome of the request.
 
-use verdict_compiler::{ObjectFinding, ServingState};
+use verdict_compiler::ServingState;
+use verdict_config::Code;
 use verdict_config::definition::{
-    CODE_OUTCOME, KeyDefinition, LabelDefinition, NOTE_OUTCOME, REOPENING_OUTCOME,
-    RESOLUTION_OUTCOME,
+    CODE_OUTCOME, LabelDefinition, NOTE_OUTCOME, REOPENING_OUTCOME, RESOLUTION_OUTCOME,
 };
-use verdict_config::{Code, ObjectKind};
-use verdict_consensus::{Catalogue, Denied, Object};
+use verdict_config::settings::Role;
+use verdict_consensus::Denied;
 
 use super::Caller;
 
@@ -28,7 +28,7 @@ impl Caller {
             let detail = format!("Only cases add the outcome {name:?}. Nothing was recorded.");
             return Err(Denied::new(Code::OutcomeInvalid, detail));
         }
-        if self.known.sends_labels {
+        if self.known.entry.labels.unwrap_or(self.role == Role::Operator) {
             return Ok(());
         }
         let readers: std::collections::BTreeMap<&str, &str> = labels_of_flows(state)
@@ -41,7 +41,7 @@ impl Caller {
         let detail = format!(
             "The outcome {name:?} labels decisions of the flow {flow}, and the key {key} lacks the \
              scope `labels`. Nothing was recorded. Use another key, or ask an operator to run \
-             `verdict admin keys labels {key} allow`."
+             `verdict admin keys labels {key} allow`. A key of the settings needs `labels = true`."
         );
         Err(Denied::new(Code::OutOfScope, detail))
     }
@@ -52,27 +52,4 @@ fn labels_of_flows(state: &ServingState) -> impl Iterator<Item = (&str, &LabelDe
         let label = state.experiments.labels.get(served.flow.definition().label.as_ref()?)?;
         Some((flow.as_str(), &**label))
     })
-}
-
-/// Returns a finding for each API key that has the scope `labels` without stating it. There are none
-/// while no flow has a label.
-#[must_use]
-pub fn unstated_scopes(catalogue: &Catalogue, state: &ServingState) -> Vec<ObjectFinding> {
-    if labels_of_flows(state).next().is_none() {
-        return Vec::new();
-    }
-    catalogue.of_kind(ObjectKind::Key).filter_map(|object| unstated_scope(object)).collect()
-}
-
-fn unstated_scope(object: &Object) -> Option<ObjectFinding> {
-    let key: KeyDefinition = object.parse().ok()?;
-    if key.hash.is_none() || key.labels.is_some() {
-        return None;
-    }
-    let message = format!(
-        "the key may send labels that models learn from, because it does not state the scope \
-         `labels`: run `verdict admin keys labels {} allow`, or `deny`",
-        object.id.name.as_str()
-    );
-    Some(ObjectFinding::new(object.id.clone(), "labels_unstated", "labels".to_owned(), message))
 }

@@ -85,7 +85,12 @@ mod tests {
     /// Nodes with different programs must accept each other's tokens. Python's `hmac` gives this one.
     #[test]
     fn stream_tokens_keep_their_bytes() {
-        let entry = KeyEntry { name: "desk".into(), role: Role::Decider, digest: digest("desk") };
+        let entry = KeyEntry {
+            name: "desk".into(),
+            role: Role::Decider,
+            digest: digest("desk"),
+            labels: None,
+        };
         let caller = KeyRing::new(vec![entry]).caller("desk").unwrap();
         let token = caller.stream_token(StreamSecret(None), TimestampMs(100 * DAY_MS + 5));
         assert_eq!(token, "abc721e2afc1f36a68d9912f982468a1");
@@ -93,8 +98,12 @@ mod tests {
 
     #[test]
     fn stream_tokens_are_valid_on_their_day_and_the_next() {
-        let entry =
-            |name: &str| KeyEntry { name: name.into(), role: Role::Decider, digest: digest(name) };
+        let entry = |name: &str| KeyEntry {
+            name: name.into(),
+            role: Role::Decider,
+            digest: digest(name),
+            labels: None,
+        };
         let ring = KeyRing::new(vec![entry("shop"), entry("desk")]);
         let caller = ring.caller("desk").unwrap();
         let made = TimestampMs(100 * DAY_MS + 5);

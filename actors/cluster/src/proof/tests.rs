@@ -66,8 +66,12 @@ impl TestLeader {
         let operator = Change::put(ObjectKind::Key, "ann", body.to_string());
         let catalogue =
             apply_set(&Catalogue::default(), ChangeSet::new("key", "w", vec![operator]));
-        let entry =
-            KeyEntry { name: "api".to_owned(), role: Role::Operator, digest: digest(API_KEY) };
+        let entry = KeyEntry {
+            name: "api".to_owned(),
+            role: Role::Operator,
+            digest: digest(API_KEY),
+            labels: None,
+        };
         let gate = ForwardedRequestAuthoriser::new(
             KeyRing::new(vec![entry]),
             "c".to_owned(),

@@ -84,7 +84,8 @@ fn sort_by_urgency(items: &mut [InventoryItem]) {
 fn fetch(client: &mut dyn Client, now: TimestampMs) -> Result<Vec<InventoryItem>, Failure> {
     let mut items = Vec::new();
     let has_owner = |row: &ObjectType| row.properties().ownership != OwnershipPlace::Nowhere;
-    for kind in ObjectKind::ALL {
+    let reads_keys = super::keys::may_read_keys(client)?;
+    for kind in ObjectKind::ALL.into_iter().filter(|kind| *kind != ObjectKind::Key || reads_keys) {
         if !ObjectType::ALL.iter().any(|row| row.kind() == kind && has_owner(row)) {
             continue;
         }

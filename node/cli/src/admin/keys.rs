@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand, ValueEnum};
 use serde::{Deserialize, Serialize};
 use verdict_admin::{Enrolment, KeyFile};
-use verdict_api::{CERTIFY, CertificateRequest, Object};
+use verdict_api::{CERTIFY, CertificateRequest, GET_SESSION, Object};
 use verdict_cluster::keys::digest;
 use verdict_config::ObjectKind;
 use verdict_config::definition::SESSION_PREFIX;
 use verdict_config::settings::Role;
 
 use super::changes::{self, Edit, WriteArgs};
-use crate::client::{Client, ask_passphrase, read_passphrase};
+use crate::client::{Client, ask_passphrase, call_route, read_passphrase};
 use crate::output::{GOOD, Output, as_text};
 use crate::{CommandResult, EXIT_OK, Failure, completion, data};
 
@@ -441,6 +441,12 @@ fn state_labels(arguments: &LabelsArgs, client: &mut dyn Client, output: &Output
     changes::replace(client, &object, edited, &edit, output)
 }
 
+/// Returns whether the node lets this client read keys.
+pub(super) fn may_read_keys(client: &mut dyn Client) -> Result<bool, Failure> {
+    let session = call_route(client, GET_SESSION.call(&()))?.read()?;
+    Ok(session.role == Role::Operator && !session.is_limited)
+}
+
 fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
     #[derive(Serialize)]
     struct Keys {
@@ -468,7 +474,8 @@ fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
             _ if kind != "http" => "",
             Some(true) => "yes",
             Some(false) => "no",
-            None => "yes (not stated)",
+            None if key.role == Some(Role::Operator) => "yes",
+            None => "no",
         };
         Ok(vec![
             object.name.clone(),

@@ -238,6 +238,7 @@ fn quarantine(
     let (kind, name) =
         (ObjectKind::Quarantine, format!("{:.12}", sha256_hex(body.to_string().as_bytes())));
     if let Some(key) = sender_key
+        && super::keys::may_read_keys(client)?
         && changes::read(client, ObjectKind::Key, key).is_err()
     {
         output.warn(format!(

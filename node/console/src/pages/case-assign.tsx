@@ -20,7 +20,8 @@ interface Props {
 
 export function AssignForm({ cases, onAssign, close }: Props): VNode {
   const [to, setTo] = useState((cases.length === 1 && cases[0]?.assignee) || "");
-  const keys = useLoad(() => objects<Key>("key"), [], { isFixed: true }).value;
+  // Only operators read keys.
+  const keys = useLoad(async () => (may("operator") ? objects<Key>("key") : undefined), [], { isFixed: true }).value;
   const reviewers = keys
     ?.filter(({ body }) => !body.group && (body.cases || ["reviewer", "operator"].includes(body.role)))
     .map((it) => it.body.person ?? it.name);

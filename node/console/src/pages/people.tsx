@@ -37,7 +37,7 @@ async function newSecret(): Promise<{ secret: string; hash: string }> {
 
 /** Returns whether a key has a right in fact. Some roles include it, and others cannot have it. */
 function has(key: Key, scope: keyof typeof SCOPES): boolean {
-  if (scope === "labels") return !!key.hash && key.labels !== false;
+  if (scope === "labels") return !!key.hash && (key.labels ?? key.role === "operator");
   if (scope === "backups") return !!key.backups || key.role === "operator";
   const isEditor = ["editor", "releaser"].includes(key.role);
   if (key.role === "operator" || key.role === CLOSED) return key.role === "operator";
@@ -284,7 +284,7 @@ function Lists({ all }: { all: Stored<Key>[] }): VNode {
 }
 
 export function PeoplePage(): VNode {
-  const loaded = useLoad(() => objects<Key>("key"), []);
+  const loaded = useLoad(async () => (may("operator") ? objects<Key>("key") : []), []);
   return (
     <>
       <Heading title="People and keys" />

@@ -60,8 +60,12 @@ mod tests {
     use super::*;
 
     fn ring() -> KeyRing {
-        let entry =
-            |name: &str, role, key| KeyEntry { name: name.into(), role, digest: digest(key) };
+        let entry = |name: &str, role, key| KeyEntry {
+            name: name.into(),
+            role,
+            digest: digest(key),
+            labels: None,
+        };
         KeyRing::new(vec![
             entry("shop", Role::Decider, "vk_shop"),
             entry("desk", Role::Editor, "vk_desk"),

@@ -19,12 +19,8 @@ impl MetricsReaders {
         let key =
             http.metrics_key.as_ref().map(|key| read_secret("http.metrics_key", key.expose()));
         match key.transpose() {
-            Ok(None) => {
-                if !http.address.ip().is_loopback() {
-                    tracing::warn!("/metrics needs no key, and names rules: set http.metrics_key");
-                }
-                Self::Everybody
-            }
+            Ok(None) if http.address.ip().is_loopback() => Self::Everybody,
+            Ok(None) => Self::Keys(None),
             Ok(Some(key)) => Self::Keys(Some(digest(&key))),
             Err(fault) => {
                 tracing::error!(%fault, "only viewers can read /metrics: correct the setting");
@@ -43,5 +39,21 @@ impl MetricsReaders {
         let caller = authenticate(keys, headers)?;
         caller.require(Role::Viewer)?;
         Ok(caller.require_whole_scope()?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn metrics_need_a_key_beyond_loopback() {
+        let is_open = |address: &str| {
+            let http = HttpSettings { address: address.parse().unwrap(), ..Default::default() };
+            MetricsReaders::new(&http).check(&KeyRing::default(), &HeaderMap::new()).is_ok()
+        };
+
+        assert!(is_open("127.0.0.1:7700"));
+        assert!(!is_open("0.0.0.0:7700"));
     }
 }

@@ -4,6 +4,7 @@ use axum::extract::State;
 use serde_json::Value as Json;
 use verdict_api as api;
 use verdict_cluster::audit::{self, Access};
+use verdict_cluster::keys::Reader;
 use verdict_cluster::order_format::DecisionRead;
 use verdict_consensus::Catalogue;
 use verdict_consensus::audit::{ACCESS_KIND, Entry};
@@ -14,7 +15,7 @@ use super::changes::entry_response;
 use super::keys::Caller;
 use super::problem::HandlerResult;
 use super::query::parse_number;
-use super::{Handled, Incoming, Services, SharedServices, json};
+use super::{Handled, Incoming, Services, SharedServices, caller, json};
 
 /// The entries after which a search for accesses returns a page.
 const SCANNED_MAX: u64 = 10_000;
@@ -30,6 +31,7 @@ pub(super) async fn list(
         filter.cursor.map_or(Ok(POSITION_MAX), |text| parse_number(&text, 0, POSITION_MAX));
     let before = cursor.map_err(|message| faults.add("cursor", message)).unwrap_or_default();
     faults.finish()?;
+    let caller = caller(&request)?;
     let only_accesses = filter.accesses.unwrap_or(false);
     let limit = filter.limit.unwrap_or(100) as usize;
     let bodies = filter.bodies.unwrap_or(true);
@@ -54,17 +56,26 @@ pub(super) async fn list(
     // Rebuilding long lists takes time.
     let writing = async move {
         let mut values = bodies.then(|| ListValues::new(&catalogue));
-        let lines =
-            entries.into_iter().map(|entry| with_values(entry, &catalogue, values.as_mut()));
+        let reader = caller.reader(&catalogue);
+        let lines = entries
+            .into_iter()
+            .map(|entry| with_values(entry, &catalogue, &reader, values.as_mut()));
         json(&api::AuditPage { entries: lines.collect(), next })
     };
     verdict_supervision::spawn::aside(Box::pin(writing)).await
 }
 
 /// Returns an entry with its hash. A change also gets what the history still has of it.
-fn with_values(entry: Entry, catalogue: &Catalogue, values: Option<&mut ListValues<'_>>) -> Json {
+fn with_values(
+    entry: Entry,
+    catalogue: &Catalogue,
+    reader: &Reader<'_>,
+    values: Option<&mut ListValues<'_>>,
+) -> Json {
     let older = entry.to_change();
     let change = catalogue.history_entry(entry.key()).map(|it| &**it).or(older.as_ref());
+    // The entry itself stays, because the chain would not verify without it.
+    let values = values.filter(|_| change.is_some_and(|change| reader.reads_entry(change)));
     let mut line: Json = serde_json::from_str(&entry.into_line().0).unwrap_or_default();
     let full = change.and_then(|it| serde_json::to_value(entry_response(it, values)).ok());
     if let Some((mut full, line)) = full.zip(line.as_object_mut()) {

@@ -11,7 +11,7 @@ use verdict_people::drafts;
 use verdict_records::backtests::{self, JobCall};
 
 use super::admin::{audit_access, records};
-use super::changes::{into_change, parse_value, reject_rounded_numbers};
+use super::changes::parse_value;
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
 use super::{Handled, Incoming, Reply, Services, SharedServices, caller};
@@ -31,11 +31,7 @@ pub(super) async fn post_start(
     if saved.is_some() && !changes.is_empty() {
         return Err(Problem::new(Code::RequestInvalid, "Send `draft` or `changes`, not both."));
     }
-    let convert = |changes: Vec<ObjectChange>| {
-        reject_rounded_numbers(&changes)?;
-        let changes = changes.into_iter().map(|change| into_change(change, services.flags_strict));
-        HandlerResult::Ok(changes.collect())
-    };
+    let convert = |changes: Vec<ObjectChange>| super::trials::convert(&services, &caller, changes);
     // Only a comparison with the current catalogue is the backtest of a draft.
     let draft = saved.as_ref().filter(|_| base.is_empty()).map(|it| it.content.clone());
     let has_draft = saved.is_some() || !changes.is_empty() || !base.is_empty();
@@ -44,7 +40,11 @@ pub(super) async fn post_start(
             flow,
             draft: saved.as_ref().map_or_else(
                 || convert(changes),
-                |it| Ok(drafts::tested_changes(&catalogue, it)?),
+                |saved| {
+                    let tested = drafts::tested_changes(&catalogue, saved)?;
+                    caller.reader(&catalogue).require_trial(&tested)?;
+                    Ok(tested)
+                },
             )?,
             base: convert(base)?,
             keeps_rows: rows,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::extract::State;
 use verdict_actors::{Proposal, RuntimeError};
 use verdict_api::{self as api, DraftCheck, DraftObject, DraftRemark, Operation};
+use verdict_cluster::keys::Reader;
 use verdict_compiler::CheckReport;
 use verdict_compiler::acceptance::HARMS;
 use verdict_config::accepted::add_to_reason;
@@ -179,6 +180,8 @@ pub(super) async fn post_check(
         (draft, catalogue)
     });
     let (mut draft, catalogue) = reading.await.map_err(|_| Problem::of(Code::Internal))?;
+    let reader = caller.reader(&catalogue);
+    reader.require_trial(&draft.checked)?;
     if draft.result.faults.is_empty() {
         let (changes, mut sent) = (services.runtime.changes(), draft.checked.clone());
         // The editor needs the changes also to accept their harms, which the result names.
@@ -190,14 +193,7 @@ pub(super) async fn post_check(
             changes.dry_run(&Proposal { change_set, author }).await
         };
         match checking.await {
-            Ok((_, mut report)) => {
-                // The counts of a flow's requests are only for its readers.
-                report.introduced.retain(|finding| {
-                    finding.object.kind != ObjectKind::Flow
-                        || caller.may_read_flow(Some(finding.object.name.as_str()))
-                });
-                draft.add_report(&report);
-            }
+            Ok((_, report)) => draft.add_report(&report),
             Err(error) if error.is_retryable() => return Err(problem_of(&error)),
             Err(error) => draft.add_rejection(&catalogue, &sent, &error),
         }
@@ -205,5 +201,21 @@ pub(super) async fn post_check(
     if !draft.result.faults.is_empty() || !draft.result.conflicts.is_empty() {
         draft.result.changes.clear();
     }
+    hide_unreadable(&mut draft.result, &reader);
     json(&draft.result)
+}
+
+/// Removes what a check says about objects that the caller may not read. Their faults still refuse it.
+fn hide_unreadable(check: &mut DraftCheck, reader: &Reader<'_>) {
+    let is_hidden = |remark: &DraftRemark| {
+        remark.object.as_ref().is_some_and(|object| reader.hides(object.kind, &object.name))
+    };
+    check.findings.retain(|finding| !is_hidden(finding));
+    for fault in check.faults.iter_mut().filter(|fault| is_hidden(fault)) {
+        "the change breaks this object, which the key may not read".clone_into(&mut fault.message);
+    }
+
+    check.untested.retain(|rule| {
+        rule.split_once('/').is_none_or(|(set, _)| !reader.hides(ObjectKind::RuleSet, set))
+    });
 }

@@ -13,7 +13,7 @@ use verdict_supervision::spawn;
 
 use super::objects::find_object;
 use super::problem::Problem;
-use super::{Handled, Incoming, SharedServices, json};
+use super::{Handled, Incoming, SharedServices, caller, json};
 
 /// Returns the last revision that changed an object or its text; 0 if the object does not exist.
 pub(super) fn file_revision(catalogue: &Catalogue, id: &ObjectId) -> u64 {
@@ -40,9 +40,11 @@ pub(super) async fn list(
     request: Incoming,
 ) -> Handled<api::ObjectFiles> {
     request.check_query()?;
+    let caller = caller(&request)?;
     let catalogue = services.runtime.log().catalogue();
     let reading = spawn::blocking("files", move || {
-        let sources = catalogue.of_kind(ObjectKind::Source);
+        let reader = caller.reader(&catalogue);
+        let sources = catalogue.of_kind(ObjectKind::Source).filter(|source| reader.reads(source));
         let ids = sources.filter_map(|source| SourceValue::described(source.id.name.as_str()));
         ids.filter_map(|id| describe(&catalogue, catalogue.get(&id)?, u64::MAX)).collect()
     });
@@ -55,7 +57,7 @@ pub(super) async fn get(
     request: Incoming<api::ObjectParameters>,
 ) -> Handled<api::ObjectFile> {
     let catalogue = services.runtime.log().catalogue();
-    let (found, revision) = find_object(&catalogue, request.parameters()?)?;
+    let (found, revision) = find_object(&catalogue, &caller(&request)?, request.parameters()?)?;
     let (object, at) = (Arc::clone(&found), revision.unwrap_or(u64::MAX));
     let reading = spawn::blocking("files", move || describe(&catalogue, &object, at));
     let file = reading.await.map_err(|_| Problem::of(Code::Internal))?;

@@ -79,7 +79,9 @@ pub(super) async fn get_model(
     let kind = ObjectKind::Model;
     let id = ObjectName::new(kind, name.as_str()).map_err(|_| absent())?;
     let catalogue = services.runtime.log().catalogue();
-    let object = catalogue.get(&ObjectId { kind, name: id }).ok_or_else(absent)?;
+    let object = catalogue.get(&ObjectId { kind, name: id });
+    let object =
+        object.filter(|object| caller.reader(&catalogue).reads(object)).ok_or_else(absent)?;
     let model: ModelObject = object.parse().map_err(|_| Problem::of(Code::Internal))?;
     let (store, hash) = (services.runtime.models().blobs().clone(), model.content_hash);
     let listing = spawn::blocking("models", move || store.list_or_fetch(&hash));

@@ -22,9 +22,6 @@ use verdict_supervision::supervisor::{DutyProblem, DutyStatus, NodeState, TreeNo
 
 use super::Services;
 
-/// Maximum number of findings about keys in a status.
-const KEY_FINDINGS_MAX: usize = 100;
-
 /// Reads the complete status of the node.
 pub(super) fn read(services: &Services, state_hash: Option<api::StateHash>) -> api::NodeStatus {
     let state = services.runtime.serving();
@@ -34,8 +31,6 @@ pub(super) fn read(services: &Services, state_hash: Option<api::StateHash>) -> a
     let mut runtime = runtime_status(services.runtime.health().status());
     runtime.warnings.extend(freeze.clone());
     runtime.journal.copy = journal_copy(&services.runtime.journals().copying().states.borrow());
-    let of_keys = verdict_cluster::keys::unstated_scopes(&catalogue, &state);
-    runtime.publisher.findings.extend(of_keys.iter().take(KEY_FINDINGS_MAX).map(finding));
     let members = services.runtime.log().members().members;
     let of_voters = verdict_cluster::membership::voter_regions::findings(&members, &catalogue);
     runtime.publisher.findings.extend(of_voters.iter().map(finding));

@@ -11,6 +11,7 @@ use verdict_config::{Code, ObjectId, ObjectName};
 use verdict_consensus::{Catalogue, ChangeRejected, Object};
 
 use super::admin::audit_access;
+use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
 use super::{Handled, Incoming, SharedServices, caller, json};
 
@@ -21,18 +22,20 @@ pub(super) async fn list(
 ) -> Handled<api::ObjectList> {
     let api::ObjectListParameters { kind, revision, bodies, export } = request.parameters()?;
     let bodies = bodies.unwrap_or(true);
+    let caller = caller(&request)?;
+    caller.require_kind(kind)?;
     if export == Some(true) {
-        let (caller, subject) = (caller(&request)?, "the catalogue".to_owned());
+        let subject = "the catalogue".to_owned();
         audit_access(&services, &caller, Access::Export { subject }).await?;
     }
     let catalogue = services.runtime.log().catalogue();
-    let objects: Vec<api::Object> = match revision {
-        None => catalogue.of_kind(kind).map(|object| object_response(object, bodies)).collect(),
-        Some(revision) => {
-            let older = catalogue.at_revision(revision).map_err(|refused| gone(&refused))?;
-            older.of_kind(kind).map(|object| object_response(object, bodies)).collect()
-        }
-    };
+    let older = revision.map(|revision| catalogue.at_revision(revision));
+    let older = older.transpose().map_err(|refused| gone(&refused))?;
+
+    let reader = caller.reader(&catalogue);
+    let listed = older.as_ref().unwrap_or(&*catalogue).of_kind(kind);
+    let readable = listed.filter(|object| reader.reads(object));
+    let objects = readable.map(|object| object_response(object, bodies)).collect();
     json(&api::ObjectList { objects })
 }
 
@@ -41,16 +44,19 @@ pub(super) async fn get(
     State(services): SharedServices,
     request: Incoming<api::ObjectParameters>,
 ) -> Handled<api::Object> {
-    let (object, _) = find_object(&services.runtime.log().catalogue(), request.parameters()?)?;
+    let catalogue = services.runtime.log().catalogue();
+    let (object, _) = find_object(&catalogue, &caller(&request)?, request.parameters()?)?;
     json(&object_response(&object, true))
 }
 
 /// Returns the object that a request names, and the revision for which it asks.
 pub(super) fn find_object(
     catalogue: &Catalogue,
+    caller: &Caller,
     parameters: api::ObjectParameters,
 ) -> HandlerResult<(Arc<Object>, Option<u64>)> {
     let api::ObjectParameters { kind, name, revision } = parameters;
+    caller.require_kind(kind)?;
     let absent =
         || Problem::new(Code::ObjectNotFound, format!("There is no {kind} {name:?} here."));
     let name = ObjectName::new(kind, name.as_str()).map_err(|_| absent())?;
@@ -59,7 +65,8 @@ pub(super) fn find_object(
         None => catalogue.get(&id).cloned(),
         Some(revision) => catalogue.object_at(&id, revision).map_err(|refused| gone(&refused))?,
     };
-    Ok((object.ok_or_else(absent)?, revision))
+    let readable = object.filter(|object| caller.reader(catalogue).reads(object));
+    Ok((readable.ok_or_else(absent)?, revision))
 }
 
 fn gone(refused: &ChangeRejected) -> Problem {

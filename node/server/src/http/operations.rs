@@ -3,11 +3,12 @@
 use axum::extract::State;
 use serde_json::{Map, Value as Json};
 use verdict_api as api;
-use verdict_config::Code;
+use verdict_cluster::keys::Reader;
+use verdict_config::{Code, ObjectKind};
 use verdict_supervision::spawn;
 
 use super::problem::Problem;
-use super::{Handled, Incoming, Reply, SharedServices, json};
+use super::{Handled, Incoming, Reply, SharedServices, caller, json};
 use super::{node_status, openapi};
 
 /// Returns all metrics in Prometheus' text format.
@@ -46,5 +47,23 @@ pub(super) async fn status(
     } else {
         None
     };
-    json(&node_status::read(&services, agreed))
+    let mut status = node_status::read(&services, agreed);
+    hide_unreadable(&mut status, &caller(&request)?.reader(&services.runtime.log().catalogue()));
+    json(&status)
+}
+
+fn hide_unreadable(status: &mut api::NodeStatus, reader: &Reader<'_>) {
+    status.flows.retain(|flow| !reader.hides(ObjectKind::Flow, flow));
+    status.runtime.flows.retain(|flow, _| !reader.hides(ObjectKind::Flow, flow));
+
+    let shows_model = |name: &String| {
+        !reader.hides(ObjectKind::Model, name) && !reader.hides(ObjectKind::Alias, name)
+    };
+    status.models.retain(shows_model);
+    let publisher = &mut status.runtime.publisher;
+    publisher.models_unavailable.retain(|name, _| shows_model(name));
+
+    let shows = |object: &api::ObjectReference| !reader.hides(object.kind, &object.name);
+    publisher.faults.retain(|fault| shows(&fault.object));
+    publisher.findings.retain(|finding| shows(&finding.object));
 }

@@ -7,14 +7,23 @@ use verdict_config::flags::ofrep;
 use verdict_consensus::Change;
 
 use super::changes::{into_change, parse_value, reject_rounded_numbers};
+use super::keys::Caller;
 use super::ofrep::context_of;
 use super::problem::HandlerResult;
 use super::runtime_errors::problem_of;
 use super::{Handled, Incoming, Reply, Services, SharedServices, caller, json, now};
 
-fn convert(services: &Services, changes: Vec<ObjectChange>) -> HandlerResult<Vec<Change>> {
+/// Converts and checks changes that a caller only tries.
+pub(super) fn convert(
+    services: &Services,
+    caller: &Caller,
+    changes: Vec<ObjectChange>,
+) -> HandlerResult<Vec<Change>> {
     reject_rounded_numbers(&changes)?;
-    Ok(changes.into_iter().map(|change| into_change(change, services.flags_strict)).collect())
+    let changes: Vec<Change> =
+        changes.into_iter().map(|change| into_change(change, services.flags_strict)).collect();
+    caller.reader(&services.runtime.log().catalogue()).require_trial(&changes)?;
+    Ok(changes)
 }
 
 /// Explains what a flow or its draft would decide.
@@ -32,7 +41,7 @@ pub(super) async fn post_flow(
         windows: body.windows.into_iter().collect(),
         ..FlowTest::default()
     };
-    let changes = convert(&services, body.changes)?;
+    let changes = convert(&services, &caller, body.changes)?;
     let trial = services.runtime.changes().try_flow(changes, body.flow, test).await;
     let trial = trial.map_err(|error| problem_of(&error))?;
     json(&api::FlowTrial { explanation: trial.explanation, ignored_windows: trial.ignored_windows })
@@ -43,8 +52,10 @@ pub(super) async fn post_flag(
     State(services): SharedServices,
     request: Incoming<(), api::FlagTrialRequest>,
 ) -> Handled<api::EvaluatedFlag> {
+    let caller = caller(&request)?;
     let body: api::FlagTrialRequest = parse_value(&services, request).await?;
-    let state = services.runtime.changes().compile_draft(convert(&services, body.changes)?).await;
+    let changes = convert(&services, &caller, body.changes)?;
+    let state = services.runtime.changes().compile_draft(changes).await;
     let state = state.map_err(|error| problem_of(&error))?;
     let sent = serde_json::json!({ "context": body.context }).to_string();
     let evaluated = match context_of(&services, &state, sent.as_bytes()) {

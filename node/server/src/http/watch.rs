@@ -12,6 +12,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use futures::Stream;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use verdict_api::{self as api, PolledChanges};
+use verdict_cluster::keys::Reader;
 use verdict_config::Code;
 use verdict_consensus::{Catalogue, ChangeSummary};
 
@@ -109,6 +110,8 @@ impl Watcher {
             }
             if catalogue.revision() > self.seen {
                 self.waiting = catalogue.changes_since(self.seen, PAGE_CHANGE_SETS).ok()?.into();
+                let reader = self.caller.reader(&catalogue);
+                self.waiting.iter_mut().for_each(|summary| hide_unreadable(summary, &reader));
                 if !self.waiting.is_empty() {
                     continue;
                 }
@@ -118,6 +121,15 @@ impl Watcher {
                 changed = self.catalogues.changed() => changed.ok()?,
             }
         }
+    }
+}
+
+/// Removes the changes that the caller may not read. The revision stays, so the stream has no gaps.
+fn hide_unreadable(summary: &mut ChangeSummary, reader: &Reader<'_>) {
+    summary.changes.retain(|change| reader.reads_name(&change.object));
+    if summary.changes.is_empty() {
+        summary.author.clear();
+        summary.why.clear();
     }
 }
 

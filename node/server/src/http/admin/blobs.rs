@@ -14,7 +14,7 @@ use verdict_config::model::ModelObject;
 use verdict_consensus::Log;
 
 use super::super::runtime_errors::problem_of;
-use super::super::{Handled, Incoming, Services, SharedServices, json};
+use super::super::{Handled, Incoming, Services, SharedServices, caller, json};
 use super::cluster;
 
 /// Timeout for another node's list of blobs.
@@ -31,7 +31,11 @@ pub(in crate::http) async fn blobs(
 ) -> Handled<api::BlobDistribution> {
     request.check_query()?;
     let cluster = cluster(&services)?;
-    let models = referenced_models(&services);
+    let mut models = referenced_models(&services);
+    let caller = caller(&request)?;
+    let catalogue = services.runtime.log().catalogue();
+    let reader = caller.reader(&catalogue);
+    models.retain(|name, _| !reader.hides(ObjectKind::Model, name));
     let own = services.runtime.models().list_blobs().await.map_err(|error| problem_of(&error))?;
     let state = services.runtime.serving();
     let here = models.iter().map(|(name, hash)| {

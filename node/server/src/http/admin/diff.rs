@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use verdict_api as api;
+use verdict_cluster::keys::Reader;
 use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::{Catalogue, Object};
 
 use super::super::problem::Problem;
-use super::super::{Handled, Incoming, SharedServices, json};
+use super::super::{Handled, Incoming, SharedServices, caller, json};
 
 /// Maximum number of objects that are listed with their values.
 const DIFFERENCES_MAX: usize = 1_000;
@@ -26,7 +27,10 @@ pub(in crate::http) async fn diff(
     };
     let to = to.unwrap_or_else(|| catalogue.revision());
     let (before, after) = (catalogue_at(from)?, catalogue_at(to)?);
-    let (before, after) = (by_name(&before), by_name(&after));
+    let caller = caller(&request)?;
+    let reader = caller.reader(&catalogue);
+    let before = by_name(&before, &reader);
+    let after = by_name(&after, &reader);
     let names: std::collections::BTreeSet<&ObjectId> =
         before.keys().chain(after.keys()).copied().collect();
     let differing = names.into_iter().filter(|id| {
@@ -47,9 +51,12 @@ pub(in crate::http) async fn diff(
     json(&api::RevisionDifferences { from, to, differences, left_out })
 }
 
-fn by_name(catalogue: &Catalogue) -> BTreeMap<&ObjectId, &Object> {
+fn by_name<'a>(
+    catalogue: &'a Catalogue,
+    reader: &Reader<'_>,
+) -> BTreeMap<&'a ObjectId, &'a Object> {
     let objects = catalogue.objects().filter(|object| object.id.kind != ObjectKind::Source);
-    objects.map(|object| (&object.id, &**object)).collect()
+    objects.filter(|object| reader.reads(object)).map(|object| (&object.id, &**object)).collect()
 }
 
 fn value_of(object: &Object) -> api::ObjectAtRevision {

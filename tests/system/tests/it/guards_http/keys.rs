@@ -8,7 +8,7 @@ use verdict_config::time::DAY_MS;
 
 use super::{Socket, key_change, read_metric, start};
 use crate::admin::Operator;
-use crate::process::{VERDICT, VIEWER_KEY, eventually};
+use crate::process::{BACKUP_SECRET, KEY, VERDICT, VIEWER_KEY, eventually};
 
 #[test]
 fn the_metrics_key_reads_only_metrics() {
@@ -31,7 +31,10 @@ fn the_metrics_key_reads_only_metrics() {
 #[test]
 fn a_key_has_a_rate_and_the_scope_backups_opens_only_the_store() {
     let store = tempfile::tempdir().unwrap();
-    let (node, _folder) = start(&format!("archive.url = '{}'", store.path().display()));
+    let (node, _folder) = start(&format!(
+        "archive.url = '{}'\nbackup.secret = {BACKUP_SECRET:?}",
+        store.path().display()
+    ));
     for (name, fields) in [
         ("slow", json!({ "role": "viewer", "requests_per_s": 1 })),
         ("nightly", json!({ "role": "decider", "backups": true })),
@@ -75,14 +78,14 @@ fn token_from_digest(digest: &[u8], day: i64) -> String {
 }
 
 #[test]
-fn the_token_of_a_stream_does_not_follow_from_what_a_viewer_reads() {
+fn the_token_of_a_stream_does_not_follow_from_the_stored_hash() {
     let known = token_from_digest(&sha256(b"desk"), 100);
     assert_eq!(known, "abc721e2afc1f36a68d9912f982468a1");
     let (node, _folder) = start("");
     let added = node.post("/v1/changes", &key_change("shop", json!({ "role": "decider" })));
     assert_eq!(added.status, 200, "{added:?}");
     let mut socket = Socket::open(&node.address);
-    let object = socket.get("/v1/objects/key/shop", VIEWER_KEY).body;
+    let object = socket.get("/v1/objects/key/shop", KEY).body;
     let digest = hex::decode(object["body"]["hash"].as_str().unwrap()).unwrap();
     let token = token_from_digest(&digest, verdict_supervision::clock::now().0 / DAY_MS);
     // A new cluster rises to its version shortly after its start.

@@ -37,22 +37,16 @@ fn decide(cluster: &Cluster, node: usize, cards: u32, amount: u32, revision: u64
 fn only_keys_with_the_scope_send_labels() {
     let cluster = Cluster::up(3, &["--empty"]);
     let mut operator =
-        Operator { key: cluster.folder.path().join("cluster/operator.key"), cluster };
+        Operator { key: cluster.funstated.path().join("cluster/operator.key"), cluster };
     let admin = |operator: &Operator, line: &str| {
         operator.run_with(&operator.key, &line.split(' ').collect::<Vec<_>>()).json()
     };
     let create = |line: &str| admin(&operator, line)["key"].as_str().unwrap().to_owned();
     let (web, desk) =
         (create("keys api web --role decider"), create("keys api desk --role decider --labels"));
-    let older = json!({ "role": "decider", "hash": sha256_hex(b"older") });
-    change(&operator.cluster, &[put("key", "older", &older)]);
+    let unstated = json!({ "role": "decider", "hash": sha256_hex(b"unstated") });
+    change(&operator.cluster, &[put("key", "unstated", &unstated)]);
     let revision = install(&operator.cluster);
-    let findings = |cluster: &Cluster, revision| -> Vec<Json> {
-        let status = cluster.get(1, "/v1/status", revision).unwrap().body;
-        let found = status["runtime"]["publisher"]["findings"].as_array().unwrap().iter();
-        found.map(|finding| json!([finding["object"]["name"], finding["kind"]])).collect()
-    };
-    assert_eq!(findings(&operator.cluster, revision), [json!(["older", "labels_unstated"])]);
 
     // The second node receives the outcomes, and forwards them to the first one.
     let id = decide(&operator.cluster, 0, 1, 5, revision)[0]["decision_id"].clone();
@@ -71,21 +65,15 @@ fn only_keys_with_the_scope_send_labels() {
     let refused = report_as(&mut operator, &web, &["purchase", "chargeback"]);
     assert_eq!((refused.status, &refused.body["code"]), (403, &json!("VD0818")));
     assert!(refused.body.to_string().contains("keys labels web allow"), "{}", refused.body);
-    for (key, metric) in [
-        (&*web, "purchase"),
-        (&desk, "chargeback"),
-        ("older", "chargeback"),
-        (&own_key, "chargeback"),
-    ] {
+    assert_eq!(report_as(&mut operator, "unstated", &["chargeback"]).status, 403);
+    for (key, metric) in [(&*web, "purchase"), (&desk, "chargeback"), (&own_key, "chargeback")] {
         let response = report_as(&mut operator, key, &[metric]);
         assert_eq!(response.body["outcomes"][0]["state"], "recorded", "{}", response.body);
     }
 
-    admin(&operator, "keys labels web allow");
-    let revision = admin(&operator, "keys labels older deny")["revision"].as_u64().unwrap();
-    assert!(findings(&operator.cluster, revision).is_empty());
+    let revision = admin(&operator, "keys labels web allow")["revision"].as_u64().unwrap();
+    assert_eq!(operator.cluster.get(1, "/v1/status", revision).unwrap().status, 200);
     assert_eq!(report_as(&mut operator, &web, &["chargeback"]).status, 200);
-    assert_eq!(report_as(&mut operator, "older", &["chargeback"]).status, 403);
     let listed = admin(&operator, "keys list");
     let desk = listed["keys"].as_array().unwrap().iter().find(|key| key["name"] == "desk");
     assert_eq!(desk.unwrap()["body"]["labels"], true);
