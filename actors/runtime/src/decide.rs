@@ -278,6 +278,7 @@ impl<'a> Decision<'a> {
             session.draw_control_group(&secret);
         }
         crate::accuracy::supply(self.core, &mut session);
+        session.find_young_models(&|flow| self.core.filling.first_events.get(flow));
         Ok(session)
     }
 
@@ -330,7 +331,7 @@ impl<'a> Decision<'a> {
         Ok(response)
     }
 
-    /// Marks inputs and windows that differ from those that the models learnt from.
+    /// Marks numbers far from those that the models learnt from, and notes the time of a dated request.
     fn mark_inputs(&self, features: &Features, decided: &mut CompletedDecision) {
         let decision = &mut decided.decision;
         let first_events = &self.core.filling.first_events;
@@ -340,10 +341,6 @@ impl<'a> Decision<'a> {
         }
 
         features.mark_out_of_range(decision);
-        if !decision.models.is_empty() {
-            features.mark_absent_inputs(decision);
-            features.mark_young_windows(decision, &|flow| first_events.get(flow));
-        }
     }
 
     /// Seals and writes the record.

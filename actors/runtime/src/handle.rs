@@ -45,7 +45,7 @@ pub use changes::plan::apply_offline;
 pub use changes::{Proposal, Proposed, Rollback};
 pub use experiments::export::{EventPage, EventQuery};
 pub use experiments::exposures::ExposurePage;
-pub use growth::{SENTINELS_ALERT, VALKEY_ALERT};
+pub use growth::{SENTINELS_ALERT, VALKEY_ALERT, YOUNG_WINDOWS_ALERT};
 pub use health::{Readiness, RuntimeStatus};
 pub(crate) use journals::{apply_policy, retention_child};
 pub use models::infer::{Inferred, RowError};

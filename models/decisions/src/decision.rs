@@ -278,7 +278,7 @@ pub struct PrincipalReason {
 pub enum Abstention {
     /// The two best labels are closer than the flow's `delta`.
     Ambiguous,
-    /// The best label's confidence is below the flow's `min_confidence`.
+    /// There is no label, or the best label's confidence is below the flow's `min_confidence`.
     LowConfidence,
     /// The input of a model is out of distribution.
     OutOfDistribution,

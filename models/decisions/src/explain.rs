@@ -336,6 +336,9 @@ impl Explainer<'_> {
                 outcomes.push(plain(source, Outcome::Review));
             }
         }
+        if self.session.reviews_absent_inputs(None) {
+            outcomes.push(plain("failure:absent_input".to_owned(), Outcome::Review));
+        }
         outcomes
     }
 }

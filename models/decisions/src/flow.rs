@@ -22,6 +22,7 @@ mod selection;
 mod sets;
 mod shadow_mode;
 mod snoozes;
+mod unchecked_rules;
 mod unknown_fields;
 mod windows;
 

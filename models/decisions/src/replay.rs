@@ -220,11 +220,11 @@ pub fn replay(
     decision.stale = recorded["stale"].as_bool().unwrap_or(false);
     let degraded = recorded["degraded"].as_array().into_iter().flatten().filter_map(Json::as_str);
     let marks = [DECIDED_AGAIN, WINDOWS_INEXACT, DISK_STALLED, CLOCK_IN_DOUBT];
-    let has_prefix = |entry: &str| {
-        [CHALLENGER_PREFIX, OUT_OF_RANGE_PREFIX, ABSENT_INPUT_PREFIX, WINDOWS_YOUNG_PREFIX]
-            .iter()
-            .any(|it| entry.starts_with(it))
-    };
+    let mut prefixes = vec![CHALLENGER_PREFIX, OUT_OF_RANGE_PREFIX];
+    if !session.marks_inputs() {
+        prefixes.extend([ABSENT_INPUT_PREFIX, WINDOWS_YOUNG_PREFIX]);
+    }
+    let has_prefix = |entry: &str| prefixes.iter().any(|prefix| entry.starts_with(prefix));
     let of_node = degraded.filter(|entry| has_prefix(entry) || marks.contains(entry));
     decision.degraded.extend(of_node.map(Arc::from));
     // The record has the input without the ignored fields, and with the repaired texts.
@@ -292,6 +292,7 @@ pub(crate) fn restore_session(
         session.set_imported(open.shadow_outcome().map(|_| open.outcome));
     }
     session.replays_older_program = older_response::lacks_principal_reasons(&open.answer);
+    session.restore_young_models(|mark| has_mark(&open.answer, mark));
     let flow = &session.inputs.flow;
     let stored = flow.windows.len() + flow.features.features.len();
     let mut hidden = record.sensitive.iter().flat_map(|part| &part.windows);

@@ -47,7 +47,7 @@ use verdict_rules::WindowRead;
 
 use crate::decision::{Decision, WriteJson};
 pub use crate::flow::WindowEvent;
-use crate::flow::{ColumnSource, CompiledFlow, FlowColumn};
+use crate::flow::{ColumnSource, CompiledFlow, FlowColumn, FlowModel};
 use crate::record::{DecisionRecord, RecordError};
 use crate::request::DecideRequest;
 use crate::stage::{ModelFailure, ModelRole, RulesFailure};
@@ -58,6 +58,7 @@ pub use brief::{BriefDecision, TestScorer};
 pub(crate) use calls::{CallState, ModelUse, Planned};
 pub(crate) use classify::Candidate;
 pub use features::Features;
+pub(crate) use marks::SUPPLIED_KERNEL;
 pub use principal_reasons::{PendingReasons, ReasonCall};
 pub use rule_results::RuleResults;
 pub use rules::{RulesJob, RulesResult};
@@ -171,6 +172,8 @@ pub struct Session {
     /// Whether the unit was drawn for the control group. It matters only if the score declines.
     pub(crate) is_drawn: bool,
     pub(crate) accuracy: Option<Arc<accuracy::AccuracyInput>>,
+    /// The flow's models whose windows are far younger than in training.
+    pub(crate) young_models: Vec<Arc<FlowModel>>,
     pub(crate) origin: enforcement::Origin,
     /// Whether the record is of a program before cluster version 6, in which any fallback model
     /// replaced a failed anomaly model.

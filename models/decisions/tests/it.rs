@@ -38,5 +38,6 @@ mod it {
     pub mod slots;
     pub mod support;
     pub mod switches;
+    pub mod unchecked;
     pub mod windows;
 }

@@ -5,7 +5,7 @@ mod rule;
 use std::collections::HashMap;
 
 use sha2::{Digest, Sha256};
-use verdict_config::definition::RuleSetDefinition;
+use verdict_config::definition::{RuleSetDefinition, UnknownPolicy};
 use verdict_config::name::is_plain_name;
 use verdict_config::{Code, EvaluationVersion, Fault, Faults};
 
@@ -167,7 +167,18 @@ fn content_hash(
             hasher.update(part);
         }
     };
-    add("rule_set", &definition.rule_set, serde_json::to_vec(definition));
+
+    // Stored records have hashes in which a rule without `unknown` reads as `no_match`.
+    let mut written = definition.clone();
+    for rule in &mut written.rules {
+        let fails_open = rule.unknown == Some(UnknownPolicy::NoMatch);
+        if fails_open && environment.limits.evaluation >= EvaluationVersion::V6 {
+            add("no_match", &rule.id, Ok(Vec::new()));
+        }
+        rule.unknown = rule.unknown.or(Some(UnknownPolicy::NoMatch));
+    }
+    add("rule_set", &definition.rule_set, serde_json::to_vec(&written));
+
     for (name, field) in environment.schema.fields() {
         add("field", name, serde_json::to_vec(&field.as_hashed()));
     }

@@ -2,6 +2,8 @@
 //! hundreds of them a request, and most are only counted. The evaluation stores their evidence once
 //! beside them.
 
+use verdict_config::definition::Outcome;
+
 use crate::resources::position;
 use crate::{Evidence, HitEffect, Slot, UnknownCause};
 
@@ -107,6 +109,13 @@ impl Evaluation {
     #[must_use]
     pub fn missing(&self, unknown: &UnknownRule) -> &[Slot] {
         unknown.missing.slice(&self.missing)
+    }
+
+    /// Adds the hit of a rule whose unknown condition asks for an outcome, with the rule's reason.
+    pub fn add_unknown_hit(&mut self, rule: u32, outcome: Outcome, snoozed: bool) {
+        let effect = self.store_effect(HitEffect { outcome: Some(outcome), ..HitEffect::NONE });
+        let hit = Hit { rule, as_unknown: true, snoozed, effect, evidence: Span::default() };
+        self.hits.insert(self.hits.partition_point(|known| known.rule <= rule), hit);
     }
 
     /// Adds the results of another evaluation of the same set, such as one of its other phase.

@@ -113,6 +113,14 @@ impl FeatureSet {
         self.features.iter().flat_map(|feature| feature.resources.screens())
     }
 
+    /// Returns whether one of the set's features calls `name_match`, also through other features.
+    #[must_use]
+    pub fn screens_names(&self, feature: &Feature) -> bool {
+        let read =
+            feature.reads.features.iter().filter_map(|position| self.features.get(*position));
+        read.chain([feature]).any(|feature| !feature.resources.name_calls.is_empty())
+    }
+
     /// Returns the list and the field of each call of `listed`.
     pub fn listed_fields(&self) -> impl Iterator<Item = (&str, crate::Slot)> {
         self.features.iter().flat_map(|feature| feature.resources.listed_fields())

@@ -81,6 +81,8 @@ pub(crate) struct ResourcesBuilder<'e> {
     code_lists: BTreeMap<String, Option<u32>>,
     name_lists: BTreeMap<String, Option<u32>>,
     name_calls: HashMap<NameCall, u32>,
+    /// Number of the mentions of `name_match` so far, also repeated ones.
+    pub(crate) name_mentions: usize,
     lookup_tables: BTreeMap<String, Option<u32>>,
     /// Faults of lists and tables, each reported once.
     pub(crate) faults: Faults,
@@ -125,6 +127,7 @@ impl<'e> ResourcesBuilder<'e> {
             code_lists: BTreeMap::new(),
             name_lists: BTreeMap::new(),
             name_calls: HashMap::new(),
+            name_mentions: 0,
             lookup_tables: BTreeMap::new(),
             faults: Faults::new(),
         }
@@ -239,6 +242,7 @@ impl<'e> ResourcesBuilder<'e> {
     }
 
     pub(crate) fn name_call(&mut self, call: NameCall) -> u32 {
+        self.name_mentions += 1;
         let calls = &mut self.built.name_calls;
         *self.name_calls.entry(call).or_insert_with(|| {
             calls.push(call);

@@ -37,6 +37,8 @@ pub struct RuleInfo {
     pub flag: Option<Arc<str>>,
     /// Effect of an unknown condition.
     pub unknown: UnknownPolicy,
+    /// Whether the definition has `unknown`. Otherwise that effect is a default.
+    pub states_unknown: bool,
     /// The facts that the rule reads, windows included, in the order of the text, without
     /// repetition.
     pub reads: Arc<[Slot]>,
@@ -96,6 +98,17 @@ impl HitEffect {
         allow: false,
         reason: None,
     };
+
+    /// Returns whether the effect only lowers the risk or gives a label. To miss such a hit approves
+    /// nobody.
+    #[must_use]
+    pub fn is_lenient(&self) -> bool {
+        let raises =
+            self.outcome > Some(Outcome::Approve) || self.points > Some(0) || self.floor.is_some();
+        let has_other_effect =
+            self.allow || self.points.is_some() || self.cap.is_some() || self.label.is_some();
+        has_other_effect && !raises
+    }
 
     /// Converts an effect from its definition.
     #[must_use]

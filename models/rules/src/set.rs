@@ -125,6 +125,14 @@ impl CompiledRuleSet {
         found.unwrap_or(&NONE)
     }
 
+    /// Returns the effects that a hit of a rule can have: its own, and those of its table's rows.
+    pub fn effects_of(&self, rule: u32) -> impl Iterator<Item = &HitEffect> {
+        self.bodies.get(rule as usize).into_iter().flat_map(|body| {
+            let rows = body.table.iter().flat_map(|table| &table.effects);
+            std::iter::once(&body.effect).chain(rows)
+        })
+    }
+
     pub(crate) fn index(&self, phase: Phase) -> &PhaseIndex {
         match phase {
             Phase::Early => &self.early,

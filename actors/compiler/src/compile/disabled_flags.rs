@@ -1,6 +1,6 @@
-//! The warning about a disabled flag that a flow reads.
+//! The warning about a disabled flag that switches a stage or selects a model.
 //!
-//! Such a flag has no value, so it switches nothing off. People expect the opposite.
+//! Such a flag has no value, so its stage stays on. A rule behind it is off, which needs no warning.
 
 use serde_json::Value as Json;
 use verdict_config::ObjectKind;
@@ -31,7 +31,8 @@ impl Compiler<'_> {
 
         let mut findings = Vec::new();
         for flow in self.flows.values().map(|served| &served.flow) {
-            for key in flow.flag_keys().iter().filter(|key| flags.is_disabled(key)) {
+            let disabled = flow.flag_keys().iter().filter(|key| flags.is_disabled(key));
+            for key in disabled.filter(|key| !flow.has_rule_behind(key)) {
                 let is_new = self.has_changed(ObjectKind::Flag, key) || self.has_new_rules(flow);
                 let Some(id) = id_of(ObjectKind::Flag, key).filter(|_| is_new) else { continue };
 
@@ -67,15 +68,24 @@ mod tests {
     use super::*;
     use crate::{CatalogueObjects, check_catalogue};
 
-    fn warnings(flag_key: &str, state: &str) -> Vec<String> {
-        let flag = json!({"state": state, "variants": {"on": true, "off": false}, "defaultVariant": "off"});
-        let flow = json!({"flow": "pay", "fields": {"amount": {"type": "int"}}, "rules": ["pay"]});
+    fn warnings(disabled_key: &str) -> Vec<String> {
+        let flag = |key: &str| {
+            let state = if key == disabled_key { "DISABLED" } else { "ENABLED" };
+            json!({"state": state, "variants": {"on": true, "off": false}, "defaultVariant": "off"})
+        };
+        let flow = json!({
+            "flow": "pay",
+            "fields": {"amount": {"type": "int"}},
+            "rules": ["pay"],
+            "switches": {"score": "scoring"},
+        });
         let rule = json!({"id": "large", "flag": "strict", "when": "amount > 9", "then": {"outcome": "review"}});
         let rules = json!({"rule_set": "pay", "flow": "pay", "rules": [rule]});
 
         let mut objects = CatalogueObjects::default();
         for (kind, name, body) in [
-            (ObjectKind::Flag, flag_key, flag),
+            (ObjectKind::Flag, "strict", flag("strict")),
+            (ObjectKind::Flag, "scoring", flag("scoring")),
             (ObjectKind::Flow, "pay", flow),
             (ObjectKind::RuleSet, "pay", rules),
         ] {
@@ -85,13 +95,12 @@ mod tests {
         let report = check_catalogue(&objects, None, RuleLimits::default());
         assert!(report.is_clean(), "{report:?}");
         let messages = report.findings.into_iter().map(|finding| finding.message);
-        messages.filter(|message| message.contains("the rule large runs for everybody")).collect()
+        messages.filter(|message| message.contains("is disabled")).collect()
     }
 
     #[test]
-    fn a_flag_without_a_value_is_a_warning_that_names_its_rule() {
-        assert_eq!(warnings("strict", "ENABLED").len(), 0);
-        assert!(warnings("strict", "DISABLED")[0].contains("is disabled"));
-        assert!(warnings("stricter", "ENABLED")[0].contains("does not exist"));
+    fn a_disabled_flag_is_a_warning_for_a_switch_and_not_for_a_rule() {
+        assert_eq!(warnings("strict").len(), 0);
+        assert!(warnings("scoring")[0].contains("its switch is on for everybody"));
     }
 }

@@ -4,7 +4,7 @@ mod voters;
 
 use std::time::Duration;
 
-use verdict_actors::Handle;
+use verdict_actors::{Handle, YOUNG_WINDOWS_ALERT};
 use verdict_alerts::{Alert, AlertSeverity};
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_cluster::journals::listings;
@@ -59,8 +59,12 @@ impl LeaderDuty for WatchRecords {
                     Some((name, part)) => (name, format!("{below}{part}")),
                     None => (name.as_str(), subject.clone()),
                 };
+                let severity = match name {
+                    YOUNG_WINDOWS_ALERT => AlertSeverity::Critical,
+                    _ => AlertSeverity::Warning,
+                };
                 // The first text stays, because each new one would be an entry of the log.
-                let new = || Alert::new(name, &subject, AlertSeverity::Warning, text);
+                let new = || Alert::new(name, &subject, severity, text);
                 firing.push(
                     of_member
                         .clone()

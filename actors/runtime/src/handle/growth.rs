@@ -27,6 +27,8 @@ const SOURCE_ALERT: &str = "source_failing";
 pub const VALKEY_ALERT: &str = "valkey_failing";
 /// The alert of a node to which no Sentinel names Valkey's primary.
 pub const SENTINELS_ALERT: &str = "sentinels_failing";
+/// The critical alert of a flow whose model lacks the history of its windows.
+pub const YOUNG_WINDOWS_ALERT: &str = "windows_young";
 
 /// Measures the limits, if that is due. Blocking.
 pub(super) fn measure(core: &RuntimeCore) {
@@ -134,6 +136,16 @@ pub(super) fn awaited_members(core: &RuntimeCore) -> Vec<String> {
     warnings
 }
 
+fn young_windows(core: &RuntimeCore) -> Vec<(String, String)> {
+    let state = core.serving.state();
+    let served = state.flows.values().filter(|served| core.check_serves(&state, served).is_ok());
+    let young = served.filter_map(|served| {
+        let text = core.filling.first_events.describe_young(&state, &served.flow)?;
+        Some((format!("{YOUNG_WINDOWS_ALERT}/{}", served.flow.name()), text))
+    });
+    young.collect()
+}
+
 /// Returns each warning with the name of its alert. A limit, flow or source follows that name after a slash.
 pub(super) fn troubles(core: &RuntimeCore) -> Vec<(String, String)> {
     let describe = |LimitUse { limit: Limit { name, remedy }, used, max, .. }| {
@@ -158,6 +170,7 @@ pub(super) fn troubles(core: &RuntimeCore) -> Vec<(String, String)> {
         core.sources.failing().map(|(name, text)| (format!("{SOURCE_ALERT}/{name}"), text));
     near.chain(degraded)
         .chain(sources)
+        .chain(young_windows(core))
         .chain(others.into_iter().filter_map(|(alert, text)| Some((alert.to_owned(), text?))))
         .collect()
 }

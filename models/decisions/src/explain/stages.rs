@@ -99,6 +99,13 @@ impl Explainer<'_> {
             .iter()
             .filter(|used| used.stage == stage && used.role != ModelRole::Shadow)
             .map(|used| match self.session.output(used) {
+                Ok((model, _)) if self.session.is_withheld(used) => {
+                    format!(
+                        "{} {} is ignored, because its windows are young",
+                        used.role.as_str(),
+                        model.label
+                    )
+                }
                 Ok((model, _)) => format!("{} {} answered", used.role.as_str(), model.label),
                 Err(failure) => {
                     let detail = used.detail.as_ref().map_or(String::new(), |d| format!(" ({d})"));

@@ -33,7 +33,7 @@ use flags::{flag_keys, switch_flags};
 impl CompiledFlow {
     /// Compiles a flow with its rule sets, and resolves all its references.
     ///
-    /// An absent flag is only a finding. It switches nothing off.
+    /// An absent flag is only a finding. Its rules are off, and its switches are on.
     ///
     /// # Errors
     /// Every fault of the flow and of its rule sets, by object.
@@ -302,7 +302,7 @@ impl<'a> Compiler<'a> {
             severity: None,
             when: Some(segment.when.clone()),
             table: None,
-            unknown: verdict_config::definition::UnknownPolicy::NoMatch,
+            unknown: Some(verdict_config::definition::UnknownPolicy::NoMatch),
             then: Effect::default(),
             flag: None,
             tests: Vec::new(),
@@ -399,6 +399,10 @@ impl<'a> Compiler<'a> {
             snoozes,
             findings: self.findings,
         };
+
+        for position in 0..flow.sets.len() {
+            flow.sets[position].unchecked = flow.find_unchecked_rules(&flow.sets[position]);
+        }
 
         for key in flow.flags.iter().filter(|key| !self.dependencies.flags.contains(key)) {
             // The catalogue's compiler reports a rule without its flag, at the rule.

@@ -1,7 +1,6 @@
 //! The effect of a hit on a flow: whether its rules act on the hit, and whether a decision showed it.
 
 use serde_json::Value as Json;
-use verdict_config::definition::UnknownPolicy;
 use verdict_rules::FEATURE_PREFIX;
 
 use super::screening::FlowHit;
@@ -27,8 +26,8 @@ impl CompiledFlow {
     pub(super) fn acts_on_gaps(&self, field: u32) -> bool {
         self.sets.iter().any(|set| {
             let screens = set.compiled.screens().any(|screen| screen.slots().0 == field);
-            let rules = set.compiled.rules().iter();
-            rules.filter(|rule| rule.unknown != UnknownPolicy::NoMatch).any(|rule| {
+            let rules = (0u32..).zip(set.compiled.rules());
+            rules.filter(|(number, rule)| set.acts_on_unknown(*number, rule)).any(|(_, rule)| {
                 (screens && rule.reads.contains(&field))
                     || self.screens_by_feature(set, &rule.reads, field)
             })

@@ -7,6 +7,8 @@ use verdict_rules::{CompiledRuleSet, DerivedFacts, Phase, WindowFunction, Window
 
 use verdict_config::Schema;
 
+use super::unchecked_rules::UncheckedRule;
+
 /// A compiled rule set and its role in a flow.
 #[derive(Debug)]
 pub(crate) struct FlowSet {
@@ -23,6 +25,8 @@ pub(crate) struct FlowSet {
     pub member_only: bool,
     /// Positions of the rules that can ask for a decline or a block.
     pub blocking: Vec<usize>,
+    /// The rules whose unknown condition the flow turns into a hit, in the order of their numbers.
+    pub unchecked: Vec<UncheckedRule>,
     /// Descriptions of its rules.
     pub descriptions: Vec<Option<Arc<str>>>,
     /// `NAME@REVISION`.
@@ -90,6 +94,7 @@ impl FlowSet {
             label: format!("{}@{revision}", compiled.name()).into(),
             member_only: set_use.member_only,
             blocking: Vec::new(),
+            unchecked: Vec::new(),
             descriptions: Vec::new(),
             rules: Vec::new(),
             windows: Vec::new(),

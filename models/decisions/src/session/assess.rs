@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
-use verdict_config::Value;
 use verdict_config::definition::{Level, ModelFailurePolicy, Outcome};
+use verdict_config::{EvaluationVersion, Value};
 use verdict_rules::{Phase, Scratch};
 
 use super::classify::ClassificationResult;
@@ -217,6 +217,9 @@ impl Session {
         if self.reviews_failed_models() && self.inputs.flow.stages().any(failed) {
             outcome = outcome.max(Outcome::Review);
         }
+        if self.reviews_absent_inputs(replaced) {
+            outcome = outcome.max(Outcome::Review);
+        }
         if outcome == Outcome::Approve {
             assessment.control_percent = self.control_percent(assessment);
         }
@@ -245,7 +248,11 @@ impl Session {
             when(class.is_some_and(|class| self.is_ambiguous(stage, class)), Abstention::Ambiguous);
             let is_unanswered = assessment.accuracy.as_ref().is_some_and(|report| !report.answered)
                 && self.abstains_by_threshold();
-            when(is_unanswered || self.lacks_confidence(stage, class), Abstention::LowConfidence);
+            let has_no_label = class.is_none() && inputs.flow.evaluation >= EvaluationVersion::V6;
+            when(
+                has_no_label || is_unanswered || self.lacks_confidence(stage, class),
+                Abstention::LowConfidence,
+            );
         }
         let class_ood =
             outputs.class.as_ref().is_some_and(|stage_output| stage_output.out_of_distribution);

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use verdict_config::definition::LevelThresholds;
 use verdict_config::flags::{ErrorCode, EvaluationContext, Resolution};
 use verdict_config::schema::{Decimals, read_value_as};
-use verdict_config::{Code, Facts, FieldType, TimestampMs, Value};
+use verdict_config::{Code, EvaluationVersion, Facts, FieldType, TimestampMs, Value};
 use verdict_rules::window::key_of;
 use verdict_rules::{RuleMask, WindowRead};
 
@@ -367,10 +367,14 @@ impl CompiledFlow {
 
     /// Returns the rules that flags switch off, by rule set.
     pub(crate) fn disabled(&self, flags: &[ResolvedFlag]) -> SmallVec<[RuleMask; 2]> {
+        let switches_off = |flag: &ResolvedFlag| match flag.value {
+            FlagValue::Bool(is_on) => !is_on,
+            // A disabled or missing flag has no value.
+            FlagValue::None => self.evaluation >= EvaluationVersion::V6,
+            FlagValue::Other(_) => false,
+        };
         let mask = |set: &FlowSet| {
-            let off = |flag: usize| {
-                flags.get(flag).is_some_and(|flag| flag.value == FlagValue::Bool(false))
-            };
+            let off = |flag: usize| flags.get(flag).is_some_and(switches_off);
             set.flags.iter().filter(|(_, flag)| off(*flag)).map(|(rule, _)| *rule).collect()
         };
         self.sets.iter().map(mask).collect()
@@ -428,6 +432,7 @@ impl Session {
             budget_spent: false,
             is_drawn: false,
             accuracy: None,
+            young_models: Vec::new(),
             origin: Origin::Request,
             replays_older_program: false,
         }

@@ -332,6 +332,7 @@ impl Session {
             let name = flow.stage_name(stage);
             degraded.push(format!("without_model:{name}").into());
         }
+        degraded.extend(self.input_marks());
         let mut unique: Vec<Arc<str>> = Vec::with_capacity(degraded.len());
         for entry in degraded {
             if !unique.contains(&entry) {

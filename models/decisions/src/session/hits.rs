@@ -1,6 +1,7 @@
 //! Effects of rule hits after allow rules, snoozes and the limits of fuzzy names.
 
 use smallvec::SmallVec;
+use verdict_config::EvaluationVersion;
 use verdict_config::definition::{Category, Outcome};
 use verdict_rules::{Evaluation, Evidence, Hit, HitEffect, RuleInfo};
 
@@ -20,6 +21,7 @@ pub(crate) struct EffectiveHit<'a> {
     /// Whether points, outcome and allow affect the decision: the set is one of the flow's rules,
     /// and they are switched on.
     pub hard: bool,
+    evaluation: EvaluationVersion,
 }
 
 impl<'a> EffectiveHit<'a> {
@@ -43,6 +45,7 @@ impl<'a> EffectiveHit<'a> {
                     effect: set.compiled.effect(evaluation, hit),
                     evidence: evaluation.evidence(hit),
                     hard: set.hard && inputs.stages.rules,
+                    evaluation: inputs.flow.evaluation,
                 })
             })
         })
@@ -73,17 +76,20 @@ impl<'a> EffectiveHit<'a> {
         }
     }
 
-    /// Returns the requested outcome. An allow suppresses block and decline in every category
-    /// except sanctions.
+    /// Returns the requested outcome. An allow suppresses a decline in every category except sanctions.
     pub fn outcome(&self, allowed: bool) -> Option<Outcome> {
         self.requested_outcome().filter(|_| !self.is_suppressed(allowed))
     }
 
     /// Returns whether an allow suppresses the outcome.
     pub fn is_suppressed(&self, allowed: bool) -> bool {
+        let can_be_allowed = |outcome: Outcome| {
+            outcome == Outcome::Decline
+                || (outcome == Outcome::Block && self.evaluation < EvaluationVersion::V6)
+        };
         allowed
             && self.info.category != Some(Category::Sanctions)
-            && self.requested_outcome().is_some_and(|outcome| outcome >= Outcome::Decline)
+            && self.requested_outcome().is_some_and(can_be_allowed)
     }
 
     /// Returns the similarity of the matching name, if the hit is based on one.

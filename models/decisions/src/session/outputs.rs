@@ -71,9 +71,10 @@ impl Session {
     }
 
     /// Returns the uses that determine the output of a stage: the fallback if there is one, else
-    /// the selection.
+    /// the selection. Models with young windows are left out.
     pub(super) fn effective_uses(&self, stage: Stage) -> SmallVec<[&ModelUse; 4]> {
-        let of_stage = self.uses.iter().filter(|used| used.stage == stage);
+        let of_stage =
+            self.uses.iter().filter(|used| used.stage == stage && !self.is_withheld(used));
         let has_fallback = of_stage.clone().any(|used| used.role == ModelRole::Fallback);
 
         let mut uses = SmallVec::new();

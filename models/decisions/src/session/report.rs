@@ -140,6 +140,7 @@ impl Session {
             let info = set.compiled.rules().get(unknown.rule as usize);
             self.inputs.detail == Detail::Full
                 || info.is_some_and(|info| info.unknown != UnknownPolicy::NoMatch)
+                || set.unchecked_rule(unknown.rule).is_some()
         };
         let mut listed: Vec<(u32, &FlowSet, &Evaluation, &UnknownRule)> = Vec::new();
         for (set, evaluation) in sets().zip(early).chain(sets().zip(late)) {

@@ -65,7 +65,8 @@ pub(crate) fn evaluate(
         let set_windows = windows_of(set, windows);
         let spent = spent.saturating_add(result.cost_units);
         let input = input(inputs, position, derived, &set_windows, limit.saturating_sub(spent));
-        let evaluation = set.compiled.evaluate(phase, &input, scratch);
+        let mut evaluation = set.compiled.evaluate(phase, &input, scratch);
+        set.add_unchecked_hits(&mut evaluation, input.facts, input.snoozed);
         result.cost_units = result.cost_units.saturating_add(evaluation.cost_units);
         result.exceeded |= evaluation.exceeded;
         result.sets.push(evaluation);

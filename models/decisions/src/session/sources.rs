@@ -26,6 +26,11 @@ pub const NOT_FOUND: &str = "not_found";
 /// The state of a source with a value that cannot be sent, or a part of another type in its answer.
 const INVALID: &str = "invalid";
 
+/// Returns whether a state is that of a source that should have answered.
+pub(crate) fn is_failure(state: &str) -> bool {
+    ![ANSWERED, SKIPPED, NOT_FOUND].contains(&state)
+}
+
 /// A request to a source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SourceCall {

@@ -9,11 +9,8 @@ use verdict_config::model::{ModelScores, ModelTask};
 
 use crate::dependencies::ModelInterface;
 use crate::flow::CompiledFlow;
-use crate::session::ModelCall;
+use crate::session::{ModelCall, SUPPLIED_KERNEL};
 use crate::stage::{ModelFailure, ModelRole};
-
-/// Kernel name for scores that a test supplies.
-const KERNEL: &str = "test";
 
 /// Failures that a test can supply instead of an output.
 const FAILURES: [ModelFailure; 4] =
@@ -121,7 +118,7 @@ fn parse_output(
     }
     #[expect(clippy::cast_possible_truncation, reason = "a probability")]
     let scores = scores.into_iter().map(|share| share as f32).collect();
-    Ok(Ok(ModelScores { scores, ood_distance: None, kernel: KERNEL.to_owned() }))
+    Ok(Ok(ModelScores { scores, ood_distance: None, kernel: SUPPLIED_KERNEL.to_owned() }))
 }
 
 /// Returns scores that give a probability to the label that the stage reads. The other labels share

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use verdict_config::definition::{Effect, RuleDefinition, TableUse};
-use verdict_config::{Code, Fault, Faults};
+use verdict_config::definition::{Category, Effect, RuleDefinition, TableUse, UnknownPolicy};
+use verdict_config::{Code, EvaluationVersion, Fault, Faults};
 
 use crate::arms::{ArmClauses, arms_of};
 use crate::checker::Checker;
@@ -31,6 +31,7 @@ pub(super) fn check_rule(
     faults: &mut Faults,
 ) -> Option<CheckedRule> {
     let before = faults.len();
+    let name_mentions = builder.name_mentions;
     check_effect(&rule.then, path, faults);
     let mut reads: Vec<Slot> = Vec::new();
     let clauses = match &rule.when {
@@ -56,6 +57,13 @@ pub(super) fn check_rule(
     let features = crate::resources::position(builder.environment.derived.features());
     let of_stages = builder.built.derived_from + features..builder.built.windows_from;
     let late = reads.iter().any(|slot| of_stages.contains(slot));
+
+    let screens_names = builder.name_mentions > name_mentions && !effect.is_lenient();
+    let reviews_unknown = builder.environment.limits.evaluation >= EvaluationVersion::V6
+        && (screens_names || rule.category == Some(Category::Sanctions));
+    let by_default = if reviews_unknown { UnknownPolicy::Review } else { UnknownPolicy::NoMatch };
+    let unknown = rule.unknown.unwrap_or(by_default);
+
     let info = RuleInfo {
         id: rule.id.as_str().into(),
         category: rule.category,
@@ -63,7 +71,8 @@ pub(super) fn check_rule(
         reason: effect.reason.clone().unwrap_or_else(|| default_reason(&rule.id)),
         phase: if late { Phase::Late } else { Phase::Early },
         flag: rule.flag.as_deref().map(Arc::from),
-        unknown: rule.unknown,
+        unknown,
+        states_unknown: rule.unknown.is_some(),
         reads: unique(reads).into(),
         cost_units_max: 0,
     };
@@ -75,7 +84,7 @@ pub(super) fn check_rule(
     let body = RuleBody {
         clauses: clauses.into(),
         table: table.map(Box::new),
-        unknown_effect: unknown_effect(rule.unknown, &effect),
+        unknown_effect: unknown_effect(unknown, &effect),
         effect,
         evidence: evidence.into(),
         arms: 0..0,

@@ -97,7 +97,7 @@ fn set_of_one_rule(text: &str) -> RuleSetDefinition {
         severity: None,
         when: Some(text.to_owned()),
         table: None,
-        unknown: UnknownPolicy::NoMatch,
+        unknown: Some(UnknownPolicy::NoMatch),
         then: Effect::default(),
         flag: None,
         tests: Vec::new(),

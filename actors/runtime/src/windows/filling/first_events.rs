@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use parking_lot::RwLock;
 use verdict_compiler::ServingState;
 use verdict_config::TimestampMs;
+use verdict_config::definition::YoungWindowsPolicy;
 use verdict_decisions::CompiledFlow;
 use verdict_journal::content_hash;
 use verdict_supervision::clock;
@@ -64,18 +65,22 @@ impl FirstEvents {
         young.collect()
     }
 
-    /// Returns a sentence for each such model of any flow.
-    pub fn warnings(&self, state: &ServingState) -> Vec<String> {
-        let mut warnings = Vec::new();
-        for (flow, served) in state.flows.iter() {
-            for (model, until) in self.young_models(state, &served.flow) {
-                warnings.push(format!(
-                    "the windows of flow {flow} are far younger than those that model {model} learnt \
-                     from, so regular customers look new. Responses say windows_young until {until}: \
-                     load the past with `verdict import history --flow {flow}`"
-                ));
-            }
-        }
-        warnings
+    /// Describes the young models of a flow, and what to do about them.
+    pub fn describe_young(&self, state: &ServingState, flow: &CompiledFlow) -> Option<String> {
+        let young = self.young_models(state, flow);
+        let until = young.iter().map(|(_, until)| *until).max()?;
+        let models: Vec<&str> = young.iter().map(|(model, _)| model.as_str()).collect();
+        let effect = match flow.definition().on_failure.young_windows {
+            Some(YoungWindowsPolicy::Continue) => "regular customers look new",
+            Some(YoungWindowsPolicy::RulesOnly) | None => "the flow decides without the model",
+        };
+
+        Some(format!(
+            "the windows of flow {flow} are far younger than those that model {models} learnt \
+             from, so {effect}. Responses say windows_young until {until}: import the history with \
+             `verdict import history --flow {flow}`",
+            flow = flow.name(),
+            models = models.join(", "),
+        ))
     }
 }

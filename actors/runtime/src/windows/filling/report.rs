@@ -143,7 +143,6 @@ impl Filling {
             .values()
             .filter_map(describe)
             .chain(self.describe_removals(&plan))
-            .chain(self.first_events.warnings(state))
             .take(WARNINGS_MAX)
             .collect()
     }

@@ -255,7 +255,8 @@ impl Default for AbstainDefinition {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FailurePolicies {
-    /// Policy for a model that fails, is absent or is overloaded.
+    /// Policy for a model that fails, is absent or is overloaded. Unless it is `rules_only`, a request
+    /// without an input that the model always had gets at least review.
     #[serde(default)]
     pub model: ModelFailurePolicy,
     /// The model for `fallback_model`.
@@ -267,6 +268,33 @@ pub struct FailurePolicies {
     /// Policy for windows that are unavailable or may have been evicted; `continue` if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub windows: Option<WindowsFailurePolicy>,
+    /// Policy for a stopping rule without `unknown` that a failed source leaves unknown; `review` if
+    /// absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sources: Option<SourcesFailurePolicy>,
+    /// Policy for a model whose windows are far younger than in its training; `rules_only` if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub young_windows: Option<YoungWindowsPolicy>,
+}
+
+/// Policy for failed sources.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SourcesFailurePolicy {
+    /// The rule does not hit.
+    Continue,
+    /// The outcome is at least review, with the rule's reason.
+    Review,
+}
+
+/// Policy for a model with young windows. The decision has the mark `windows_young` with both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum YoungWindowsPolicy {
+    /// Ignore the model's output: it gives no points, no score for rules and no label.
+    RulesOnly,
+    /// Use the output, although regular customers look new to the model.
+    Continue,
 }
 
 /// Policy for failed windows.

@@ -66,13 +66,15 @@ pub struct RuleDefinition {
     /// A decision table. It replaces the condition or is read after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<TableUse>,
-    /// Treatment of an unknown condition.
-    #[serde(default)]
-    pub unknown: UnknownPolicy,
+    /// Treatment of an unknown condition. If absent, it is `review` for a sanctions rule, for a rule
+    /// with `name_match` and for a stopping rule whose source failed, and else `no_match`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unknown: Option<UnknownPolicy>,
     /// Effect of a hit.
     #[serde(default)]
     pub then: Effect,
-    /// A bool flag that switches the rule. If it is `false`, the rule is not evaluated.
+    /// A bool flag that switches the rule. If it is `false`, disabled or missing, the rule is not
+    /// evaluated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flag: Option<String>,
     /// Tests of the rule. A failed test blocks its publication.
@@ -92,13 +94,10 @@ pub struct TableUse {
 }
 
 /// Treatment of an unknown condition.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema,
-)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum UnknownPolicy {
     /// Treat it as false. The decision lists the rule as unknown.
-    #[default]
     NoMatch,
     /// Treat it as true.
     Match,
@@ -130,8 +129,8 @@ pub struct Effect {
     /// Confidence of the label, 0 to 1; 1 if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confidence: Option<f64>,
-    /// Audited allow: a hit suppresses the block and decline outcomes of rules in every category
-    /// except sanctions.
+    /// Audited allow: a hit suppresses the decline outcomes of rules in every category except
+    /// sanctions. It never suppresses a block.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow: bool,
     /// Reason code in the decision, `[A-Z][A-Z0-9_]{0,63}`; the rule ID in capitals if absent.

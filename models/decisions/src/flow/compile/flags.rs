@@ -64,6 +64,13 @@ pub(super) fn switch_flags(definition: &FlowDefinition, flags: &[Arc<str>]) -> S
 }
 
 impl CompiledFlow {
+    /// Returns whether a flag switches a rule of the flow.
+    #[must_use]
+    pub fn has_rule_behind(&self, key: &str) -> bool {
+        let mut rules = self.sets.iter().flat_map(|set| set.compiled.rules());
+        rules.any(|rule| rule.flag.as_deref() == Some(key))
+    }
+
     /// Describes what the flow does while one of its flags is absent or disabled.
     #[must_use]
     pub fn describe_flag_without_value(&self, key: &str) -> String {
@@ -79,11 +86,11 @@ impl CompiledFlow {
                 "its switch is on for everybody".to_owned()
             }
             [] => "it selects no model".to_owned(),
-            [name] => format!("the rule {name} runs for everybody"),
+            [name] => format!("the rule {name} is off"),
             _ if names.len() > NAMED_RULES_MAX => {
-                format!("{} rules run for everybody", names.len())
+                format!("{} rules are off", names.len())
             }
-            _ => format!("the rules {} run for everybody", names.join(", ")),
+            _ => format!("the rules {} are off", names.join(", ")),
         }
     }
 }
