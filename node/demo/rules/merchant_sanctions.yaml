@@ -3,6 +3,9 @@
 # name_match answers how alike two names are, 0 to 1: 0.70 is a match, and only from 0.95 on does a
 # match settle the decision. Country and identifier push a score up or down, so pass them where the
 # flow knows them. Rules of this category cannot be overruled by an audited allow.
+#
+# A sanctions rule that is unknown asks for a review. Most fields here are optional, so their rules
+# say `unknown: no_match`. The rules for near matches review each name that cannot be compared.
 rule_set: merchant_sanctions
 flow: merchant_onboarding
 description: Sanctioned owners, businesses, countries and goods.
@@ -12,6 +15,7 @@ rules:
     category: sanctions
     severity: critical
     when: name_match("sanctioned_names", owner_name, owner_country, owner_identifier) >= 0.95
+    unknown: no_match
     then: { points: 1000, outcome: block, reason: SANCTIONED_OWNER }
     tests:
       - given: { owner_name: "Morozenko, Viktor Andreyevich", owner_country: RU }
@@ -75,6 +79,7 @@ rules:
     category: sanctions
     severity: critical
     when: name_match("sanctioned_names", name, country, registration_number) >= 0.95
+    unknown: no_match
     then: { points: 1000, outcome: block, reason: SANCTIONED_BUSINESS }
     tests:
       - given: { name: "Zagros Petrochemical Export LLC", country: IR }
@@ -115,6 +120,7 @@ rules:
     category: sanctions
     severity: critical
     when: listed("embargoed_countries", country)
+    unknown: no_match
     then: { points: 500, outcome: block, reason: EMBARGOED_COUNTRY }
     tests:
       - { given: { country: kp }, expect: { hit: true, outcome: block } }
@@ -126,6 +132,7 @@ rules:
     category: sanctions
     severity: high
     when: listed("embargoed_countries", owner_country)
+    unknown: no_match
     then: { points: 250, outcome: review, reason: EMBARGOED_OWNER }
     tests:
       - { given: { owner_country: SY }, expect: { hit: true } }
@@ -136,6 +143,7 @@ rules:
     category: sanctions
     severity: critical
     when: '"KP" in countries_served || "IR" in countries_served || "SY" in countries_served'
+    unknown: no_match
     then: { points: 400, outcome: decline, reason: SERVES_EMBARGOED }
     tests:
       - { given: { countries_served: [DE, IR] }, expect: { hit: true, outcome: decline } }
@@ -146,6 +154,7 @@ rules:
     category: sanctions
     severity: critical
     when: listed("embargoed_countries", destination_country) || listed("embargoed_countries", origin_country)
+    unknown: no_match
     then: { points: 500, outcome: block, reason: EMBARGOED_ROUTE }
     tests:
       - description: One end is enough, the other may be unknown.
@@ -172,6 +181,7 @@ rules:
     category: sanctions
     severity: medium
     when: description.matches(r"(?i)\b(north korea|dprk|pyongyang|tehran|damascus|havana)\b")
+    unknown: no_match
     then: { points: 150, outcome: review, reason: EMBARGOED_PLACE_NAMED }
     tests:
       - { given: { description: "Tours from Beijing to Pyongyang" }, expect: { hit: true } }

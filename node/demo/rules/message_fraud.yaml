@@ -164,6 +164,7 @@ rules:
     category: sanctions
     severity: high
     when: sender_domain.matches(r"(?i)\.(kp|ir|sy)$")
+    unknown: no_match
     then: { points: 200, outcome: review, reason: EMBARGOED_SENDER }
     tests:
       - { given: { sender_domain: trade.kp }, expect: { hit: true } }

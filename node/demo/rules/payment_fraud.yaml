@@ -42,7 +42,7 @@ rules:
 
   - id: trusted_merchant
     description: We have audited this merchant.
-    # An allow suppresses block and decline, never sanctions.
+    # An allow suppresses a decline, never a block or sanctions.
     category: fraud
     severity: low
     when: listed("trusted_merchants", merchant_id)

@@ -1,4 +1,7 @@
 # Transfers to names and places under sanctions; the list of names is that of merchant_sanctions.
+#
+# A sanctions rule that is unknown asks for a review. Most fields here are optional, so their rules
+# say `unknown: no_match`. The rules for near matches review each name that cannot be compared.
 rule_set: payment_sanctions
 flow: payment
 description: Sanctioned beneficiaries and embargoed places.
@@ -8,6 +11,7 @@ rules:
     category: sanctions
     severity: critical
     when: name_match("sanctioned_names", beneficiary_name, beneficiary_country) >= 0.95
+    unknown: no_match
     then: { points: 1000, outcome: block, reason: SANCTIONED_BENEFICIARY }
     tests:
       - { given: { beneficiary_name: "Aung Thet Khine Zaw", beneficiary_country: MM }, expect: { hit: true, outcome: block } }
@@ -35,6 +39,7 @@ rules:
     category: sanctions
     severity: critical
     when: listed("embargoed_countries", beneficiary_country)
+    unknown: no_match
     then: { points: 500, outcome: block, reason: EMBARGOED_BENEFICIARY }
     tests:
       - { given: { beneficiary_country: IR }, expect: { hit: true } }
@@ -45,6 +50,7 @@ rules:
     category: sanctions
     severity: high
     when: listed("embargoed_countries", ip_country)
+    unknown: no_match
     then: { points: 300, outcome: decline, reason: EMBARGOED_BUYER }
     tests:
       - { given: { ip_country: SY }, expect: { hit: true, outcome: decline } }
@@ -55,6 +61,7 @@ rules:
     category: sanctions
     severity: critical
     when: listed("embargoed_countries", shipping_country)
+    unknown: no_match
     then: { points: 500, outcome: block, reason: EMBARGOED_DELIVERY }
     tests:
       - { given: { shipping_country: KP }, expect: { hit: true } }
@@ -65,6 +72,7 @@ rules:
     category: sanctions
     severity: medium
     when: reference.matches(r"(?i)\b(pyongyang|tehran|damascus|dprk)\b")
+    unknown: no_match
     then: { points: 200, outcome: review, reason: EMBARGOED_PLACE_NAMED }
     tests:
       - { given: { reference: "invoice 7 Tehran office" }, expect: { hit: true } }
