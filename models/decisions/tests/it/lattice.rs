@@ -69,20 +69,21 @@ fn floors_win_over_caps() {
 }
 
 #[test]
-fn an_allow_suppresses_block_and_decline_but_never_sanctions() {
+fn an_allow_suppresses_a_decline_but_never_a_block_or_sanctions() {
     let allow = || ("fraud", json!({"allow": true}));
     let block = |category: &'static str| (category, json!({"outcome": "block"}));
+    let decline = |category: &'static str| (category, json!({"outcome": "decline"}));
     let low = |outcome| expected(outcome, 0, Level::Low);
     for category in ["fraud", "illegal", "prohibited", "high_risk", "tbml"] {
-        check(&[allow(), block(category)], &low(Outcome::Approve));
+        check(&[allow(), decline(category)], &low(Outcome::Approve));
+        check(&[allow(), block(category)], &low(Outcome::Block));
     }
-    check(&[allow(), block("sanctions")], &low(Outcome::Block));
-    check(&[allow(), ("fraud", json!({"outcome": "decline"}))], &low(Outcome::Approve));
+    check(&[allow(), decline("sanctions")], &low(Outcome::Decline));
     check(&[allow(), ("fraud", json!({"outcome": "review"}))], &low(Outcome::Review));
     check(&[allow(), ("fraud", json!({"outcome": "challenge"}))], &low(Outcome::Challenge));
     // Only outcomes of rules are suppressed. Points stay, and so does the outcome that their level
     // requests.
-    let points = ("fraud", json!({"points": 900, "outcome": "block"}));
+    let points = ("fraud", json!({"points": 900, "outcome": "decline"}));
     check(&[allow(), points], &expected(Outcome::Decline, 900, Level::Critical));
 }
 
@@ -92,21 +93,21 @@ fn suppressed_rules_are_named_and_uncertain_allows_do_not_count() {
         "risk",
         json!([
             rule("allowed", "fraud", json!({"allow": true})),
-            rule("blocked", "fraud", json!({"outcome": "block"}))
+            rule("declined", "fraud", json!({"outcome": "decline"}))
         ]),
     );
     let answer = world.answer_to(json!({"amount": 5}));
-    assert_eq!(answer["rules"]["hits"], json!(["allowed", "blocked"]));
-    assert_eq!(answer["rules"]["suppressed"], json!(["blocked"]));
+    assert_eq!(answer["rules"]["hits"], json!(["allowed", "declined"]));
+    assert_eq!(answer["rules"]["suppressed"], json!(["declined"]));
 
     let unsure = World::new(flow()).rules(
         "risk",
         json!([
             {"id": "allowed", "when": "age_days > 100", "unknown": "match", "then": {"allow": true}},
-            rule("blocked", "fraud", json!({"outcome": "block"})),
+            rule("declined", "fraud", json!({"outcome": "decline"})),
         ]),
     );
-    assert_eq!(unsure.decide(json!({"amount": 5})).decision.outcome, Outcome::Block);
+    assert_eq!(unsure.decide(json!({"amount": 5})).decision.outcome, Outcome::Decline);
     let sure = unsure.decide(json!({"amount": 5, "age_days": 200})).decision;
     assert_eq!(sure.outcome, Outcome::Approve);
 }

@@ -11,7 +11,7 @@ fn scored(model: Json) -> World {
     World::new(json!({"flow": "test", "fields": fields(), "rules": ["risk"], "models": models}))
         .rules("risk", json!([
             {"id": "sure", "category": "fraud", "when": "scores.risk >= 0.99", "then": {"outcome": "decline"}},
-            {"id": "listed", "category": "sanctions", "when": "country == \"XX\"", "then": {"outcome": "block"}},
+            {"id": "listed", "category": "sanctions", "when": "has(country) && country == \"XX\"", "then": {"outcome": "block"}},
         ]))
         .risk_model("risk", 0.9)
         .risk_model("next", 0.999)

@@ -80,7 +80,7 @@ fn flags_switch_single_rules() {
             .rules("risk", rules.clone())
     };
     let input = json!({"amount": 5});
-    assert_eq!(world().answer_to(input.clone())["risk"]["score"], json!(110));
+    assert_eq!(world().answer_to(input.clone())["risk"]["score"], json!(100));
     let on = world().flag("rule-a", json!(true)).answer_to(input.clone());
     assert_eq!(on["risk"]["score"], json!(110));
     let off = world().flag("rule-a", json!(false)).answer_to(input);
