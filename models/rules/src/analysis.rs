@@ -225,8 +225,8 @@ fn compare(narrower: &AnalysedRule<'_>, wider: &AnalysedRule<'_>, findings: &mut
 
 fn contradiction(rule: &RuleDefinition, other: &RuleDefinition) -> Option<&'static str> {
     let (then, wide) = (&rule.then, &other.then);
-    let grave = then.outcome.is_some_and(|outcome| outcome >= Outcome::Decline);
-    if grave && wide.allow && rule.category != Some(Category::Sanctions) {
+    let declines = then.outcome == Some(Outcome::Decline);
+    if declines && wide.allow && rule.category != Some(Category::Sanctions) {
         return Some("it allows what this rule refuses, so this rule never refuses");
     }
     if let (Some(a), Some(b)) = (&then.label, &wide.label)

@@ -3,14 +3,13 @@
 //! A rule set sees its own sanctions rules and calls of `name_match`. Only the flow knows its
 //! sources, its levels and what its features read.
 
+use verdict_config::EvaluationVersion;
 use verdict_config::definition::{Outcome, SourcesFailurePolicy, UnknownPolicy};
-use verdict_config::{EvaluationVersion, Facts};
 use verdict_rules::{Evaluation, Feature, HitEffect, RuleInfo, RuleMask};
 
 use super::{CompiledFlow, FlowSet};
 use crate::score::{self, Tally};
-use crate::session::level_outcome;
-use crate::session::sources::is_failure;
+use crate::session::{DecisionInputs, level_outcome};
 
 /// A rule whose unknown condition can raise the outcome.
 #[derive(Debug)]
@@ -19,20 +18,19 @@ pub(crate) struct UncheckedRule {
     outcome: Outcome,
     /// Whether it reads `name_match` through a feature. Then every cause counts.
     screens_names: bool,
-    source_fields: Vec<SourceSlots>,
+    source_fields: Vec<SourceSlot>,
 }
 
-/// The slots of a source's field and of the source's state.
+/// A field that a source supplies.
 #[derive(Debug)]
-struct SourceSlots {
-    field: u32,
-    state: u32,
+struct SourceSlot {
+    slot: u32,
+    source: String,
 }
 
-impl SourceSlots {
-    fn has_failed(&self, facts: &Facts) -> bool {
-        let state = facts.get(self.state).and_then(|state| state.as_text());
-        facts.get(self.field).is_none() && state.is_some_and(is_failure)
+impl SourceSlot {
+    fn has_failed(&self, inputs: &DecisionInputs) -> bool {
+        inputs.facts.get(self.slot).is_none() && inputs.has_source_failed(&self.source)
     }
 }
 
@@ -50,7 +48,12 @@ impl FlowSet {
     }
 
     /// Adds a hit for each unknown rule that lacks a screened name or the answer of a failed source.
-    pub fn add_unchecked_hits(&self, found: &mut Evaluation, facts: &Facts, snoozed: &RuleMask) {
+    pub fn add_unchecked_hits(
+        &self,
+        found: &mut Evaluation,
+        inputs: &DecisionInputs,
+        snoozed: &RuleMask,
+    ) {
         if self.unchecked.is_empty() {
             return;
         }
@@ -58,7 +61,8 @@ impl FlowSet {
         let unknown = found.unknown.iter().filter_map(|unknown| self.unchecked_rule(unknown.rule));
         let unchecked: Vec<&UncheckedRule> = unknown
             .filter(|rule| {
-                rule.screens_names || rule.source_fields.iter().any(|slots| slots.has_failed(facts))
+                rule.screens_names
+                    || rule.source_fields.iter().any(|field| field.has_failed(inputs))
             })
             .collect();
         for rule in unchecked {
@@ -131,7 +135,7 @@ impl CompiledFlow {
 
         let of_features = features.iter().flat_map(|feature| &feature.reads.fields);
         let slots = info.reads.iter().chain(of_features);
-        let source_fields: Vec<_> = slots.filter_map(|slot| self.source_slots(*slot)).collect();
+        let source_fields: Vec<_> = slots.filter_map(|slot| self.source_slot(*slot)).collect();
 
         // A doubt must not weigh more than a hit, so a rule that only challenges does that here too.
         let outcomes = set.compiled.effects_of(rule).map(|effect| self.outcome_alone(effect));
@@ -140,11 +144,10 @@ impl CompiledFlow {
         is_unchecked.then_some(UncheckedRule { rule, outcome, screens_names: false, source_fields })
     }
 
-    fn source_slots(&self, field: u32) -> Option<SourceSlots> {
-        let (name, _) = self.schema.field(field)?;
+    fn source_slot(&self, slot: u32) -> Option<SourceSlot> {
+        let (name, _) = self.schema.field(slot)?;
         let (source, _) = name.strip_prefix("sources.")?.split_once('.')?;
-        let state = self.schema.slot(&format!("sources.{source}"))?;
-        Some(SourceSlots { field, state })
+        Some(SourceSlot { slot, source: source.to_owned() })
     }
 
     /// Returns the outcome that an effect gives without any other points.

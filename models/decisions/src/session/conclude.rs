@@ -284,7 +284,7 @@ impl Session {
     fn degraded(&self) -> Vec<Arc<str>> {
         let stages = &self.inputs.stages;
         let flow = &self.inputs.flow;
-        let mut degraded: SmallVec<[Arc<str>; 4]> = self.outside_marks().collect();
+        let mut degraded: SmallVec<[Arc<str>; 4]> = self.inputs.outside_marks().collect();
         let has_class = flow.classify.is_some();
         let switched_off = [
             (stages.rules, !flow.definition.rules.is_empty(), "rules_off"),
@@ -369,6 +369,7 @@ impl Session {
         // The monitoring of a unit is no further request of it.
         let is_monitoring = self.inputs.flow.definition.monitoring().is_some()
             && self
+                .inputs
                 .field_json(verdict_config::schema::CAUSE_FIELD)
                 .is_some_and(|it| it.is_string());
         if self.inputs.test || is_monitoring {

@@ -12,7 +12,7 @@ use verdict_config::definition::fill_template;
 use verdict_config::schema::read_value;
 use verdict_config::{Facts, FieldType, TimestampMs, Value};
 
-use super::Session;
+use super::{DecisionInputs, Session};
 use crate::flow::CompiledFlow;
 
 /// The state of a source that has answered.
@@ -25,11 +25,6 @@ pub const FAILED: &str = "failed";
 pub const NOT_FOUND: &str = "not_found";
 /// The state of a source with a value that cannot be sent, or a part of another type in its answer.
 const INVALID: &str = "invalid";
-
-/// Returns whether a state is that of a source that should have answered.
-pub(crate) fn is_failure(state: &str) -> bool {
-    ![ANSWERED, SKIPPED, NOT_FOUND].contains(&state)
-}
 
 /// A request to a source.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,9 +65,22 @@ fn find_part(answer: &Json, pointer: &str) -> Option<Json> {
 }
 
 impl Session {
+    /// Returns each source's call, or its state if there is none, in the order of the flow.
+    #[must_use]
+    pub fn source_calls(&self) -> Vec<Result<SourceCall, &'static str>> {
+        self.inputs.source_calls()
+    }
+
+    /// Returns the sources that were due and have neither a state nor a part, as in a test or a backtest.
+    pub fn unanswered_sources(&self) -> impl Iterator<Item = &String> {
+        self.inputs.unanswered_sources()
+    }
+}
+
+impl DecisionInputs {
     pub(super) fn field_json(&self, name: &str) -> Option<Json> {
-        let slot = self.inputs.flow.schema.slot(name)?;
-        Some(self.inputs.facts.get(slot).map(Value::to_json).unwrap_or_default())
+        let slot = self.flow.schema.slot(name)?;
+        Some(self.facts.get(slot).map(Value::to_json).unwrap_or_default())
     }
 
     fn fill_body(&self, body: &Json, is_whole: &mut bool) -> Json {
@@ -97,15 +105,13 @@ impl Session {
         }
     }
 
-    /// Returns each source's call, or its state if there is none, in the order of the flow.
-    #[must_use]
-    pub fn source_calls(&self) -> Vec<Result<SourceCall, &'static str>> {
-        let (inputs, conditions) = (&self.inputs, &self.inputs.flow.source_conditions);
-        let values = conditions.evaluate(&inputs.facts, &[], inputs.as_of, |_| None);
+    fn source_calls(&self) -> Vec<Result<SourceCall, &'static str>> {
+        let conditions = &self.flow.source_conditions;
+        let values = conditions.evaluate(&self.facts, &[], self.as_of, |_| None);
         let mut calls = Vec::new();
-        for (name, source) in &inputs.flow.definition.sources {
+        for (name, source) in &self.flow.definition.sources {
             let condition = conditions.features.iter().position(|it| *it.name == **name);
-            let mut is_due = inputs.stages.flow
+            let mut is_due = self.stages.flow
                 && condition.is_none_or(|at| values[at] == Some(Value::Bool(true)));
             let path = fill_template(&source.path, |name| {
                 let text = text_of(self.field_json(name).unwrap_or_default());
@@ -124,12 +130,11 @@ impl Session {
         calls
     }
 
-    /// Returns the sources that were due and have neither a state nor a part, as in a test or a backtest.
-    pub fn unanswered_sources(&self) -> impl Iterator<Item = &String> {
+    fn unanswered_sources(&self) -> impl Iterator<Item = &String> {
         let has = |name: String| {
             self.field_json(&name).is_some_and(|value| !value.is_null() && value != SKIPPED)
         };
-        let sources = self.inputs.flow.definition.sources.iter().enumerate();
+        let sources = self.flow.definition.sources.iter().enumerate();
         sources.filter_map(move |(at, (name, source))| {
             let is_given = has(format!("sources.{name}"))
                 || source.fields.keys().any(|part| has(format!("sources.{name}.{part}")));
@@ -137,9 +142,16 @@ impl Session {
         })
     }
 
+    /// Returns whether a source should have answered and has not. `not_found` is an answer.
+    pub(crate) fn has_source_failed(&self, source: &str) -> bool {
+        let state = self.field_json(&format!("sources.{source}")).unwrap_or_default();
+        state.as_str().is_some_and(|state| ![ANSWERED, SKIPPED, NOT_FOUND].contains(&state))
+            || self.unanswered_sources().any(|name| name == source)
+    }
+
     /// Returns the entries of `degraded` for sources and stale lists.
     pub(super) fn outside_marks(&self) -> impl Iterator<Item = Arc<str>> {
-        let flow = &self.inputs.flow;
+        let flow = &self.flow;
         let sources = flow.definition.sources.keys().filter_map(|name| {
             let state = self.field_json(&format!("sources.{name}"))?;
             let state = state.as_str().filter(|state| ![ANSWERED, SKIPPED].contains(state))?;
@@ -147,8 +159,7 @@ impl Session {
         });
         let sources =
             sources.chain(self.unanswered_sources().map(|name| format!("source_{FAILED}:{name}")));
-        let lists =
-            flow.stale_lists(self.inputs.received_at).map(|name| format!("list_stale:{name}"));
+        let lists = flow.stale_lists(self.received_at).map(|name| format!("list_stale:{name}"));
         sources.chain(lists).map(Arc::from)
     }
 }

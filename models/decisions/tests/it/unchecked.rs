@@ -63,6 +63,8 @@ fn a_stopping_rule_whose_source_failed_goes_to_review() {
 
     assert_eq!(outcomes(declines(), &input("failed")), ["approve", "review"]);
     assert_eq!(declines().answer_to(input("failed"))["reasons"][0]["code"], "STOLEN");
+    assert_eq!(outcomes(declines(), &json!({"card": "c"})), ["approve", "review"], "no answer");
+    assert_eq!(outcomes(declines(), &json!({})), ["approve", "approve"], "no call is due");
     assert_eq!(outcomes(declines(), &input("not_found")), ["approve", "approve"]);
     let fails_open = declines().with("on_failure", json!({"sources": "continue"}));
     assert_eq!(outcomes(fails_open, &input("failed")), ["approve", "approve"]);

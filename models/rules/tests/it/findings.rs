@@ -61,14 +61,14 @@ fn shadowed_and_contradictory_pairs_are_found() {
     );
     assert_eq!(
         pair(
-            json!({ "when": "country == \"GB\"", "then": { "outcome": "block" } }),
+            json!({ "when": "country == \"GB\"", "then": { "outcome": "decline" } }),
             json!({ "when": "country in [\"GB\", \"US\"]", "then": { "allow": true } })
         ),
         pair_finding(FindingKind::Contradictory, "a", "b")
     );
     assert_eq!(
         pair(
-            json!({ "when": "country == \"GB\"", "then": { "outcome": "block" }, "category": "sanctions" }),
+            json!({ "when": "country == \"GB\"", "then": { "outcome": "decline" }, "category": "sanctions" }),
             json!({ "when": "country in [\"GB\", \"US\"]", "then": { "allow": true } })
         ),
         [],
