@@ -203,7 +203,7 @@ pub struct CaseContext {
     pub similar: Vec<Case>,
     /// What could not be read, each in a sentence.
     pub missing: Vec<String>,
-    /// The allow rules that hit the decision. While one hits, it overrides a block by a list.
+    /// The allow rules that hit the decision. While one hits, it overrides a list rule that declines.
     #[serde(default)]
     pub allowed_by: Vec<String>,
     /// For each list of the queue, the fields that the flow looks up in it.

@@ -258,8 +258,8 @@ fn warn_of_idle_listing(
 
     for rule in &context.allowed_by {
         output.warn(format!(
-            "the allow rule {rule} hit this case, and overrides a block: remove the customer from \
-             its list, or change the rule"
+            "the allow rule {rule} hit this case, and overrides a list rule that only declines: \
+             remove the customer from its list, or give the list rule `outcome: block`"
         ));
     }
 

@@ -166,7 +166,7 @@ function testCases({ prepare, queue, ruleSet, list, currency, countryField, toIn
     await page.getByRole("button", { name: "Take this case" }).click();
     await page.getByRole("button", { name: "Resolve as fraud" }).click();
     await field(page, "Add to a list").selectOption(list);
-    await page.getByText("hit this case, and overrides a block").waitFor();
+    await page.getByText("hit this case, and overrides a list rule").waitFor();
 
     await field(page, "Fields to list; the unit if empty").fill(countryField);
     await page.getByText(`a listed ${countryField} may stop nothing`).waitFor();

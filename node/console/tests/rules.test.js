@@ -99,7 +99,7 @@ describe("on the demo", () => {
     assert.deepEqual(commentsOf(text), commentsOf(original));
   });
 
-  test("an allowed customer passes a block", async () => {
+  test("an allowed customer does not pass a block", async () => {
     await edit("/rule/payment");
     await page.getByLabel("Start from the cookbook").selectOption("trusted_customer");
     await page.getByText("These rules can still ask for a review").waitFor();
@@ -108,11 +108,11 @@ describe("on the demo", () => {
     const { decision_id } = await waitForOutcome(stolen, "block");
     await edit(`/decisions/${decision_id}`);
     await confirm(page, "Allow", { fill: giveReason });
-    await eventually(async () => (await decide(stolen)).outcome !== "block", "the allow rule");
-    assert.equal((await decide(stolen)).risk.score, 0);
-    assert.equal((await decide({ ...stolen, account_id: "acc-other" })).outcome, "block");
+    await eventually(async () => (await decide(stolen)).rules.hits.includes("trusted_customer"), "the allow rule");
 
-    await page.getByText("which overrides a block").waitFor();
+    const allowed = await decide(stolen);
+    assert.equal(allowed.risk.score, 0);
+    assert.equal(allowed.outcome, "block");
   });
 
   test("the list's filter finds a blocked card, which is stored as a hash", async () => {

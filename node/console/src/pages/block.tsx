@@ -77,12 +77,12 @@ function Reach({ flow, value }: { flow: string; value: Named }): VNode | null {
   ) : null;
 }
 
-/** Says that a block would have no effect. */
+/** Says that the entry of a rule that only declines would have no effect. */
 function AllowedNote(props: Props): VNode | null {
   const allowed = useLoad(() => findListed({ ...props, isAllow: true }), []).value?.find((it) => it.isListed);
   return allowed ? (
     <Note tone="warn">
-      {allowed.value.title} is in the list {words(allowed.list)}, which overrides a block. Choose “Stop allowing” too.
+      {allowed.value.title} is in the list {words(allowed.list)}, which overrides this rule. Choose “Stop allowing” too.
     </Note>
   ) : null;
 }
@@ -149,11 +149,11 @@ function BlockForm({
               <Select label="End" value={days} onChange={setDays} options={ENDS} />
             )}
             <Reach flow={flow} value={value} />
-            {!isAllow && !valid && <AllowedNote flow={flow} valueIn={valueIn} />}
+            {rule.then?.outcome === "decline" && !valid && <AllowedNote flow={flow} valueIn={valueIn} />}
             <p>
               While it is listed, the rule “{words(rule.id)}”{" "}
               {isAllow
-                ? "overrides the declines and blocks of other rules, except sanctions, for"
+                ? "overrides the declines of other rules, but no blocks or sanctions, for"
                 : `asks to ${show(rule.then?.outcome)}`}{" "}
               each request with this {noun(value.field)}.
             </p>
@@ -197,7 +197,7 @@ export function Block(props: Props): VNode | null {
       <span role="status" class="notice">
         {listed.map((it) => `${it.value.title} is in the list ${words(it.list)}. `)}
       </span>
-      {listed.length > 0 && <AllowedNote {...props} />}
+      {listed.some((it) => it.rule.then?.outcome === "decline") && <AllowedNote {...props} />}
       <Allow {...props} isAllow />
       <Opens
         title={listed.length ? (listed.length < targets.length ? "Block or unblock" : "Unblock") : "Block"}

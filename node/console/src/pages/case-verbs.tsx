@@ -101,8 +101,8 @@ function ResolveForm({
       {list &&
         context.allowed_by?.map((rule) => (
           <Note key={rule} tone="warn">
-            The allow rule “{words(rule)}” hit this case, and overrides a block. Ask an editor to stop allowing this
-            customer.
+            The allow rule “{words(rule)}” hit this case, and overrides a list rule that only declines. Ask an editor to
+            stop allowing this customer.
           </Note>
         ))}
       <small>

@@ -209,7 +209,7 @@ export function FlagSteps({ value: flag, onChange, others, segments, isShareHidd
           {flag.state === "DISABLED" ? (
             <Note tone="warn">
               A disabled flag has no value, and a kill has no effect. Applications use their fallback, and rules behind
-              the flag run for everybody.
+              the flag are off.
             </Note>
           ) : (
             flag.off && <Note tone="warn">The flag is killed: everybody gets {flag.off}, and no later step runs.</Note>

@@ -176,7 +176,7 @@ function AllowNote({ flow, sets }: { flow: Flow; sets: Stored<RuleSet>[] }): VNo
     .map((rule) => words(rule.id));
   return (
     <Note>
-      An allow rule overrides the declines and blocks of other rules, except sanctions.
+      An allow rule overrides the declines of other rules, except sanctions. It overrides no block.
       {remaining.length > 0 &&
         ` These rules can still ask for a review or a challenge: ${remaining.slice(0, 10).join(", ")}${remaining.length > 10 ? " and others" : ""}.`}
     </Note>

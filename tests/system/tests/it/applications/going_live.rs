@@ -87,6 +87,12 @@ fn a_flow_is_ready_with_its_history_and_the_inputs_of_its_training() {
     };
     assert!(go_live(&node).contains("windows_young"));
 
+    until_blocking("the alert", || {
+        let listed = node.get("/v1/alerts").json();
+        let mut alerts = listed["alerts"].as_array().into_iter().flatten();
+        alerts.any(|alert| alert["name"] == "windows_young" && alert["severity"] == "critical")
+    });
+
     let (status, text) = verdict(&node, "import events past.csv --flow payment --label fraud");
     assert_eq!(status, Some(0), "{text}");
     node.kill();
