@@ -20,7 +20,7 @@ EVERYTHING = {
     "serviceAccount": {"create": True, "annotations": {"eks.amazonaws.com/role-arn": "role"}},
     "spread": {"zones": "DoNotSchedule"},
     "tls": {"existingSecret": "certificate"},
-    "backup": {"url": "s3://records/verdict", "existingSecret": "store"},
+    "backup": {"url": "s3://records/verdict", "existingSecret": "store", "encryptionSecret": "backup"},
     "ingress": {"enabled": True, "host": "verdict.example", "tlsSecret": "public"},
     "monitoring": {"enabled": True},
     "upgrade": {"hooks": "never"},
@@ -33,7 +33,11 @@ REFUSED = {
     "founders=1": "would found a second cluster",
     "image.digest=latest": "digest",
     "backup.url=records": "url",
+    "backup.url=s3://records": "encryptionSecret",
+    "backup.url=s3://records,backup.keys.url=s3://records/keys": "encryptionSecret",
+    "existingSecret=own": "tls.enabled=false",
     "ingress.enabled=true": "Set ingress.host",
+    "ingress.enabled=true,ingress.host=verdict.example": "Set ingress.tlsSecret",
     "recovery.command=restore,recovery.pod=3": "must be a founder",
 }
 
@@ -150,6 +154,20 @@ def check_everything() -> None:
     wait("the disruption budget covers the pods", lambda: get("pdb/verdict")["status"]["desiredHealthy"] == 4)
 
 
+def has_tls() -> bool:
+    return "tls_certificate" in tomllib.loads(get("configmap/verdict")["data"]["node.toml"])["http"]
+
+
+def check_tls() -> None:
+    require(has_tls(), "a new installation has TLS")
+    certificate = get("secret/verdict-certificate")["data"]
+    install({})
+    require(has_tls() and get("secret/verdict-certificate")["data"] == certificate, "an upgrade keeps the certificate")
+    install({"tls": {"enabled": False}})
+    install({})
+    require(not has_tls(), "an upgrade does not switch TLS on")
+
+
 def check() -> str:
     check_values()
     with contextlib.ExitStack() as stack:
@@ -160,6 +178,7 @@ def check() -> str:
         await_pods("app.kubernetes.io/name=verdict", 3)
         first = get("secret/verdict")["data"]
         require(len(set(first.values())) == 4, "the four secrets differ")
+        check_tls()
         check_everything()
         run("helm", "uninstall", "verdict")
         install({"recovery": {"command": "restore"}})

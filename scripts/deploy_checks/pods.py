@@ -3,6 +3,7 @@
 import base64
 import os
 import random
+import secrets
 import shutil
 import time
 from pathlib import Path
@@ -26,7 +27,14 @@ class Release:
                 path = Path("release", name, file)
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_bytes(base64.b64decode(text) if item["kind"] == "Secret" else text.encode())
+        if secret := values.get("existingSecret"):
+            for file in ("cluster-secret", "operator-secret", "api-key", "metrics-key"):
+                Path("release/Secret", secret).mkdir(parents=True, exist_ok=True)
+                Path("release/Secret", secret, file).write_text(secrets.token_hex(32))
+        self.api_key = Path("release/Secret", secret or "verdict", "api-key").read_text()
         self.certificate = None
+        if "Secret/verdict-certificate" in self.objects:
+            self.certificate = Path("release/Secret/verdict-certificate/ca.crt")
         if secret := values.get("tls", {}).get("existingSecret"):
             self.certificate = make_volume(Path("release/Secret", secret)) / "tls.crt"
             make_certificate(self.certificate, self.certificate.with_name("tls.key"), "localhost")
@@ -50,7 +58,7 @@ class Release:
                 case {"persistentVolumeClaim": {"claimName": source}}:
                     claim = Path("release", source)
                     host.writable[mount["mountPath"]] = claim if claim.exists() else make_volume(claim)
-        host.key = Path("release/Secret/verdict/api-key").read_text()
+        host.key = self.api_key
         host.certificate = self.certificate
         return host
 
@@ -174,7 +182,7 @@ def check_starts() -> str:
 
 
 def check_recovery() -> str:
-    values = {"backup": {"existingClaim": "backups"}, "tls": {"existingSecret": "certificate"}}
+    values = {"existingSecret": "own", "backup": {"existingClaim": "backups"}, "tls": {"existingSecret": "certificate"}}
     release = Release(values)
     nodes = release.start()
     earlier, client = await_cluster(nodes), Client(nodes)

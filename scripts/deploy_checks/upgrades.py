@@ -54,6 +54,8 @@ def check_pods() -> str:
     # No Service runs here. The first pod is the last to be replaced.
     url = "http://verdict-0.verdict-peers.payments.svc.cluster.local:7700"
     values = {"upgrade": {"hooks": "always", "url": url}, "settings": {"node": {"drain_delay_ms": 500}}}
+    # An upgraded release may still serve plain HTTP.
+    values |= {"existingSecret": "own", "tls": {"enabled": False}}
     release = Release(values | {"backup": {"existingClaim": "backups"}})
     nodes = [release.pod(number) for number in range(3)]
     for node in nodes:

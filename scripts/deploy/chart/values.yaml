@@ -30,8 +30,10 @@ serviceAccount:
 existingSecret: ""
 
 tls:
-  # A Secret with tls.crt and tls.key for the HTTP port. If empty, the port serves plain HTTP.
+  # A Secret with tls.crt and tls.key for the HTTP port.
   existingSecret: ""
+  # Without that Secret: whether the chart makes a certificate. If null, a new installation gets one, and an upgrade changes nothing.
+  enabled: null
 
 # Settings of the nodes, by section (docs/reference/settings.md). They override those of the chart.
 # A list `keys` adds API keys to the chart's own.
@@ -60,7 +62,10 @@ backup:
   existingClaim: ""
   intervalSeconds: 86400
   keep: 7
-  # Another bucket at the same endpoint, for the keys of backups. Without it, the store alone reveals every sensitive field.
+  # A Secret with `secret`, of at least 32 characters, that encrypts the keys of backups. Keep a copy: a restore needs it.
+  # A store needs this, `keys.url`, or your own `existingSecret` at the top.
+  encryptionSecret: ""
+  # Another bucket at the same endpoint, for the keys of backups.
   keys:
     # s3://BUCKET/PREFIX
     url: ""
@@ -107,6 +112,8 @@ ingress:
   host: ""
   # A Secret with the certificate of `host`.
   tlsSecret: ""
+  # Whether the Ingress may do without it, because a load balancer ends TLS.
+  plain: false
   annotations: {}
 
 # A ServiceMonitor and alert rules for the Prometheus operator, and a ConfigMap with the dashboard for Grafana.

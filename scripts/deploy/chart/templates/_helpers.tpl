@@ -23,8 +23,30 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- with .Values.serviceAccount }}{{ .name | default (ternary (include "verdict.name" $) "" .create) }}{{ end -}}
 {{- end -}}
 
+{{/*
+The Secret with the certificate of the HTTP port, or nothing for plain HTTP.
+Unless the values decide, a new installation has TLS, and an upgrade keeps what the clients use.
+*/}}
+{{- define "verdict.certificate" -}}
+{{- $own := printf "%s-certificate" (include "verdict.name" .) -}}
+{{- if .Values.tls.existingSecret -}}
+  {{- .Values.tls.existingSecret -}}
+{{- else if kindIs "bool" .Values.tls.enabled -}}
+  {{- ternary $own "" .Values.tls.enabled -}}
+{{- else -}}
+  {{- $service := lookup "v1" "Service" .Release.Namespace (include "verdict.name" .) -}}
+  {{- if $service -}}
+    {{- ternary $own "" (eq (first $service.spec.ports).name "https") -}}
+  {{- else if .Release.IsUpgrade -}}
+    {{- if lookup "v1" "Secret" .Release.Namespace $own }}{{ $own }}{{ end -}}
+  {{- else -}}
+    {{- $own -}}
+  {{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "verdict.scheme" -}}
-{{- if .Values.tls.existingSecret }}https{{ else }}http{{ end -}}
+{{- if include "verdict.certificate" . }}https{{ else }}http{{ end -}}
 {{- end -}}
 
 {{/* The domain below which each pod has a name that outlasts its address. */}}

@@ -29,8 +29,14 @@ volumes:
     emptyDir: {}
   {{- range $name, $secret := include "verdict.secrets" . | fromYaml }}
   - name: {{ $name }}
-    # The mode is 0440.
-    secret: { secretName: {{ $secret | quote }}, defaultMode: 288 }
+    secret:
+      secretName: {{ $secret | quote }}
+      # The mode is 0440.
+      defaultMode: 288
+      {{- if and $root.Values.recovery.command (eq $name "tls") }}
+      # A recovery needs no certificate, and `helm template` cannot see whether the release has one.
+      optional: true
+      {{- end }}
   {{- end }}
   {{- with .Values.backup.existingClaim }}
   - name: backups
@@ -45,7 +51,7 @@ volumes:
 {{/* The Secrets of a pod, by their folders below /run/verdict. */}}
 {{- define "verdict.secrets" -}}
 secrets: {{ include "verdict.secret" . | quote }}
-{{- with .Values.tls.existingSecret }}
+{{- with include "verdict.certificate" . }}
 tls: {{ . | quote }}
 {{- end }}
 {{- with .Values.backup.existingSecret }}
@@ -53,6 +59,9 @@ store: {{ . | quote }}
 {{- end }}
 {{- with (.Values.backup.keys).existingSecret }}
 key-store: {{ . | quote }}
+{{- end }}
+{{- with .Values.backup.encryptionSecret }}
+backup: {{ . | quote }}
 {{- end }}
 {{- with (.Values.valkey).existingSecret }}
 valkey: {{ . | quote }}

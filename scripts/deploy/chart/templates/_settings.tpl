@@ -8,7 +8,7 @@ node:
 http:
   address: "{{ $any }}:7700"
   metrics_key: file:/run/verdict/secrets/metrics-key
-  {{- if .Values.tls.existingSecret }}
+  {{- if include "verdict.certificate" . }}
   tls_certificate: /run/verdict/tls/tls.crt
   tls_key: /run/verdict/tls/tls.key
   {{- else }}
@@ -52,7 +52,12 @@ archive:
   access_key: file:/run/verdict/store/access-key
   secret_key: file:/run/verdict/store/secret-key
   {{- end }}
+{{- end }}
+{{- if or .url .existingClaim .encryptionSecret }}
 backup:
+  {{- if .encryptionSecret }}
+  secret: file:/run/verdict/backup/secret
+  {{- end }}
   interval_seconds: {{ int64 .intervalSeconds }}
   keep: {{ .keep }}
   {{- if (.keys).url }}

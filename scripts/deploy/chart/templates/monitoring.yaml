@@ -24,11 +24,11 @@ spec:
         - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
       {{- if .tlsConfig }}
       tlsConfig: {{ toJson .tlsConfig }}
-      {{- else if $.Values.tls.existingSecret }}
+      {{- else if include "verdict.certificate" $ }}
       tlsConfig:
         serverName: {{ $name }}.{{ $.Release.Namespace }}.svc
         ca:
-          secret: { name: {{ $.Values.tls.existingSecret | quote }}, key: ca.crt }
+          secret: { name: {{ include "verdict.certificate" $ | quote }}, key: ca.crt }
       {{- end }}
 {{- if .rules }}
 ---

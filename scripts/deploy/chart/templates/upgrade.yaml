@@ -11,7 +11,7 @@
 
 {{- $url := $options.url | default (printf "%s://%s.%s.svc:%d" (include "verdict.scheme" .) $name .Release.Namespace (int .Values.service.port)) }}
 {{- $cluster := list (printf "--url=%s" $url) "--key=/run/verdict/secrets/api-key" }}
-{{- if .Values.tls.existingSecret }}
+{{- if include "verdict.certificate" . }}
 {{- with dig "ca" "ca.crt" $options }}
 {{- $cluster = append $cluster (printf "--ca=/run/verdict/tls/%s" .) }}
 {{- end }}
