@@ -65,6 +65,7 @@ def write_archive(program: str) -> list[tuple[str, str]]:
     draw = random.Random(1)
     start = datetime.datetime.now(datetime.UTC).replace(microsecond=0) - datetime.timedelta(days=20)
     settings = 'journal.segment_seconds = 1\narchive = { url = "store", interval_ms = 50, backtest_columns = true }'
+    settings += '\nbackup.secret = "a-secret-for-the-backups-of-a-check"'
 
     with start_node(program, settings) as node:
         node.run("apply served --why check")

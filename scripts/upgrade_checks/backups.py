@@ -6,7 +6,7 @@ from pathlib import Path
 
 from deploy_checks.common import attempt, require, run, wait
 
-from .cluster import Cluster, Node
+from .cluster import OPERATOR_SETTINGS, Cluster, Node
 from .ledger import Payment, check_records
 
 
@@ -18,7 +18,7 @@ def back_up(node: Node) -> str:
 def check_restore(cluster: Cluster, program: Path, arguments: list[str], payments: list[Payment]) -> None:
     """Restores a backup on a spare node, which must have the payments."""
     with ExitStack() as stack:
-        spare = Node(stack, "spare", program, cluster.settings)
+        spare = Node(stack, "spare", program, cluster.settings | OPERATOR_SETTINGS)
         spare.write_settings()
         run(program, "check-config", "--config", spare.config)
         run(program, "restore", "--config", spare.config, *arguments)

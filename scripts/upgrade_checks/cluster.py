@@ -14,6 +14,8 @@ from valkey_failover.processes import KEY, Process, free_port
 
 SECRET = "the-secret-of-a-cluster-that-only-a-check-uses"
 REQUEST_TIMEOUT_S = 60
+# This secret also wraps the keys of backups.
+OPERATOR_SETTINGS = {"admin.first_key": SECRET, "admin.first_key_file": "operator.key"}
 FOUNDER_SETTINGS = ("cluster.peers", "cluster.expect", "cluster.secret")
 
 
@@ -151,8 +153,7 @@ class Cluster:
         wait("all members have their roles", lambda: all(map(self.sees_all_roles, self.nodes)))
 
     def configure(self, name: str, program: Path) -> Node:
-        operator = {"admin.first_key": SECRET, "admin.first_key_file": "operator.key"}
-        return Node(self.stack, name, program, self.settings | operator)
+        return Node(self.stack, name, program, self.settings | OPERATOR_SETTINGS)
 
     def sees_all_roles(self, node: Node) -> bool:
         roles = [peer["member"]["voter"] for peer in node.get("/v1/admin/members")["peers"]]
