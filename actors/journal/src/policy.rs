@@ -14,6 +14,7 @@ use verdict_disk::state_files::RETENTION;
 use verdict_experiments::event::UnitId;
 
 use super::head::read_head;
+use super::shortening::Shortenings;
 use super::{CorruptedRange, IMPORT_PREFIX, JournalError, content_hash};
 
 /// The policy for the records of one flow.
@@ -59,6 +60,9 @@ pub struct Policy {
     /// The last mark of each field that a flow has had. The file has them after the units.
     #[serde(skip)]
     pub field_marks: BTreeMap<String, BTreeMap<String, FieldMark>>,
+    /// What the journal still keeps of earlier policies. The file has it after the marks.
+    #[serde(skip)]
+    pub shortenings: Shortenings,
     /// The cluster's key of units.
     #[serde(skip)]
     pub unit_key: Option<[u8; 16]>,
@@ -85,10 +89,15 @@ impl Policy {
     #[must_use]
     pub fn keep_days(&self, flow: &str, default: u32) -> u32 {
         if flow.is_empty() {
-            return self.flows.values().filter_map(|it| it.keep_days).fold(default, u32::max);
+            let days = self.flows.values().filter_map(|flow| flow.keep_days);
+            return days.fold(default, u32::max).max(self.shortenings.longest_days());
         }
-        let flow = self.flows.get(flow.strip_prefix(IMPORT_PREFIX).unwrap_or(flow));
-        flow.and_then(|flow| flow.keep_days).unwrap_or(default)
+
+        let name = flow.strip_prefix(IMPORT_PREFIX).unwrap_or(flow);
+        match self.flows.get(name) {
+            Some(flow) => flow.keep_days.unwrap_or(default).max(self.shortenings.days_of(name)),
+            None => default.max(self.shortenings.days_of("")),
+        }
     }
 
     /// Adds earlier unit fields for the flows that have none now.
@@ -224,7 +233,10 @@ impl RetentionFile {
                 (retention.policy.unit_fields, rest) = read_head(rest)?;
             }
             if !rest.is_empty() {
-                (retention.policy.field_marks, _) = read_head(rest)?;
+                (retention.policy.field_marks, rest) = read_head(rest)?;
+            }
+            if !rest.is_empty() {
+                (retention.policy.shortenings, _) = read_head(rest)?;
             }
             Ok::<_, String>((retention, body.to_vec()))
         };

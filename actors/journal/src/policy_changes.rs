@@ -8,6 +8,7 @@ use verdict_disk::state_files::RETENTION;
 use super::core::JournalCore;
 use super::head::push_head;
 use super::policy::{Policy, Retention};
+use super::shortening::Moment;
 use super::{Journal, JournalError, JournalRole};
 
 impl JournalCore {
@@ -27,6 +28,7 @@ impl JournalCore {
         push_head(&mut bytes, &next).map_err(JournalError::Failed)?;
         push_head(&mut bytes, &next.policy.unit_fields).map_err(JournalError::Failed)?;
         push_head(&mut bytes, &next.policy.field_marks).map_err(JournalError::Failed)?;
+        push_head(&mut bytes, &next.policy.shortenings).map_err(JournalError::Failed)?;
         self.retention.current.store(Arc::new(next));
         if *stored != bytes && self.role != JournalRole::Copy {
             RETENTION.write(&self.folder, &bytes)?;
@@ -67,7 +69,8 @@ impl Journal {
         self.core().maintenance.error.lock().clone()
     }
 
-    /// Sets the policy. Blocking if it has changed.
+    /// Sets the policy. A shorter retention applies at the first call after seven days. Blocking if the
+    /// policy has changed.
     ///
     /// # Errors
     /// The disk fails. The policy applies nevertheless.
@@ -77,6 +80,13 @@ impl Journal {
         for (name, flow) in &known.policy.flows {
             policy.flows.entry(name.clone()).or_insert_with(|| flow.clone());
         }
+
+        let moment = Moment {
+            default_days: core.options.days_max,
+            now_ms: core.now().0,
+            may_expire: (core.may_expire)(),
+        };
+        policy.delay_shortenings(&known.policy, &moment);
 
         // A rollback of `unit` must not bring erased records back.
         policy.keep_unit_fields(&known.policy.unit_fields);

@@ -162,6 +162,44 @@ async fn each_flow_has_its_own_days_and_a_hold_keeps_a_unit_with_its_outcomes() 
 }
 
 #[test]
+fn a_shorter_retention_deletes_only_after_seven_days_also_across_restarts() {
+    let with_days = |keep_days: Option<u32>, is_monitored: bool| {
+        let flows = [(FLOW.to_owned(), FlowPolicy { keep_days, ..FlowPolicy::default() })].into();
+        let holds = is_monitored.then(|| Policy::flow_hold(FLOW)).into_iter().collect();
+        Policy { flows, holds, ..policy() }
+    };
+
+    for (before, after, default_days) in [
+        (with_days(Some(400), false), with_days(Some(10), false), 90),
+        (with_days(Some(10), true), with_days(Some(10), false), 90),
+        (with_days(None, false), with_days(None, false), 10),
+    ] {
+        let mut bench = Bench::new();
+        let journal = open(&bench, before.clone());
+        let id = bench.append(&journal, RecordValues::default()).0;
+        drop(journal);
+        let is_kept_after = |bench: &Bench, days: i64, policy: &Policy| {
+            bench.pass(days * DAY_MS);
+            let journal = open(bench, policy.clone());
+            journal.compact().unwrap();
+            journal.contains(id).unwrap()
+        };
+
+        // A shortening that is taken back in time deletes nothing.
+        for (days, policy, days_max) in [(40, &after, default_days), (6, &before, 90)] {
+            bench.options.days_max = days_max;
+            assert!(is_kept_after(&bench, days, policy));
+        }
+        assert!(is_kept_after(&bench, 2, &before));
+
+        bench.options.days_max = default_days;
+        assert!(is_kept_after(&bench, 0, &after));
+        assert!(is_kept_after(&bench, 6, &after));
+        assert!(!is_kept_after(&bench, 1, &after));
+    }
+}
+
+#[test]
 fn a_stored_flow_goes_with_its_records_beside_a_held_one() {
     let bench = Bench::new();
     let mut policy = policy();

@@ -165,7 +165,7 @@ fn a_restore_brings_no_erased_case_back_and_a_case_ends_with_its_records() {
 
     team.cluster.nodes[0].terminate().unwrap();
     let clock = team.cluster.folder.path().join("clock");
-    std::fs::write(&clock, (2 * verdict_config::time::DAY_MS).to_string()).unwrap();
+    std::fs::write(&clock, (8 * verdict_config::time::DAY_MS).to_string()).unwrap();
     team.cluster.restart_with(0, &[(CLOCK_FILE, &clock)]);
     wait_for_cases(&team, 0, &[&held]);
     let url = format!("{}/metrics", team.cluster.nodes[0].http);
