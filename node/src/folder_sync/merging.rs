@@ -7,12 +7,14 @@ use verdict_cli::objects::stale::find_returns;
 use verdict_config::catalogue::CatalogueText;
 use verdict_config::model::sha256_hex;
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
-use verdict_consensus::{Catalogue, Change};
+use verdict_consensus::{Catalogue, Change, HistoryEntry};
 
 use super::{FolderSync, learning, lists};
 
 /// The beginning of the request id of a save that has kept changes which its files lacked.
 const MERGED_PREFIX: &str = "merged-";
+/// The field of a flag that holds its kill switch.
+const KILL_FIELD: &str = "off";
 
 impl FolderSync {
     /// Returns the changes of the files that were saved or deleted since the last agreed state.
@@ -109,7 +111,7 @@ pub(super) fn request_id(folder: &CatalogueText, changes: &[Change]) -> String {
 }
 
 fn is_guarded(id: &ObjectId) -> bool {
-    matches!(id.kind, ObjectKind::RuleSet | ObjectKind::Flow)
+    matches!(id.kind, ObjectKind::RuleSet | ObjectKind::Flow | ObjectKind::Flag)
 }
 
 /// Returns a conflict if a save takes back a change that came after the last save. The node has
@@ -118,8 +120,8 @@ fn find_undone(id: &ObjectId, save: &Change, catalogue: &Catalogue) -> Option<Fa
     if !is_guarded(id) {
         return None;
     }
-    let saved: Json = serde_json::from_slice(save.body.as_ref()?).ok()?;
     let present = catalogue.get(id)?.json().ok()?;
+    let saved = read_saved(id, save)?;
 
     let entries = catalogue.history_entries().filter(|entry| entry.object == *id);
     let mut unseen = entries.take_while(|entry| {
@@ -131,16 +133,63 @@ fn find_undone(id: &ObjectId, save: &Change, catalogue: &Catalogue) -> Option<Fa
             return None;
         }
 
-        let earlier: Json = serde_json::from_slice(entry.before.as_ref()?.body.as_ref()?).ok()?;
-        let place = find_returns(id, &saved, &present, &earlier).pop_first()?;
+        let place = find_place(entry, &saved, &present, catalogue)?;
 
+        let override_command = if place == KILL_FIELD {
+            format!("verdict admin flag kill {} --undo", id.name)
+        } else if saved.is_null() {
+            "verdict apply DIR --prefer-folder --prune".to_owned()
+        } else {
+            "verdict apply DIR --prefer-folder".to_owned()
+        };
         let message = format!(
             "{id}: the file would take back a change by {} in revision {} ({:?}): {place}. Run \
-             `verdict export DIR` and make your edit again, or `verdict apply DIR --prefer-folder`",
+             `verdict export DIR` and make your edit again, or `{override_command}`",
             entry.head.author.name, entry.head.revision, entry.head.why
         );
         Some(Fault::new(Code::ChangeConflict, "", message))
     })
+}
+
+/// Returns the value of a save in the form of the present one, or null for the deletion of a flag.
+fn read_saved(id: &ObjectId, save: &Change) -> Option<Json> {
+    let Some(text) = &save.body else {
+        // Flags share files, so an old file can lack one.
+        return (id.kind == ObjectKind::Flag).then_some(Json::Null);
+    };
+
+    // A file can have a flag's experiment inline, where the catalogue has its key.
+    let mut saved: Json = serde_json::from_slice(text).ok()?;
+    if let Some(experiment) = saved.get_mut("experiment")
+        && let Some(key) = experiment.get("key").cloned()
+    {
+        *experiment = key;
+    }
+    Some(saved)
+}
+
+/// Returns the place at which a save takes back one change of its object.
+fn find_place(
+    entry: &HistoryEntry,
+    saved: &Json,
+    present: &Json,
+    catalogue: &Catalogue,
+) -> Option<String> {
+    let Some(before) = &entry.before else {
+        // An object from before the first save is one with which the folder began.
+        let mut older =
+            catalogue.history_entries().filter(|other| other.head.revision < entry.head.revision);
+        let is_later = saved.is_null() && older.any(|other| other.head.why == WATCHED_REASON);
+        return is_later.then(|| "the whole flag".to_owned());
+    };
+
+    let earlier: Json = serde_json::from_slice(before.body.as_ref()?).ok()?;
+    if saved.is_null() {
+        let is_killed_since =
+            present[KILL_FIELD].is_string() && earlier[KILL_FIELD] != present[KILL_FIELD];
+        return is_killed_since.then(|| KILL_FIELD.to_owned());
+    }
+    find_returns(&entry.object, saved, present, &earlier).pop_first()
 }
 
 fn describe_conflict(id: &ObjectId, edit: &Edit, catalogue: &Catalogue) -> Fault {

@@ -218,3 +218,42 @@ async fn a_file_that_was_saved_during_the_upgrade_is_applied() {
     sync(&world).synchronise().await.unwrap();
     assert!(stored_rules(&world).contains("amount > 2"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stale_file_neither_lifts_a_kill_nor_deletes_a_later_flag() {
+    let world = World::start(|_| {}).await;
+    let catalogue = world.folder.path().join("catalogue");
+    let mut folder = sync(&world);
+    let flag = json!({ "state": "ENABLED", "variants": { "on": true, "off": false }, "defaultVariant": "on" });
+    let save = |flags: serde_json::Value| {
+        write(&catalogue, "flags/shop.flagd.json", &json!({ "flags": flags }).to_string());
+    };
+    let put_flag = async |name: &str, body: &serde_json::Value| {
+        let change = json!({ "kind": "flag", "name": name, "op": "put", "body": body });
+        let set = json!({ "request_id": name, "why": "a test", "changes": [change] });
+        assert_eq!(world.post("/v1/changes", set).await.status, 200);
+    };
+    let assert_refused = |synced: Synced, text: &str| {
+        let Synced::Refused(faults) = synced else { panic!("{synced:?}") };
+        assert!(faults[0].message.contains(text), "{faults:?}");
+    };
+    save(json!({ "basket": flag }));
+    folder.synchronise().await.unwrap();
+
+    let mut killed = flag.clone();
+    killed["off"] = json!("off");
+    put_flag("basket", &killed).await;
+    folder.synchronise().await.unwrap();
+    for stale in [json!({ "basket": flag }), json!({})] {
+        save(stale);
+        assert_refused(folder.synchronise().await.unwrap(), "flag kill basket --undo");
+    }
+
+    save(json!({ "basket": killed }));
+    put_flag("later", &flag).await;
+    let synced = folder.synchronise().await.unwrap();
+    let Synced::Written { files } = synced else { panic!("{synced:?}") };
+    let file = files.iter().find(|file| !file.contains("shop")).unwrap();
+    write(&catalogue, file, r#"{"flags": {}}"#);
+    assert_refused(folder.synchronise().await.unwrap(), "the whole flag");
+}

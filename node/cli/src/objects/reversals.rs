@@ -28,7 +28,7 @@ pub(super) fn find(
     changes.flat_map(|change| examine(client, comparison, change, reconciled)).collect()
 }
 
-/// Returns a conflict for each rollback of rules that a merge would undo.
+/// Returns a conflict for each rollback of rules or of a flag that a merge would undo.
 pub(super) fn find_undone_rollbacks(
     comparison: &Comparison<'_>,
     reversed: &[LaterChange],
@@ -38,8 +38,12 @@ pub(super) fn find_undone_rollbacks(
     }
 
     let to_conflict = |change: &LaterChange| {
-        let mut rule_sets = comparison.present.keys().filter(|id| id.kind == ObjectKind::RuleSet);
-        let id = rule_sets.find(|id| id.to_string() == change.object)?;
+        let is_guarded = |id: &&ObjectId| matches!(id.kind, ObjectKind::RuleSet | ObjectKind::Flag);
+        let id = comparison
+            .present
+            .keys()
+            .filter(is_guarded)
+            .find(|id| id.to_string() == change.object)?;
 
         let message = format!(
             "{}. That change is a rollback: follow it in the file, or add --prefer-folder",
