@@ -20,6 +20,7 @@ def interrupt_import(firm: Firm) -> None:
     flow = {
         "flow": FLOW,
         "label": "fraud",
+        "record": {"keep_days": 90},
         "fields": {"card": {"type": "symbol"}, "amount": {"type": "decimal"}},
         "windows": {"seen": {"of": "count", "over": "ever", "key": "card"}},
     }

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from .common import DAY, HOUR, Json, from_text
 
-# The default of journal.retention_days.
+# The `keep_days` of the flow payment, and the default of journal.retention_days.
 RETENTION = 90 * DAY
 MATURE_AFTER = 60 * DAY
 WINDOW_BUCKETS = 60

@@ -9,6 +9,9 @@ use crate::{
     Area, Content, Deadline, ObjectReference, ObjectVersion, Response, Role, Route, Typed, is_false,
 };
 
+/// The beginning of the request id of a dry run for a draft. An approval policy does not refuse it.
+pub const DRAFT_TRIAL_PREFIX: &str = "for-draft-";
+
 /// The operation of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -87,6 +90,10 @@ pub struct RollbackRequest {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1000))]
     pub objects: Vec<ObjectReference>,
+    /// Whether these objects too keep their retention, marks of personal data, monitoring and kill
+    /// switch. Set it unless a person has named them.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub keep_protections: bool,
 }
 
 /// The result of a change set.

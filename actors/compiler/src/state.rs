@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwapOption;
-use verdict_config::definition::{ExperimentDefinition, allows_region};
+use verdict_config::definition::{ExperimentDefinition, allows_region, keep_days_for_label};
 use verdict_config::flags::FlagSet;
 use verdict_config::{EvaluationVersion, ObjectId, ObjectKind, OrderedMap, TimestampMs};
 use verdict_consensus::{FormerFields, Object};
@@ -61,6 +61,16 @@ impl ServingState {
     #[must_use]
     pub const fn evaluation(&self) -> EvaluationVersion {
         self.limits.evaluation
+    }
+
+    /// Returns the days for which a flow's records stay, or `None` for the node's `default_days`.
+    /// Without `record.keep_days`, they stay at least as long as the flow's label needs them.
+    #[must_use]
+    pub fn keep_days(&self, flow: &str, default_days: u32) -> Option<u32> {
+        let flow = self.flows.get(flow)?.flow.definition();
+        let label = flow.label.as_ref().and_then(|name| self.experiments.labels.get(name));
+        let needed = label.map(|label| keep_days_for_label(label.mature_after));
+        flow.record.0.keep_days.or(needed.filter(|days| *days > default_days))
     }
 
     /// Returns the regions of a flow, or `None` if there is no such flow. Empty means all.

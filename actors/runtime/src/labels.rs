@@ -78,8 +78,7 @@ pub(crate) fn retention_warning(
     (held < needed).then(|| {
         format!(
             "the journal holds about {held:.1} days, but the label {} matures after {needed:.1}: \
-             raise journal.retention_bytes and journal.retention_days (or the flow's keep_days), \
-             or lower mature_after",
+             raise journal.retention_bytes or the flow's record.keep_days, or lower mature_after",
             label.label
         )
     })

@@ -13,10 +13,11 @@ use verdict_config::definition::{
 use verdict_config::settings::Role;
 use verdict_config::{Code, FromText, ObjectKind, ObjectType};
 
-use self::effects::Effects;
+use self::effects::{Effects, Place, any_addition};
 use crate::catalogue::{Catalogue, Object};
 use crate::command::{Change, ChangeSet, Op};
 use crate::digest::ContentHash;
+use crate::lists::ListIntent;
 use crate::proof::Denied;
 use crate::rollouts;
 
@@ -93,13 +94,22 @@ pub fn content_of(draft: &ChangeDraft) -> String {
 /// Returns what the guards demand for changes, or `None` if one person may make them.
 #[must_use]
 pub fn demand(catalogue: &Catalogue, changes: &[Change]) -> Option<Demand> {
+    find_demand(catalogue, changes, false)
+}
+
+/// Like [`demand`]. `is_import` says that the changes bring a publisher's files.
+fn find_demand(catalogue: &Catalogue, changes: &[Change], is_import: bool) -> Option<Demand> {
     let guards = catalogue.of_kind(ObjectKind::Guard);
     let guards: Vec<(u64, GuardDefinition)> =
         guards.filter_map(|object| Some((object.revision, object.parse().ok()?))).collect();
-    let mut effects = Effects::new(catalogue);
+    let mut effects = Effects::new(catalogue, is_import);
     let mut found: Option<Demand> = None;
-    for change in changes.iter().filter(|it| !guards.is_empty() && !is_urgent(catalogue, it)) {
-        for (kind, name) in effects.find(change) {
+    for change in changes.iter().filter(|_| !guards.is_empty()) {
+        let altered = match is_urgent(catalogue, change) {
+            true => find_stopped_rules(catalogue, change),
+            false => effects.find(change),
+        };
+        for (kind, name) in altered {
             for (revision, guard) in guards.iter().filter(|(_, it)| it.covers(kind, &name)) {
                 let all = found.get_or_insert_with(|| Demand {
                     object: describe(kind, &name, change),
@@ -136,6 +146,16 @@ fn is_urgent(catalogue: &Catalogue, change: &Change) -> bool {
     }
 }
 
+/// Returns the rule sets that a kill switch stops, with their flows. It waits for no other guard.
+fn find_stopped_rules(catalogue: &Catalogue, change: &Change) -> Vec<Place> {
+    // A search of its own, because a shared one would omit these objects for the other changes.
+    let mut altered = Effects::new(catalogue, false).find(change);
+    let stops_rules = altered.iter().any(|(kind, _)| *kind == ObjectKind::RuleSet);
+    altered
+        .retain(|(kind, _)| stops_rules && matches!(kind, ObjectKind::RuleSet | ObjectKind::Flow));
+    altered
+}
+
 /// Returns whether a change only sets `off`, to a variant that is safe by the approved flag.
 fn is_kill(catalogue: &Catalogue, change: &Change) -> Option<bool> {
     type Fields = serde_json::Map<String, Json>;
@@ -169,10 +189,13 @@ pub fn check(catalogue: &Catalogue, set: &ChangeSet, author: &str) -> Result<(),
     if author == LEARNING_AUTHOR {
         return check_learning(catalogue, set);
     }
-    let Some(demand) = demand(catalogue, &set.changes).filter(|_| !is_cluster_author(author))
-    else {
+    if is_cluster_author(author) {
         return Ok(());
-    };
+    }
+
+    let intent = ListIntent::of_request(set);
+    let is_import = intent.is_import() && !intent.asks_for_older;
+    let Some(demand) = find_demand(catalogue, &set.changes, is_import) else { return Ok(()) };
     let draft = parse_put::<ChangeDraft>(set, ObjectKind::ChangeDraft).unwrap_or_default();
     let is_allowed = draft.published.as_ref().is_some_and(|publication| {
         let may_override = demand.override_role.is_some_and(|role| publication.role >= role);
@@ -220,7 +243,7 @@ fn check_step(catalogue: &Catalogue, key: &str, step: &Transition) -> Result<(),
 /// # Errors
 /// [`Code::ApprovalMissing`].
 pub fn check_listing(catalogue: &Catalogue, list: &str, queue_revision: u64) -> Result<(), Denied> {
-    let guarded = demand(catalogue, &[Change::delete(ObjectKind::List, list)]);
+    let guarded = demand(catalogue, &[any_addition(list)]);
     guarded.filter(|it| it.revision > queue_revision).map_or(Ok(()), |Demand { object, .. }| {
         let detail =
             format!("the queue is older than the guard of {object}: publish it as a draft");

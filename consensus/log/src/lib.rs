@@ -37,8 +37,10 @@ mod memory_log;
 mod migrations;
 pub mod peers;
 pub mod permissions;
+mod plan_note;
 mod proof;
 mod proof_check;
+mod protections;
 mod raft;
 mod references;
 pub mod regions;
@@ -76,8 +78,10 @@ pub use members::{Member, MemberCommand, Members, NodeAttributes, NodeId};
 pub use memory_log::MemoryLog;
 pub use migrations::entries::CLUSTER_VERSION;
 pub use migrations::folder::migrate_state_folder;
+pub use plan_note::PlanNote;
 pub use proof::{Denied, Proof, ProofV1};
 pub use proof_check::{Forwarded, ProofCheck};
+pub use protections::PROTECTION_KEPT;
 pub use raft::{
     BackupInfo, BlobLoader, FolderIdentity, FolderStart, InProcessNetwork, LinkStatus, MemberPlan,
     MemberResponse, MembersWatch, MembershipError, PEER_FRAME_BYTES_MAX, PeerHandler,
@@ -86,7 +90,7 @@ pub use raft::{
     trust_leader, write_last_time,
 };
 pub use references::interface_hash;
-pub use rollback::{plan_rollback, plan_rollback_with_notes};
+pub use rollback::{RollbackOptions, plan_rollback, plan_rollback_with_notes};
 pub use state_folder::{check_state_folder, write_whole};
 pub use status::{ClockDoubt, ClusterStatus, LogStatus, PeerStatus};
 pub use transport::{NoPeers, Peer, PeerChannel, PeerError, PeerFuture, PeerTransport};

@@ -22,6 +22,7 @@ pub(crate) use self::withdrawn::find_withdrawal;
 pub use self::withdrawn::note_withdrawn;
 use crate::catalogue::{Catalogue, HistoryEntry, Object};
 use crate::command::{Change, ChangeSet, Op};
+use crate::plan_note::PlanNote;
 
 /// The kind of a finding about entries that a change leaves alone.
 pub const ENTRIES_KEPT: &str = "entries_kept";
@@ -30,18 +31,7 @@ pub const OLDER_EDITION: &str = "older_edition";
 /// The kind of a finding about an import of entries that a person has withdrawn.
 pub const WITHDRAWN_EDITION: &str = "withdrawn_edition";
 
-/// A remark for the author of a change about one list.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ListNote {
-    /// The list.
-    pub object: ObjectId,
-    /// [`ENTRIES_KEPT`], [`OLDER_EDITION`] or [`WITHDRAWN_EDITION`].
-    pub kind: &'static str,
-    /// A sentence that names the list.
-    pub message: String,
-}
-
-impl ListNote {
+impl PlanNote {
     fn kept(id: &ObjectId, what: &str) -> Self {
         let message = format!("the list {} keeps {what}", id.name);
         Self { object: id.clone(), kind: ENTRIES_KEPT, message }
@@ -117,7 +107,7 @@ pub(crate) fn needs_plan(catalogue: &Catalogue, set: &ChangeSet, change: &Change
 
 /// Puts the present facts into each file that names no maintainer, because a refusal would stop its
 /// deployment. `latest` has the history, which `base` lacks in a retry.
-pub fn keep_facts(base: &Catalogue, latest: &Catalogue, set: &mut ChangeSet) -> Vec<ListNote> {
+pub fn keep_facts(base: &Catalogue, latest: &Catalogue, set: &mut ChangeSet) -> Vec<PlanNote> {
     let mut notes = Vec::new();
     for position in 0..set.changes.len() {
         let change = &set.changes[position];
@@ -126,7 +116,7 @@ pub fn keep_facts(base: &Catalogue, latest: &Catalogue, set: &mut ChangeSet) -> 
             && let Some(kept) = keep_in_file(latest, stored, change)
         {
             let what = format!("{}: {}", kept.describe_facts(), kept.describe_maintenance());
-            notes.push(ListNote::kept(&stored.id, &what));
+            notes.push(PlanNote::kept(&stored.id, &what));
             set.changes[position].body = serde_json::to_vec(&kept).ok();
         }
     }

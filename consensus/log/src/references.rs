@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::Value as Json;
 use verdict_config::kinds::Reference;
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 
@@ -63,6 +64,46 @@ fn unmet_reference(next: &Catalogue, reference: &Reference) -> Option<String> {
         reference.parts.iter().filter(|part| !has.contains(part.as_str())).cloned().collect();
     let what = object_type.properties().part_name;
     (!missing.is_empty()).then(|| format!("{} has no {what} {}", target.id, missing.join(", ")))
+}
+
+/// Returns the name of each `$ref` in a value. The parser limits the nesting of values.
+pub(crate) fn find_shared_conditions(value: &Json) -> Vec<&str> {
+    match value {
+        Json::Array(items) => items.iter().flat_map(find_shared_conditions).collect(),
+        Json::Object(fields) => {
+            let own = fields.get("$ref").and_then(Json::as_str);
+            fields.values().flat_map(find_shared_conditions).chain(own).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the objects that a value names although they need not exist.
+pub(crate) fn find_loose_targets(kind: ObjectKind, value: &Json) -> Vec<(ObjectKind, &str)> {
+    let values = |field: &str| value[field].as_object().into_iter().flat_map(|it| it.values());
+    let mut targets = Vec::new();
+    if kind == ObjectKind::Flag {
+        let segments = find_shared_conditions(value).into_iter();
+        targets.extend(segments.map(|name| (ObjectKind::Segment, name)));
+        for name in values("variants").flat_map(find_texts) {
+            targets.extend([(ObjectKind::Model, name), (ObjectKind::Alias, name)]);
+        }
+    } else {
+        let rules = value["rules"].as_array().into_iter().flatten();
+        let switches = values("switches").chain(rules.map(|rule| &rule["flag"]));
+        targets.extend(switches.filter_map(Json::as_str).map(|name| (ObjectKind::Flag, name)));
+    }
+    targets
+}
+
+/// Returns the texts in a value. In a variant, each can be the name of a model.
+fn find_texts(value: &Json) -> Vec<&str> {
+    match value {
+        Json::String(text) => vec![text.as_str()],
+        Json::Array(items) => items.iter().flat_map(find_texts).collect(),
+        Json::Object(fields) => fields.values().flat_map(find_texts).collect(),
+        _ => Vec::new(),
+    }
 }
 
 /// Returns the hash of the interface that other objects are compiled against.

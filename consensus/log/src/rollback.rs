@@ -3,15 +3,34 @@
 use std::collections::BTreeSet;
 
 use verdict_config::kinds::Restoration;
+use verdict_config::settings::JournalSettings;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind};
 
 use crate::catalogue::Catalogue;
 use crate::command::{CHANGES_MAX, Change, ChangeSet, Op, Restores};
 use crate::error::ChangeRejected;
 use crate::experiments::restored_value;
-use crate::lists::{ListNote, restore_list};
+use crate::lists::restore_list;
 use crate::migrations::objects::migrate_restored;
 use crate::migrations::state::is_obsolete;
+use crate::plan_note::PlanNote;
+use crate::protections::{PROTECTION_KEPT, keep_protections};
+
+/// What a rollback needs to keep the protections of objects.
+#[derive(Debug, Clone, Copy)]
+pub struct RollbackOptions {
+    /// The node's `journal.retention_days`.
+    pub default_keep_days: u32,
+    /// Whether a program has chosen the objects, so that they too keep their protections.
+    pub keeps_protections: bool,
+}
+
+impl Default for RollbackOptions {
+    fn default() -> Self {
+        let default_keep_days = JournalSettings::default().retention_days;
+        Self { default_keep_days, keeps_protections: false }
+    }
+}
 
 /// Plans the change set that restores the given objects, or all of them, to their state at
 /// `to_revision`.
@@ -20,7 +39,8 @@ use crate::migrations::state::is_obsolete;
 /// restores keys only by name, because a rollback of everything would accept revoked keys again and
 /// delete newer ones. Each change expects the current revision of its object. If two rollbacks, or
 /// a rollback and an edit, race, only one takes effect. Lists keep the entries of publishers and
-/// reviewers, but a publisher's list that is named returns to its older edition.
+/// reviewers, but a publisher's list that is named returns to its older edition. An object that is not
+/// named keeps its retention, its marks of personal data, its monitoring and its kill switch.
 ///
 /// # Errors
 /// [`ChangeRejected::NotRetained`]; [`ChangeRejected::Invalid`] if there is nothing to restore, a
@@ -32,12 +52,19 @@ pub fn plan_rollback(
     to_revision: u64,
     objects: &[ObjectId],
 ) -> Result<ChangeSet, ChangeRejected> {
-    let planned =
-        plan_rollback_with_notes(catalogue, request_id.into(), why.into(), to_revision, objects);
+    let options = RollbackOptions::default();
+    let planned = plan_rollback_with_notes(
+        catalogue,
+        request_id.into(),
+        why.into(),
+        to_revision,
+        objects,
+        options,
+    );
     planned.map(|(set, _)| set)
 }
 
-/// Plans a rollback like [`plan_rollback`], and also returns what it does to the facts in lists.
+/// Plans a rollback like [`plan_rollback`], and also returns what it leaves in place.
 ///
 /// # Errors
 /// Those of [`plan_rollback`].
@@ -47,7 +74,8 @@ pub fn plan_rollback_with_notes(
     why: String,
     to_revision: u64,
     objects: &[ObjectId],
-) -> Result<(ChangeSet, Vec<ListNote>), ChangeRejected> {
+    options: RollbackOptions,
+) -> Result<(ChangeSet, Vec<PlanNote>), ChangeRejected> {
     let mut notes = Vec::new();
     let restores = Restores { to_revision, objects: objects.to_vec() };
     // A retry returns the recorded changes. A new plan would start from their result.
@@ -106,6 +134,9 @@ pub fn plan_rollback_with_notes(
         });
     }
     migrate_restored(catalogue, &mut changes);
+    let named: &[ObjectId] = if options.keeps_protections { &[] } else { objects };
+    notes.extend(keep_protections(catalogue, &mut changes, named, options.default_keep_days));
+
     if let Some(id) = irreversible.filter(|_| changes.is_empty()) {
         let message = format!(
             "{id} differs only in what no rollback undoes (a stop, the archive, an open slice): \
@@ -129,7 +160,7 @@ pub fn plan_rollback_with_notes(
     Ok((ChangeSet { restores: Some(restores), ..set }, notes))
 }
 
-fn describe_no_effect(to_revision: u64, notes: &[ListNote]) -> String {
+fn describe_no_effect(to_revision: u64, notes: &[PlanNote]) -> String {
     if notes.is_empty() {
         return format!(
             "there is nothing to roll back: no object differs from revision {to_revision} (a key \
@@ -138,6 +169,9 @@ fn describe_no_effect(to_revision: u64, notes: &[ListNote]) -> String {
     }
 
     let kept: Vec<&str> = notes.iter().map(|note| note.message.as_str()).collect();
+    if notes.iter().all(|note| note.kind == PROTECTION_KEPT) {
+        return format!("there is nothing to roll back: {}", kept.join("; "));
+    }
     format!(
         "there is nothing to roll back: {}. To restore an older edition, name its list and give a \
          reason. To end a block, remove its entry",

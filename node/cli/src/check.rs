@@ -78,12 +78,6 @@ fn check_folder(arguments: &FolderArgs, output: &Output) -> Result<CheckedFolder
     objects.at_ms = verdict_supervision::clock::now().0;
     let mut report = check_catalogue_with_models(&objects, None, RuleLimits::default(), &models);
     report.findings.extend(models.find_outdated());
-    let retention_days = verdict_config::settings::JournalSettings::default().retention_days;
-    report.findings.extend(verdict_compiler::find_short_retentions(
-        &objects,
-        retention_days,
-        &|_| true,
-    ));
     bar.finish_and_clear();
 
     for tests in report.flow_tests.iter().filter(|tests| tests.ignore_accuracy) {

@@ -88,7 +88,7 @@ pub struct ApplyArgs {
     #[arg(long, requires = "dry_run", conflicts_with = "as_draft")]
     exit_code: bool,
     /// Save the changes as this draft, and publish nothing. NAME@HASH replaces only that content.
-    #[arg(long, value_name = "NAME", conflicts_with = "dry_run")]
+    #[arg(long, value_name = "NAME")]
     as_draft: Option<String>,
     #[command(flatten)]
     target: Target,

@@ -1,11 +1,13 @@
 //! Comparison of forwarded requests with what the operator signed.
 
 use verdict_api::{MemberAction, RollbackRequest, RotationRequest, TimeResetRequest, TokenRequest};
+use verdict_config::definition::KEEP_DAYS_MAX;
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::experiments::{Intent, PlanTime};
 use verdict_consensus::permissions::{cluster_objects, is_planned};
 use verdict_consensus::{
-    BlobRef, Change, ChangeSet, Denied, Forwarded, MemberCommand, Op, plan_rollback,
+    BlobRef, Change, ChangeSet, Denied, Forwarded, MemberCommand, Op, Restores, RollbackOptions,
+    plan_rollback_with_notes,
 };
 
 use super::expected_changes::{CheckedCluster, check_rotation_step, check_time_reset};
@@ -19,14 +21,21 @@ const CLOCK_DIFFERENCE_MS_MAX: i64 = 120_000;
 /// Validity of a token for a replacement, in seconds.
 const REPLACEMENT_VALIDITY_S: u64 = 86_400;
 
-/// Returns whether two change sets make the same changes. Missing large values are compared by
-/// their hashes.
+/// Returns whether two changes are equal. Missing large values are compared by their hashes.
+fn is_same_change(left: &Change, right: &Change) -> bool {
+    let content = |change: &Change| change.body.as_deref().map(BlobRef::of).or(change.blob);
+    left.kind == right.kind
+        && left.name == right.name
+        && left.op == right.op
+        && left.expected_revision == right.expected_revision
+        && content(left) == content(right)
+}
+
+/// Returns whether two change sets make the same changes.
 fn same_changes(left: &ChangeSet, right: &ChangeSet) -> bool {
-    let content = |change: &Change| {
-        let body = change.body.as_deref().map(BlobRef::of).or(change.blob);
-        (change.kind, change.name.clone(), change.op, change.expected_revision, body)
-    };
-    left.changes.iter().map(content).eq(right.changes.iter().map(content))
+    let mut pairs = left.changes.iter().zip(&right.changes);
+    left.changes.len() == right.changes.len()
+        && pairs.all(|(one, other)| is_same_change(one, other))
 }
 
 impl SignedRequest {
@@ -232,18 +241,44 @@ fn check_rollback(
         objects.push(ObjectId { kind: object.kind, name });
     }
     let RollbackRequest { request_id, why, to_revision, .. } = rollback;
-    let planned =
-        plan_rollback(forwarded.catalogue, request_id.clone(), why.clone(), *to_revision, &objects);
-    let planned = planned.map_err(|refused| Denied::new(refused.code(), refused.to_string()))?;
-    let planned = planned.normalised();
-    let planned = planned.map_err(|_| invalid("the rollback cannot be planned"))?;
-    let same = set.restores == planned.restores
-        && set.request_id == planned.request_id
-        && set.why == planned.why;
-    if !same {
+    let restores = Restores { to_revision: *to_revision, objects };
+    if set.restores.as_ref() != Some(&restores) || set.request_id != *request_id || set.why != *why
+    {
         return Err(invalid("the rollback is not the one that was signed"));
     }
-    if !same_changes(set, &planned) {
+
+    let plan = |default_keep_days: u32| {
+        let options =
+            RollbackOptions { default_keep_days, keeps_protections: rollback.keep_protections };
+        let planned = plan_rollback_with_notes(
+            forwarded.catalogue,
+            request_id.clone(),
+            why.clone(),
+            *to_revision,
+            &restores.objects,
+            options,
+        );
+        let (planned, _) =
+            planned.map_err(|refused| Denied::new(refused.code(), refused.to_string()))?;
+        let planned =
+            planned.normalised().map_err(|_| invalid("the rollback cannot be planned"))?;
+        Ok::<_, Denied>(planned.changes)
+    };
+
+    // The plan depends on the forwarding node's `journal.retention_days`. Whatever that is, each object
+    // gets the change of the shortest or of the longest setting.
+    let (shortest, longest) = match (plan(1), plan(KEEP_DAYS_MAX)) {
+        (Err(denied), Err(_)) => return Err(denied),
+        (shortest, longest) => (shortest.unwrap_or_default(), longest.unwrap_or_default()),
+    };
+    let has = |changes: &[Change], wanted: &Change| {
+        changes.iter().any(|change| is_same_change(change, wanted))
+    };
+    let is_expected =
+        set.changes.iter().all(|change| has(&shortest, change) || has(&longest, change));
+    let is_whole =
+        shortest.iter().all(|change| !has(&longest, change) || has(&set.changes, change));
+    if !is_expected || !is_whole {
         let detail = "the objects changed while the rollback was planned, or it is another one";
         return Err(Denied::new(Code::ChangeConflict, detail));
     }

@@ -24,7 +24,7 @@ use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::rollouts::{is_withdrawal, overlay, restored_challengers, written_state};
 use verdict_consensus::{
     Applied, Author, Catalogue, Change, ChangeRejected, ChangeSet, DryRun, Op, ProposeError,
-    plan_rollback,
+    RollbackOptions, plan_rollback_with_notes,
 };
 
 use verdict_compiler::{
@@ -243,8 +243,11 @@ impl Changes<'_> {
     fn build_rollback(self, rollback: Rollback) -> Result<Proposal, RuntimeError> {
         let Rollback { request_id, why, to_revision, objects, author } = rollback;
         let catalogue = self.core.log.catalogue();
-        let change_set = plan_rollback(&catalogue, request_id, why, to_revision, &objects)
-            .map_err(ProposeError::Refused)?;
+        let default_keep_days = self.core.recording.journal.default_keep_days();
+        let options = RollbackOptions { default_keep_days, keeps_protections: false };
+        let (change_set, _) =
+            plan_rollback_with_notes(&catalogue, request_id, why, to_revision, &objects, options)
+                .map_err(ProposeError::Refused)?;
         Ok(Proposal { change_set, author })
     }
 
@@ -340,14 +343,6 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         report.findings.extend(plans::unfinishable_plans(core, &catalogue, &change_set, &put));
         report.findings.extend(watches::forced_watch(&change_set));
         report.findings.extend(watches::ended_watches(&catalogue, &change_set, &put));
-        if put.iter().any(|id| matches!(id.kind, ObjectKind::Flow | ObjectKind::Label)) {
-            let days = core.recording.journal.default_keep_days();
-            report.findings.extend(verdict_compiler::find_short_retentions(
-                &objects,
-                days,
-                &|id| put.contains(id),
-            ));
-        }
         if let Some(state) = &compilation.state {
             report.findings.extend(region_findings(state, &core.placement(), &put));
         }
@@ -360,7 +355,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
     let activation = Activation::new(models, compilation.state.as_ref(), &serving);
     if let Some(state) = compilation.state.filter(|_| tested && report.faults.is_empty()) {
         add_switches_to_shadow(&mut report, &state, &serving, &change_set.changes);
-        report.findings.extend(outside::dropped_duties(&state, &serving));
+        report.findings.extend(outside::dropped_duties(core, &state, &serving));
         report.findings.extend(managed_lists::find(&catalogue, &change_set, &state, &serving));
         report.findings.extend(young_windows(core, &state, &serving));
         report.findings.extend(outside::undone_patches(

@@ -29,10 +29,11 @@ pub(crate) fn policy_of(core: &RuntimeCore) -> Policy {
     let (is_in_touch, revision) =
         (core.log.time_since_contact() < CONTACT_MAX, core.log.catalogue().revision());
     let state = core.serving.state();
+    let default_days = core.recording.journal.default_keep_days();
     let flows = state.flows.iter().map(|(name, served)| {
         let flow = served.flow.definition();
         let policy = FlowPolicy {
-            keep_days: flow.record.0.keep_days,
+            keep_days: state.keep_days(name, default_days),
             regions: flow.regions.clone(),
             indexed: flow.indexed_fields().cloned().collect(),
             amount: flow.amount_field().map(str::to_owned),
@@ -63,6 +64,7 @@ pub(crate) fn policy_of(core: &RuntimeCore) -> Policy {
         is_current: is_in_touch && state.revision >= revision,
         // Read last, so that they are as new as the contact.
         holds: crate::holds::held_units(&*core.log).into_iter().chain(monitored).collect(),
+        ..Policy::default()
     }
 }
 

@@ -4,8 +4,11 @@
 //! its words are enough. They must include every list and table that the compiler would look up,
 //! because a flow is compiled from these only.
 
+mod influence;
+
 use std::collections::BTreeSet;
 
+pub use self::influence::Influence;
 use super::{ObjectKind, Reference};
 
 /// The references in one expression.
@@ -45,7 +48,7 @@ impl ExpressionNames {
                 found.features.insert((*name).to_owned());
             }
             match *name {
-                "keywords" | "known_share" | "listed" | "name_match" if is_call => {
+                _ if is_call && is_list_function(name) => {
                     found.lists.extend(text_arguments(&tokens, at).into_iter().next());
                 }
                 "lookup" if is_call => {
@@ -70,6 +73,10 @@ impl ExpressionNames {
         };
         self.lists.iter().map(list).chain(self.lookups.iter().map(table)).collect()
     }
+}
+
+fn is_list_function(name: &str) -> bool {
+    matches!(name, "keywords" | "known_share" | "listed" | "name_match")
 }
 
 /// Returns the first arguments of the call at `at`, at most two, as long as they are literal texts.

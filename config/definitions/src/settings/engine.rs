@@ -115,7 +115,7 @@ pub struct JournalSettings {
     pub segment_seconds: u64,
     /// Maximum size of the journal in bytes; 0 takes a third of the disk. The oldest segment goes first.
     pub retention_bytes: u64,
-    /// Maximum age of a record in days, unless its flow has `record.keep_days`.
+    /// Maximum age of a record in days, unless its flow has `record.keep_days` or a label that needs more.
     pub retention_days: u32,
     /// Maximum time that an `async` record waits for its sync.
     pub sync_interval_ms: u64,

@@ -2,11 +2,10 @@
 //!
 //! A guard on a flag would be useless if one person could edit its segment. So a change counts for
 //! every object that reads the changed one, and for every object that it takes out of use.
-//!
-//! Lists are the exception. People and programs edit them all day, so only a guard that names a list
-//! covers it.
+//! A change of a list counts only for the rule sets that it weakens.
 
 mod in_flow;
+mod lists;
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,10 +19,12 @@ use verdict_config::kinds::{Kind, Reference};
 use verdict_config::{FromText, ObjectId, ObjectKind, ObjectName, ObjectType};
 
 use self::in_flow::{find_altered, find_overruled, find_switched, has_allow};
+use self::lists::find_weakened;
 use super::{changes_of, is_open};
 use crate::catalogue::Catalogue;
 use crate::command::{Change, Op};
 use crate::experiments::find_experiment;
+use crate::references::{find_loose_targets, find_shared_conditions};
 use crate::rollouts;
 
 /// The kind and the name of an object, which need not exist.
@@ -34,6 +35,8 @@ type Readers = BTreeMap<Place, Vec<Place>>;
 /// The search for the effects of the changes of one change set.
 pub(super) struct Effects<'a> {
     catalogue: &'a Catalogue,
+    /// Whether the changes bring a publisher's files.
+    is_import: bool,
     /// The objects whose readers are known already.
     followed: BTreeSet<Place>,
     /// The flows and rule sets that each flag switches. The index of references lacks them.
@@ -45,9 +48,9 @@ pub(super) struct Effects<'a> {
 }
 
 impl<'a> Effects<'a> {
-    pub fn new(catalogue: &'a Catalogue) -> Self {
+    pub fn new(catalogue: &'a Catalogue, is_import: bool) -> Self {
         let (switched, naming, staged) = Default::default();
-        Self { catalogue, followed: BTreeSet::new(), switched, naming, staged }
+        Self { catalogue, is_import, followed: BTreeSet::new(), switched, naming, staged }
     }
 
     /// Returns the objects that a change alters, its own first. It may omit those of earlier calls.
@@ -62,9 +65,11 @@ impl<'a> Effects<'a> {
         let mut open = vec![own];
         open.extend(find_snoozed(catalogue, change));
         open.extend(find_flags_of_file(catalogue, change));
+        open.extend(find_weakened(catalogue, change, self.is_import));
         found.extend(find_displaced(catalogue, change));
         for later in find_published_later(catalogue, change) {
             found.extend(find_displaced(catalogue, &later));
+            open.extend(find_weakened(catalogue, &later, false));
             open.push((later.kind, later.name));
         }
         while let Some(place) = open.pop() {
@@ -179,10 +184,14 @@ fn find_published_later(catalogue: &Catalogue, change: &Change) -> Vec<Change> {
     if change.kind == ObjectKind::Queue
         && let Ok(queue) = QueueDefinition::from_text(body)
     {
-        let lists = queue.lists.into_iter();
-        return lists.map(|list| Change::delete(ObjectKind::List, list)).collect();
+        return queue.lists.iter().map(|list| any_addition(list)).collect();
     }
     Vec::new()
+}
+
+/// Returns a change that stands for the entries that reviewers will add to a list.
+pub(super) fn any_addition(list: &str) -> Change {
+    Change::patch(list, r#"{"add":[{"value":"any entry of a reviewer"}]}"#)
 }
 
 /// Returns the objects that a change brings into use or takes out of use, without changing them.
@@ -288,46 +297,6 @@ impl<'a> FlagFile<'a> {
 
     fn condition(&self, flag: &str, name: &str) -> Option<&'a Json> {
         self.evaluators.get(name).filter(|_| self.flags.contains(flag))
-    }
-}
-
-/// Returns the name of each `$ref` in a value. The parser limits the nesting of values.
-fn find_shared_conditions(value: &Json) -> Vec<&str> {
-    match value {
-        Json::Array(items) => items.iter().flat_map(find_shared_conditions).collect(),
-        Json::Object(fields) => {
-            let own = fields.get("$ref").and_then(Json::as_str);
-            fields.values().flat_map(find_shared_conditions).chain(own).collect()
-        }
-        _ => Vec::new(),
-    }
-}
-
-/// Returns the objects that a value names although they need not exist.
-fn find_loose_targets(kind: ObjectKind, value: &Json) -> Vec<(ObjectKind, &str)> {
-    let values = |field: &str| value[field].as_object().into_iter().flat_map(|it| it.values());
-    let mut targets = Vec::new();
-    if kind == ObjectKind::Flag {
-        let segments = find_shared_conditions(value).into_iter();
-        targets.extend(segments.map(|name| (ObjectKind::Segment, name)));
-        for name in values("variants").flat_map(find_texts) {
-            targets.extend([(ObjectKind::Model, name), (ObjectKind::Alias, name)]);
-        }
-    } else {
-        let rules = value["rules"].as_array().into_iter().flatten();
-        let switches = values("switches").chain(rules.map(|rule| &rule["flag"]));
-        targets.extend(switches.filter_map(Json::as_str).map(|name| (ObjectKind::Flag, name)));
-    }
-    targets
-}
-
-/// Returns the texts in a value. In a variant, each can be the name of a model.
-fn find_texts(value: &Json) -> Vec<&str> {
-    match value {
-        Json::String(text) => vec![text.as_str()],
-        Json::Array(items) => items.iter().flat_map(find_texts).collect(),
-        Json::Object(fields) => fields.values().flat_map(find_texts).collect(),
-        _ => Vec::new(),
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use verdict_config::ObjectId;
 use verdict_config::definition::{ListDefinition, ListEntry, ListPatch, Maintainer};
 
-use super::{ListIntent, ListNote, OLDER_EDITION};
+use super::{ListIntent, OLDER_EDITION, PlanNote};
 use crate::catalogue::{Catalogue, Object};
 use crate::command::Restores;
 use crate::error::ChangeRejected;
@@ -16,14 +16,14 @@ pub(crate) fn restore_list(
     catalogue: &Catalogue,
     id: &ObjectId,
     restores: &Restores,
-    notes: &mut Vec<ListNote>,
+    notes: &mut Vec<PlanNote>,
 ) -> Result<Option<Arc<Object>>, ChangeRejected> {
     let revision = restores.to_revision;
     let is_named = restores.objects.contains(id);
     let stored = catalogue.get(id).cloned();
     let earlier = match catalogue.object_at(id, revision) {
         Err(_) if !is_named => {
-            notes.push(ListNote::kept(id, "its value, because the history lacks the earlier one"));
+            notes.push(PlanNote::kept(id, "its value, because the history lacks the earlier one"));
             return Ok(stored);
         }
         found => found?,
@@ -51,7 +51,7 @@ pub(crate) fn restore_list(
             id.name,
             present.describe_facts()
         );
-        notes.push(ListNote { object: id.clone(), kind: OLDER_EDITION, message });
+        notes.push(PlanNote { object: id.clone(), kind: OLDER_EDITION, message });
     }
 
     let cleared = if is_named { None } else { without_cleared(catalogue, id, revision, &wanted) };
@@ -61,9 +61,9 @@ pub(crate) fn restore_list(
         return Ok(None);
     }
     if !has_same_edition(&restored, &wanted) {
-        notes.push(ListNote::kept(id, &what));
+        notes.push(PlanNote::kept(id, &what));
     } else if restored.managed_by != wanted.managed_by {
-        notes.push(ListNote::kept(id, "its `managed_by`"));
+        notes.push(PlanNote::kept(id, "its `managed_by`"));
     }
 
     Ok(if restored == *wanted {

@@ -12,7 +12,7 @@ use super::EditionTime::{self, Downloaded, Stated};
 use super::comparison::{has_same_entries, has_same_parties};
 use super::intent::Origin;
 use super::order::{count_compared, goes_back};
-use super::{ListIntent, ListNote, WITHDRAWN_EDITION};
+use super::{ListIntent, PlanNote, WITHDRAWN_EDITION};
 use crate::catalogue::{Catalogue, HistoryEntry, Object, Version};
 use crate::command::{Change, ChangeSet, Op};
 
@@ -36,7 +36,7 @@ struct PastEdition<'a> {
 
 /// Returns a warning for each put that brings withdrawn entries back without asking for them.
 #[must_use]
-pub fn note_withdrawn(catalogue: &Catalogue, set: &ChangeSet) -> Vec<ListNote> {
+pub fn note_withdrawn(catalogue: &Catalogue, set: &ChangeSet) -> Vec<PlanNote> {
     if set.restores.is_some() || ListIntent::of_request(set).asks_for_older {
         return Vec::new();
     }
@@ -45,7 +45,7 @@ pub fn note_withdrawn(catalogue: &Catalogue, set: &ChangeSet) -> Vec<ListNote> {
     set.changes.iter().filter(is_put).filter_map(|put| note_put(catalogue, set, put)).collect()
 }
 
-fn note_put(catalogue: &Catalogue, set: &ChangeSet, put: &Change) -> Option<ListNote> {
+fn note_put(catalogue: &Catalogue, set: &ChangeSet, put: &Change) -> Option<PlanNote> {
     let stored = catalogue.find(put.kind, &put.name)?;
     let wanted = Object::copied(stored.id.clone(), put.body.as_deref()?, stored.revision);
     let withdrawal = find_withdrawal(catalogue, set, stored, &wanted)?;
@@ -54,7 +54,7 @@ fn note_put(catalogue: &Catalogue, set: &ChangeSet, put: &Change) -> Option<List
         "the list {} gets back the entries of {}: check their source",
         put.name, withdrawal.description
     );
-    Some(ListNote { object: stored.id.clone(), kind: WITHDRAWN_EDITION, message })
+    Some(PlanNote { object: stored.id.clone(), kind: WITHDRAWN_EDITION, message })
 }
 
 /// Returns the withdrawal that ended the last edition with the wanted entries, if there is one.

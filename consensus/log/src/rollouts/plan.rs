@@ -5,6 +5,7 @@ use verdict_config::definition::{
     AUTOMATION_ACCOUNT_NAME, ExperimentState, ObjectValue, RollbackStrategy, RolloutAction,
     RolloutDefinition, RolloutPhase, RolloutState, RolloutUndo,
 };
+use verdict_config::settings::JournalSettings;
 use verdict_config::{Fault, ObjectId, ObjectKind};
 
 use super::bases::rebase;
@@ -14,6 +15,7 @@ use super::start::check_rivals;
 use super::{Rollout, changed_base, read_automation, require_rollout, state_fault, undo};
 use crate::catalogue::Catalogue;
 use crate::command::{Change, Op};
+use crate::protections::keep_protections;
 
 /// Returns the changes that bring a rollout into its next state. The first one puts that state.
 ///
@@ -97,6 +99,9 @@ fn promote<'a>(catalogue: &'a Catalogue, rollout: &RolloutDefinition) -> Result<
 fn restore(catalogue: &Catalogue, key: &str) -> Result<Vec<Change>, Fault> {
     let lost = || state_fault("the previous champion is unknown: use `verdict admin rollback`");
     let mut changes = undo(&catalogue.objects, key).ok_or_else(lost)?;
+    // Every node must compute the same plan, so no node's setting counts.
+    keep_protections(catalogue, &mut changes, &[], JournalSettings::default().retention_days);
+
     for _ in 0..changes.len() {
         let own: Vec<ObjectId> = changes.iter().flat_map(Change::object).collect();
         let is_free = |id: ObjectId| catalogue.referrers_of(&id).all(|user| own.contains(user));

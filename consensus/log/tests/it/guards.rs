@@ -166,6 +166,8 @@ fn a_change_waits_if_it_alters_a_guarded_object() {
     let snooze = put(Setting, "snooze-1", &json!({ "flow": "pay", "rule_set": "limits" }));
     let other_rules = json!({ "rules": { "limits": "copy" } });
     let other_model = json!({ "models": { "risk": "v2" } });
+    let classify = json!({ "scheme": "s", "rules": ["limits"] });
+    let levels = json!({ "medium": 997, "high": 998, "critical": 999 });
     let catalogue = shop();
     for (pattern, change, expected) in [
         ("flag/risky", any(Segment, "beta"), true),
@@ -211,7 +213,15 @@ fn a_change_waits_if_it_alters_a_guarded_object() {
         ("flow/pay", any(Table, "risks"), true),
         ("flow/pay", rollout(), true),
         ("flow/pay", flag("rules-on", &json!({ "state": "DISABLED" })), true),
-        ("flow/pay", flag("rules-on", &json!({ "off": "off" })), false),
+        ("flow/pay", flag("rules-on", &json!({ "off": "off" })), true),
+        ("rule_set/limits", flag("rules-on", &json!({ "off": "off" })), true),
+        ("flag", flag("rules-on", &json!({ "off": "off" })), false),
+        ("rule_set/limits", flow(&json!({ "mode": "shadow" })), true),
+        ("rule_set/limits", flow(&json!({ "mode": "live" })), false),
+        ("rule_set/limits", flow(&json!({ "rules": [], "classify": classify })), true),
+        ("rule_set/limits", flow(&json!({ "cost_units_max": 1 })), true),
+        ("rule_set/limits", flow(&json!({ "score": { "levels": levels } })), true),
+        ("rule_set/limits", flow(&json!({ "fields": { "new": { "type": "int" } } })), false),
         ("queue/desk", flow(&json!({ "review": { "queue": "lax" } })), true),
         ("flow/other", rollout(), false),
     ] {
@@ -225,6 +235,58 @@ fn a_change_waits_if_it_alters_a_guarded_object() {
     }
     let running = after(&catalogue, vec![experiment("e", "running", &other_rules)]);
     assert!(waits(&guard(&running, "rule_set/limits"), &put(RuleSet, "copy", &rules("copy"))));
+}
+
+#[test]
+fn a_change_of_a_list_waits_only_if_it_weakens_a_guarded_rule() {
+    let add = |entry: Json| json!({ "add": [entry] });
+    let patches = [
+        add(json!({ "value": "new" })),
+        add(json!({ "value": "old", "comment": "a note" })),
+        add(json!({ "value": "old", "expires": "2030-01-01T00:00:00Z" })),
+        json!({ "remove": ["old"] }),
+    ];
+    let blocklist = [false, false, true, true];
+    let exceptions = [true, false, false, false];
+
+    for (when, effect, expected) in [
+        (r#"listed("cards", card)"#, json!({ "outcome": "block" }), blocklist),
+        ("features.known", json!({ "outcome": "block" }), blocklist),
+        (r#"!listed("cards", card)"#, json!({ "outcome": "block" }), exceptions),
+        (r#"listed("cards", card)"#, json!({ "allow": true }), exceptions),
+        ("true", json!({ "outcome": "block" }), [false; 4]),
+    ] {
+        let rule = json!({ "id": "r", "when": when, "then": effect });
+        let objects = vec![
+            flow(&json!({ "features": { "known": r#"listed("cards", card)"# } })),
+            put(RuleSet, "limits", &merge(rules("limits"), &json!({ "rules": [rule] }))),
+            put(List, "cards", &json!({ "entries": [{ "value": "old" }] })),
+        ];
+        let catalogue = guard(&after(&Catalogue::default(), objects), "rule_set");
+
+        let changes = patches.each_ref().map(|patch| Change::patch("cards", patch.to_string()));
+        assert_eq!(changes.map(|change| waits(&catalogue, &change)), expected, "{when} {effect}");
+    }
+}
+
+#[test]
+fn only_a_newer_edition_of_a_publisher_delists_without_an_approval() {
+    let edition = |published: &str, value: &str| {
+        let entries = json!([{ "value": value }]);
+        let list = json!({ "entries": entries, "published": published, "managed_by": "publisher" });
+        put(List, "cards", &list)
+    };
+    let catalogue = guard(&after(&shop(), vec![edition("2026-02-02", "old")]), "rule_set");
+
+    for (request_id, why, published, expected) in [
+        ("edition-1", "an import", "2026-02-03", false),
+        ("edition-1", "an import", "2026-02-02", false),
+        ("edition-1", "older edition: it was right", "2026-02-01", true),
+        ("new", "an edit", "2026-02-02", true),
+    ] {
+        let set = ChangeSet::new(request_id, why, vec![edition(published, "new")]);
+        assert_eq!(is_refused(&catalogue, &set), expected, "{why} {published}");
+    }
 }
 
 #[test]

@@ -7,8 +7,8 @@ use verdict_consensus::experiments::{Intent, PlanTime};
 use verdict_consensus::lists::EditionTime::{self, Downloaded, Stated};
 use verdict_consensus::lists::note_withdrawn;
 use verdict_consensus::{
-    Catalogue, Change, ChangeSet, DefinitionValidator, Limits, Version, apply, plan_rollback,
-    plan_rollback_with_notes,
+    Catalogue, Change, ChangeSet, DefinitionValidator, Limits, RollbackOptions, Version, apply,
+    plan_rollback, plan_rollback_with_notes,
 };
 
 use crate::support::{DAY_MS, HOUR_MS, after, body, command, id, put, run, setting};
@@ -37,8 +37,15 @@ fn roll_back(catalogue: &Catalogue, revision: u64, is_named: bool) -> (Json, Vec
     let named = [id(ObjectKind::List, "l"), id(ObjectKind::Setting, "s")];
     let objects = if is_named { named.as_slice() } else { &[] };
 
-    let (set, notes) =
-        plan_rollback_with_notes(&catalogue, "back".into(), "w".into(), revision, objects).unwrap();
+    let (set, notes) = plan_rollback_with_notes(
+        &catalogue,
+        "back".into(),
+        "w".into(),
+        revision,
+        objects,
+        RollbackOptions::default(),
+    )
+    .unwrap();
     (stored(&commit(&catalogue, set)), notes.iter().map(|note| note.kind).collect())
 }
 

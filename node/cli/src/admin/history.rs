@@ -124,9 +124,13 @@ pub struct RollbackArgs {
     #[arg(long)]
     last: bool,
     /// Restore only these objects, as KIND/NAME; default: all. A publisher's list returns to an older
-    /// edition only if you name it.
+    /// edition only if you name it. Only a named object can lose retention, `sensitive`, monitoring or
+    /// a kill switch.
     #[arg(long = "object", value_name = "KIND/NAME", value_parser = object_name)]
     objects: Vec<ObjectReference>,
+    /// Let the named objects too keep their retention, `sensitive`, monitoring and kill switch.
+    #[arg(long, requires = "objects")]
+    keep_protections: bool,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -337,6 +341,7 @@ pub fn rollback(
         Some(to) => (to, arguments.objects.clone()),
         None => last_change(client, &arguments.objects, output)?,
     };
+    let is_chosen_by_last = arguments.objects.is_empty() && !objects.is_empty();
 
     let why = arguments.write.why.clone();
     let request = ROLLBACK.call(&()).body(&RollbackRequest {
@@ -345,6 +350,7 @@ pub fn rollback(
         dry_run: arguments.write.dry_run,
         to_revision,
         objects,
+        keep_protections: arguments.keep_protections || is_chosen_by_last,
     });
     let response = client.call(&request)?;
     let status = changes::show_applied(&response, output)?;

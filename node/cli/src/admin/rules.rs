@@ -17,6 +17,7 @@ use verdict_rules::RuleLimits;
 
 use super::changes::{self, WriteArgs};
 use crate::client::{Client, Sent};
+use crate::drafts::Drafting;
 use crate::objects::overwrites::ObjectFile;
 use crate::output::{BAD, GOOD, Output, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, catalogue_dir, completion, data};
@@ -167,7 +168,8 @@ pub fn run(command: &RulesCommand, client: &mut dyn Client, output: &Output) -> 
         RulesCommand::Check { file } => {
             let change = prepare_put(client, file, false, output)?;
             let write = WriteArgs { dry_run: true, ..WriteArgs::default() };
-            changes::propose(client, vec![change], &write, "check", output)
+            let mut drafting = Drafting::new(client, "check", output);
+            changes::propose(&mut drafting, vec![change], &write, "check", output)
         }
         RulesCommand::Draft { file, overwrite, write } => {
             let change = prepare_put(client, file, *overwrite, output)?;

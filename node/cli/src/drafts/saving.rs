@@ -7,8 +7,8 @@ use serde_json::value::to_raw_value;
 use serde_json::{Map, Value as Json, json};
 use verdict_admin::{is_transfer, writes};
 use verdict_api::{
-    CHANGE, CHANGE_EXPERIMENT, ChangeRequest, DraftParameters, DraftView, DryRun, GET_DRAFT,
-    ObjectChange, ObjectDifference, ROLLBACK, RouteCall, SAVE_DRAFT, SaveDraft,
+    CHANGE, CHANGE_EXPERIMENT, ChangeRequest, DRAFT_TRIAL_PREFIX, DraftParameters, DraftView,
+    DryRun, GET_DRAFT, ObjectChange, ObjectDifference, ROLLBACK, RouteCall, SAVE_DRAFT, SaveDraft,
 };
 use verdict_compiler::acceptance::HARMS;
 use verdict_config::accepted::add_to_reason;
@@ -104,8 +104,10 @@ impl Client for Drafting<'_> {
         let body = request.read_body::<Map<String, Json>>().filter(|_| makes_draft);
         let mut body =
             body.ok_or_else(|| Failure::new("this command makes no draft: leave out --as-draft"))?;
+        let trial_id = format!("{DRAFT_TRIAL_PREFIX}{}", ulid::Ulid::generate());
+        body.insert("request_id".to_owned(), json!(trial_id));
         if body.insert("dry_run".to_owned(), json!(true)) == Some(json!(true)) {
-            return self.client.call(request);
+            return self.client.call(&request.clone().body(&body));
         }
 
         let mut why = body.get("why").and_then(Json::as_str).unwrap_or_default().to_owned();

@@ -83,7 +83,7 @@ pub(super) fn send(
     output: &Output,
 ) -> CommandResult {
     let Plan { changes, sources, .. } = plan;
-    if let Some(name) = as_draft {
+    if let Some(name) = as_draft.as_ref().filter(|_| !dry_run) {
         let all = [changes.as_slice(), sources.as_slice()].concat();
         let saved = propose(&mut Drafting::new(client, name, output), &all, why, false)?;
         store_base(client, plan, name.split('@').next(), output)?;
@@ -95,7 +95,10 @@ pub(super) fn send(
 
     let mut responses = Vec::new();
     for part in parts {
-        responses.push(propose(client, &part, why, dry_run)?);
+        responses.push(match as_draft {
+            Some(name) => propose(&mut Drafting::new(client, name, output), &part, why, dry_run)?,
+            None => propose(client, &part, why, dry_run)?,
+        });
         // A later change set can refer to objects that an earlier one creates, so a dry run covers
         // only the first.
         if dry_run && count_parts > 1 {

@@ -98,16 +98,17 @@ function Revision({
     kind === "list" && facts.some((fact) => fact.name === name && fact.revision >= head.revision);
   const spared = restorable.every(hasMovedOn) ? [] : restorable.filter(hasMovedOn);
   const chosen = restorable.filter((entry) => !spared.includes(entry));
-  const objects = scope === "these" ? chosen.map(({ kind, name }) => ({ kind, name })) : [];
+  const objects = scope === "all" ? [] : chosen.map(({ kind, name }) => ({ kind, name }));
   const named = objects.flatMap(({ kind, name }) => ["--object", `${kind}/${name}`]);
+  const keeps = scope === "these";
   const canUndo = may("releaser") && (scope === "all" || objects.length > 0) && head.revision > 1;
   const canRecall = may("editor") && entries.some(({ kind }) => findKind(kind)?.alters_decisions);
   const undo = canUndo && (
     <Action
       title="Roll back"
       route="/v1/rollback"
-      body={{ to_revision: head.revision - 1, objects }}
-      words={["admin", "rollback", "--to", head.revision - 1, ...named]}
+      body={{ to_revision: head.revision - 1, objects, keep_protections: keeps }}
+      words={["admin", "rollback", "--to", head.revision - 1, ...named, ...(keeps ? ["--keep-protections"] : [])]}
       onDone={(revision) => go(link(["history"], { revision }))}
     >
       <Select
@@ -116,6 +117,7 @@ function Revision({
         onChange={setScope}
         options={[
           ["these", "the objects shown, also if they have changed since"],
+          ["wholly", "the same, even their retention, sensitive marks, monitoring and kill switches"],
           ["all", "everything"],
         ]}
       />

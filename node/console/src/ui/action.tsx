@@ -210,7 +210,9 @@ export function ChangeForm({
   const id = useMemo(newId, [sent, why]);
   // The type of the props has checked the route against its body and its parameters.
   const submit = <T,>(fields: Fields): Promise<T> => call("post", route, parameters, { ...request, ...fields });
-  const tryOut = (): Promise<Api["DryRun"]> => submit({ request_id: newId(), why: "a dry run", dry_run: true });
+  // With this id, a change that needs an approval still shows its diff, from which the form saves a draft.
+  const tryOut = (): Promise<Api["DryRun"]> =>
+    submit({ request_id: `for-draft-${newId()}`, why: "a dry run", dry_run: true });
   const effect = useLoad(tryOut, [route, parameters?.key, sent], { delayMs: 150, isFixed: true, keeps: true });
   const apply = async (): Promise<void> => {
     await guard?.();

@@ -15,11 +15,12 @@ use verdict_config::number::first_rounded_in_json;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName, ObjectType, is_invisible};
 use verdict_consensus::catalogue::ListValues;
 use verdict_consensus::experiments::Intent;
-use verdict_consensus::lists::{self, ListNote};
+use verdict_consensus::lists;
 use verdict_consensus::permissions::{Action, cluster_objects};
 use verdict_consensus::{
     Applied, Change, ChangeSet, ChangeSummary, Difference, DryRun, HistoryEntry, HistoryQuery, Op,
-    Version, plan_rollback_with_notes,
+    PROTECTION_KEPT, PlanNote, ProposeError, RollbackOptions, Version, guards,
+    plan_rollback_with_notes,
 };
 
 use super::keys::Caller;
@@ -135,8 +136,18 @@ pub(super) async fn post_rollback(
     let log = services.runtime.log();
     let catalogue = super::majority::require(&services, Code::NoLeader, log.linearizable()).await?;
     let catalogue = catalogue.map_err(|error| problem_of(&error.into()))?;
-    let planned =
-        plan_rollback_with_notes(&catalogue, body.request_id, body.why, body.to_revision, &objects);
+    let options = RollbackOptions {
+        default_keep_days: services.runtime.journals().current().default_keep_days(),
+        keeps_protections: body.keep_protections,
+    };
+    let planned = plan_rollback_with_notes(
+        &catalogue,
+        body.request_id,
+        body.why,
+        body.to_revision,
+        &objects,
+        options,
+    );
     let (set, notes) = planned.map_err(|refused| rejection_problem(&refused))?;
     caller.require_permission(Action::Rollback(&set))?;
     caller.require_objects(&set, &catalogue)?;
@@ -159,8 +170,27 @@ pub(super) async fn propose_or_dry_run(
     respond(services, caller, set, Vec::new(), dry_run).await
 }
 
-fn note_response(note: ListNote) -> api::ObjectFinding {
-    finding_response(&ObjectFinding::new(note.object, note.kind, "entries".into(), note.message))
+fn note_response(note: PlanNote) -> api::ObjectFinding {
+    let path = if note.kind == PROTECTION_KEPT { "" } else { "entries" };
+    finding_response(&ObjectFinding::new(note.object, note.kind, path.into(), note.message))
+}
+
+/// Refuses a dry run that the approval policies would refuse. For a draft it returns a finding instead.
+fn check_approval(
+    services: &Services,
+    proposal: &Proposal,
+) -> HandlerResult<Option<api::ObjectFinding>> {
+    let Proposal { change_set, author } = proposal;
+    let catalogue = services.runtime.log().catalogue();
+    let Err(denied) = guards::check(&catalogue, change_set, &author.name) else { return Ok(None) };
+    if !change_set.request_id.starts_with(api::DRAFT_TRIAL_PREFIX) {
+        return Err(problem_of(&ProposeError::from(denied).into()));
+    }
+
+    let object = change_set.changes.iter().find_map(|change| change.object().ok());
+    let finding =
+        object.map(|id| ObjectFinding::new(id, "needs_approval", String::new(), denied.detail));
+    Ok(finding.as_ref().map(finding_response))
 }
 
 /// Proposes or tries a change set. The notes of its plan come first among the findings.
@@ -168,7 +198,7 @@ async fn respond(
     services: &Arc<Services>,
     caller: &Caller,
     set: ChangeSet,
-    notes: Vec<ListNote>,
+    notes: Vec<PlanNote>,
     dry_run: bool,
 ) -> Handled<api::ChangeResponse> {
     let notes: Vec<_> = notes.into_iter().map(note_response).collect();
@@ -182,8 +212,9 @@ async fn respond(
             .map_err(|error| problem_of(&error))?;
         // Even a small change may show a long list as it was before.
         let writing = async {
+            let approval = Vec::from_iter(check_approval(services, &proposal)?);
             let mut effect = dry_run_response(&run, &check);
-            effect.findings = [notes, effect.findings].concat();
+            effect.findings = [approval, notes, effect.findings].concat();
             effect.findings.truncate(FINDINGS_MAX);
             json(&api::ChangeResponse::DryRun(effect))
         };
@@ -265,7 +296,7 @@ const INDIRECT_FINDINGS: &[&str] = &[
     "windows_partial",
     "model_misfit",
     "ineffective",
-    "short_retention",
+    "retention_shortened",
     "tests_failing",
     "list_unread",
 ];
@@ -275,7 +306,7 @@ const APPLIED_FINDINGS: &[&str] = &[
     "flag_disabled",
     "cannot_finish",
     "share_unreachable",
-    "short_retention",
+    "retention_shortened",
     "shadow_mode",
     "undone_patches",
     "model_unverified",

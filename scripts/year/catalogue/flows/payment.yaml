@@ -4,7 +4,7 @@ label: fraud
 review: { queue: payments }
 rules: [baseline, desk]
 # SEK has no rate, so reports must keep it apart and say so.
-record: { reporting_currency: EUR, rates: { USD: 0.92, GBP: 1.17 } }
+record: { keep_days: 90, reporting_currency: EUR, rates: { USD: 0.92, GBP: 1.17 } }
 
 fields:
   amount: { type: decimal, need: required }

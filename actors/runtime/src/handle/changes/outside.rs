@@ -45,8 +45,13 @@ pub(super) fn shrinking_lists(
     changes.iter().filter_map(fault_of).collect()
 }
 
-/// Returns a finding for each flow that gives up the monitoring of its units, or legal retention.
-pub(super) fn dropped_duties(state: &ServingState, before: &ServingState) -> Vec<ObjectFinding> {
+/// Returns a finding for each flow that gives up the monitoring of its units, or shortens a retention.
+pub(super) fn dropped_duties(
+    core: &RuntimeCore,
+    state: &ServingState,
+    before: &ServingState,
+) -> Vec<ObjectFinding> {
+    let default_days = core.recording.journal.default_keep_days();
     let mut findings = Vec::new();
     for object in before.objects_of(ObjectKind::Flow) {
         let [new, old] = [state, before].map(|state| {
@@ -58,8 +63,17 @@ pub(super) fn dropped_duties(state: &ServingState, before: &ServingState) -> Vec
             findings.push(ObjectFinding::new(id, kind, path.to_owned(), message.to_owned()));
         };
         if old.0 && !new.0 {
-            let message = "the monitoring of all units ends, and their records go after keep_days";
+            let message = "the monitoring of all units ends, and in seven days their records beyond keep_days go";
             add("flow", "review", message);
+        }
+        let name = object.id.name.as_str();
+        let days = state.keep_days(name, default_days).unwrap_or(default_days);
+        if state.flows.contains_key(name)
+            && days < before.keep_days(name, default_days).unwrap_or(default_days)
+        {
+            let message =
+                format!("in seven days the cluster deletes records older than {days} days");
+            add("retention_shortened", "record.keep_days", &message);
         }
         if new.1 < old.1 {
             let message = "units that are under legal retention now can then be erased";

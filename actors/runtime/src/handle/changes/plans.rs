@@ -3,8 +3,11 @@
 //! They block no change: traffic can grow, and earlier releases accepted these objects.
 
 use serde_json::json;
-use verdict_compiler::{CatalogueObjects, ObjectFinding, find_short_retentions};
-use verdict_config::definition::{LearningDefinition, RolloutDefinition};
+use verdict_compiler::ObjectFinding;
+use verdict_config::definition::{
+    FlowDefinition, LabelDefinition, LearningDefinition, RolloutDefinition,
+};
+use verdict_config::time::DAY_MS;
 use verdict_config::{FromText, ObjectId, ObjectKind};
 use verdict_consensus::rollouts::{check_plan, read};
 use verdict_consensus::{Author, Catalogue, ChangeSet, Command, NoValidation, Propose, apply};
@@ -68,6 +71,20 @@ fn check_rollout(
     Some(vec![("steps", check_traffic(core, &rollout.definition)?)])
 }
 
+/// Returns an obstacle if a flow's own `keep_days` deletes its records before they are mature.
+fn find_expiry_before_label(catalogue: &Catalogue, flow: &str) -> Option<Obstacle> {
+    let flow: FlowDefinition = catalogue.find(ObjectKind::Flow, flow)?.parse().ok()?;
+    let days = flow.record.0.keep_days?;
+    let label = catalogue.find(ObjectKind::Label, flow.label.as_deref()?)?;
+    let LabelDefinition { mature_after, .. } = label.parse().ok()?;
+
+    let reason = format!(
+        "records expire after {days} days, and their label matures after {mature_after}: remove or \
+         raise record.keep_days"
+    );
+    (i64::from(days) * DAY_MS <= mature_after.0).then_some(("flow", reason))
+}
+
 fn check_learning(
     core: &RuntimeCore,
     catalogue: &Catalogue,
@@ -81,11 +98,7 @@ fn check_learning(
         obstacles.push(("budget", reason.to_owned()));
     }
 
-    let is_flow =
-        |other: &ObjectId| other.kind == ObjectKind::Flow && other.name.as_str() == learning.flow;
-    let days = core.recording.journal.default_keep_days();
-    let retentions = find_short_retentions(&CatalogueObjects::from(catalogue), days, &is_flow);
-    obstacles.extend(retentions.into_iter().map(|finding| ("flow", finding.message)));
+    obstacles.extend(find_expiry_before_label(catalogue, &learning.flow));
 
     // The checks need to know which object a job replaces, and that it has a backtest, but no values.
     let is_alias = catalogue.find(ObjectKind::Alias, &learning.learning).is_some();

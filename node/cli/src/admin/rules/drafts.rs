@@ -170,11 +170,17 @@ pub(super) fn publish(
     let DraftedChange { name, body, expected_revision, .. } = &draft.change;
     let put = vec![changes::put(KIND, name, Some(*expected_revision), body.clone())];
     let stored = &draft.view.draft;
+    if write.dry_run && draft.view.state == DraftState::Ready {
+        // The draft has the approval that its change would lack alone.
+        let mut drafting = Drafting::new(client, name, output);
+        return changes::propose(&mut drafting, put, write, &stored.why, output);
+    }
     if write.dry_run || client.is_drafting() {
         return changes::propose(client, put, write, &stored.why, output);
     }
     let trial = WriteArgs { why: None, dry_run: true, accepted: write.accepted.clone() };
-    let effect: DryRun = changes::send(client, put, &trial, &stored.why)?.read()?;
+    let mut drafting = Drafting::new(client, name, output);
+    let effect: DryRun = changes::send(&mut drafting, put, &trial, &stored.why)?.read()?;
 
     // The reason is part of the content, so a new one would void approvals and the backtest.
     let accept = write.accepted.accept.clone();

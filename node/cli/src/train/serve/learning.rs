@@ -16,8 +16,6 @@ use verdict_config::time::DAY_MS;
 use super::{ServingFlow, if_equivalent, object_id};
 use crate::{Failure, data, yaml};
 
-/// The default of `journal.retention_days`. A folder does not show the settings of its nodes.
-const USUAL_RETENTION_DAYS: u32 = 90;
 /// Jobs need mature records of at least this many days.
 const MATURE_DAYS_MIN: i64 = 30;
 
@@ -74,7 +72,7 @@ impl ServingFlow {
         let mut notes = Vec::new();
         notes.extend(allow_fields(&mut flow, sensitive_inputs(&compiled.flow, &manifest.columns)));
         if let Some(label) = compiled.label.as_ref().filter(|_| present.is_none()) {
-            notes.extend(keep_records(&mut flow, label));
+            notes.extend(check_retention(&flow, label));
         }
         folder.write_flow(&flow)?;
 
@@ -144,27 +142,17 @@ fn allow_fields(flow: &mut FlowDefinition, mut fields: Vec<String>) -> Option<St
     ))
 }
 
-fn keep_records(flow: &mut FlowDefinition, label: &LabelDefinition) -> Option<String> {
-    let keep_days = &mut flow.record.0.keep_days;
-    let days = keep_days.unwrap_or(USUAL_RETENTION_DAYS);
+fn check_retention(flow: &FlowDefinition, label: &LabelDefinition) -> Option<String> {
+    let days = flow.record.0.keep_days?;
     let mature_after = label.mature_after;
-    if i64::from(days) - mature_after.0 / DAY_MS >= MATURE_DAYS_MIN {
-        return None;
-    }
-
     let needed = keep_days_for_label(mature_after);
-    if keep_days.is_some() {
-        return Some(format!(
+
+    (i64::from(days) - mature_after.0 / DAY_MS < MATURE_DAYS_MIN).then(|| {
+        format!(
             "Labels mature after {mature_after} and records expire after {days} days, so jobs get few \
              rows: set the flow's record.keep_days to {needed}."
-        ));
-    }
-
-    *keep_days = Some(needed);
-    Some(format!(
-        "Labels mature after {mature_after}, so the flow's record.keep_days is now {needed}. It replaces \
-         journal.retention_days for this flow: raise it if you must keep records for longer."
-    ))
+        )
+    })
 }
 
 /// Says that a learning object stays, and what a new one would have had instead.

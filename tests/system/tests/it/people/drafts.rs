@@ -168,6 +168,14 @@ fn only_a_kill_switch_an_automatic_rollback_and_an_emergency_do_not_wait() {
             );
         }
         assert_eq!(code("POST /v1/rollback", &rollback), MISSING);
+
+        let mut trial = set(std::slice::from_ref(&stricter));
+        trial["dry_run"] = json!(true);
+        assert_eq!(code("POST /v1/changes", &trial), MISSING);
+        trial["request_id"] = json!("for-draft-1");
+        let effect = team.ok("operator", "POST /v1/changes", &trial);
+        assert_eq!(effect["findings"][0]["finding"], "needs_approval");
+
         assert_eq!(
             code("POST /v1/changes", &set(&[stricter.clone(), put("draft", "d", &forged)])),
             "VD0602"

@@ -37,7 +37,8 @@ pub struct RecordOptions {
     /// Whether the record is synced to the disk before (`durable`) or after the response (`async`).
     #[serde(default)]
     pub mode: RecordMode,
-    /// Days for which records stay, 1 to 3,660; `journal.retention_days` if absent.
+    /// Days for which records stay, 1 to 3,660. If absent, they stay for `journal.retention_days`, or
+    /// for 120 days after the flow's label matures if that is longer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_days: Option<u32>,
     /// Days after a decision in which the law requires its record, so that an erasure is refused.
