@@ -20,9 +20,10 @@ NEW_WINDOW_DAYS = 28
 PROBED_CARDS = 20
 
 
-def change(firm: Firm, kind: str, name: str, operation: str, body: Json) -> None:
+def change(firm: Firm, kind: str, name: str, operation: str, body: Json, **more: Json) -> None:
     changes = [{"kind": kind, "name": name, "op": operation, "body": body}]
-    firm.any_node().post("/v1/changes", {"request_id": uuid.uuid4().hex, "why": "the risk desk", "changes": changes})
+    request = {"request_id": uuid.uuid4().hex, "why": "the risk desk", "changes": changes}
+    firm.any_node().post("/v1/changes", request | more)
     firm.cluster.wait_for_change()
 
 

@@ -68,7 +68,7 @@ class ScoredFlow:
 
         node = self.firm.any_node()
         node.run("train", "--learning", *files, "--out", self.catalogue / "models" / MODEL)
-        node.run("apply", self.catalogue, "--why", "the first model")
+        node.run("apply", self.catalogue, "--accept", "windows_young", "--why", "the first model, before its import")
         self.firm.cluster.wait_for_change()
         node.run("import", "history", *files, f"--complete-from={to_text(self.past[0].at)}")
 

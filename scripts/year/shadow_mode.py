@@ -27,7 +27,7 @@ def launch_payouts(firm: Firm) -> None:
     # This queue takes approvals too, so only the mode keeps it empty.
     change(firm, "queue", NAME, "put", {"queue": NAME, "outcomes": ["approve", "review"]})
     change(firm, "flow", NAME, "put", {**FLOW, "mode": "shadow"})
-    change(firm, "rule_set", NAME, "put", {"rule_set": NAME, "flow": NAME, "rules": RULES})
+    change(firm, "rule_set", NAME, "put", {"rule_set": NAME, "flow": NAME, "rules": RULES}, accept=["unused"])
     expect("the warnings for a flow that stays in shadow mode", set_mode(firm, "shadow"), [])
     expect("the readiness without traffic", read_readiness(firm)["ready"], False)
 

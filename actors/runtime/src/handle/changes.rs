@@ -98,12 +98,14 @@ struct Activation {
     models: Vec<String>,
     /// Empty for all regions.
     regions: Vec<String>,
+    /// The state after the change, if the check has compiled it. The search for harm reuses it.
+    next: Option<ServingState>,
 }
 
 impl Activation {
     fn new(models: Vec<String>, next: Option<&ServingState>, serving: &ServingState) -> Self {
         let regions = next.map(|next| concerned_regions(next, serving, &models));
-        Self { models, regions: regions.unwrap_or_default() }
+        Self { models, regions: regions.unwrap_or_default(), next: next.cloned() }
     }
 }
 
@@ -142,7 +144,7 @@ impl Changes<'_> {
         let CheckedProposal { fresh, mut check, mut activation } =
             self.check_before_proposing(&proposal).await?;
         if fresh && proposal.change_set.restores.is_none() {
-            check = self.judge_harms(&proposal, check).await?;
+            check = self.judge_harms(&proposal, check, activation.next.take()).await?;
         }
         let Proposal { mut change_set, author } = proposal;
         let proof = author.proof.as_ref();
@@ -213,9 +215,9 @@ impl Changes<'_> {
         let turn = take_turn(&proposal.change_set.changes).await;
         let _admitted = self.handle.admit()?;
         let proposal = mark_large_values(proposal.clone());
-        let (dry, mut check, _) = self.check_proposal(proposal.clone(), turn).await?;
+        let (dry, mut check, activation) = self.check_proposal(proposal.clone(), turn).await?;
         if dry.repeated.is_none() {
-            check = self.judge_harms(&proposal, check).await?;
+            check = self.judge_harms(&proposal, check, activation.next).await?;
         }
         Ok((dry, check))
     }
@@ -227,8 +229,8 @@ impl Changes<'_> {
     pub async fn check_at_once(self, proposal: Proposal) -> Result<CheckReport, RuntimeError> {
         let _admitted = self.handle.admit()?;
         let proposal = mark_large_values(proposal);
-        let (_, check, _) = self.check_proposal(proposal.clone(), None).await?;
-        self.judge_harms(&proposal, check).await
+        let (_, check, activation) = self.check_proposal(proposal.clone(), None).await?;
+        self.judge_harms(&proposal, check, activation.next).await
     }
 
     /// Restores objects to their state at a revision, as a new change.

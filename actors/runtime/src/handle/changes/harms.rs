@@ -50,6 +50,7 @@ impl Changes<'_> {
         self,
         proposal: &Proposal,
         mut report: CheckReport,
+        compiled: Option<ServingState>,
     ) -> Result<CheckReport, RuntimeError> {
         let Proposal { change_set, author } = proposal;
         let changes = &change_set.changes;
@@ -63,7 +64,7 @@ impl Changes<'_> {
 
         let set = change_set.clone();
         let found = report.findings.iter().filter(|finding| finding.is_harm()).cloned().collect();
-        let comparing = move |core: &RuntimeCore| Ok(compare(core, set, found));
+        let comparing = move |core: &RuntimeCore| Ok(compare(core, set, found, compiled.as_ref()));
         let Comparison { mut harms, flows, is_first } =
             self.handle.blocking("check", comparing).await?;
 
@@ -142,25 +143,29 @@ fn only_switches_off(catalogue: &Catalogue, change: &Change) -> Option<bool> {
     Some(is_off && keeps_models)
 }
 
-/// Compares the present catalogue with the one after a change set. `harms` has what the check of
-/// the change set has found. Blocking.
-fn compare(core: &RuntimeCore, set: ChangeSet, mut harms: Vec<ObjectFinding>) -> Comparison {
+/// Compares the present catalogue with the one after a change set. `harms` and `compiled` are what
+/// the check of the change set has found and built. Blocking.
+fn compare(
+    core: &RuntimeCore,
+    set: ChangeSet,
+    mut harms: Vec<ObjectFinding>,
+    compiled: Option<&ServingState>,
+) -> Comparison {
     let Ok(set) = set.normalised() else { return Comparison::default() };
     let catalogue = core.log.catalogue();
     let present = CatalogueObjects::from(&*catalogue);
     let serving = core.serving.state();
-    let compile_objects = |objects: &CatalogueObjects, check| {
-        compile(objects, Some(&serving), CompileOptions { limits: core.options.limits, check })
-    };
+    let options = |check| CompileOptions { limits: core.options.limits, check };
 
     let mut next_state = None;
     if set.changes.iter().any(|change| reaches_decisions(&catalogue, change)) {
-        let next = compile_objects(&with_challengers(&present, &set.changes), true);
+        let objects = with_challengers(&present, &set.changes);
+        let next = compile(&objects, compiled.or(Some(&*serving)), options(true));
         harms.extend(next.report.findings.into_iter().filter(ObjectFinding::is_harm));
         next_state = next.state;
     }
 
-    let before = compile_objects(&present, !harms.is_empty());
+    let before = compile(&present, Some(&serving), options(!harms.is_empty()));
     let before_state = before.state.as_ref().unwrap_or(&serving);
     let mut known = before.report.findings;
     let mut flows = Vec::new();
