@@ -18,9 +18,9 @@ use verdict_consensus::experiments::Intent;
 use verdict_consensus::lists;
 use verdict_consensus::permissions::{Action, cluster_objects};
 use verdict_consensus::{
-    Applied, Change, ChangeSet, ChangeSummary, Difference, DryRun, HistoryEntry, HistoryQuery, Op,
-    PROTECTION_KEPT, PlanNote, ProposeError, RollbackOptions, Version, guards,
-    plan_rollback_with_notes,
+    Applied, Catalogue, Change, ChangeSet, ChangeSummary, Difference, DryRun, HistoryEntry,
+    HistoryPage, HistoryQuery, Op, PROTECTION_KEPT, PlanNote, ProposeError, RollbackOptions,
+    Version, guards, plan_rollback_with_notes,
 };
 
 use super::keys::Caller;
@@ -215,6 +215,7 @@ async fn respond(
             let approval = Vec::from_iter(check_approval(services, &proposal)?);
             let mut effect = dry_run_response(&run, &check);
             effect.findings = [approval, notes, effect.findings].concat();
+            hide_unreadable(services, caller, &mut effect.findings);
             effect.findings.truncate(FINDINGS_MAX);
             json(&api::ChangeResponse::DryRun(effect))
         };
@@ -222,8 +223,15 @@ async fn respond(
     }
     let mut applied = propose(services, proposal).await?;
     applied.findings = [notes, applied.findings].concat();
+    hide_unreadable(services, caller, &mut applied.findings);
     let revision = applied.revision;
     json_with_revision(&api::ChangeResponse::Applied(applied), revision)
+}
+
+fn hide_unreadable(services: &Services, caller: &Caller, findings: &mut Vec<api::ObjectFinding>) {
+    let catalogue = services.runtime.log().catalogue();
+    let reader = caller.reader(&catalogue);
+    findings.retain(|finding| !reader.hides(finding.kind, &finding.name));
 }
 
 /// Proposes a change set, and describes what the log applied.
@@ -416,11 +424,8 @@ pub(super) async fn get_history(
     let history = HistoryQuery { kind, name, limit: limit.unwrap_or(100) as usize, cursor };
     let bodies = bodies.unwrap_or(true);
     let catalogue = services.runtime.log().catalogue();
-    let page = catalogue.history(&history);
-    let mut page = page.map_err(|refused| Problem::new(refused.code(), refused.to_string()))?;
-    if let Some(cluster) = &services.cluster {
-        verdict_cluster::audit::older_history(cluster, &catalogue, &history, &mut page).await?;
-    }
+    let caller = caller(&request)?;
+    let page = read_history(&services, &catalogue, &caller, history).await?;
 
     // Rebuilding long lists takes time.
     let writing = async move {
@@ -433,6 +438,39 @@ pub(super) async fn get_history(
         json(&api::HistoryPage { entries, next: page.next })
     };
     verdict_supervision::spawn::aside(Box::pin(writing)).await
+}
+
+/// The most pages that one request reads to fill its own with entries that the caller may read.
+const HISTORY_PAGES_MAX: usize = 200;
+
+async fn read_history(
+    services: &Services,
+    catalogue: &Catalogue,
+    caller: &Caller,
+    mut query: HistoryQuery,
+) -> HandlerResult<HistoryPage> {
+    let reader = caller.reader(catalogue);
+    let mut readable = HistoryPage::default();
+    for _ in 0..HISTORY_PAGES_MAX {
+        let page = catalogue.history(&query);
+        let mut page = page.map_err(|refused| Problem::new(refused.code(), refused.to_string()))?;
+        if let Some(cluster) = &services.cluster {
+            verdict_cluster::audit::older_history(cluster, catalogue, &query, &mut page).await?;
+        }
+
+        let found = page.entries.len();
+        page.entries.retain(|entry| reader.reads_entry(entry));
+        let hidden = found - page.entries.len();
+        readable.entries.append(&mut page.entries);
+        readable.next = page.next;
+        if hidden == 0 || readable.next.is_none() {
+            break;
+        }
+
+        query.limit = hidden;
+        query.cursor.clone_from(&readable.next);
+    }
+    Ok(readable)
 }
 
 /// Returns an entry for a client. Without `values`, it has only hashes.

@@ -83,7 +83,7 @@ impl Team {
             key("bo", json!({ "role": "reviewer" })),
         ];
         let roles = ["decider", "viewer", "reviewer", "editor", "releaser", "operator"];
-        objects.extend(roles.map(|role| key(role, json!({ "role": role }))));
+        objects.extend(roles.map(|role| key(role, json!({ "role": role, "labels": true }))));
         let team = Self { cluster };
         team.put(&objects);
         team

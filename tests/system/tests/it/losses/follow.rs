@@ -8,6 +8,7 @@ use verdict_harness::cluster::CLOCK_FILE;
 
 use crate::experiments::support::put;
 use crate::people::{Team, each};
+use crate::process::BACKUP_SECRET;
 use crate::process::eventually;
 
 /// Returns the ids of the decisions in open cases, sorted.
@@ -140,7 +141,10 @@ fn a_corrupted_record_holds_up_no_case_and_gets_its_own_by_the_command_of_the_al
 #[test]
 fn a_restore_brings_no_erased_case_back_and_a_case_ends_with_its_records() {
     let store = tempfile::tempdir().unwrap();
-    let settings = format!("[journal]\nsegment_seconds = 1\n[archive]\nurl = {:?}", store.path());
+    let settings = format!(
+        "[journal]\nsegment_seconds = 1\n[backup]\nsecret = {BACKUP_SECRET:?}\n[archive]\nurl = {:?}",
+        store.path()
+    );
     let mut team = Team::new(&["eu"], &settings, json!({}));
     let mut flow = team.get("viewer", "/v1/objects/flow/pay")["body"].take();
     flow["record"] = json!({ "keep_days": 1 });
