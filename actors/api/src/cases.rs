@@ -62,6 +62,9 @@ pub struct Case {
     /// Whether it is in the random sample for a target accuracy, so that a review needs a `code`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sampled: bool,
+    /// Whether a sanctions rule or the screening of a name is among the reasons of its decisions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sanctions_hit: bool,
     /// The reopening that took its resolution back; absent if the resolution holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reopened: Option<Box<Reopening>>,
@@ -195,6 +198,9 @@ pub struct CaseContext {
     /// The hits for which monitoring has noted this case. Its decision may lack them.
     #[serde(default)]
     pub hits: Vec<crate::FileHit>,
+    /// The hits of the decision and on file that a reason with a negative label must dismiss.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub open_hits: Vec<crate::UnitHit>,
     /// The newest records of its unit in its flow.
     pub history: Option<UnitView>,
     /// The notes, oldest first.
@@ -448,7 +454,7 @@ pub struct ResolveRequest {
     /// A list to which the resolution adds the unit.
     #[serde(default)]
     pub list: Option<Listing>,
-    /// The false hits of the case's newest decision.
+    /// The false hits of the case. A reason with a negative label must dismiss every open hit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dismiss: Vec<crate::HitChoice>,
     /// The right class, such as an industry's code. Retraining learns from it.

@@ -66,6 +66,14 @@ pub struct UnitHit {
     pub unit_alias: Option<String>,
 }
 
+impl UnitHit {
+    /// Returns the text by which `--dismiss` names the hit.
+    #[must_use]
+    pub fn to_choice(&self) -> String {
+        format!("{}/{}/{}:{}", self.field, self.list, self.party, self.entry_id)
+    }
+}
+
 /// A step of a person.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Signature {

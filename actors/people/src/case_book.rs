@@ -3,6 +3,7 @@
 pub(crate) mod aside;
 pub(crate) mod feeds;
 pub(crate) mod hits;
+mod lapses;
 pub(crate) mod notes;
 mod reopenings;
 mod samples;
@@ -157,6 +158,11 @@ pub(crate) struct Book {
     pub head: Head,
     /// The bytes of all checkpoints when the book last followed them.
     pub bytes: usize,
+}
+
+/// Returns whether some checkpoints have more than the cursors, which every cluster with a flow has.
+pub(crate) fn has_content(stored: &OrderedMap<String, Arc<[u8]>>) -> bool {
+    stored.iter().any(|(name, _)| ![HEAD, INTAKE].contains(&name.as_str()))
 }
 
 fn name_of(id: u64) -> String {

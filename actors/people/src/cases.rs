@@ -24,18 +24,23 @@ pub(crate) mod upkeep;
 use std::sync::Arc;
 
 use verdict_cluster::ClusterError;
-use verdict_config::definition::QueueDefinition;
+use verdict_config::definition::{FlowDefinition, QueueDefinition};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::{Catalogue, ProposeError};
 use verdict_supervision::spawn;
 
 use crate::People;
-use crate::case_book::Book;
+use crate::case_book::{Book, has_content};
 
 /// A restored cluster goes on at a multiple of this, because the old one may have used more numbers.
 const ID_STEP: u64 = 1_000_000;
 
-/// Returns the rules of a queue. The cases of a deleted one have the default rules.
+/// Returns the queue for the hits that monitoring finds. They need a person despite `queue: none`.
+pub(crate) fn queue_for_hits(flow: &FlowDefinition) -> &str {
+    flow.queue().unwrap_or(&flow.flow)
+}
+
+/// Returns the rules of a queue. An implicit queue and a deleted one have the default rules.
 pub(crate) fn queue_of(catalogue: &Catalogue, name: &str) -> QueueDefinition {
     let stored = catalogue.find(ObjectKind::Queue, name).and_then(|object| object.parse().ok());
     stored.unwrap_or_else(|| QueueDefinition { queue: name.to_owned(), ..Default::default() })
@@ -50,6 +55,11 @@ pub(crate) async fn compute<T: Send + 'static>(
 }
 
 impl People {
+    /// Returns whether the book has more than cursors, so that its duties have work.
+    pub(crate) fn has_cases(&self) -> bool {
+        has_content(self.log().checkpoints().cases().0)
+    }
+
     /// Returns the book as this node has applied it.
     pub(crate) async fn book(&self) -> Result<Book, ClusterError> {
         let (book, log) = (Arc::clone(&self.cases.book), Arc::clone(self.log()));

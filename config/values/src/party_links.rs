@@ -35,6 +35,14 @@ const NUMBER_SIGNS_MIN: usize = 3;
 type Marks = fn(usize, usize) -> &'static [&'static str];
 
 impl Party {
+    /// Returns the party of a text that may be a name. Ids and codes are none.
+    #[must_use]
+    pub fn of_text(text: &str) -> Option<Self> {
+        let is_name = text.chars().all(char::is_alphabetic)
+            || (text.contains([' ', ',']) && text.contains(char::is_alphabetic));
+        is_name.then(|| Self { name: text.to_owned(), ..Self::default() })
+    }
+
     /// Returns the texts that a list gets for this party.
     #[must_use]
     pub fn listed_texts(&self) -> Vec<String> {

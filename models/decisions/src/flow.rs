@@ -83,7 +83,9 @@ pub struct CompiledFlow {
     pub(crate) features: FeatureSet,
     /// The `when` of the sources, by their names.
     pub(crate) source_conditions: FeatureSet,
-    /// The lists with a `max_age`, each with the time from which it is stale.
+    /// The lists without a date, each with the age from which it is stale.
+    pub(crate) undated_lists: Vec<(String, verdict_config::time::DurationMs)>,
+    /// The lists with a date, each with the time from which it is stale.
     pub(crate) stale_lists: Vec<(String, verdict_config::TimestampMs)>,
     pub(crate) columns: Vec<FlowColumn>,
     pub(crate) models: BTreeMap<String, Arc<FlowModel>>,

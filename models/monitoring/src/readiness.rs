@@ -58,7 +58,7 @@ pub struct FlowFacts {
     pub flow: String,
     /// Whether it names a label.
     pub has_label: bool,
-    /// Whether it names a queue.
+    /// Whether its reviews open cases.
     pub has_queue: bool,
     /// Its decisions.
     pub decisions: u64,
@@ -201,8 +201,8 @@ impl FlowFacts {
             checks.add(
                 "queue",
                 ReadinessResult::Warning,
-                "the flow has no queue, so a review will open no case".to_owned(),
-                "Add `review: { queue: NAME }`, unless your application handles reviews.",
+                "the flow says `queue: none`, so a review will open no case".to_owned(),
+                "Remove that, unless your application handles reviews.",
             );
         }
     }

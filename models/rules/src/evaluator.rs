@@ -216,7 +216,7 @@ impl<'a, 's> Evaluator<'a, 's> {
             // As in `name_match`, all parties cost as much as one.
             self.charge(cost::LOOKUP);
             let found = parties.iter().find(|party| {
-                party.sought_texts().iter().any(|text| codes.contains(text, self.as_of))
+                party.sought_texts().iter().any(|text| codes.has_entry(text, self.as_of))
             });
             return found.map(|party| party.name.as_str());
         }

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use verdict_config::definition::{ENTRIES_MAX, ListDefinition, ListDelta, ListEntry, ListIndex};
+use verdict_config::party::Party;
 use verdict_config::{Code, EvaluationVersion, Fault, Faults, NormalForm, TimestampMs};
 
 use self::table::Table;
@@ -149,10 +150,22 @@ impl CodeList {
             self.evaluation >= EvaluationVersion::V5
                 && form.other_spellings(text).iter().any(|other| self.has_entry(other, as_of))
         };
-        self.has_entry(text, as_of) || self.form.is_some_and(has_other_spelling)
+        self.has_entry(text, as_of)
+            || self.form.map_or_else(|| self.has_party_named(text, as_of), has_other_spelling)
     }
 
-    fn has_entry(&self, text: &str, as_of: TimestampMs) -> bool {
+    /// Checks whether a text is the name of a party that a termination or a resolution has listed.
+    fn has_party_named(&self, text: &str, as_of: TimestampMs) -> bool {
+        // Parties are listed only as hashes.
+        if self.hash_keys.is_empty() || self.evaluation < EvaluationVersion::V6 {
+            return false;
+        }
+        let texts = Party::of_text(text).map(|party| party.sought_texts()).unwrap_or_default();
+        texts.iter().any(|text| self.has_entry(text, as_of))
+    }
+
+    /// Checks whether a text itself is an entry, without other spellings.
+    pub(crate) fn has_entry(&self, text: &str, as_of: TimestampMs) -> bool {
         let is_valid = |text: &str| self.entries.expires_ms(text).is_some_and(|end| as_of.0 < end);
         let mut small = [0u8; 64];
         let is_listed = match fold_short_ascii(text.trim(), &mut small) {
@@ -316,6 +329,22 @@ mod tests {
             }
             assert!(contains(odd, odd, EvaluationVersion::V2), "{odd:?}");
         }
+    }
+
+    #[test]
+    fn a_listed_party_is_found_by_a_plain_name_from_version_6_on() {
+        let born = Some("1970-01-31".to_owned());
+        let party = Party { name: "Peter Hollowell".to_owned(), born, ..Party::default() };
+        let hash = |text: &String| entry(&CodeList::hashed_entry(&"a".repeat(32), text), None);
+        let definition = list(party.listed_texts().iter().map(hash).collect());
+        let contains = |text: &str, version| {
+            CodeList::build_for(&definition, version).unwrap().contains(text, TimestampMs(0))
+        };
+
+        assert!(contains("Peter Hollowell", EvaluationVersion::V6));
+        assert!(contains("HOLLOWELL, Peter", EvaluationVersion::V6));
+        assert!(!contains("Petra Hollowell", EvaluationVersion::V6));
+        assert!(!contains("Peter Hollowell", EvaluationVersion::V5));
     }
 
     #[test]

@@ -109,7 +109,7 @@ enum CaseCommand {
         /// List the values of these fields instead of the unit.
         #[arg(long, value_name = "FIELD", requires = "list", value_delimiter = ',')]
         fields: Vec<String>,
-        /// Dismiss a false hit, as `cases show` names it. May be repeated.
+        /// Dismiss a false hit, as `cases show` names it. Repeat it for each: an open hit cannot be accepted.
         #[arg(long, value_name = "[FIELD/LIST/]PARTY:ENTRY", value_parser = hit_choice)]
         dismiss: Vec<api::HitChoice>,
         /// The right class, such as an industry's code.

@@ -1,5 +1,6 @@
 //! Compilation of flows and their rule sets, limited to those whose inputs changed.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use verdict_config::definition::{
     TableDefinition,
 };
 use verdict_config::flags::FlagSet;
-use verdict_config::{ObjectId, ObjectKind};
+use verdict_config::{EvaluationVersion, ObjectId, ObjectKind};
 use verdict_consensus::Object;
 use verdict_decisions::{
     CompiledFlow, FlowDependencies, FlowError, FlowFinding, RuleSetDependency,
@@ -98,6 +99,7 @@ impl Compiler<'_> {
                 served_flows.insert(name, before);
                 continue;
             }
+            let definition = &*self.with_defaults(definition, &inputs);
             let rule_set_keys = self.rule_set_keys(definition, &inputs);
             if let Some(before) = before {
                 reuse_unchanged_inputs(&mut inputs, &rule_set_keys, before);
@@ -120,6 +122,18 @@ impl Compiler<'_> {
             }
         }
         self.flows = Arc::new(served_flows);
+    }
+
+    /// Returns a flow with the defaults that depend on its rule sets.
+    fn with_defaults<'f>(
+        &self,
+        definition: &'f FlowDefinition,
+        inputs: &FlowInputs,
+    ) -> Cow<'f, FlowDefinition> {
+        if self.options.limits.evaluation < EvaluationVersion::V6 {
+            return Cow::Borrowed(definition);
+        }
+        definition.with_default_rescreen(inputs.rule_sets.values().map(|set| &*set.definition))
     }
 
     pub(super) fn dependencies<'d>(

@@ -37,7 +37,7 @@ impl Compiler<'_> {
     }
 
     fn ranks_by_loss(&self, flow: &FlowDefinition) -> bool {
-        let id = flow.review.as_ref().and_then(|review| id_of(ObjectKind::Queue, &review.queue));
+        let id = flow.named_queue().and_then(|queue| id_of(ObjectKind::Queue, queue));
         let object = id.and_then(|id| self.objects.objects.get(&id));
         let queue = object.and_then(|object| object.parse::<QueueDefinition>().ok());
         queue.is_some_and(|queue| queue.order == QueueOrder::ExpectedLoss)

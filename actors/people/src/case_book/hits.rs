@@ -14,7 +14,7 @@ const CARRIED_MAX: usize = 1_000;
 /// The most cases of a unit that its file looks at.
 const CASES_MAX: usize = 100;
 
-fn is_dismissed(notes: &UnitNotes, key: &str) -> bool {
+pub(crate) fn is_dismissed(notes: &UnitNotes, key: &str) -> bool {
     let mut dismissals = notes.dismissals.iter();
     dismissals.any(|dismissal| dismissal.hit.id == key && dismissal.taken_back.is_none())
 }

@@ -77,6 +77,8 @@ impl Book {
             request,
             is_new_hit,
             is_sampled,
+            has_sanctions_hit,
+            is_rescreened,
             ..
         } in decisions
         {
@@ -97,7 +99,9 @@ impl Book {
             // A case of another queue may ask for fewer reviews.
             let open = group.and_then(|group| {
                 let newest = self.descending((Index::Joinable, &group), 1).take(JOINABLE_MAX);
-                let mut cases = newest.filter_map(|(_, id)| self.case(id));
+                let cases = newest.filter_map(|(_, id)| self.case(id));
+                // A case shows only its newest decision, so another one would hide its hits.
+                let mut cases = cases.filter(|case| !case.sanctions_hit || is_rescreened);
                 cases.find(|case| [&case.opened_in, &case.queue].contains(&&queue.queue))
             });
             let mut case =
@@ -118,6 +122,7 @@ impl Book {
                 });
             case.decisions.push(id.to_string());
             case.sampled |= is_sampled;
+            case.sanctions_hit |= has_sanctions_hit;
             case.request_hashes.extend(request.map(|request| (id.to_string(), request.hash)));
             case.expected_loss = case.expected_loss.saturating_add(expected_loss);
             self.put(&case);

@@ -187,7 +187,7 @@ impl Asked<'_> {
         let state = self.runtime.serving();
         let flows = state.flows.values().map(|served| served.flow.definition());
         flows
-            .filter(|flow| flow.review.as_ref().is_some_and(|review| review.queue == queue))
+            .filter(|flow| flow.queue() == Some(queue))
             .filter(|flow| flow.accuracy().is_some() && self.may_read(&flow.flow))
             .filter_map(|flow| book.accuracy(&flow.flow))
             .collect()

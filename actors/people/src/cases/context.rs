@@ -158,7 +158,7 @@ impl People {
         let linked = history.iter().flat_map(|view| &view.linked).flat_map(|value| &value.units);
         let linked: Vec<&String> = linked.map(|unit| &unit.unit_hash).collect();
         let call = LeaderCall::new(&CASE_CONTEXT, key, &linked);
-        let SimilarCases { case, similar, hits } =
+        let SimilarCases { case, similar, hits, open_hits } =
             parse(&self.ask_leader(runtime, Some(caller), call).await?)?;
         let queue = queue_of(&self.log().catalogue(), &case.queue);
         let hits = self.name_hits(runtime, caller, &case.flow, hits).await?;
@@ -172,6 +172,7 @@ impl People {
             queue,
             decision,
             hits,
+            open_hits,
             history,
             notes,
             similar,

@@ -98,7 +98,7 @@ impl LeaderDuty for DeliverResolutions {
                 feeds.push((Target { cluster, runtime: &self.0, webhook }, kind));
             }
         }
-        if feeds.is_empty() && cluster.log().checkpoints().cases().0.is_empty() {
+        if feeds.is_empty() && !cluster.has_cases() {
             return Ok(Next::Change);
         }
         let registering = cluster.change_book(|book| {

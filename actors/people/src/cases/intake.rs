@@ -18,9 +18,9 @@ use verdict_cluster::reading::{AskPart, Part};
 use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::definition::{FlowDefinition, QueueDefinition};
 use verdict_config::time::HOUR_MS;
-use verdict_config::{Code, ObjectId, ObjectKind};
-use verdict_consensus::{CHECKPOINTS_BYTES_MAX, Catalogue};
-use verdict_journal::{Cursor, DecisionId, Progress};
+use verdict_config::{Code, ObjectKind};
+use verdict_consensus::{CHECKPOINTS_BYTES_MAX, Catalogue, Object};
+use verdict_journal::{Cursor, DecisionId, Place, Progress};
 use verdict_records::followers::{CASES, Readable};
 use verdict_supervision::clock;
 
@@ -34,6 +34,11 @@ use crate::handle::{Agent, Incoming, Leader};
 pub(super) const OPEN_BYTES_MAX: usize = CHECKPOINTS_BYTES_MAX / 2;
 /// The time after which a cursor is committed without a new case.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+/// The time without a new record after which the duty sleeps, if no flow names a queue. It then
+/// reads the journals only as often as an idle duty runs.
+const AWAKE_TIME: Duration = Duration::from_secs(60);
+/// The pause between two readings until then.
+const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);
 
 /// The leader's question for decisions by their ids. The response has no input, so it needs no
 /// person's proof.
@@ -154,21 +159,75 @@ pub(super) fn check_room(book: &Book) -> Result<(), ClusterError> {
     (book.bytes < OPEN_BYTES_MAX).then_some(()).ok_or_else(full)
 }
 
-/// Returns the flows that name a queue, each with its revision and its queue.
-fn queued_flows(catalogue: &Catalogue) -> BTreeMap<String, (u64, QueueDefinition)> {
-    let read = |id: &ObjectId| {
-        let object = catalogue.get(id).filter(|_| id.kind == ObjectKind::Flow)?;
-        let queue = queue_of(catalogue, &object.parse::<FlowDefinition>().ok()?.review?.queue);
-        Some((id.name.to_string(), (object.revision, queue)))
+/// A flow whose decisions open cases.
+struct QueuedFlow {
+    queue: QueueDefinition,
+    is_implicit: bool,
+    /// The first revision whose decisions count, if the flow has no intake yet.
+    first_revision: u64,
+}
+
+/// Returns the flows with a queue. A new implicit queue begins at `implicit_from`.
+fn queued_flows(catalogue: &Catalogue, implicit_from: u64) -> BTreeMap<String, QueuedFlow> {
+    let read = |object: &Object| {
+        let flow: FlowDefinition = object.parse().ok()?;
+        let queue = queue_of(catalogue, flow.queue()?);
+        let is_implicit = flow.has_implicit_queue();
+        let first_revision = if is_implicit { implicit_from } else { object.revision };
+        Some((flow.flow, QueuedFlow { queue, is_implicit, first_revision }))
     };
-    let queues = catalogue.of_kind(ObjectKind::Queue);
-    queues.flat_map(|queue| catalogue.referrers_of(&queue.id)).filter_map(read).collect()
+    catalogue.of_kind(ObjectKind::Flow).filter_map(|object| read(object)).collect()
 }
 
 /// The duty that opens cases.
 pub(crate) struct KeepCases {
     runtime: Handle,
     term: Option<Term>,
+    flows: BTreeMap<String, QueuedFlow>,
+    /// The term and the revision of `flows`.
+    flows_at: Option<(u64, u64)>,
+    /// The last time at which a flow changed or a journal grew.
+    active_at: Instant,
+}
+
+impl KeepCases {
+    fn follow_flows(&mut self, leader: &Leader) {
+        let revision = leader.catalogue.revision();
+        if self.flows_at == Some((leader.term, revision)) {
+            return;
+        }
+
+        // A flow without an intake at the start of a term comes from a release without implicit
+        // queues. Its earlier decisions open no case.
+        let earlier = self.flows_at.filter(|(term, _)| *term == leader.term);
+        let implicit_from = earlier.map_or(revision, |(_, known)| known + 1);
+        let mut flows = queued_flows(&leader.catalogue, implicit_from);
+        for (name, flow) in &mut flows {
+            if let Some(known) = self.flows.get(name).filter(|_| earlier.is_some()) {
+                flow.first_revision = flow.first_revision.min(known.first_revision);
+            }
+        }
+
+        self.flows = flows;
+        self.flows_at = Some((leader.term, revision));
+        self.active_at = Instant::now();
+    }
+
+    fn next_run(&self, left: Left) -> Next {
+        match left {
+            Left::More => Next::After(Duration::ZERO),
+            _ if self.flows.values().any(|flow| !flow.is_implicit) => Next::Period,
+            Left::Nothing if self.flows.is_empty() || self.active_at.elapsed() > AWAKE_TIME => {
+                Next::Change
+            }
+            _ => Next::After(IMPLICIT_PAUSE),
+        }
+    }
+}
+
+/// Returns how far each journal has been read.
+fn places_of(intake: &Intake) -> BTreeMap<u64, Place> {
+    intake.cursors.iter().map(|(journal, cursor)| (*journal, cursor.to_place())).collect()
 }
 
 /// What the duty knows in one term.
@@ -186,12 +245,19 @@ impl LeaderDuty for KeepCases {
     const PERIOD: Duration = Duration::from_millis(500);
 
     fn new(agent: &Agent) -> Self {
-        Self { runtime: agent.runtime.clone(), term: None }
+        Self {
+            runtime: agent.runtime.clone(),
+            term: None,
+            flows: BTreeMap::new(),
+            flows_at: None,
+            active_at: Instant::now(),
+        }
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
-        let (cluster, flows) = (&leader.cluster, queued_flows(&leader.catalogue));
-        if flows.is_empty() && cluster.log().checkpoints().cases().0.is_empty() {
+        let cluster = &leader.cluster;
+        self.follow_flows(leader);
+        if self.flows.is_empty() && cluster.log().checkpoints().cases().0.is_empty() {
             return Ok(Next::Change);
         }
         cluster.records.note_behind(CASES);
@@ -206,12 +272,16 @@ impl LeaderDuty for KeepCases {
             intake.values_mut().for_each(|intake| intake.take_over(clock::now()));
             Term { number: leader.term, intake, saved: None }
         });
-        let left = term.open_cases(cluster, &self.runtime, &flows).await?;
+        let before = term.intake.values().next().map(places_of);
+        let left = term.open_cases(cluster, &self.runtime, &self.flows).await?;
+        if term.intake.values().next().map(places_of) != before {
+            self.active_at = Instant::now();
+        }
         if left == Left::Nothing {
             cluster.records.note_current(CASES);
         }
         self.term = Some(term);
-        Ok(if left == Left::More { Next::After(Duration::ZERO) } else { Next::Period })
+        Ok(self.next_run(left))
     }
 }
 
@@ -306,7 +376,7 @@ impl Term {
         &mut self,
         cluster: &People,
         runtime: &Handle,
-        flows: &BTreeMap<String, (u64, QueueDefinition)>,
+        flows: &BTreeMap<String, QueuedFlow>,
     ) -> Result<Left, ClusterError> {
         if !self.intake.keys().eq(flows.keys()) {
             self.saved = None;
@@ -314,8 +384,8 @@ impl Term {
         self.intake.retain(|flow, _| flows.contains_key(flow));
         // The hour allows for clocks. The revision says exactly which decisions count.
         let since_ms = clock::now().0 - HOUR_MS;
-        for (flow, &(revision, _)) in flows {
-            let new = || Intake { revision, since_ms, ..Intake::default() };
+        for (flow, queued) in flows {
+            let new = || Intake { revision: queued.first_revision, since_ms, ..Intake::default() };
             self.intake.entry(flow.clone()).or_insert_with(new);
         }
         let journals = match flows.is_empty() {
@@ -323,14 +393,24 @@ impl Term {
             false => cluster.records.readable_journals(runtime).await,
         };
         let (reading, mut left) = (Reading { cluster, runtime, journals }, Left::Nothing);
-        for (flow, (_, queue)) in flows {
+        let mut ends = None;
+        for (flow, QueuedFlow { queue, is_implicit, .. }) in flows {
             let Some(intake) = self.intake.get_mut(flow) else { continue };
+            // So an idle cluster costs the requests of one flow, however many it has.
+            let is_at_end = ends == Some(places_of(intake)) && intake.stage() == (false, None);
+            if *is_implicit && is_at_end && !reading.journals.is_repairing {
+                continue;
+            }
+
             let (outcomes, revision) = (queue.outcomes.clone(), intake.revision);
             let wanted =
                 Wanted { flow: flow.clone(), outcomes, revision, since_ms: intake.since_ms };
             let before = intake.stage();
             let mut taken = reading.take(&wanted, intake).await;
             left = left.max(taken.left);
+            if taken.left == Left::Nothing {
+                ends = Some(places_of(intake));
+            }
             let has_counted = before != intake.stage();
             if taken.found.is_empty() && taken.skipped.is_empty() && !has_counted {
                 continue;

@@ -33,6 +33,8 @@ pub(crate) struct SimilarCases {
     /// The hits on file that the case shows.
     #[serde(default)]
     pub hits: Vec<api::FileHit>,
+    #[serde(default)]
+    pub open_hits: Vec<api::UnitHit>,
 }
 
 /// Returns a case as people see it: the second reviewer must not know the first review.
@@ -67,17 +69,40 @@ impl Asked<'_> {
         let all = || {
             let catalogue = self.cluster.log().catalogue();
             let defined = catalogue.of_kind(ObjectKind::Queue).map(|it| it.id.name.to_string());
-            defined.chain(book.lanes(Index::Due).iter().map(|lane| lane.0.to_owned())).collect()
+            let mut lanes = book.lanes(Index::Resolved);
+            lanes.retain(|lane| self.is_implicit_queue(lane.0));
+            lanes.extend(book.lanes(Index::Due));
+            defined.chain(lanes.iter().map(|lane| lane.0.to_owned())).collect()
         };
         let names: BTreeSet<String> = name.map_or_else(all, |name| [name].into());
         names.iter().map(|name| self.named_queue(book, name)).collect()
+    }
+
+    fn is_implicit_queue(&self, name: &str) -> bool {
+        let state = self.runtime.serving();
+        state.flows.get(name).is_some_and(|served| served.flow.definition().has_implicit_queue())
+    }
+
+    /// Returns the queue of a request that names none: the only defined one, or else the only one.
+    fn only_queue(&self) -> Option<String> {
+        let catalogue = self.cluster.log().catalogue();
+        let defined = catalogue.of_kind(ObjectKind::Queue).map(|queue| queue.id.name.to_string());
+        let mut names: Vec<String> = defined.collect();
+        if names.is_empty() {
+            let state = self.runtime.serving();
+            names.extend(state.flows.keys().filter(|flow| self.is_implicit_queue(flow)).cloned());
+        }
+        names.pop().filter(|_| names.is_empty())
     }
 
     /// Returns a queue. A deleted one exists while it has cases.
     fn named_queue(&self, book: &Book, name: &str) -> Result<QueueDefinition, ClusterError> {
         let catalogue = self.cluster.log().catalogue();
         let has_cases = || book.lanes(Index::Due).iter().any(|lane| lane.0 == name);
-        if catalogue.find(ObjectKind::Queue, name).is_some() || has_cases() {
+        if catalogue.find(ObjectKind::Queue, name).is_some()
+            || self.is_implicit_queue(name)
+            || has_cases()
+        {
             return Ok(queue_of(&catalogue, name));
         }
         let detail = "There is no such queue: GET /v1/queues lists them.";
@@ -104,6 +129,7 @@ impl Asked<'_> {
         self.caller.require_reviews()?;
         let api::NextRequest { queue, request_id, resume } = self.body()?;
         let lease_id = self.lease_id(request_id.as_ref());
+        let queue = queue.or_else(|| self.only_queue());
         let taking = self.cluster.change_book(|book| {
             let Ok([queue]) = <[_; 1]>::try_from(self.queues(book, queue)?) else {
                 let detail = "Name the queue in `queue`: GET /v1/queues lists them.";
@@ -173,6 +199,7 @@ impl Asked<'_> {
         let seen = self.case(&self.cluster.book().await?)?;
         self.check_findings(&seen, &request).await?;
         let hits = self.chosen_hits(&seen, &request.dismiss).await?;
+        self.check_hits_are_judged(&seen, &request.reason, &hits).await?;
         let mut confirmed = self.confirmed_keys(&seen, &request.reason).await?;
         confirmed.retain(|key| hits.iter().all(|dismissed| dismissed.id != *key));
         let mut is_contested = false;
@@ -202,7 +229,9 @@ impl Asked<'_> {
                 return Err(ClusterError::new(Code::CaseState, detail, false));
             }
             if is_new {
-                book.dismiss(&case, hits)?;
+                if self.keeps_dismissals(&case.flow) {
+                    book.dismiss(&case, hits)?;
+                }
                 book.note_resolution(&case, &confirmed);
                 is_contested = book.contest_dismissals(&case, &confirmed);
             }
@@ -275,7 +304,9 @@ impl Asked<'_> {
             similar.extend(cases.take(room));
         }
         let hits = book.hits_of_case(&case);
-        reply(&SimilarCases { case: shown(case), similar, hits })
+        // The case can be read while a node is away. Its resolution checks the hits again.
+        let open_hits = self.open_hits(&case).await.unwrap_or_default();
+        reply(&SimilarCases { case: shown(case), similar, hits, open_hits })
     }
 
     pub(crate) async fn list_cases(&self) -> Answer {

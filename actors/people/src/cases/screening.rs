@@ -164,7 +164,7 @@ pub(crate) async fn ask_about<T: DeserializeOwned>(
 }
 
 fn unit_hit(decision: DecisionId, hit: KeyedHit) -> UnitHit {
-    let KeyedHit { key, field, party, list, entry_id } = hit;
+    let KeyedHit { key, field, party, list, entry_id, .. } = hit;
     UnitHit {
         id: key,
         decision_id: decision.to_string(),

@@ -12,8 +12,8 @@ use verdict_actors::reviews::Reviewable;
 use verdict_alerts::{Alert, AlertSeverity};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
-use verdict_config::TimestampMs;
-use verdict_config::time::HOUR_MS;
+use verdict_config::time::{DAY_MS, HOUR_MS};
+use verdict_config::{ObjectKind, TimestampMs};
 use verdict_experiments::event::UnitId;
 use verdict_journal::{DecisionId, Journal};
 use verdict_supervision::clock;
@@ -40,6 +40,8 @@ const EXPIRING_MAX: usize = 500;
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a search in multiples of its time, because it reads every open case.
 const EXPIRY_PAUSE_FACTOR: u32 = 100;
+/// The time after its newest decision at which a case of an implicit queue closes.
+const LAPSE_MS: i64 = 30 * DAY_MS;
 const ALERT_INTERVAL: Duration = Duration::from_secs(5);
 const WAITING_ALERT: &str = "resolutions_waiting";
 /// The time that the leader gets for resolutions that are late, as all are after a sleep or a stop.
@@ -86,7 +88,7 @@ impl LeaderDuty for TidyCases {
             bytes as u64,
             OPEN_BYTES_MAX as u64,
         );
-        if bytes == 0 && cluster.firing_alerts(ALERT_SCOPE).is_empty() {
+        if !cluster.has_cases() && cluster.firing_alerts(ALERT_SCOPE).is_empty() {
             return Ok(Next::Change);
         }
         self.erase(leader).await?;
@@ -98,6 +100,7 @@ impl LeaderDuty for TidyCases {
             self.alert_at = CalendarInstant::now() + ALERT_INTERVAL;
         }
         if self.expire_at <= CalendarInstant::now() {
+            close_lapsed(leader, bytes > SPARED_BYTES_MAX).await?;
             self.expire(cluster).await?;
         }
         Ok(Next::Period)
@@ -138,6 +141,42 @@ async fn erase_terminations(cluster: &People, journals: &[Journal]) -> Result<us
         Ok(gone.len())
     });
     erasing.await
+}
+
+/// Closes old cases of implicit queues. In a book that is nearly full, the oldest ones close early,
+/// so that they take no room from cases that somebody works on.
+async fn close_lapsed(leader: &Leader, is_nearly_full: bool) -> Result<(), ClusterError> {
+    let book = leader.cluster.book().await?;
+    let is_implicit = |queue: &str| leader.catalogue.find(ObjectKind::Queue, queue).is_none();
+    let lanes: Vec<String> = book
+        .lanes(Index::Due)
+        .into_iter()
+        .filter(|(queue, flow, _)| queue == flow && is_implicit(queue))
+        .map(|(_, _, lane)| lane.to_owned())
+        .collect();
+    if lanes.is_empty() {
+        return Ok(());
+    }
+
+    let now = clock::now();
+    let before = TimestampMs(now.0 - if is_nearly_full { HOUR_MS } else { LAPSE_MS });
+    let finding = compute(move || {
+        let lapsed = lanes.iter().flat_map(|lane| book.lapsed(lane, before));
+        lapsed.take(REMOVED_MAX).collect::<Vec<_>>()
+    });
+    let lapsed = finding.await?;
+    if lapsed.is_empty() {
+        return Ok(());
+    }
+
+    tracing::warn!(cases = lapsed.len(), is_nearly_full, "cases close without a review");
+    let closing = leader.cluster.change_book(|book| {
+        for id in lapsed {
+            book.close_lapsed(id, before, now);
+        }
+        Ok(())
+    });
+    closing.await
 }
 
 /// An unresolved case or a skipped decision, whose records may have expired.

@@ -18,8 +18,8 @@ use crate::{Code, Fault, Faults, TimestampMs};
 pub(crate) const QUALIFIERS: [&str; 4] = ["country", "identifier", "aliases", "rule"];
 
 /// Further qualifiers. Lists of earlier releases may have similar columns, so none is taken for a typo.
-const PARTY_QUALIFIERS: [&str; 6] =
-    ["id", "type", "born", "weak_aliases", "programme", "dismissal_link"];
+const PARTY_QUALIFIERS: [&str; 8] =
+    ["id", "type", "born", "weak_aliases", "programme", "topics", "datasets", "dismissal_link"];
 
 /// Common other names for the columns of a list.
 const SYNONYMS: [(&str, &str); 22] = [
@@ -149,7 +149,7 @@ pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListD
         }
         let message = format!(
             "nothing reads the column {}: lists have value, expires, country, identifier, aliases, \
-             weak_aliases, id, type, born, programme and comment",
+             weak_aliases, id, type, born, programme, topics, datasets and comment",
             crate::csv::quote_excerpt(name)
         );
         let (line, position) = text.header.position(column);

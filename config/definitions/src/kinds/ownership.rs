@@ -61,7 +61,8 @@ pub(crate) struct OwnershipFile {
     /// The day on which a list's publisher issued it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub published: Option<Date>,
-    /// The time after that day from which the list is stale, and marks decisions.
+    /// The time from which the list is stale: after that day, or else after the list's last change. A
+    /// sanctions list has 30 days if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_age: Option<DurationMs>,
     /// The number of entries of a list of names that is meant to lose half of them or more.

@@ -109,7 +109,7 @@ pub struct NameHit {
     pub score: f64,
     /// How each word and qualifier counted.
     pub explanation: String,
-    /// The entry's `type`, `born`, `country`, `identifier` and `programme`.
+    /// The entry's `type`, `born`, `country`, `identifier`, `programme`, `topics` and `datasets`.
     pub details: BTreeMap<String, String>,
 }
 
@@ -122,7 +122,7 @@ impl NameHit {
             let text = hit.entry.qualifiers.get(name).filter(|_| !is_hidden)?;
             Some((name.to_owned(), text.chars().take(4 * SHOWN_CHARS_MAX).collect()))
         };
-        let names = ["type", "born", "country", "identifier", "programme"];
+        let names = ["type", "born", "country", "identifier", "programme", "topics", "datasets"];
         Self {
             party: hit.party,
             name: shown(&hit.name),

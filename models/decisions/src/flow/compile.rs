@@ -383,9 +383,8 @@ impl<'a> Compiler<'a> {
             counters: self.counters,
             features: self.features,
             source_conditions: self.source_conditions,
-            stale_lists: (self.dependencies.lists.iter())
-                .filter_map(|(name, list)| Some((name.clone(), list.stale_from()?)))
-                .collect(),
+            undated_lists: Vec::new(),
+            stale_lists: Vec::new(),
             columns: self.columns,
             levels: self.levels,
             models: self.models,
@@ -399,6 +398,7 @@ impl<'a> Compiler<'a> {
             snoozes,
             findings: self.findings,
         };
+        flow.set_list_ages(self.dependencies.lists);
 
         for position in 0..flow.sets.len() {
             flow.sets[position].unchecked = flow.find_unchecked_rules(&flow.sets[position]);
@@ -452,6 +452,12 @@ impl<'a> Compiler<'a> {
         let mut decides = FlowDefinition { tests: Vec::new(), ..self.definition.clone() };
         for field in decides.fields.values_mut() {
             *field = field.as_hashed();
+        }
+        // Earlier versions took `rescreen: false` for an absent field, and records name their hash.
+        if self.dependencies.limits.evaluation < verdict_config::EvaluationVersion::V6
+            && let Some(review) = &mut decides.review
+        {
+            review.rescreen.take_if(|rescreens| !*rescreens);
         }
         member("flow", &json(serde_json::to_value(decides)));
         for set in &self.sets {

@@ -38,6 +38,18 @@ impl CompiledFlow {
             .filter(|(_, field)| matches!(field.field_type, String | Symbol | Set | Parties))
     }
 
+    /// Returns the texts by which a name in a plain field is found in any field and word order.
+    fn name_texts(&self, field: &str, text: &str, side: LinkSide) -> Vec<String> {
+        let Some(party) = Party::of_text(text) else { return Vec::new() };
+        if side == LinkSide::Sought {
+            return party.sought_texts();
+        }
+
+        // The order matters in an address, and in a number with spaces.
+        let has_only_words = text.contains([' ', ',']) && !text.contains(char::is_numeric);
+        if has_only_words || self.has_names_in(field) { party.listed_texts() } else { Vec::new() }
+    }
+
     /// Returns the texts of a field in a record of any version, whose limits may have been wider.
     #[must_use]
     pub fn link_texts(&self, input: &Map<String, Json>, name: &str, side: LinkSide) -> Vec<String> {
@@ -58,7 +70,10 @@ impl CompiledFlow {
                         texts.extend(form.other_spellings(&normal));
                         texts.push(normal);
                     }
-                    None => texts.push(normal),
+                    None => {
+                        texts.extend(self.name_texts(name, &normal, side));
+                        texts.push(normal);
+                    }
                 }
             } else if let Ok(party) = Party::deserialize(item) {
                 texts.extend(match side {

@@ -1,10 +1,12 @@
 //! The hits of an input without a decision, and the entries that have changed since a list's earlier form.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::{ListDefinition, ListEntry};
 use verdict_config::schema::{DISMISSED_FIELD, read_value};
+use verdict_config::time::DurationMs;
 use verdict_config::{EvaluationVersion, Facts, Field, FieldType, NormalForm, TimestampMs};
 use verdict_rules::names::{NameList, NameScratch};
 use verdict_rules::screens::{PartyHit, Screen};
@@ -116,7 +118,28 @@ impl CompiledFlow {
         self.evaluation >= EvaluationVersion::V5
     }
 
-    /// Returns the lists that are stale at a time.
+    pub(super) fn set_list_ages(&mut self, lists: &BTreeMap<String, Arc<ListDefinition>>) {
+        for (name, list) in lists {
+            let is_screened = self.screens().any(|screen| **screen.list == **name);
+            let has_default = self.evaluation >= EvaluationVersion::V6;
+            let limit = if has_default { list.age_limit(is_screened) } else { list.max_age };
+            let Some(limit) = limit else { continue };
+
+            match list.reaches_age(limit) {
+                Some(from) => self.stale_lists.push((name.clone(), from)),
+                None => self.undated_lists.push((name.clone(), limit)),
+            }
+        }
+    }
+
+    /// Returns the lists without a date, each with the time after its last change from which it is
+    /// stale. Only the catalogue's history has that change, so these lists mark no decision.
+    #[must_use]
+    pub fn undated_lists(&self) -> &[(String, DurationMs)] {
+        &self.undated_lists
+    }
+
+    /// Returns the lists with a date that are stale at a time.
     pub fn stale_lists(&self, at: TimestampMs) -> impl Iterator<Item = &str> {
         self.stale_lists.iter().filter(move |(_, from)| *from <= at).map(|(name, _)| name.as_str())
     }

@@ -1,6 +1,7 @@
 //! The effect of a hit on a flow: whether its rules act on the hit, and whether a decision showed it.
 
 use serde_json::Value as Json;
+use verdict_config::definition::Category;
 use verdict_rules::FEATURE_PREFIX;
 
 use super::screening::FlowHit;
@@ -31,6 +32,36 @@ impl CompiledFlow {
                 (screens && rule.reads.contains(&field))
                     || self.screens_by_feature(set, &rule.reads, field)
             })
+        })
+    }
+
+    /// Returns whether a response has a reason from a sanctions rule, or from the screening of a name.
+    #[must_use]
+    pub fn has_sanctions_reason(&self, response: &Json) -> bool {
+        items(&response["reasons"]).iter().any(|reason| {
+            // The rule may be gone, or be that of a challenger.
+            let first = &reason["evidence"];
+            let mut evidence = std::iter::once(first).chain(items(&first["also"]));
+            evidence.any(|shown| shown["list"].is_string() && shown["score"].is_number())
+                || reason["source"]
+                    .as_str()
+                    .is_some_and(|source| self.is_sanctions_rule(source, reason["unknown"] == true))
+        })
+    }
+
+    fn is_sanctions_rule(&self, source: &str, is_unknown: bool) -> bool {
+        self.sets.iter().any(|set| {
+            let mut rules = set.rules.iter().zip(set.compiled.rules());
+            let Some((_, rule)) = rules.find(|(rule, _)| *rule.source == *source) else {
+                return false;
+            };
+
+            let mut fields = self.screens().map(|screen| screen.slots().0);
+            rule.category == Some(Category::Sanctions)
+                || fields.any(|field| {
+                    (is_unknown && rule.reads.contains(&field))
+                        || self.screens_by_feature(set, &rule.reads, field)
+                })
         })
     }
 

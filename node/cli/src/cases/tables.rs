@@ -8,7 +8,7 @@ use crate::output::{HEAD, Output, as_text};
 
 pub(super) fn backlogs(queues: &[Backlog], output: &Output) {
     if queues.is_empty() {
-        return output.print("There is no queue: add queues/NAME.yaml, and name it in a flow.");
+        return output.print("No case waits, and no queue is defined.");
     }
     let row = |it: &Backlog| {
         let [open, leased, overdue] =
@@ -113,6 +113,15 @@ pub(super) fn context(context: &CaseContext, output: &Output) {
     if !hits.is_empty() {
         heading("Hits on file");
         crate::screening::file::show_file_hits(hits, output);
+    }
+    if !context.open_hits.is_empty() {
+        heading("Open hits");
+        output.print(
+            "A reason with a positive label confirms them. To accept the case, dismiss each:",
+        );
+        for hit in &context.open_hits {
+            output.print(format!("  --dismiss {}", hit.to_choice()));
+        }
     }
     if let Some(history) = history {
         heading("The unit's history");

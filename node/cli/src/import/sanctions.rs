@@ -63,9 +63,12 @@ pub struct SanctionsArgs {
     /// The list's date [default: the oldest in the files, or of their downloads].
     #[arg(long, value_name = "DATE")]
     published: Option<Date>,
-    /// The age from which the list is stale, such as 7d [default: as it was].
+    /// The age from which the list is stale, such as 7d [default: as it was, or else 30d].
     #[arg(long, value_name = "TIME", value_parser = crate::cases::duration)]
     max_age: Option<DurationMs>,
+    /// Also take those whom OpenSanctions has only as counter-sanctioned, as by Russia or China.
+    #[arg(long)]
+    counter_sanctions: bool,
     /// Accept the loss of half of the entries, or of a tenth of the aliases.
     #[arg(long)]
     allow_shrink: bool,
@@ -182,12 +185,15 @@ fn read_folder(out: &Path) -> Result<(ObjectId, ListDefinition), Failure> {
 }
 
 pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResult {
-    let (mut reading, mut dates) = (Reading::default(), Vec::new());
+    let mut reading = Reading::default();
+    reading.takes_counter_sanctions = arguments.counter_sanctions;
+    let mut dates = Vec::new();
     let progress = output.progress(arguments.files.len() as u64, "reading");
     for path in progress.wrap_iter(arguments.files.iter()) {
         dates.push(read_file(path, &mut reading)?);
     }
     progress.finish_and_clear();
+    reading.ofac.check_complete().map_err(invalid)?;
     let time = find_time(&dates, reading.generated_at);
     let (mut entries, mut notes) = reading.finish().map_err(invalid)?;
     if let Some(cause) = reading.oversized.take() {

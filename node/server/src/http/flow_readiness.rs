@@ -61,7 +61,7 @@ pub(super) async fn report(
     let mut facts = FlowFacts {
         flow: name,
         has_label: definition.label.is_some(),
-        has_queue: definition.review.is_some(),
+        has_queue: definition.queue().is_some(),
         decisions: fates.decided.all.count,
         frauds: fates.decided.fraud.count,
         shadow_decisions: fates.shadow.values().map(|payments| payments.all.count).sum(),

@@ -109,16 +109,20 @@ impl Assessor<'_> {
             return case.sequence.is_none() || case.decisions.last() == Some(&id.to_string());
         }
 
-        let Some(review) = &self.flow.definition().review else { return false };
+        let Some(queue) = self.flow.definition().queue() else { return false };
         let catalogue = self.cluster.log().catalogue();
         let revision_of =
             |kind, name: &str| catalogue.find(kind, name).map_or(0, |object| object.revision);
         let flow: &str = self.flow.name();
         let intake = book.intake().get(flow).map(|intake| intake.revision);
-        let queued_from = intake.unwrap_or_else(|| revision_of(ObjectKind::Flow, flow));
+        let queued_from = match intake {
+            Some(revision) => revision,
+            None if self.flow.definition().has_implicit_queue() => catalogue.revision(),
+            None => revision_of(ObjectKind::Flow, flow),
+        };
 
-        let is_wanted = queue_of(&catalogue, &review.queue).outcomes.contains(&carrier.outcome)
-            && carrier.revision >= revision_of(ObjectKind::Queue, &review.queue);
+        let is_wanted = queue_of(&catalogue, queue).outcomes.contains(&carrier.outcome)
+            && carrier.revision >= revision_of(ObjectKind::Queue, queue);
         carrier.revision >= queued_from && (is_wanted || carrier.is_new_hit)
     }
 

@@ -11,8 +11,8 @@ use super::assessment::{Assessment, Assessor};
 use crate::case_book::Book;
 use crate::case_book::hits::counts_from;
 use crate::cases::intake::check_room;
-use crate::cases::queue_of;
 use crate::cases::upkeep::is_erased;
+use crate::cases::{queue_for_hits, queue_of};
 
 /// The decision of a case for new hits.
 pub(super) struct Subject {
@@ -60,13 +60,13 @@ impl Assessor<'_> {
         subject: Subject,
         hits: Vec<UnitHit>,
     ) -> Result<Vec<CarriedHit>, ClusterError> {
-        let Some(review) = &self.flow.definition().review else { return Ok(Vec::new()) };
-        let queue = queue_of(&self.cluster.log().catalogue(), &review.queue);
+        let queue = queue_for_hits(self.flow.definition());
+        let queue = queue_of(&self.cluster.log().catalogue(), queue);
         let id = DecisionId(subject.decision.id);
         let now = clock::now();
 
         let opened = book.case_of(id).filter(|_| subject.is_fresh).map(|case| case.id);
-        let decision = Reviewable { is_new_hit: true, ..subject.decision };
+        let decision = Reviewable { is_new_hit: true, has_sanctions_hit: true, ..subject.decision };
         let case = opened.or_else(|| book.open_again(&queue, decision, (None, now)));
         let case = case.ok_or_else(ClusterError::unexpected_response)?;
 

@@ -265,8 +265,8 @@ impl Pass<'_> {
     async fn run(&mut self, records: &str) -> Result<i64, ClusterError> {
         let (name, flow_hash) = (&**self.flow.name(), *self.flow.content_hash());
         let (book, began, began_at) = (self.cluster.book().await?, Instant::now(), clock::now());
-        let mut method =
-            format!("{records} {} {}", self.review.rescreen, self.flow.screening_method());
+        let rescreens = self.flow.definition().rescreens();
+        let mut method = format!("{records} {rescreens} {}", self.flow.screening_method());
         // With another `idle`, units return that have missed screenings.
         method.extend(self.review.idle.map(|idle| format!(" {}", idle.0)));
         let Watch { baseline, number, .. } = book.watch(name);
@@ -436,7 +436,7 @@ impl Pass<'_> {
             let has_returned = (is_recent && !known.older.is_empty())
                 || book.termination(&unit, &scan.flow).is_some();
             let may_hit = known.records().any(|(seen, _)| seen.may_hit)
-                || (self.review.rescreen && has_returned)
+                || (self.flow.definition().rescreens() && has_returned)
                 || notes.dismissals.iter().any(|dismissal| dismissal.taken_back.is_some());
             if may_hit || is_due {
                 visits.push(Visit { unit, known, may_hit, is_due });

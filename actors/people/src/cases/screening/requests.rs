@@ -9,19 +9,23 @@ use verdict_api::{self as api, Case, HitChoice, Signature, UnitHit, UnitNotes};
 use verdict_cluster::ClusterError;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::holds::unit_hash;
+use verdict_config::definition::ReviewLabel;
 use verdict_config::schema::DISMISSED_FIELD;
 use verdict_config::{FieldType, ObjectKind};
 use verdict_consensus::Log;
 use verdict_supervision::clock;
 
 use super::{Question, ask_about, unit_hit};
+use crate::case_book::hits::is_dismissed;
 use crate::case_book::notes::Watch;
-use crate::cases::compute;
+use crate::cases::{compute, queue_of};
 use crate::errors::{absent, invalid};
 use crate::leader_calls::{Answer, Asked, reply};
 
 const PAGE_MAX: usize = 20;
 const HITS_MAX: usize = 10_000;
+/// The most open hits that a refusal names.
+const NAMED_MAX: usize = 20;
 const CODE_BYTES_MAX: usize = 64;
 
 /// Returns the unit that a text names by itself or by its alias.
@@ -83,7 +87,7 @@ impl Asked<'_> {
         }
 
         let fields = request.list.as_ref().map_or(&[][..], |list| &list.fields);
-        if fields.is_empty() && request.dismiss.is_empty() && request.code.is_none() {
+        if fields.is_empty() && request.code.is_none() {
             return Ok(());
         }
         let state = self.runtime.serving();
@@ -117,13 +121,70 @@ impl Asked<'_> {
                 ));
             }
         }
-        let may_dismiss = flow.schema().slot(DISMISSED_FIELD).is_some() && case.unit_hash.is_some();
-        if !request.dismiss.is_empty() && !may_dismiss {
-            return Err(invalid(
-                "A dismissal needs a unit, and a flow with parties or `review.rescreen`.",
-            ));
-        }
         Ok(())
+    }
+
+    /// Returns whether a flow's later decisions read dismissals. In others, one holds only for its case.
+    pub(crate) fn keeps_dismissals(&self, flow: &str) -> bool {
+        let state = self.runtime.serving();
+        let served = state.flows.get(flow);
+        served.is_some_and(|served| served.flow.schema().slot(DISMISSED_FIELD).is_some())
+    }
+
+    /// Returns the hits that an unresolved case shows, and that nobody has dismissed.
+    pub(crate) async fn open_hits(&self, case: &Case) -> Result<Vec<UnitHit>, ClusterError> {
+        if case.sequence.is_some() {
+            return Ok(Vec::new());
+        }
+        let book = self.cluster.book().await?;
+        let mut hits: Vec<UnitHit> =
+            book.hits_of_case(case).into_iter().map(|filed| filed.hit).collect();
+
+        // The cases of earlier releases lack the mark.
+        let state = self.runtime.serving();
+        let served = state.flows.get(&case.flow);
+        let screens = served.is_some_and(|served| served.flow.screens().next().is_some());
+        let newest = case.decisions.last().and_then(|id| id.parse().ok());
+        if let Some(id) = newest.filter(|_| case.sanctions_hit || screens) {
+            let recorded: Vec<Vec<KeyedHit>> =
+                ask_about(self.cluster, self.runtime, vec![id], Question::RecordedHits).await?;
+            let shown = recorded.into_iter().flatten().filter(|hit| hit.is_shown);
+            hits.extend(shown.map(|hit| unit_hit(id, hit)));
+        }
+
+        let notes = case.unit_hash.as_ref().map(|unit| book.notes(unit, &case.flow));
+        let notes = notes.unwrap_or_default();
+        let mut seen = BTreeSet::new();
+        hits.retain(|hit| !is_dismissed(&notes, &hit.id) && seen.insert(hit.id.clone()));
+        Ok(hits)
+    }
+
+    /// Refuses a reason that accepts a case while one of its hits stays open.
+    pub(crate) async fn check_hits_are_judged(
+        &self,
+        case: &Case,
+        reason: &str,
+        dismissed: &[UnitHit],
+    ) -> Result<(), ClusterError> {
+        let queue = queue_of(&self.cluster.log().catalogue(), &case.queue);
+        if queue.reasons.get(reason) != Some(&ReviewLabel::Negative) {
+            return Ok(());
+        }
+
+        let mut open = self.open_hits(case).await?;
+        open.retain(|hit| dismissed.iter().all(|other| other.id != hit.id));
+        if open.is_empty() {
+            return Ok(());
+        }
+
+        let choices: Vec<String> = open.iter().take(NAMED_MAX).map(UnitHit::to_choice).collect();
+        Err(invalid(format!(
+            "Case {} has {} open hit(s), so it cannot be resolved as {reason}. Read them, and \
+             dismiss each false one with `dismiss` or --dismiss: {}.",
+            case.id,
+            open.len(),
+            choices.join(", ")
+        )))
     }
 
     /// Finds hits in the newest decision of a case, and among its hits on file.

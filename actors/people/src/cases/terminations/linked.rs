@@ -67,7 +67,7 @@ impl LeaderDuty for FindLinked {
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let mut result = Ok(Next::Change);
-        if leader.cluster.log().checkpoints().cases().0.is_empty() {
+        if !leader.cluster.has_cases() {
             return result;
         }
 
@@ -141,8 +141,9 @@ impl FindLinked {
         let cluster = &leader.cluster;
         let flow = &search.fields.flow;
         let object = leader.catalogue.find(ObjectKind::Flow, flow);
-        let review = object.and_then(|object| object.parse::<FlowDefinition>().ok()?.review);
-        let queue = review.map(|review| queue_of(&leader.catalogue, &review.queue));
+        let definition = object.and_then(|object| object.parse::<FlowDefinition>().ok());
+        let queue = definition.as_ref().and_then(FlowDefinition::queue);
+        let queue = queue.map(|queue| queue_of(&leader.catalogue, queue));
 
         let links = match queue {
             Some(_) => self.find(cluster, sources, search).await?,

@@ -14,7 +14,7 @@ use verdict_cluster::journals::sources;
 use verdict_cluster::reading::{AskPart, Part};
 use verdict_config::definition::{ListEntries, ListPatch, QueueDefinition};
 use verdict_config::time::DAY_MS;
-use verdict_config::{Code, FieldType, NormalForm, ObjectKind, TimestampMs};
+use verdict_config::{Code, NormalForm, ObjectKind, TimestampMs};
 use verdict_consensus::guards::check_listing;
 use verdict_consensus::{Change, Log};
 use verdict_decisions::CompiledFlow;
@@ -79,7 +79,7 @@ impl Subject {
         let mut names = Vec::new();
         for (name, field) in self.flow.listable_fields() {
             let is_default = field.normalise.is_some_and(|form| form != NormalForm::Html)
-                || field.field_type == FieldType::Parties
+                || self.flow.has_names_in(name)
                 || list.is_some_and(|list| self.flow.looks_up(list, name));
             if named.iter().any(|wanted| wanted == name) || (named.is_empty() && is_default) {
                 names.push(name.to_owned());
@@ -133,9 +133,9 @@ impl Asked<'_> {
         let state = self.runtime.serving();
         let served =
             state.flows.get(&self.call.key).ok_or_else(|| absent("There is no such flow."))?;
-        let review = served.flow.definition().review.as_ref();
+        let queue = served.flow.definition().queue();
         let catalogue = self.cluster.log().catalogue();
-        let queue = review.map(|review| queue_of(&catalogue, &review.queue)).unwrap_or_default();
+        let queue = queue.map(|queue| queue_of(&catalogue, queue)).unwrap_or_default();
         // No reviewer of such a queue may list anybody alone.
         if queue.second_review_percent >= 100 {
             self.caller.require(Role::Editor)?;

@@ -78,6 +78,10 @@ pub struct Reviewable {
     pub is_new_hit: bool,
     /// Whether it is in the sample for a target accuracy.
     pub is_sampled: bool,
+    /// Whether a sanctions rule or the screening of a name is among its reasons.
+    pub has_sanctions_hit: bool,
+    /// Whether the cluster screens its unit again, and so finds the hits that a later decision hides.
+    pub is_rescreened: bool,
 }
 
 impl Records<'_> {
@@ -229,11 +233,17 @@ pub(super) fn read(
     }
     let mut reasons = record.open.reasons.clone();
     reasons.sort_unstable();
+
+    let state = core.serving.state();
+    let flow = state.flows.get(&stored.flow).map(|served| &served.flow);
+    let response: Json = serde_json::from_slice(&record.open.answer).unwrap_or_default();
     let reviewable = Reviewable {
+        has_sanctions_hit: flow.is_some_and(|flow| flow.has_sanctions_reason(&response)),
+        is_rescreened: flow.is_some_and(|flow| flow.definition().rescreens()),
         id: id.0,
         flow: stored.flow,
         unit_hash: unit.map(|unit| hex::encode(unit.0)),
-        expected_loss: expected_loss(core, &record),
+        expected_loss: expected_loss(core, &record, &response),
         pattern: hex::encode(&ContentHash::of(reasons.join("\n").as_bytes()).0[..4]),
         ..Reviewable::default()
     };
@@ -241,9 +251,8 @@ pub(super) fn read(
 }
 
 /// Returns the amount times the highest probability of a scoring model, or else times the score.
-fn expected_loss(core: &RuntimeCore, record: &DecisionRecord) -> u64 {
-    let parse = |bytes: &[u8]| serde_json::from_slice::<Json>(bytes).unwrap_or_default();
-    let (response, input) = (parse(&record.open.answer), parse(&record.open.input));
+fn expected_loss(core: &RuntimeCore, record: &DecisionRecord, response: &Json) -> u64 {
+    let input: Json = serde_json::from_slice(&record.open.input).unwrap_or_default();
     let state = core.serving.state();
     let flow = state.flows.get(&*record.open.flow).map(|served| served.flow.definition());
     let amount = flow.and_then(|flow| flow.amount_field()).map(|field| &input[field]);

@@ -16,7 +16,7 @@ use verdict_supervision::clock;
 use verdict_supervision::pace::Pace;
 
 use super::recorded_flow::flow_of;
-use super::reviews::is_unreadable;
+use super::reviews::{self, is_unreadable};
 use crate::core::RuntimeCore;
 use crate::decide::{Timing, catch_panic, decide};
 pub use crate::dismissals::NOTES_PREFIX;
@@ -99,13 +99,15 @@ pub struct KeyedHit {
     pub list: String,
     /// The entry.
     pub entry_id: String,
+    /// Whether it is among the reasons of a recorded decision.
+    pub is_shown: bool,
 }
 
 impl From<FlowHit<'_>> for KeyedHit {
     fn from(FlowHit { field, list, hit }: FlowHit<'_>) -> Self {
         let (field, list, entry_id) =
             (field.to_owned(), list.to_owned(), hit.entry_id().to_owned());
-        Self { key: hit.found.key, field, party: hit.party, list, entry_id }
+        Self { key: hit.found.key, field, party: hit.party, list, entry_id, is_shown: false }
     }
 }
 
@@ -188,14 +190,22 @@ impl Kept {
         };
         Err(RuntimeError::Invalid(cause))
     }
+}
 
-    /// Returns the hits that the decision had.
-    fn hits(&self, core: &RuntimeCore) -> Result<Vec<KeyedHit>, RuntimeError> {
-        let open = &self.record.open;
-        let flow = flow_of(core, open, OpenRecord::stored_flow(&self.stored.open))?;
-        let hits = flow.hits_and_gaps(&self.input, open.as_of, &mut NameScratch::default());
-        Ok(hits.into_iter().map(Into::into).collect())
+/// Returns the hits that a decision had, also if it has no unit; `None` if it is gone or erased.
+fn read_hits(core: &RuntimeCore, id: DecisionId) -> Result<Option<Vec<KeyedHit>>, RuntimeError> {
+    let Some((record, _)) = reviews::read(core, id)? else { return Ok(None) };
+    let Some(stored) = core.recording.journal.get(id)? else { return Ok(None) };
+    let flow = flow_of(core, &record.open, OpenRecord::stored_flow(&stored.open))?;
+    let input = record.input().map_err(record_error)?;
+    let response: Json = serde_json::from_slice(&record.open.answer).unwrap_or_default();
+
+    let mut hits = Vec::new();
+    for hit in flow.hits_and_gaps(&input, record.open.as_of, &mut NameScratch::default()) {
+        let is_shown = flow.has_shown(&response, &hit);
+        hits.push(KeyedHit { is_shown, ..hit.into() });
     }
+    Ok(Some(hits))
 }
 
 pub(super) fn served(core: &RuntimeCore, flow: &str) -> Result<Arc<CompiledFlow>, RuntimeError> {
@@ -224,7 +234,7 @@ fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
         let cause = "the node serves another version of the flow";
         return Err(RuntimeError::Invalid(cause.to_owned()));
     };
-    let rescreens = flow.definition().monitoring().is_some_and(|review| review.rescreen);
+    let rescreens = flow.definition().rescreens();
     let changed = scan.baseline.and_then(|it| changes_since(core, &flow, it.revision));
     let fields = flow.kept_fields();
     let (end, old_before_ms) = (journal.places().end, journal.expired_before(&scan.flow));
@@ -300,7 +310,7 @@ impl Records<'_> {
         self,
         id: DecisionId,
     ) -> Result<Option<Vec<KeyedHit>>, RuntimeError> {
-        self.with_kept(id, |core, kept| kept.hits(core)).await
+        self.handle.blocking("screening", move |core| read_hits(core, id)).await
     }
 
     /// Decides the input of a record again, durably, in this node's own journal. A repetition adds nothing.

@@ -73,7 +73,7 @@ pub struct FlowDefinition {
     /// The label object that says what became of the flow's decisions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Where people review the decisions that need them.
+    /// The queue in which people review decisions, and the monitoring of units.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub review: Option<FlowReview>,
     /// What training sets may take from the flow.
@@ -484,7 +484,7 @@ impl Kind for FlowDefinition {
         if let Some(label) = &self.label {
             references.push(Reference::new(&[ObjectKind::Label], label, "label"));
         }
-        if let Some(FlowReview { queue, .. }) = &self.review {
+        if let Some(queue) = self.named_queue() {
             references.push(Reference::new(&[ObjectKind::Queue], queue, "review.queue"));
         }
         for (position, segment) in self.score.segments.iter().enumerate() {

@@ -49,7 +49,8 @@ pub struct ListDefinition {
     /// The day on which a list's publisher issued it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub published: Option<Date>,
-    /// The time after that day from which the list is stale, and marks decisions.
+    /// The time from which the list is stale: after that day, or else after the list's last change. A
+    /// sanctions list has 30 days if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_age: Option<DurationMs>,
     /// The number of entries of a list of names that is meant to lose half of them or more.
@@ -62,6 +63,8 @@ pub struct ListDefinition {
 
 /// The number of names from which a list may not shrink by half.
 const GUARDED_ENTRIES_MIN: usize = 100;
+/// The age of a sanctions list without `max_age`. Publishers may be silent for some weeks.
+const MAX_AGE_DEFAULT: DurationMs = DurationMs(30 * DAY_MS);
 
 impl ListDefinition {
     /// Parses a stored value without validating it. With the usual spelling, the entries share its text.
@@ -103,11 +106,26 @@ impl ListDefinition {
         names.into_iter().map(String::into_bytes).collect()
     }
 
-    /// Returns the time from which the list is stale.
+    /// Returns the age from which the list is stale. A sanctions list always has one: an imported
+    /// list, or one against which names are screened and that reviewers do not maintain.
+    #[must_use]
+    pub fn age_limit(&self, is_screened: bool) -> Option<DurationMs> {
+        let is_sanctions_list =
+            self.is_imported() || (is_screened && self.managed_by != Some(Maintainer::Reviewers));
+        self.max_age.or(is_sanctions_list.then_some(MAX_AGE_DEFAULT))
+    }
+
+    /// Returns the time at which a list with a date reaches an age.
+    #[must_use]
+    pub fn reaches_age(&self, age: DurationMs) -> Option<TimestampMs> {
+        let end_of_day_ms = (1 - self.published?.days_until(TimestampMs(0))) * DAY_MS;
+        Some(TimestampMs(end_of_day_ms.saturating_add(age.0)))
+    }
+
+    /// Returns the time from which a sanctions list with a date is stale.
     #[must_use]
     pub fn stale_from(&self) -> Option<TimestampMs> {
-        let end_of_day_ms = (1 - self.published?.days_until(TimestampMs(0))) * DAY_MS;
-        Some(TimestampMs(end_of_day_ms.saturating_add(self.max_age?.0)))
+        self.reaches_age(self.age_limit(true)?)
     }
 
     /// Returns the fault of a list of names that has lost half of its entries without saying so.
@@ -199,12 +217,6 @@ impl Kind for ListDefinition {
                 self.entries.len()
             );
             faults.push(Fault::new(Code::LimitExceeded, "entries", message));
-        }
-        // A publisher's list gets its date from the first import.
-        let awaits_date = self.managed_by == Some(Maintainer::Publisher);
-        if self.max_age.is_some() && self.published.is_none() && !awaits_date {
-            let message = "an age needs a date: add `published`";
-            faults.push(Fault::new(Code::MissingKey, "max_age", message));
         }
         for (position, _) in self.entries.select("blank", ListEntry::is_blank) {
             let path = format!("entries[{position}].value");

@@ -15,14 +15,17 @@ const REASONS_MAX: usize = 32;
 const LISTS_MAX: usize = 16;
 
 /// The key `review` of a flow.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FlowReview {
-    /// The queue of the flow's cases.
-    pub queue: String,
-    /// Whether the cluster screens each unit again when a list of names changes.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub rescreen: bool,
+    /// The queue of the flow's cases, or `none`. If absent, the flow has an implicit queue under its
+    /// own name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<String>,
+    /// Whether the cluster screens each unit again when a list of names changes. If absent, it does so
+    /// in a flow with a unit and a queue that has parties, or that screens names and has no amount.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rescreen: Option<bool>,
     /// The time after a unit's newest decision at which the cluster decides it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every: Option<DurationMs>,

@@ -108,7 +108,7 @@ impl Compiler<'_> {
             self.finding(format!("{path}.value"), message);
         }
         if let Some(label) = counter.label()
-            && self.definition.review.is_none()
+            && self.definition.named_queue().is_none()
             && label.outcomes.iter().all(|rule| rule.means == LabelValue::Positive)
             && window.condition.as_ref().is_some_and(|text| text.contains("negative"))
         {

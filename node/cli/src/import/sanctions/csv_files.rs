@@ -24,6 +24,9 @@ const UNREAD_COLUMNS: [(usize, &str); 6] = [
     (10, "Vess_owner"),
 ];
 
+/// The length at which `sdn.csv` cuts a remark.
+const REMARK_CHARS: usize = 1_000;
+
 /// The cell of a row in a column, whatever the case of its name.
 pub type Cells<'r> = &'r dyn Fn(&str) -> &'r str;
 
@@ -163,6 +166,26 @@ fn read_uk(cell: Cells<'_>, reading: &mut Reading) {
 }
 
 impl OfacFiles {
+    /// Refuses entries without the files that have their other names and numbers.
+    pub fn check_complete(&self) -> Result<(), String> {
+        let has_file = |columns: usize| self.0.iter().any(|row| row.len() == columns);
+        let is_cut =
+            |row: &StringRecord| row.get(11).is_some_and(|text| text.len() >= REMARK_CHARS);
+        let lacks = |columns: usize| match columns {
+            5 => has_file(12) && !has_file(5),
+            2 => self.0.iter().any(is_cut) && !has_file(2),
+            _ => false,
+        };
+
+        match OFAC_FILES.iter().find(|(columns, _)| lacks(*columns)) {
+            Some((_, file)) => Err(format!(
+                "the import lacks OFAC's {file}, so listed parties would pass: give all four files, \
+                 or SDN.XML"
+            )),
+            None => Ok(()),
+        }
+    }
+
     /// Adds the entries, and returns a note for each file that is missing.
     pub fn finish(mut self, reading: &mut Reading) -> Result<Vec<String>, String> {
         self.0.sort_by_key(|row| std::cmp::Reverse(row.len()));

@@ -36,12 +36,26 @@ pub enum Part {
     Programme,
     Alias,
     WeakAlias,
+    /// The kind of risk in OpenSanctions, such as `sanction` or `role.pep`.
+    Topic,
+    /// The list from which OpenSanctions has the entry.
+    Dataset,
     /// A number whose addition ends no dismissal, such as a BIC. It joins the other numbers.
     FurtherNumber,
 }
 
-const COLUMNS: [&str; 8] =
-    ["value", "type", "born", "country", "identifier", "programme", "aliases", "weak_aliases"];
+const COLUMNS: [&str; 10] = [
+    "value",
+    "type",
+    "born",
+    "country",
+    "identifier",
+    "programme",
+    "aliases",
+    "weak_aliases",
+    "topics",
+    "datasets",
+];
 
 /// How badly a name suits as the main name of an entry of the EU, which marks none.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +70,8 @@ struct NameRank {
 /// All that the files have given so far.
 #[derive(Default)]
 pub struct Reading {
+    /// Whether the counter-sanctions of OpenSanctions become entries.
+    pub takes_counter_sanctions: bool,
     /// The CSV files whose last line has no end.
     pub unfinished: Vec<String>,
     /// The signs that somebody has edited a file.

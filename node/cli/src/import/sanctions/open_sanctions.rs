@@ -4,7 +4,7 @@ use serde_json::Value as Json;
 
 use super::entries::{Part, Reading, UNKNOWN_FORMAT};
 
-const PROPERTIES: [(Part, &str); 8] = [
+const PROPERTIES: [(Part, &str); 9] = [
     (Part::Name, "name"),
     (Part::Alias, "alias previousName"),
     (Part::WeakAlias, "weakAlias abbreviation"),
@@ -19,10 +19,24 @@ const PROPERTIES: [(Part, &str); 8] = [
         "swiftBic isinCode bikCode okpoCode dunsCode uscCode uniqueEntityId socialSecurityNumber serialNumber",
     ),
     (Part::Programme, "programId program"),
+    (Part::Topic, "topics"),
 ];
 
 fn texts<'e>(entity: &'e Json, property: &str) -> impl Iterator<Item = &'e str> + use<'e> {
     entity["properties"][property].as_array().into_iter().flatten().filter_map(Json::as_str)
+}
+
+/// Returns whether only states such as Russia, China and Iran have sanctioned an entity. Their lists
+/// name journalists and politicians.
+fn is_only_counter_sanctioned(entity: &Json) -> bool {
+    let has_topic = |wanted: &str| texts(entity, "topics").any(|topic| topic == wanted);
+    has_topic("sanction.counter") && !has_topic("sanction")
+}
+
+fn add_datasets(entity: &Json, id: &str, reading: &mut Reading) {
+    for dataset in entity["datasets"].as_array().into_iter().flatten().filter_map(Json::as_str) {
+        reading.add(id, Part::Dataset, dataset);
+    }
 }
 
 /// Gives a wallet or a security to its owners. A listed one without an owner becomes an entry.
@@ -36,6 +50,8 @@ fn read_asset(entity: &Json, id: &str, owner: &str, property: &str, reading: &mu
             return reading.ignore("parties that are only related to a target", id);
         }
         reading.add(id, Part::Name, first);
+        texts(entity, "topics").for_each(|topic| reading.add(id, Part::Topic, topic));
+        add_datasets(entity, id, reading);
         owners.push(id);
     }
 
@@ -66,6 +82,11 @@ pub fn read(text: &str, reading: &mut Reading) -> Result<(), String> {
         }
         let (id, schema) =
             entity["id"].as_str().zip(entity["schema"].as_str()).ok_or(UNKNOWN_FORMAT)?;
+        if !reading.takes_counter_sanctions && is_only_counter_sanctioned(&entity) {
+            reading.ignore("counter-sanctions (--counter-sanctions takes them)", id);
+            continue;
+        }
+
         let mut attach = |owner: &str, part, property: &str| {
             for id in texts(&entity, owner) {
                 texts(&entity, property).for_each(|text| reading.add(id, part, text));
@@ -105,6 +126,7 @@ pub fn read(text: &str, reading: &mut Reading) -> Result<(), String> {
                         }
                     }
                 }
+                add_datasets(&entity, id, reading);
                 count_unread(&entity, reading);
             }
             other => reading.ignore("entities that are no party", other),

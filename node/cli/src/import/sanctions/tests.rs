@@ -232,6 +232,51 @@ fn a_failed_download_is_refused() {
 }
 
 #[test]
+fn ofac_needs_the_files_with_names_and_numbers() {
+    let check = |texts: &[&str]| {
+        let mut reading = Reading::default();
+        for text in texts {
+            read_text(text, &mut reading).unwrap();
+        }
+        reading.ofac.check_complete()
+    };
+    let aliases = "7,1,\"aka\",\"Ора\",-0- ";
+    let long = SDN.replace("Phone Number 5551", &"x".repeat(1_000));
+
+    assert!(check(&[SDN]).unwrap_err().contains("alt.csv"));
+    assert!(check(&[&long, aliases]).unwrap_err().contains("sdn_comments.csv"));
+    assert_eq!(check(&[SDN, aliases]), Ok(()));
+    assert_eq!(check(&[UN]), Ok(()));
+}
+
+#[test]
+fn open_sanctions_keeps_topic_and_source_and_leaves_counter_sanctions_out() {
+    let person = |id: &str, topics: &[&str]| {
+        let properties = json!({ "name": ["Ora Vest"], "topics": topics });
+        json!({ "id": id, "schema": "Person", "datasets": ["some_list"], "properties": properties })
+            .to_string()
+    };
+    let text = [
+        person("1", &["sanction.counter", "role.pep"]),
+        person("2", &["sanction.counter", "sanction"]),
+        person("3", &["sanction.linked"]),
+    ]
+    .join("\n");
+
+    let entries = read(&[&text]).unwrap();
+    let column =
+        |name: &str| Vec::from_iter(entries.iter().map(|entry| entry.qualifiers[name].clone()));
+    assert_eq!(column("id"), ["2", "3"]);
+    assert_eq!(column("topics"), ["sanction;sanction.counter", "sanction.linked"]);
+    assert_eq!(column("datasets"), ["some_list", "some_list"]);
+
+    let mut reading = Reading::default();
+    reading.takes_counter_sanctions = true;
+    read_text(&text, &mut reading).unwrap();
+    assert_eq!(reading.finish().unwrap().0.len(), 3);
+}
+
+#[test]
 fn a_row_without_its_end_is_noticed() {
     assert!(ends_inside_a_row("id,number\r\n7,912"));
     assert!(!ends_inside_a_row(SDN));

@@ -65,7 +65,7 @@ impl Labels {
         for (flow, served) in state.flows.iter().filter(|(flow, _)| query.has_flow(flow)) {
             if let Some(label) = label_of(&state, flow) {
                 by_flow.insert(flow.clone(), Label::new(label));
-            } else if served.flow.definition().review.is_some() {
+            } else if served.flow.definition().queue().is_some() {
                 by_flow.insert(flow.clone(), Label::of_resolutions());
                 unlabelled.insert(flow.clone());
             }

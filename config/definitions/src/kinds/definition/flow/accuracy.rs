@@ -45,7 +45,7 @@ impl FlowDefinition {
             (".target", (0.5..=0.99).contains(&accuracy.target), "write a share from 0.5 to 0.99"),
             (".sample_percent", is_percent, "write a percentage above 0 and up to 100"),
             ("", has_model, "a target accuracy is for a model: add `classify.model`"),
-            ("", self.review.is_some(), "reviewers must check a sample: add `review.queue`"),
+            ("", self.queue().is_some(), "reviewers must check a sample: remove `queue: none`"),
         ];
         let unmet = requirements.into_iter().filter(|(_, holds, _)| !holds);
         unmet
