@@ -23,7 +23,7 @@ export interface Flow {
   description?: string;
   unit?: string;
   label?: string;
-  review?: { queue: string; rescreen?: boolean; every?: string };
+  review?: { queue?: string; rescreen?: boolean; every?: string };
   fields: Record<string, { type: string; description?: string; indexed?: boolean; sensitive?: boolean; unit?: string }>;
   windows?: Record<string, FlowWindow>;
   features?: Fields;
@@ -86,6 +86,12 @@ const known = signal<Stored<Flow>[]>([]);
 export const flowOf = (name?: string): Flow | undefined => known.value.find((it) => it.name === name)?.body;
 export const shadowFlows = (): string[] =>
   known.value.filter((flow) => flow.body.mode === "shadow").map((flow) => flow.name);
+
+/** Returns the queue of a flow's cases. A flow that names none has one under its own name. */
+export function queueOf(flow?: Flow): string | undefined {
+  const named = flow?.review?.queue;
+  return named === "none" ? undefined : (named ?? flow?.flow);
+}
 
 function keepsFiles({ unit, review, fields }: Flow): boolean {
   const hasParties = Object.values(fields).some((field) => field.type === "parties");

@@ -39,7 +39,7 @@ score: { base: 200 }
   "labels/fraud.yaml":
     "label: fraud\noutcomes: [{ outcome: chargeback, means: positive }]\nmature_after: 30d\nsilence: negative\n",
   "flows/shops.yaml":
-    "flow: shops\nunit: shop\nrules: [shops]\nfields: { shop: { type: symbol }, parties: { type: parties, sensitive: true } }\n",
+    "flow: shops\nunit: shop\nreview: { queue: none }\nrules: [shops]\nfields: { shop: { type: symbol }, parties: { type: parties, sensitive: true } }\n",
   "rules/shops.yaml": `rule_set: shops\nflow: shops\nrules: [{ id: near, when: 'name_match("names", parties) >= 0.7', then: { outcome: review } }]\n`,
   "lists/names.csv": "value,programme\nOrlan Vestrakov,<b>bold</b>\nAdaro Quenby,\n",
   "lists/cards.csv": "value\nstolen\n",
@@ -47,6 +47,7 @@ score: { base: 200 }
   "guards/rules.yaml": "guard: rules\nobjects: [rule_set]\noverride_role: releaser\n",
   "flows/traders.yaml": `flow: traders
 unit: number
+review: { queue: none }
 rules: [traders]
 record: durable
 fields:
@@ -449,6 +450,12 @@ test("a case shows each party beside its entry, and a reviewer dismisses one hit
   await button(page.getByRole("group", { name: "Hits" }).getByRole("row", { name: /Quenby/ }), "Dismiss").click();
   await check(page);
   await page.keyboard.press("2");
+  await page.getByText("This case has 1 open hit.").waitFor();
+  await page.keyboard.press("Escape");
+  await page.keyboard.press("1");
+  await page.getByText("This reason confirms 1 hit as true.").waitFor();
+  await page.keyboard.press("Escape");
+  await page.keyboard.press("3");
   await page.getByText("It dismisses 1 hit.").waitFor();
   const resolve = button(page.getByRole("dialog"), "Resolve");
   assert.ok(await resolve.isDisabled(), "an exact match needs a reason");

@@ -9,13 +9,33 @@ import { unitOf } from "../ui/values";
 
 export type Hit = Api["HitChoice"] & Pick<Api["FileHit"], "name" | "comparison"> & { key: string; list: string };
 
+function keyOf(hit: Api["HitChoice"], decision?: string): string {
+  return JSON.stringify([decision, hit.field, hit.list, hit.party, hit.entry_id]);
+}
+
+/** Returns a name from a field with one name, several names, or parties. */
+function nameOf(value: unknown, position: number): string | undefined {
+  const item: unknown = Array.isArray(value) ? value[position] : value;
+  const name = item instanceof Object && "name" in item ? item.name : item;
+  return typeof name === "string" ? name : undefined;
+}
+
+/** Returns the number of hits that stay open if a resolution dismisses some. */
+export function countOpen({ decision, open_hits = [] }: Api["CaseContext"], dismissed: Hit[]): number {
+  const keys = dismissed.map((hit) => hit.key);
+  return open_hits.filter((hit) => !keys.includes(keyOf(hit, decision?.decision_id))).length;
+}
+
 /** Returns each hit of the case once, though monitoring and several rules may have it. */
-export function hitsOf({ decision, hits: monitored = [] }: Api["CaseContext"]): Hit[] {
+export function hitsOf({ decision, hits: monitored = [], open_hits = [] }: Api["CaseContext"]): Hit[] {
   const found = new Map<string, Hit>();
   const add = (hit: Omit<Hit, "key">): void => {
-    const key = JSON.stringify([decision?.decision_id, hit.field, hit.list, hit.party, hit.entry_id]);
+    const key = keyOf(hit, decision?.decision_id);
     found.set(key, { ...hit, key });
   };
+
+  // A name that cannot be compared, and one that a feature screens, leave no evidence.
+  for (const hit of open_hits) add({ ...hit, name: nameOf(decision?.input[hit.field], hit.party) });
 
   // The decision lacks these hits if a source has failed or a field was absent.
   for (const { hit, name, comparison } of monitored) add({ ...hit, name, comparison });

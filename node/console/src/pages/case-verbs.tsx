@@ -14,7 +14,7 @@ import { Shortcut } from "../ui/shortcut";
 import { confirmEarlier, defer, lastResult, pending, setUnconfirmed, takeBack, unconfirmed, UNDO_MS } from "../undo";
 import { resolutionOf } from "../wording";
 import { Assign } from "./case-assign";
-import { CaseHits, type Hit, hitsOf } from "./case-hits";
+import { CaseHits, countOpen, type Hit, hitsOf } from "./case-hits";
 import { Reopen } from "./case-reopen";
 import { NextCase } from "./queues";
 
@@ -57,10 +57,13 @@ function ResolveForm({
   const needsCode = !!context.case.sampled && context.queue.reasons?.[reason] !== "unknown";
   const subject = `case ${context.case.id}`;
   const needsNote = dismissed.some((hit) => (hit.comparison?.score ?? 0) >= CLOSE_MATCH_SCORE);
+  const label = context.queue.reasons?.[reason];
+  const openCount = countOpen(context, dismissed);
+  const hasUnseenHits = label === "negative" && openCount > 0;
   return (
     <Form
       verb="Resolve"
-      disabled={needsNote && !typed(subject).trim()}
+      disabled={hasUnseenHits || (needsNote && !typed(subject).trim())}
       autofocus
       close={close}
       onSubmit={() => resolve({ list: list ? listing : undefined, code: code.trim() || undefined })}
@@ -71,6 +74,15 @@ function ResolveForm({
         {dismissed.length > 0 && `It dismisses ${plural(dismissed.length, "hit")}. `}You have {UNDO_MS / 1_000} seconds
         to undo it. {typed(subject).trim() && "Your typed note is added."}
       </p>
+      {hasUnseenHits && (
+        <Note tone="bad">
+          This case has {plural(openCount, "open hit")}. To accept it, first dismiss each false hit in the table of
+          hits.
+        </Note>
+      )}
+      {label === "positive" && openCount > 0 && (
+        <Note tone="warn">This reason confirms {plural(openCount, "hit")} as true.</Note>
+      )}
       {needsNote && (
         <Area
           label="Why this close match is false"

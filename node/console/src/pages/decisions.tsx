@@ -5,7 +5,7 @@ import { type Api, type Failure, failureOf, get, may } from "../api";
 import { refreshMs } from "../counts";
 import { count, groupBy, moment, periodOf, PERIODS, plural, show, since, words } from "../format";
 import { useLoad } from "../load";
-import { flowOf, flows, indexedFields, moneyField } from "../objects";
+import { flowOf, flows, indexedFields, moneyField, queueOf } from "../objects";
 import { go, here, route } from "../router";
 import { type Found, readOutcomes, search, type Search, searchAll, toCsv } from "../search";
 import { Opens } from "../ui/action";
@@ -279,7 +279,7 @@ export function DecisionsPage(): VNode {
         {may("editor") && (
           <Opens title="Open as cases">
             {(close) => (
-              <OpenCases find={() => findAll(asked())} usual={searched[0]?.body.review?.queue} close={close} />
+              <OpenCases find={() => findAll(asked())} usual={queueOf(searched[0]?.body)} close={close} />
             )}
           </Opens>
         )}

@@ -30,7 +30,8 @@ export function OpenCases({
   return (
     <Data of={loaded}>
       {([{ ids, coverage }, { queues }]) => {
-        const names = queues.map((it) => it.definition.queue ?? "");
+        // An implicit queue is listed only while it has cases.
+        const names = [...new Set([...queues.map((it) => it.definition.queue ?? ""), ...(usual ? [usual] : [])])];
         const queue = picked ?? names[0];
         if (!queue)
           return (

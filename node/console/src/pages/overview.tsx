@@ -5,7 +5,7 @@ import { useCounts } from "../counts";
 import { count, percent, type Period, periodOf, plural, since, UNKNOWN, words } from "../format";
 import { hasEditor } from "../kinds";
 import { useLoad } from "../load";
-import { blindSpots, flowOf, flows } from "../objects";
+import { blindSpots, flowOf, flows, queueOf } from "../objects";
 import { go, here, link, route } from "../router";
 import { awaitingMe } from "../saved-drafts";
 import { search } from "../search";
@@ -62,7 +62,7 @@ function FraudBars({ counts, period }: { counts: Api["DecisionCounts"]; period: 
 function Figures({ flow, period }: { flow: string; period: Period }): VNode {
   const counts = useCounts({ flow }, period);
   const queue = useLoad(() => get("/v1/queues"), [], { everyMs: 15_000 }).value?.queues.find(
-    (it) => it.definition.queue === flowOf(flow)?.review?.queue,
+    (it) => it.definition.queue === queueOf(flowOf(flow)),
   );
   return (
     <Data of={counts}>

@@ -154,7 +154,8 @@ export function QueuesPage(): VNode {
   const all = useLoad(() => get("/v1/queues"), [], REFRESH);
   const none = (
     <>
-      No queue yet. <a href="#/rules?tab=queue">Create one</a>, and name it under "review" in a flow.
+      No case waits. A flow's reviews appear here under its name, or in <a href="#/rules?tab=queue">a queue</a> that it
+      names.
     </>
   );
   return (

@@ -5,7 +5,7 @@ import { type Api, get } from "../api";
 import { useBacktest } from "../backtests";
 import { count, plural } from "../format";
 import { useLoad } from "../load";
-import { flows } from "../objects";
+import { flows, queueOf } from "../objects";
 import { Opens } from "../ui/action";
 import { Failed, Notes, Select } from "../ui/basics";
 import { moneyList } from "../ui/impact";
@@ -61,7 +61,7 @@ function Search({ revision, close }: { revision: number; close: () => void }): V
             <OpenCases
               key={job.id}
               find={() => readAltered(job.id)}
-              usual={all.find((it) => it.name === job.flow)?.body.review?.queue}
+              usual={queueOf(all.find((it) => it.name === job.flow)?.body)}
               close={close}
             />
           )}

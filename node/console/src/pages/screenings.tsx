@@ -69,7 +69,7 @@ function Reports({ flow }: { flow: string }): VNode {
       {({ screenings }) => (
         <>
           {!screenings.length && (
-            <Empty>No screening is here. Monitoring needs "rescreen" under "review" in the flow.</Empty>
+            <Empty>No screening is here. The flow may be in shadow mode, or say "rescreen: false".</Empty>
           )}
           {screenings.map((report) => (
             <Report key={report.number} flow={flow} report={report} />

@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type Api, objects, post } from "../api";
 import { useLoad } from "../load";
-import { flowOf } from "../objects";
+import { flowOf, queueOf } from "../objects";
 import { objectLink } from "../router";
 import { Form, Opens } from "../ui/action";
 import { Command, Input, Select, Time } from "../ui/basics";
@@ -19,7 +19,7 @@ function TerminateForm({ file: { flow, unit }, onDone, close }: FormProps): VNod
   const [list, setList] = useState("");
 
   const queues = useLoad(() => objects<{ lists?: string[] }>("queue"), [], { isFixed: true }).value;
-  const lists = queues?.find(({ name }) => name === flowOf(flow)?.review?.queue)?.body.lists ?? [];
+  const lists = queues?.find(({ name }) => name === queueOf(flowOf(flow)))?.body.lists ?? [];
 
   const body = { unit, reason, for: time, list: list || undefined };
   const terminate = (): Promise<void> => post("/v1/screenings/{key}/terminate", body, { key: flow }).then(onDone);

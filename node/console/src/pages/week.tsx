@@ -5,7 +5,7 @@ import { type Api, get, objects } from "../api";
 import { count, duration, moment, UNKNOWN } from "../format";
 import { useLoad } from "../load";
 import { currencyOf, money, moneyIn } from "../money";
-import { blindSpots, type Flow, flows, ruleId, type RuleSet } from "../objects";
+import { blindSpots, type Flow, flows, queueOf, ruleId, type RuleSet } from "../objects";
 import { go, here, link, route, ruleLink } from "../router";
 import { Card, type Column, Data, Empty, Gaps, Heading, Note, Notes, Rows, Select, Stats } from "../ui/basics";
 import { Caveats, fraudRate, Passages, ShadowOutcomes } from "../ui/fates";
@@ -118,7 +118,12 @@ function Money({ flow, week, earlier }: { flow: Flow; week: Week; earlier: Week 
   );
 }
 
-function Backlog({ queue, week }: { queue: string; week: Week }): VNode {
+function Backlog({ flow, week }: { flow: Flow; week: Week }): VNode | null {
+  const queue = queueOf(flow);
+  return queue ? <QueueBacklog queue={queue} week={week} /> : null;
+}
+
+function QueueBacklog({ queue, week }: { queue: string; week: Week }): VNode {
   const loaded = useLoad(() => get("/v1/queues/{key}", { key: queue, ...week }), [queue, week.until], {
     isFixed: true,
   });
@@ -238,7 +243,7 @@ export function WeekPage(): VNode {
             <>
               <Notes tone="warn" notes={blindSpots(flow)} />
               {!blindSpots(flow).length && <Money flow={flow.body} week={week} earlier={weekOf(back + 1, now)} />}
-              {flow.body.review && <Backlog queue={flow.body.review.queue} week={week} />}
+              <Backlog flow={flow.body} week={week} />
               <Worth flow={flow.body} week={week} />
             </>
           ) : (

@@ -63,12 +63,12 @@ pub(crate) struct Team {
 }
 
 impl Team {
-    /// With `null` for the keys of the queue, the flow does not name it yet.
+    /// With `null` for the keys of the queue, the flow has none yet.
     pub fn new(regions: &[&str], settings: &str, mut queue: Json) -> Self {
         let cluster = Shop::open(regions, settings).cluster;
         let fields = json!({ "card": { "type": "symbol", "sensitive": true }, "amount": { "type": "int" }, "country": { "type": "symbol" } });
         let flow = json!({ "flow": "pay", "unit": "card", "rules": ["limits"], "score": { "base": 200 },
-            "label": "fraud", "review": queue.is_object().then(|| json!({ "queue": "desk" })), "fields": fields });
+            "label": "fraud", "review": { "queue": if queue.is_object() { "desk" } else { "none" } }, "fields": fields });
         let label = json!({ "label": "fraud", "mature_after": "30d", "silence": "negative",
             "outcomes": [{ "outcome": "chargeback", "means": "positive" }] });
         (queue["queue"], queue["lists"]) = (json!("desk"), json!(["cards"]));

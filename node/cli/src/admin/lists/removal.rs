@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use verdict_config::NormalForm;
 use verdict_config::definition::{ListEntries, ListEntry};
+use verdict_config::party::Party;
 use verdict_rules::lists::CodeList;
 
 /// Shorter texts are ids or codes, whose punctuation counts.
@@ -25,6 +26,8 @@ pub(super) fn find_stored(entries: &ListEntries, typed: &[String]) -> Vec<String
     for value in typed {
         let mut found = find_hashes(std::slice::from_ref(value));
         found.extend(stored.get(value).cloned());
+        // A termination lists a plain name as a party too.
+        found.extend(find_hashes(&Party::of_text(value).unwrap_or_default().listed_texts()));
 
         if let Some(form) = guess_form(value) {
             let normal = form.apply(value);

@@ -124,7 +124,10 @@ fn last_known_parties_get_one_case_although_the_decision_fails_and_the_list_swin
 
     screen(&team, 2);
     assert!(team.text("ann", "cases show 1").contains("0:e1"));
-    resolve(&team, "a", "legitimate");
+    team.text("ann", "cases take 1");
+    let refusal = team.run("ann", &["cases", "resolve", "1", "legitimate"]).stderr;
+    assert!(refusal.contains("parties/names/0:e1"), "a hit on file is open too: {refusal}");
+    resolve(&team, "a", "unclear");
     screen(&team, 1);
     assert!(team.text("ann", "screening file join a").contains("no longer current"));
     assert_eq!(screen(&team, 2)["new_hits"], 0);

@@ -15,7 +15,7 @@ fn list(count: usize) -> Json {
 }
 
 fn flow() -> Json {
-    json!({ "flow": "join", "unit": "shop", "rules": ["join"], "review": { "queue": "desk", "rescreen": true },
+    json!({ "flow": "join", "unit": "shop", "rules": ["join"], "review": { "queue": "desk" },
         "windows": { "tries": { "of": "count", "over": "1d", "key": "shop" } },
         "fields": { "shop": { "type": "string" }, "parties": { "type": "parties" },
             "ibans": { "type": "set", "normalise": "iban", "indexed": true, "sensitive": true, "max_items": 3 } } })
@@ -65,7 +65,10 @@ fn a_dismissal_clears_one_hit_until_the_party_or_the_entry_changes() {
     assert!(team.text("ann", "cases next desk").contains("1:e1"));
     let wrong = json!({ "reason": "legitimate", "dismiss": [{ "party": 2, "entry_id": "e0" }] });
     assert_eq!(team.send(1, "ann", "POST /v1/cases/1:resolve", &wrong).unwrap().status, 422);
-    team.text("ann", "cases resolve 1 legitimate --dismiss 0:e0 --code 5942");
+    let partly = json!({ "reason": "legitimate", "dismiss": [{ "party": 0, "entry_id": "e0" }] });
+    let refusal = team.send(1, "ann", "POST /v1/cases/1:resolve", &partly).unwrap().body;
+    assert!(refusal.to_string().contains("parties/names/1:e1"), "{refusal}");
+    team.text("ann", "cases resolve 1 unclear --dismiss 0:e0 --code 5942");
     wait_for_hits(&team, "a", &NAMES, &["e1"]);
     wait_for_hits(&team, "b", &NAMES, &["e0", "e1"]);
     wait_for_hits(&team, "a", &["Orlan Vestrakow"], &["e0"]);
@@ -209,11 +212,7 @@ fn a_terminated_merchant_is_known_by_its_account_in_any_spelling() {
 fn a_list_of_names_neither_shrinks_nor_ages_in_silence() {
     let team = start(&["eu"], &flow());
     let entries: Vec<_> = (0..100).map(|at| json!({ "value": format!("Firm {at}") })).collect();
-    team.put(&[put(
-        "list",
-        "names",
-        &json!({ "entries": entries, "published": "2020-01-01", "max_age": "7d" }),
-    )]);
+    team.put(&[put("list", "names", &json!({ "entries": entries, "published": "2020-01-01" }))]);
     assert_eq!(apply(&team, 0, "a", &NAMES, true)["degraded"], json!(["list_stale:names"]));
     eventually(|| team.get("viewer", "/v1/alerts").to_string(), |it| it.contains("list_stale"));
     let mut short = list(2);
@@ -223,6 +222,11 @@ fn a_list_of_names_neither_shrinks_nor_ages_in_silence() {
     assert!(refusal.contains("from 100 to 2"), "{refusal}");
     short["shrinks_to"] = json!(2);
     team.put(&[put("list", "names", &short)]);
+    let is_stale = || team.get("viewer", "/v1/alerts")["alerts"].to_string().contains("list_stale");
+    eventually(is_stale, |fires| !fires);
+    short["max_age"] = json!("1s");
+    team.put(&[put("list", "names", &short)]);
+    eventually(is_stale, |fires| *fires);
     assert!(team.text("viewer", "screen VestrakovOrlan --list names").contains("0:e0"));
     assert!(
         team.text("viewer", "screen VestrakovOrlan --list names --type vessel")
@@ -261,7 +265,7 @@ fn an_edition_outlasts_a_failing_test_an_old_folder_and_a_rollback() {
 
     let mut unscreened = flow();
     unscreened["rules"] = json!([]);
-    unscreened["review"] = json!({ "queue": "desk" });
+    unscreened["review"] = json!({ "queue": "desk", "rescreen": false });
     let patch = json!({ "kind": "list", "name": "names", "op": "patch", "body": { "add": [{ "value": "Own Firm" }] } });
     let change = json!({ "request_id": "off", "why": "w", "accept": ["list_unread"], "changes": [put("flow", "join", &unscreened), patch] });
     let done = team.ok("operator", "POST /v1/changes", &change);
@@ -313,4 +317,47 @@ fn monitoring_neither_drops_names_nor_lays_them_open() {
     team.put(&[put("flow", "join", &flow())]);
     assert_eq!(last_screening(&team, 3)["new_hits"], 1);
     team.wait_for_open(1);
+}
+
+#[test]
+fn flows_that_say_nothing_of_reviews_get_a_queue_and_monitoring() {
+    let team = Team::new(&["eu"], "", json!(null));
+    let rules = |flow: &str| {
+        let when = "name_match(\"names\", owner) >= 0.7";
+        let rules = json!([{ "id": "near", "when": when, "then": { "outcome": "review" } }]);
+        put("rule_set", flow, &json!({ "rule_set": flow, "flow": flow, "rules": rules }))
+    };
+    let fields = json!({ "owner": { "type": "string" } });
+    let join = json!({ "flow": "join", "unit": "owner", "rules": ["join"], "fields": fields });
+    let wire = json!({ "flow": "wire", "rules": ["wire"], "fields": fields });
+    team.put(&[
+        put("list", "names", &list(1)),
+        put("flow", "join", &join),
+        put("flow", "wire", &wire),
+        rules("join"),
+        rules("wire"),
+    ]);
+    let decide = |flow: &str, owner: &str, test: bool| {
+        let request = json!({ "input": { "owner": owner }, "test": test });
+        team.ok("decider", &format!("POST /v1/decisions/{flow}"), &request)["outcome"].take()
+    };
+    let wait_for_queues = |queues: &[&str]| {
+        let read = || each(&team.get("viewer", "/v1/cases")["cases"], "queue");
+        eventually(read, |found| *found == json!(queues));
+    };
+
+    assert_eq!(team.pay(0, "a", 500)["outcome"], "review", "this flow says `queue: none`");
+    assert_eq!(decide("wire", NAMES[0], true), "review");
+    assert_eq!(decide("wire", NAMES[0], false), "review");
+    wait_for_queues(&["wire"]);
+
+    // A flow without a unit keeps no dismissal, but its hit must be judged too.
+    assert!(team.text("ann", "cases next wire").contains("--dismiss owner/names/0:e0"));
+    let accepted = json!({ "reason": "legitimate" });
+    assert_eq!(team.send(0, "ann", "POST /v1/cases/1:resolve", &accepted).unwrap().status, 422);
+    team.text("ann", "cases resolve 1 legitimate --dismiss owner/names/0:e0");
+
+    assert_eq!(decide("join", NAMES[1], false), "approve");
+    team.put(&[put("list", "names", &list(2))]);
+    wait_for_queues(&["join"]);
 }

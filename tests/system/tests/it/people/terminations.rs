@@ -13,8 +13,8 @@ fn start(regions: &[&str]) -> Team {
         "review": { "queue": "desk" },
         "record": "durable", "windows": { "tries": { "of": "count", "over": "1d", "key": "site" } },
         "fields": { "shop": { "type": "string" }, "parties": { "type": "parties", "sensitive": true },
-            "phone": link("phone"), "site": link("url") } });
-    let rules = ["parties", "phone", "site"].map(|field| {
+            "owner": { "type": "string" }, "phone": link("phone"), "site": link("url") } });
+    let rules = ["parties", "owner", "phone", "site"].map(|field| {
         let when = format!("has({field}) && listed(\"cards\", {field})");
         json!({ "id": field, "when": when, "then": { "outcome": "block" } })
     });
@@ -138,4 +138,21 @@ fn a_resolved_merchant_gets_another_case_and_searches_find_each_spelling() {
     team.text("ann", "cases take 3");
     team.text("bo", "screening terminate join a --fields phone");
     team.wait_for_open(2);
+}
+
+#[test]
+fn a_terminated_owner_is_found_in_any_field_and_word_order() {
+    let team = start(&["eu"]);
+    let parties = json!([{ "name": "Ilse Marwitz", "born": "1980-02-03" }]);
+    apply(&team, &json!({ "shop": "a", "parties": parties, "owner": "Peter Hollowell" }));
+    team.text("ann", "screening terminate join a");
+
+    for (input, outcome) in [
+        (json!({ "owner": "Marwitz, Ilse" }), "block"),
+        (json!({ "owner": "Hollowell, Peter" }), "block"),
+        (json!({ "parties": [{ "name": "HOLLOWELL Peter", "born": "1970" }] }), "block"),
+        (json!({ "owner": "Peter Marwitz" }), "approve"),
+    ] {
+        eventually(|| apply(&team, &input)["outcome"].take(), |found| found == outcome);
+    }
 }
