@@ -1,5 +1,6 @@
 //! Compilation of a catalogue, object by object. Unchanged parts are shared.
 
+mod arm_rule_sets;
 mod counted_flows;
 pub(super) mod disabled_flags;
 mod experiment_findings;

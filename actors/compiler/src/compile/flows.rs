@@ -17,6 +17,7 @@ use verdict_decisions::{
 };
 use verdict_rules::CompiledRuleSet;
 
+use super::arm_rule_sets::{ArmRuleSet, split_sets};
 use super::counted_flows::WindowInputs;
 use super::{ChangedObject, Compiler, id_of, is_for_flows};
 use crate::objects::{TypedObject, TypedValue, objects_of_kind};
@@ -30,6 +31,7 @@ pub(super) struct FlowInputs {
     pub(super) tables: BTreeMap<String, Arc<TableDefinition>>,
     pub(super) snoozes: BTreeMap<String, Arc<SnoozeDefinition>>,
     pub(super) experiments: Vec<Arc<ExperimentDefinition>>,
+    pub(super) arm_sets: Vec<ArmRuleSet>,
     pub(super) windows: WindowInputs,
 }
 
@@ -50,6 +52,8 @@ fn reuse_unchanged_inputs(
     for set in before.flow.rule_sets() {
         let name: &str = set.name();
         if let Some(part) = inputs.rule_sets.get_mut(name)
+            // The set of an arm can have the name of the flow's own, which comes first.
+            && part.compiled.is_none()
             && keys.contains_key(name)
             && keys.get(name) == before.rule_set_keys.get(name)
         {
@@ -116,6 +120,8 @@ impl Compiler<'_> {
                     for object in error.objects {
                         if let Some(id) = id_of(object.kind, &object.name) {
                             self.faults(&id, object.faults);
+                        } else {
+                            self.arm_faults(&inputs, &object.name, object.faults);
                         }
                     }
                 }
@@ -178,10 +184,10 @@ impl Compiler<'_> {
         experiments: Vec<Arc<ExperimentDefinition>>,
     ) -> FlowInputs {
         let classify = definition.classify.iter().flat_map(|classify| &classify.rules);
-        let mut names: BTreeSet<&String> =
+        let own: BTreeSet<&String> =
             definition.rules.iter().chain(classify).chain(definition.member_rule_sets()).collect();
         let arms = experiments.iter().flat_map(|experiment| &experiment.arms);
-        names.extend(arms.flat_map(|arm| arm.rules.values()));
+        let names = own.iter().copied().chain(arms.flat_map(|arm| arm.rules.values()));
         let mut readers = vec![flow.clone()];
         let mut inputs = FlowInputs::default();
         for set in names {
@@ -192,9 +198,13 @@ impl Compiler<'_> {
             inputs.rule_sets.insert(set.clone(), part);
             readers.push(object.clone());
         }
+        inputs.experiments = experiments;
+        self.add_arm_rule_sets(&mut inputs, &own);
+        let read_by_arms: Vec<_> = inputs.arm_sets.iter().flat_map(ArmRuleSet::reads).collect();
+
         let snoozed = id_of(ObjectKind::List, &format!("{SNOOZE_LIST_PREFIX}{name}"));
         let read = readers.iter().flat_map(|reader| reader.reads.iter()).chain(&snoozed);
-        for id in read {
+        for id in read.chain(&read_by_arms) {
             match self.typed.get(id).map(|object| &object.value) {
                 Some(TypedValue::List(list)) => {
                     inputs.lists.insert(id.name.to_string(), Arc::clone(list));
@@ -212,7 +222,7 @@ impl Compiler<'_> {
                 inputs.snoozes.insert(name.to_owned(), Arc::clone(snooze));
             }
         }
-        FlowInputs { experiments, windows: self.window_inputs(definition), ..inputs }
+        FlowInputs { windows: self.window_inputs(definition), ..inputs }
     }
 
     /// Returns the objects that a flow is compiled from. A flag may select any model, so all models
@@ -249,6 +259,9 @@ impl Compiler<'_> {
             let hash = self.object(ObjectKind::RuleSet, name).map_or([0; 32], |set| set.hash);
             hash_named(&mut hasher, "rule_set", name, &hash);
             hasher.update(part.revision.to_le_bytes());
+        }
+        for set in &inputs.arm_sets {
+            hash_named(&mut hasher, "arm", &set.key, &set.hash);
         }
         for experiment in &inputs.experiments {
             let hash = CompiledFlow::hash_arms(experiment);
@@ -293,7 +306,8 @@ impl Compiler<'_> {
         );
         inputs.windows.hash(&mut facts);
         let mut keys = BTreeMap::new();
-        for name in inputs.rule_sets.keys() {
+        let is_merged = |name: &String| inputs.arm_sets.iter().any(|set| set.key == *name);
+        for name in inputs.rule_sets.keys().filter(|name| !is_merged(name)) {
             let Some(set) = self.object(ObjectKind::RuleSet, name) else { continue };
             let mut hasher = facts.clone();
             hash_named(&mut hasher, "rule_set", name, &set.hash);
@@ -310,9 +324,11 @@ impl Compiler<'_> {
     fn report_flow(&mut self, name: &str, served: &ServedFlow, inputs: &FlowInputs) {
         self.report.findings.extend(findings_of_flow(name, &served.flow));
         self.report_changed_definitions(name, &served.flow);
-        for set in served.flow.rule_sets() {
+        let (sets, _) = split_sets(&served.flow);
+        for set in &sets {
             self.report_findings(set);
         }
+        self.report_arm_rule_sets(&served.flow, inputs);
         if !self.options.check {
             return;
         }
@@ -323,7 +339,7 @@ impl Compiler<'_> {
                 let report = set.run_tests_with(&part.definition, served.flow.features());
                 Some(RuleSetTests { rule_set: name.to_owned(), report })
             };
-            served.flow.rule_sets().filter_map(run).collect()
+            sets.iter().copied().filter_map(run).collect()
         });
         self.report.tests.extend(tests.iter().cloned());
     }
