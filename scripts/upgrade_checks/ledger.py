@@ -28,6 +28,8 @@ class Flow:
     record: str = "async"
     is_exact: bool = False
     is_in_valkey: bool = False
+    # The old program runs a rule behind a disabled flag, and the migration must keep it running.
+    has_disabled_flag: bool = False
 
     def objects(self) -> list[tuple[str, str, Json]]:
         fields = {"card": {"type": "string", "need": "required"}, "holder": {"type": "string", "sensitive": True}}
@@ -38,14 +40,18 @@ class Flow:
         exact = ", exact" if self.is_exact else ""
         rule = {"id": "seen", "when": f'window_count("24h", card{exact}) >= 0', "then": {"points": 1, "reason": "SEEN"}}
         rules = {"rule_set": self.name, "flow": self.name, "rules": [rule]}
-        return [("flow", self.name, flow), ("rule_set", self.name, rules)]
+        objects: list[tuple[str, str, Json]] = [("flow", self.name, flow), ("rule_set", self.name, rules)]
+        if self.has_disabled_flag:
+            rule["flag"] = self.name
+            objects.append(("flag", self.name, {"state": "DISABLED", "variants": {"on": True}, "defaultVariant": "on"}))
+        return objects
 
     @property
     def path(self) -> str:
         return f"/v1/decisions/{self.name}"
 
 
-PLAIN = Flow("plain")
+PLAIN = Flow("plain", has_disabled_flag=True)
 DURABLE = Flow("durable", record="durable")
 EXACT = Flow("exact", is_exact=True)
 VALKEY = Flow("valkey", is_in_valkey=True)

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use verdict_decisions::{FlowCoverage, FlowTestReport, TestScorer};
 
-use super::{CatalogueObjects, CheckReport, CompileOptions, check_rollouts, compile};
+use super::{CatalogueObjects, Compilation, CompileOptions, check_rollouts, compile};
 use crate::{ServedFlow, ServingState};
 
 /// Test results of one flow.
@@ -34,16 +34,16 @@ pub fn check_catalogue_with_models(
     previous: Option<&ServingState>,
     limits: verdict_rules::RuleLimits,
     models: &dyn TestScorer,
-) -> CheckReport {
-    let compilation = compile(objects, previous, CompileOptions { limits, check: true });
-    let mut report = compilation.report;
+) -> Compilation {
+    let mut compilation = compile(objects, previous, CompileOptions { limits, check: true });
+    let report = &mut compilation.report;
     if let Some(state) = &compilation.state {
         report.flow_tests = run_flow_tests(state, None, models);
         let ids = objects.objects.iter().map(|(id, _)| id);
         report.faults.extend(check_rollouts(state, ids, models));
     }
     report.refuse(objects.objects.iter().map(|(id, _)| id));
-    report
+    compilation
 }
 
 /// Runs the tests of a state's flows, except those that `unchanged` shares.

@@ -4,6 +4,7 @@ mod coverage;
 mod models;
 mod new_cluster;
 mod unused;
+mod upgrade;
 
 use std::path::PathBuf;
 
@@ -11,15 +12,17 @@ use clap::Args;
 use serde_json::{Value as Json, json};
 use verdict_compiler::acceptance::{refuse_harms, refuse_unread_files};
 use verdict_compiler::{
-    CatalogueObjects, CheckReport, ObjectFault, ObjectFinding, check_catalogue_with_models,
+    CatalogueObjects, CheckReport, Compilation, ObjectFault, ObjectFinding,
+    check_catalogue_with_models,
 };
-use verdict_config::catalogue::{CatalogueText, read_files};
+use verdict_config::catalogue::{CatalogueText, FOLDER_FILE, read_files};
 use verdict_config::{Code, Fault, Faults};
 use verdict_rules::RuleLimits;
 
 use super::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
 use crate::accept::AcceptArgs;
 use crate::catalogue_dir;
+use crate::merge::DEFAULTS_VERSION;
 use crate::output::{BAD, GOOD, Output, WARN};
 pub use models::FolderModels;
 
@@ -61,6 +64,8 @@ struct CheckedFolder {
     models: FolderModels,
     /// The faults for the findings that announce harm and are not accepted.
     harms: Faults,
+    /// The objects that behave differently than under the folder's version.
+    upgrade: Vec<ObjectFinding>,
 }
 
 /// Reads and compiles a folder, and runs the tests of its rules and flows.
@@ -76,7 +81,8 @@ fn check_folder(arguments: &FolderArgs, output: &Output) -> Result<CheckedFolder
     let mut objects = CatalogueObjects::from(&text);
     // The check has no clock; flags expire relative to this time.
     objects.at_ms = verdict_supervision::clock::now().0;
-    let mut report = check_catalogue_with_models(&objects, None, RuleLimits::default(), &models);
+    let Compilation { state, mut report } =
+        check_catalogue_with_models(&objects, None, RuleLimits::default(), &models);
     report.findings.extend(models.find_outdated());
     bar.finish_and_clear();
 
@@ -90,7 +96,10 @@ fn check_folder(arguments: &FolderArgs, output: &Output) -> Result<CheckedFolder
 
     let mut harms = refuse_unread_files(&text.remarks, &why);
     harms.extend(located_faults(&text, &refuse_harms(&report.findings, &why)));
-    Ok(CheckedFolder { text, report, models, harms })
+
+    let upgrade =
+        if settings.is_current { Vec::new() } else { upgrade::list_changes(&text, state.as_ref()) };
+    Ok(CheckedFolder { text, report, models, harms, upgrade })
 }
 
 fn located_faults(text: &CatalogueText, faults: &[ObjectFault]) -> Faults {
@@ -123,7 +132,7 @@ fn finding_json(text: &CatalogueText, finding: &ObjectFinding) -> Json {
 
 /// Checks a folder and reports every fault with file, line and column.
 pub fn check(arguments: &CheckArgs, output: &Output) -> CommandResult {
-    let CheckedFolder { text, mut report, models, harms } =
+    let CheckedFolder { text, mut report, models, harms, upgrade } =
         check_folder(&arguments.folder, output)?;
     let watched_since = unused::add_findings(&arguments.node, &text, &mut report.findings, output)?;
     let mut faults = located_faults(&text, &report.blocking());
@@ -137,9 +146,10 @@ pub fn check(arguments: &CheckArgs, output: &Output) -> CommandResult {
         let findings: Vec<Json> = of_files
             .chain(report.findings.iter().map(|finding| finding_json(&text, finding)))
             .collect();
+        let upgrade: Vec<Json> = upgrade.iter().map(|note| finding_json(&text, note)).collect();
         output.json(&json!({
             "objects": report.objects, "rules": report.rules, "faults": faults,
-            "findings": findings, "watched_since": watched_since,
+            "findings": findings, "upgrade": upgrade, "watched_since": watched_since,
             "tests": { "run": report.tests_run(), "failed": report.tests_failed() },
         }));
         return Ok(if faults.is_empty() { EXIT_OK } else { EXIT_FAULTS });
@@ -147,12 +157,18 @@ pub fn check(arguments: &CheckArgs, output: &Output) -> CommandResult {
     for remark in &text.remarks {
         output.print(format!("{} {remark}", output.styled(WARN, "file")));
     }
-    for finding in &report.findings {
+    for finding in report.findings.iter().chain(&upgrade) {
         let place = locate_finding(&text, finding);
         let file = place.file.unwrap_or_else(|| finding.object.to_string());
         let (line, column) = (place.line.unwrap_or(1), place.column.unwrap_or(1));
         let kind = output.styled(WARN, &finding.kind);
         output.print(format!("{file}:{line}:{column}: {kind} {}", finding.message));
+    }
+    if !upgrade.is_empty() {
+        output.print(format!(
+            "The lines with `upgrade` say what changes with cluster version {DEFAULTS_VERSION}. Once \
+             your cluster has it, `version: {DEFAULTS_VERSION}` in {FOLDER_FILE} ends this list."
+        ));
     }
     if !faults.is_empty() {
         return Err(Failure::Faults(faults));

@@ -149,7 +149,8 @@ fn design_and_write(
     }
     crate::objects::write_schemas(dir)?;
     if !had_catalogue && !dir.join(FOLDER_FILE).exists() {
-        let settings = FolderSettings::text(&found.description.flow);
+        let settings =
+            FolderSettings::text(&found.description.flow) + &FolderSettings::version_text();
         data::write_bytes(&dir.join(FOLDER_FILE), settings.as_bytes())?;
     }
 

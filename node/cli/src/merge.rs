@@ -24,6 +24,7 @@ pub use changes::{FolderObject, MergedChange, Strategy};
 pub(crate) use experiments::inline_form;
 pub(crate) use hashes::{digest, matches, rebase};
 pub(crate) use rule_texts::merge_texts;
+pub(crate) use settings::DEFAULTS_VERSION;
 pub use settings::FolderSettings;
 pub use values::Edit;
 pub(crate) use values::entry_place;

@@ -1,4 +1,4 @@
-//! The file in which a folder has its name, and the findings that it accepts.
+//! The file in which a folder has its name, its version, and the findings that it accepts.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +9,9 @@ use verdict_config::catalogue::{FOLDER_FILE, decode_utf8, read_yaml};
 use verdict_config::name::is_plain_name;
 use verdict_config::{Code, Fault, Faults};
 
+/// The first cluster version with today's defaults.
+pub(crate) const DEFAULTS_VERSION: u64 = 14;
+
 /// The content of [`FOLDER_FILE`].
 #[derive(Debug, Default)]
 pub struct FolderSettings {
@@ -16,6 +19,8 @@ pub struct FolderSettings {
     pub name: Option<String>,
     /// Whether the file says `merge: false`. Exports have written that line, so it is no error.
     pub asks_to_overwrite: bool,
+    /// Whether the folder was written or reviewed for today's defaults.
+    pub is_current: bool,
     /// The findings that every change from the folder accepts, each with its reason.
     accepted: BTreeMap<String, String>,
 }
@@ -32,8 +37,9 @@ impl FolderSettings {
         let json = read_yaml(FOLDER_FILE, text)?.json;
 
         let invalid = |field: &str| {
-            let message = "the fields are `name`, with up to 64 of a-z, 0-9, `.`, `_` and `-`, and \
-                           `accept`, with a reason for each finding: `accept: { unused: TEXT }`";
+            let message = "the fields are `name`, with up to 64 of a-z, 0-9, `.`, `_` and `-`, \
+                           `version`, a number, and `accept`, with a reason for each finding: \
+                           `accept: { unused: TEXT }`";
             let line = text.lines().position(|line| line.starts_with(field)).unwrap_or(0);
             vec![Fault::new(Code::InvalidValue, field, message).at(FOLDER_FILE, line as u32 + 1, 1)]
         };
@@ -41,6 +47,9 @@ impl FolderSettings {
             match (field.as_str(), value) {
                 ("name", Json::String(name)) if is_plain_name(name) => {
                     settings.name = Some(name.clone());
+                }
+                ("version", Json::Number(version)) => {
+                    settings.is_current = version.as_u64() >= Some(DEFAULTS_VERSION);
                 }
                 ("merge", Json::Bool(merge)) => settings.asks_to_overwrite = !merge,
                 ("accept", Json::Object(reasons)) => {
@@ -68,11 +77,19 @@ impl FolderSettings {
         reason
     }
 
-    /// Returns the text of a new file.
+    /// Returns the lines of a new file that name the folder.
     pub(crate) fn text(name: &str) -> String {
         format!(
             "# The cluster remembers under this name what the folder last applied.\n\
              name: {name:?}\n"
+        )
+    }
+
+    /// Returns the lines of a new file that say for which defaults the folder is written.
+    pub(crate) fn version_text() -> String {
+        format!(
+            "# `verdict check` lists what has changed since this cluster version.\n\
+             version: {DEFAULTS_VERSION}\n"
         )
     }
 }

@@ -29,6 +29,8 @@ pub(super) type Outlines = Map<String, Json>;
 pub(super) struct ClusterState {
     pub id: String,
     pub revision: u64,
+    /// The cluster version.
+    pub version: u64,
 }
 
 impl ClusterState {
@@ -37,6 +39,7 @@ impl ClusterState {
         Ok(Self {
             id: status["cluster"]["cluster_id"].as_str().unwrap_or_default().to_owned(),
             revision: status["runtime"]["log"]["revision"].as_u64().unwrap_or_default(),
+            version: status["cluster"]["version"].as_u64().unwrap_or_default(),
         })
     }
 }

@@ -18,7 +18,7 @@ use super::bases::{
 use super::{fetch_kinds, read_catalogue, shapes_files, texts, write_schemas};
 use crate::client::HttpClient;
 use crate::connect::Target;
-use crate::merge::{FolderSettings, FolderSide};
+use crate::merge::{DEFAULTS_VERSION, FolderSettings, FolderSide};
 use crate::output::Output;
 use crate::{CommandResult, EXIT_OK, Failure, catalogue_dir, data};
 
@@ -128,7 +128,10 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
 
     if text.objects.is_empty() && !stored_files.contains_key(FOLDER_FILE) {
         let name = format!("{EXPORTED}{}-{}", hash_path(&arguments.dir), cluster.revision);
-        let settings = FolderSettings::text(&name);
+        let mut settings = FolderSettings::text(&name);
+        if cluster.version >= DEFAULTS_VERSION {
+            settings += &FolderSettings::version_text();
+        }
         data::write_bytes(&arguments.dir.join(FOLDER_FILE), settings.as_bytes())?;
     }
     drop((present, objects, stored_files, text));

@@ -13,7 +13,9 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde_json::json;
 use verdict_compiler::{CatalogueObjects, check_catalogue};
-use verdict_config::catalogue::{CatalogueText, are_equivalent, read_files, write_files};
+use verdict_config::catalogue::{
+    CatalogueText, FOLDER_FILE, are_equivalent, read_files, write_files,
+};
 use verdict_config::definition::{ClassifyDefinition, FlowDefinition, ModelChoice};
 use verdict_config::model::{
     ColumnKind, ModelFile, ModelManifest, ModelObject, ModelTask, content_hash,
@@ -24,6 +26,7 @@ use verdict_rules::RuleLimits;
 use verdict_tables::field_name;
 
 use super::{risk, write_model};
+use crate::merge::FolderSettings;
 use crate::{Failure, catalogue_dir, data, error_text};
 
 pub(super) use learning::Learning;
@@ -320,6 +323,10 @@ impl Plan {
         manifest: &ModelManifest,
         files: &ModelFiles,
     ) -> Result<PathBuf, Failure> {
+        let settings = self.dir.join(FOLDER_FILE);
+        if !self.dir.join("flows").exists() && !settings.exists() {
+            data::write_bytes(&settings, FolderSettings::version_text().as_bytes())?;
+        }
         write_model(&self.dir.join("models").join(&manifest.name), files)?;
         crate::objects::write_schemas(&self.dir)?;
         let mut flow_file = self.dir.join("flows").join(format!("{}.yaml", self.flow));

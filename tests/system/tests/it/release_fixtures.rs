@@ -156,6 +156,25 @@ fn a_state_folder_of_an_older_release_starts_and_serves_what_it_held() {
 }
 
 #[test]
+fn check_lists_what_changes_for_a_folder_of_the_last_release_until_it_names_its_version() {
+    let folder = TempDir::new().unwrap();
+    crate::flows::copy(&RELEASE_FC2AC888.fixture("cluster"), folder.path());
+    let list_changes = || {
+        let output = crate::process::run(folder.path(), "", &["check", ".", "--json"]);
+        assert!(output.status.success(), "{output:?}");
+
+        let report: Json = serde_json::from_slice(&output.stdout).unwrap();
+        let notes = report["upgrade"].as_array().unwrap();
+        notes.iter().map(|note| json!([note["file"], note["path"]])).collect::<Json>()
+    };
+    let flow = "flows/payment.yaml";
+    assert_eq!(list_changes(), json!([[flow, "record"], [flow, "fields"]]));
+
+    std::fs::write(folder.path().join("verdict-folder.yaml"), "version: 14\n").unwrap();
+    assert_eq!(list_changes(), json!([]));
+}
+
+#[test]
 fn a_node_that_nobody_changed_for_months_takes_changes_after_its_upgrade() {
     let folder = TempDir::new().unwrap();
     RELEASE_E23B5C5.unpack("state.tar.gz", folder.path());

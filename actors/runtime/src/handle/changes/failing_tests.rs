@@ -31,7 +31,7 @@ fn run_tests(core: &RuntimeCore) -> Vec<ObjectFault> {
     let models = NodeModels(&core.inference);
 
     let mut report =
-        check_catalogue_with_models(&objects, Some(&serving), core.options.limits, &models);
+        check_catalogue_with_models(&objects, Some(&serving), core.options.limits, &models).report;
     report.faults.clear();
     report.blocking()
 }

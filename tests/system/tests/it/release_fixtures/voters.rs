@@ -167,6 +167,13 @@ fn check_migrated_objects(node: &Node, recorded: &Json) {
     // The rule of a working copy decides nothing.
     assert_eq!(try_payment(node, &json!({ "amount": "66" }))["outcome"], "approve");
 
+    // One flow has a model and the other has windows, so neither needs a policy for young windows.
+    for name in ["checkout", "payment"] {
+        let flow = node.get(&format!("/v1/objects/flow/{name}")).json();
+        assert_eq!(flow["body"]["flow"], name);
+        assert!(flow["body"]["on_failure"]["young_windows"].is_null(), "{flow}");
+    }
+
     assert_eq!(node.get("/v1/objects/member/version").status, 404);
 }
 
