@@ -160,7 +160,7 @@ fn check_lists_what_changes_for_a_folder_of_the_last_release_until_it_names_its_
     let folder = TempDir::new().unwrap();
     crate::flows::copy(&RELEASE_FC2AC888.fixture("cluster"), folder.path());
     let list_changes = || {
-        let output = crate::process::run(folder.path(), "", &["check", ".", "--json"]);
+        let output = crate::commands::run(folder.path(), "", &["check", ".", "--json"]);
         assert!(output.status.success(), "{output:?}");
 
         let report: Json = serde_json::from_slice(&output.stdout).unwrap();
