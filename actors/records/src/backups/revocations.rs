@@ -5,14 +5,13 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_cluster::keys::sessions::is_session;
 use verdict_config::definition::{KeyDefinition, SESSION_PREFIX};
 use verdict_config::{FromText, ObjectKind};
-use verdict_consensus::{BackupInfo, Catalogue, HistoryEntry, read_backup};
+use verdict_consensus::{BackupInfo, Catalogue, HistoryEntry, Log, read_backup};
 
 use super::owners::Owners;
 use super::places::{Places, Step, hash_bytes};
@@ -125,7 +124,7 @@ impl Duty for NoteKeyChanges {
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
-        let catalogue: Arc<Catalogue> = agent.cluster.log().catalogue();
+        let catalogue = agent.cluster.log().catalogue();
         let revision = catalogue.revision();
         if agent.cluster.backups.places.is_none() || self.noted == Some(revision) {
             return Ok(Next::Change);
