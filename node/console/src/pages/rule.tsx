@@ -222,13 +222,14 @@ function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: 
   const changes = checked.value?.changes ?? [];
   const [invalidThresholds, setInvalidThresholds] = useState(0);
   const isReady = changes.length > 0 && NAME.test(parts.id) && !conflict && !invalidThresholds;
-  const ask = async (): Promise<void> => {
+  const ask = async (accept: string[]): Promise<void> => {
     const name = newName([{ name: parts.id }]);
     await storeDraft(
       name,
       `${verbOf(change)} the rule ${words(parts.id)}. ${parts.description}`.trim().slice(0, 500),
       changes,
       "",
+      accept,
     );
     setTyped(subject, "");
     go(here({ draft: name, flow: flow.name, period: null }));
@@ -338,7 +339,7 @@ function Writing({ flow, set, rule }: { flow: Stored<Flow>; set: string; rule?: 
       {(isChanged || !rule) && <Path at={preview.length ? 1 : 0} />}
       <Card>
         {mayDraft() ? (
-          <Form verb="Ask for approval" disabled={!isReady} onSubmit={ask}>
+          <Form verb="Ask for approval" disabled={!isReady} onSubmit={ask} accepts>
             {fields}
           </Form>
         ) : (
