@@ -263,7 +263,8 @@ impl Builder<'_> {
 fn outcome_row(outcome: &StoredOutcome, unit_hash: Option<u128>) -> Json {
     let body: Json = serde_json::from_slice(&outcome.body).unwrap_or_default();
     let observed_at = TimestampMs::deserialize(&body["at"]).unwrap_or(outcome.received_at);
-    let value = &body["value"];
+    let value = Some(&body["value"]).filter(|value| !verdict_config::personal::is_in_json(value));
+    let value = value.unwrap_or(&Json::Null);
     json!([
         Some(&outcome.id).filter(|id| !id.is_empty()),
         body["decision_id"],

@@ -213,6 +213,8 @@ impl<'a> Reader<'a> {
             let NewOutcomeInput { id, decision_id, unit, metric, value, at, .. } = input;
             let (at, source) = (at.or(Some(stored.received_at)), stored.sender.source);
             let (request_id, flow) = (None, None);
+            let is_hidden = !self.grant.sees_sensitive && personal::is_in_json(&value);
+            let value = if is_hidden { REDACTED.into() } else { value };
             Some(ReportedOutcome {
                 id,
                 decision_id,

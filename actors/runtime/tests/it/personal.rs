@@ -8,7 +8,7 @@ use verdict_decisions::decision::REDACTED;
 use verdict_journal::{Sensitive, StoredRecord};
 
 use crate::search::compact;
-use crate::sets::fixture::{flow, pay, publish, rules, shop};
+use crate::sets::fixture::{flow, pay, publish, report, review, rules, shop};
 use crate::support::found;
 
 const EMAIL: &str = "anna.berg@example.com";
@@ -51,6 +51,7 @@ async fn a_viewer_reads_no_address_and_no_card_number() {
     let note = format!("write to {EMAIL}");
     let input = json!({"card": NUMBER, "amount": 5, "shop": "x", "holder": "Ada", "note": note});
     let id = pay(handle, input.clone()).await;
+    report(handle, review(&id, EMAIL)).await;
 
     let seen = read_as_viewer(handle, &id).await;
     assert!(!seen.contains(EMAIL) && !seen.contains(NUMBER), "{seen}");

@@ -115,8 +115,9 @@ impl Records<'_> {
         let deadline = deadline.min(Instant::now() + CONTRIBUTIONS_TIMEOUT);
         let models = self.explain_models(&snapshot, calls, options, deadline).await;
         let text = decision_id.to_owned();
-        let read =
-            move |core: &RuntimeCore| Ok((outcomes_of(core, &text)?, double_of(core, &text)?));
+        let read = move |core: &RuntimeCore| {
+            Ok((outcomes_of(core, &text, options.may_see_sensitive)?, double_of(core, &text)?))
+        };
         let (observed, double_of) = self.handle.blocking("outcomes of", read).await?;
         let decision = serde_json::from_slice(&snapshot.record.open.answer)
             .map_err(|error| RuntimeError::ReplayUnavailable(error.to_string()))?;
@@ -292,6 +293,7 @@ pub(super) fn double_of(core: &RuntimeCore, id: &str) -> Result<Option<String>, 
 pub(super) fn outcomes_of(
     core: &RuntimeCore,
     decision_id: &str,
+    sees_sensitive: bool,
 ) -> Result<Vec<serde_json::Value>, RuntimeError> {
     let Ok(id) = decision_id.parse() else { return Ok(Vec::new()) };
     let stored = core.recording.journal.outcomes_of(OutcomeTarget::Decision(id))?;
@@ -299,6 +301,9 @@ pub(super) fn outcomes_of(
         let mut outcome: NewOutcomeInput = serde_json::from_slice(&stored.body).ok()?;
         outcome.at.get_or_insert(stored.received_at);
         outcome.source = stored.sender.source;
+        if !sees_sensitive && verdict_config::personal::is_in_json(&outcome.value) {
+            outcome.value = REDACTED.into();
+        }
         serde_json::to_value(outcome).ok()
     };
     Ok(stored.into_iter().filter_map(read).collect())

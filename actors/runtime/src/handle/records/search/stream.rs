@@ -161,6 +161,9 @@ fn read_outcomes(
         if outcome["unit"].is_string() && !reader.sees_sensitive {
             outcome["unit"] = REDACTED.into();
         }
+        if !reader.sees_sensitive && verdict_config::personal::is_in_json(&outcome["value"]) {
+            outcome["value"] = REDACTED.into();
+        }
         outcome["flow"] = flow.into();
         outcome["source"] = sender.source.into();
         outcome["received_at"] = received_at.to_string().into();
