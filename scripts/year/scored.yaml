@@ -1,5 +1,6 @@
 # `verdict train --learning` adds the model, its thresholds and the learning object.
 flow: scored
+review: { queue: none }
 description: The firm's payments, decided by a model alone. Release 0.
 unit: card_id
 label: disputed
