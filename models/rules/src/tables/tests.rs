@@ -24,7 +24,7 @@ fn fields() -> BTreeMap<&'static str, (u32, Field)> {
     let field = |field_type: FieldType, symbols: Option<&[&str]>, min: Option<f64>| Field {
         field_type,
         need: Presence::Optional,
-        sensitive: false,
+        sensitive: None,
         max_chars: None,
         max_items: None,
         indexed: false,
