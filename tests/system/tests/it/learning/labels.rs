@@ -37,7 +37,7 @@ fn decide(cluster: &Cluster, node: usize, cards: u32, amount: u32, revision: u64
 fn only_keys_with_the_scope_send_labels() {
     let cluster = Cluster::up(3, &["--empty"]);
     let mut operator =
-        Operator { key: cluster.funstated.path().join("cluster/operator.key"), cluster };
+        Operator { key: cluster.folder.path().join("cluster/operator.key"), cluster };
     let admin = |operator: &Operator, line: &str| {
         operator.run_with(&operator.key, &line.split(' ').collect::<Vec<_>>()).json()
     };
