@@ -12,6 +12,7 @@ use verdict_consensus::lists::ENTRIES_KEPT;
 
 use crate::catalogue_dir::PresentObject;
 use crate::client::Client;
+use crate::drafts::Drafting;
 use crate::output::Output;
 
 /// Takes out the changes that the cluster would reduce to nothing, and says so.
@@ -22,6 +23,8 @@ pub(super) fn drop_replaced(
     changes: &mut Vec<Change>,
     output: &Output,
 ) {
+    // As a draft, because an approval policy would refuse the dry run of a change that does nothing.
+    let mut drafting = Drafting::new(client, "edition", output);
     let mut find_reason = |change: &Change| {
         let id = change.object().ok().filter(|id| id.kind == ObjectKind::List)?;
         let stored = &present.get(&id)?.body;
@@ -30,7 +33,8 @@ pub(super) fn drop_replaced(
         }
 
         // After a failure the change stays, and the cluster judges it with the others.
-        let response = super::propose(client, std::slice::from_ref(change), "a dry run", true);
+        let response =
+            super::propose(&mut drafting, std::slice::from_ref(change), "a dry run", true);
         let effect: DryRun = response.ok()?.read().ok()?;
         let after = effect.differences.first()?.after.as_ref()?;
         let kept = effect.findings.iter().find(|found| found.finding == ENTRIES_KEPT)?;

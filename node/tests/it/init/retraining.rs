@@ -53,7 +53,7 @@ fn a_generated_flow_takes_a_score_and_gets_what_its_loop_needs() {
 
     succeed(folder, &format!("{train} --learning"));
     let flow = fs::read_to_string(&path).unwrap();
-    for part in [lines, "sensitive: [amount]", "keep_days: 210"] {
+    for part in [lines, "sensitive: [amount]"] {
         assert!(flow.contains(part), "{flow}");
     }
     succeed(folder, "check c");

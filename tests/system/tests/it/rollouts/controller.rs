@@ -174,6 +174,7 @@ fn a_ramp_raises_the_allocation_until_a_guardrail_of_the_experiment_is_harmed() 
     let levels = json!({ "medium": 50, "high": 100, "critical": 150 });
     let experiment = json!({ "experiment": "e", "flow": "pay", "allocation": 10,
         "metrics": ["clicked"], "guardrails": [{ "metric": "paid" }],
+        "without_guardrails": ["decline_rate", "review_rate"],
         "arms": [{ "name": "control", "weight": 50 }, { "name": "strict", "weight": 50, "levels": levels }] });
     change(
         &shop.cluster,
