@@ -43,7 +43,7 @@ pub use rollouts::checks::{check_rollouts, starts_rollout};
 pub use rollouts::{ServedRollout, ServedRollouts};
 pub use state::FlowWindows;
 pub use state::{ServedFlow, ServingState};
-pub use traffic::{FlowChange, TrafficTrial, TrialCounts};
+pub use traffic::{FlowChange, TrafficTrial, TrialCounts, TrialPeriod};
 pub use validator::CompilingValidator;
 pub use validator::is_compiled;
 pub use way_back::check_ways_back;

@@ -16,7 +16,7 @@ use verdict_consensus::FormerFields;
 use verdict_decisions::decision::REDACTED;
 
 use crate::ObjectFinding;
-pub use flow_change::FlowChange;
+pub use flow_change::{FlowChange, TrialPeriod};
 
 /// The most findings of one flow. Clients choose the names of ignored fields.
 const FINDINGS_MAX: usize = 50;
@@ -81,6 +81,7 @@ pub struct TrafficTrial {
     /// `None` if the change deletes the flow.
     after: Option<FlowDefinition>,
     model_inputs: Vec<String>,
+    period: TrialPeriod,
     former: FormerFields,
     counts: TrialCounts,
 }
@@ -96,6 +97,7 @@ impl TrafficTrial {
             before: read(&change.before)?,
             after: change.after.as_deref().and_then(read),
             model_inputs: change.model_inputs.clone(),
+            period: change.period,
             former: former.clone(),
             counts: TrialCounts::default(),
         };
@@ -122,11 +124,26 @@ impl TrafficTrial {
         self.object.name.as_str()
     }
 
+    /// Returns whether the trial has seen a request.
+    #[must_use]
+    pub fn has_requests(&self) -> bool {
+        self.counts.requests > 0
+    }
+
     fn can_affect_requests(&self) -> bool {
+        let loses_field = |after: &FlowDefinition| {
+            self.before.fields.keys().any(|name| !after.fields.contains_key(name))
+        };
+        self.can_harm() || self.after.as_ref().is_some_and(loses_field)
+    }
+
+    /// Returns whether the change can harm a request. A removed field cannot, because the flow
+    /// ignores it.
+    #[must_use]
+    pub fn can_harm(&self) -> bool {
         let Some(after) = &self.after else { return true };
         let asks_more = |(name, field): (&String, &Field)| self.asks_more(name, field);
         (ignores_unknown(&self.before) && !ignores_unknown(after))
-            || self.before.fields.keys().any(|name| !after.fields.contains_key(name))
             || after.fields.iter().any(asks_more)
             || !self.model_inputs.is_empty()
     }
@@ -206,16 +223,18 @@ impl TrafficTrial {
     #[must_use]
     pub fn findings(&self) -> Vec<ObjectFinding> {
         let requests = self.counts.requests;
+        let period = self.period.name();
         if self.after.is_none() && requests > 0 {
             let message = format!(
-                "the flow has decided at least {requests} requests in the last hour, and such \
-                 requests would be refused: stop the application that sends them first"
+                "the flow has decided at least {requests} requests in the last {period}, and \
+                 such requests would be refused: stop the application that sends them first"
             );
             return vec![self.finding("refuses_requests", String::new(), message)];
         }
         let describe = |((effect, name), count): (&(Effect, String), &usize)| {
             let (kind, text) = effect.describe(name);
-            let message = format!("{count} of {requests} tried requests of the last hour {text}");
+            let message =
+                format!("{count} of {requests} tried requests of the last {period} {text}");
             self.finding(kind, format!("fields.{name}"), message)
         };
         self.counts.effects.iter().map(describe).collect()
@@ -302,6 +321,7 @@ mod tests {
             before: flow().to_string(),
             after: after.map(Json::to_string),
             model_inputs: Vec::new(),
+            period: TrialPeriod::Hour,
         }
     }
 
@@ -364,6 +384,19 @@ mod tests {
             check(edit, &["2 of 2 have the sensitive field card"]);
         }
         check(|it| it["fields"]["card"]["need"] = json!("required"), &[]);
+    }
+
+    #[test]
+    fn a_removed_field_harms_no_request() {
+        let mut fewer = flow();
+        fewer["fields"].as_object_mut().unwrap().remove("device");
+        assert!(!begin(&change(Some(&fewer))).unwrap().can_harm());
+    }
+
+    #[test]
+    fn a_finding_names_its_period() {
+        let messages = try_requests(&FlowChange { period: TrialPeriod::Day, ..change(None) });
+        assert!(messages[0].contains("in the last day"), "{messages:?}");
     }
 
     #[test]

@@ -155,6 +155,9 @@ pub(crate) struct SwitchFlags {
 /// A suspicious part of a flow that still compiles.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct FlowFinding {
+    /// `flow`, or the name by which a change accepts a finding that announces harm.
+    #[serde(skip)]
+    pub kind: &'static str,
     /// Path in the flow.
     pub path: String,
     /// Description of the problem, in a sentence.
@@ -168,7 +171,7 @@ impl FlowFinding {
     /// Creates a finding that rejects no change.
     #[must_use]
     pub fn new(path: impl Into<String>, message: impl Into<String>) -> Self {
-        Self { path: path.into(), message: message.into(), refusal: None }
+        Self { kind: "flow", path: path.into(), message: message.into(), refusal: None }
     }
 }
 

@@ -30,17 +30,21 @@ pub(crate) fn analyse(definition: &RuleSetDefinition, set: &CompiledRuleSet) -> 
     let mut analysed = Vec::new();
     for (at, (rule, body)) in definition.rules.iter().zip(&set.bodies).enumerate() {
         table_findings(at, rule, body, &mut findings);
+        // A bare `true` or `false` says what its author means.
+        let is_literal = matches!(rule.when.as_deref().map(str::trim), Some("true" | "false"));
         findings.extend(never_equal::find_comparisons(at, rule, body, set));
         let arms = arms_of(body.clauses.iter().map(|clause| &clause.condition));
         let mut regions: Vec<Region> =
             arms.iter().map(|arm| Region::of(arm, &set.resources, &set.schema)).collect();
         if regions.iter().all(|region| region.contradiction.is_some()) {
-            findings.push(dead_finding(at, rule, &regions, set));
+            if !is_literal {
+                findings.push(dead_finding(at, rule, &regions, set));
+            }
             continue;
         }
         regions.retain(|region| region.contradiction.is_none());
         if regions.iter().any(Region::is_everything) {
-            if rule.when.is_some() {
+            if rule.when.is_some() && !is_literal {
                 let message = "the condition is always true: remove when, or correct it";
                 findings.push(rule_finding(FindingKind::Always, at, rule, message.to_owned()));
             }

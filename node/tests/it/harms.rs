@@ -83,6 +83,11 @@ async fn only_the_change_that_introduces_a_harm_is_refused() {
     rules["rules"][0]["when"] = json!("amount > 6000 && amount < 10");
     rules["rules"][0]["flag"] = Json::Null;
     accept_refused(&world, put("rule_set", "payment", &rules), "dead").await;
+
+    let mut flow = stored(&world, "flow/payment").await;
+    flow["score"]["outcomes"] = json!({ "high": "decline", "critical": "approve" });
+    flow["tests"] = json!([]);
+    accept_refused(&world, put("flow", "payment", &flow), "outcomes_inverted").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -389,8 +389,8 @@ pub(crate) fn owner_of(object: &ObjectId, path: &str) -> (ObjectId, String) {
 pub(crate) fn findings_of_flow(name: &str, flow: &CompiledFlow) -> Vec<ObjectFinding> {
     let Some(id) = id_of(ObjectKind::Flow, name) else { return Vec::new() };
     let finding = |found: &FlowFinding| {
-        let FlowFinding { path, message, refusal } = found.clone();
-        ObjectFinding { refusal, ..ObjectFinding::new(id.clone(), "flow", path, message) }
+        let FlowFinding { kind, path, message, refusal } = found.clone();
+        ObjectFinding { refusal, ..ObjectFinding::new(id.clone(), kind, path, message) }
     };
     flow.findings().iter().chain(&flow.shadow_finding()).map(finding).collect()
 }

@@ -21,6 +21,35 @@ pub struct FlowChange {
     pub after: Option<String>,
     /// The fields that its models need only after the change.
     pub model_inputs: Vec<String>,
+    /// The time whose requests are tried.
+    pub period: TrialPeriod,
+}
+
+/// The time before now whose requests a trial reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TrialPeriod {
+    /// The usual period. Older requests may come from an application that has changed since.
+    Hour,
+    /// The period of a flow that had no request in the last hour.
+    Day,
+}
+
+impl TrialPeriod {
+    /// Returns the length in milliseconds.
+    #[must_use]
+    pub const fn millis(self) -> i64 {
+        match self {
+            Self::Hour => 3_600_000,
+            Self::Day => 86_400_000,
+        }
+    }
+
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Hour => "hour",
+            Self::Day => "day",
+        }
+    }
 }
 
 impl FlowChange {
@@ -33,6 +62,7 @@ impl FlowChange {
             before: to_text(&before.body),
             after: after.map(to_text),
             model_inputs: Vec::new(),
+            period: TrialPeriod::Hour,
         }
     }
 

@@ -227,13 +227,15 @@ impl<'a> Compiler<'a> {
                 let path = format!("rule_set/{name}.rules[{position}].then");
                 let message =
                     "the set is only a member of an ensemble: outcomes and allows have no effect";
-                self.findings.push(FlowFinding::new(path, message));
+                self.findings
+                    .push(FlowFinding { kind: "no_effect", ..FlowFinding::new(path, message) });
             }
             if set_use.classify && !set_use.hard && has_risk_effect(&rule.then) {
                 let path = format!("rule_set/{name}.rules[{position}].then");
                 let message = "the set is named under classify.rules only: points, floors, caps, \
                                outcomes and allows of its rules have no effect";
-                self.findings.push(FlowFinding::new(path, message));
+                self.findings
+                    .push(FlowFinding { kind: "no_effect", ..FlowFinding::new(path, message) });
             }
         }
         if !faults.is_empty() {

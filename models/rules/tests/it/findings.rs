@@ -28,7 +28,8 @@ fn dead_and_constant_rules_are_found() {
         ("false && active", Some(FindingKind::Dead)),
         ("count in []", Some(FindingKind::Dead)),
         ("(count > 5 && count < 3) || active", None),
-        ("true", Some(FindingKind::Always)),
+        ("true", None),
+        ("false", None),
         ("active || true", Some(FindingKind::Always)),
         ("\"a\" in tags && \"b\" in tags", None),
     ] {

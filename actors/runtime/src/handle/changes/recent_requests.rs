@@ -1,4 +1,4 @@
-//! The trial of changed flows with the requests of the last hour.
+//! The trial of changed flows with recent requests.
 //!
 //! Each member tries its own records and responds with counts, so no record leaves its node.
 
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::timeout;
-use verdict_compiler::{FlowChange, ObjectFinding, TrafficTrial, TrialCounts};
+use verdict_compiler::{FlowChange, ObjectFinding, TrafficTrial, TrialCounts, TrialPeriod};
 use verdict_config::TimestampMs;
 use verdict_consensus::Proof;
 use verdict_journal::SearchQuery;
@@ -17,9 +17,8 @@ use crate::error::RuntimeError;
 use crate::handle::parts::Changes;
 use crate::search::{Reader, Search, View};
 
-/// The hour is read in parts, so that the sample of a busy flow is not only of its last seconds.
+/// The period is read in parts, so that the sample of a busy flow is not only of its last seconds.
 const PARTS: i64 = 6;
-const PART_MS: i64 = 600_000;
 const PART_RECORDS_MAX: usize = 1_000;
 /// The time for one member.
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -31,7 +30,8 @@ impl Changes<'_> {
     /// The records cannot be read.
     pub async fn try_own_requests(self, change: FlowChange) -> Result<TrialCounts, RuntimeError> {
         let now = clock::now();
-        let start_of = |part: i64| TimestampMs(now.0 - part * PART_MS);
+        let part_ms = change.period.millis() / PARTS;
+        let start_of = |part: i64| TimestampMs(now.0 - part * part_ms);
 
         let mut sample = Vec::new();
         for part in 1..=PARTS {
@@ -75,10 +75,31 @@ impl Changes<'_> {
         proof: Option<&Proof>,
     ) -> Vec<ObjectFinding> {
         let catalogue = self.core.log.catalogue();
-        let Some(mut trial) = TrafficTrial::begin(change, catalogue.former_fields()) else {
-            return Vec::new();
-        };
+        for period in [TrialPeriod::Hour, TrialPeriod::Day] {
+            let change = FlowChange { period, ..change.clone() };
+            let Some(mut trial) = TrafficTrial::begin(&change, catalogue.former_fields()) else {
+                break;
+            };
 
+            let gaps = self.ask_members(&mut trial, &change, proof).await;
+            let mut findings = trial.findings();
+            if !gaps.is_empty() && trial.can_harm() {
+                findings.push(trial.incomplete(&gaps.join("; ")));
+            }
+            if trial.has_requests() || !gaps.is_empty() {
+                return findings;
+            }
+        }
+        Vec::new()
+    }
+
+    /// Adds the counts of all members to a trial. Returns the cause for each member that sent none.
+    async fn ask_members(
+        self,
+        trial: &mut TrafficTrial,
+        change: &FlowChange,
+        proof: Option<&Proof>,
+    ) -> Vec<String> {
         let own = u64::from(self.core.options.node_id);
         let mut nodes = vec![own];
         if self.core.peers.is_some() {
@@ -97,12 +118,7 @@ impl Changes<'_> {
                 Err(cause) => gaps.push(format!("node {node_id}: {cause}")),
             }
         }
-
-        let mut findings = trial.findings();
-        if !gaps.is_empty() {
-            findings.push(trial.incomplete(&gaps.join("; ")));
-        }
-        findings
+        gaps
     }
 
     async fn try_at(

@@ -207,7 +207,8 @@ impl Check<'_> {
             let outcome = score.outcomes.get(level).copied().unwrap_or(Outcome::Approve);
             if outcome < highest {
                 let message = format!("level {level} asks for {outcome}, less than a lower level");
-                self.findings.push(FlowFinding::new(format!("score.outcomes.{level}"), message));
+                let finding = FlowFinding::new(format!("score.outcomes.{level}"), message);
+                self.findings.push(FlowFinding { kind: "outcomes_inverted", ..finding });
             }
             highest = highest.max(outcome);
         }
