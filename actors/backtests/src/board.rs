@@ -8,9 +8,10 @@ use serde_json::{Map, Value as Json};
 use tokio_util::sync::CancellationToken;
 use verdict_actors::RuntimeError;
 use verdict_actors::backtests::{Grant, refusal};
-use verdict_config::Code;
+use verdict_config::{Code, TimestampMs};
+use verdict_experiments::event::UnitId;
 use verdict_history::{BacktestJob, BacktestProgress, BacktestRows, BacktestState};
-use verdict_journal::DecisionId;
+use verdict_journal::{DecisionId, Journal};
 
 /// The most jobs that run or wait.
 const OPEN_MAX: usize = 4;
@@ -74,18 +75,33 @@ impl Board {
 pub(super) struct Needs {
     pub flows: BTreeSet<String>,
     pub is_sensitive: bool,
+    /// The fields whose values the result can show. A flow may mark them later.
+    pub fields: BTreeSet<String>,
 }
 
 impl Needs {
     pub fn of_flow(flow: String) -> Self {
-        Self { flows: [flow].into(), is_sensitive: false }
+        Self { flows: [flow].into(), ..Self::default() }
     }
 }
 
-/// The rows of a job. Each is a JSON array of the columns' values.
+/// The unit whose erasure takes a row, and the time of the row's decision.
+#[derive(Clone, Copy)]
+pub(super) struct Owner {
+    pub unit: UnitId,
+    pub at: TimestampMs,
+}
+
+struct Line {
+    /// A JSON array of the columns' values.
+    json: Box<str>,
+    owner: Option<Owner>,
+}
+
+/// The rows of a job.
 pub(super) struct Rows {
     columns: Vec<String>,
-    lines: Vec<Box<str>>,
+    lines: Vec<Line>,
     bytes: usize,
 }
 
@@ -94,15 +110,19 @@ impl Rows {
         Self { columns, lines: Vec::new(), bytes: 0 }
     }
 
-    pub fn push(&mut self, values: impl IntoIterator<Item = Json>) -> Result<(), RuntimeError> {
-        let line = Json::from_iter(values).to_string();
-        self.bytes += line.len() + size_of::<Box<str>>();
+    pub fn push(
+        &mut self,
+        owner: Option<Owner>,
+        values: impl IntoIterator<Item = Json>,
+    ) -> Result<(), RuntimeError> {
+        let json = Json::from_iter(values).to_string();
+        self.bytes += json.len() + size_of::<Line>();
         if self.bytes > ROW_BYTES_MAX {
             let detail =
                 format!("the rows need more than {} MiB: shorten the period", ROW_BYTES_MAX >> 20);
             return Err(refusal(Code::BacktestLimit, detail));
         }
-        self.lines.push(line.into());
+        self.lines.push(Line { json: json.into(), owner });
         Ok(())
     }
 }
@@ -180,7 +200,8 @@ impl Job {
         });
     }
 
-    pub fn page(&self, offset: u64) -> Result<BacktestRows, RuntimeError> {
+    /// Returns a page of rows, without those of units that were erased since.
+    pub fn page(&self, offset: u64, journal: &Journal) -> Result<BacktestRows, RuntimeError> {
         let shared = self.shared.lock();
         let rows = shared.rows.as_ref().ok_or_else(|| {
             let detail =
@@ -190,13 +211,18 @@ impl Job {
         let mut page = BacktestRows { columns: rows.columns.clone(), rows: Vec::new(), next: None };
         let mut bytes = 0;
         let names: usize = rows.columns.iter().map(String::len).sum();
-        for line in rows.lines.iter().skip(usize::try_from(offset).unwrap_or(usize::MAX)) {
+        let skipped = usize::try_from(offset).unwrap_or(usize::MAX);
+        for (position, Line { json, owner }) in rows.lines.iter().enumerate().skip(skipped) {
             if bytes > PAGE_BYTES {
-                page.next = Some(offset + page.rows.len() as u64);
+                page.next = Some(position as u64);
                 break;
             }
-            bytes += line.len() + names;
-            let values: Vec<Json> = serde_json::from_str(line).map_err(RuntimeError::internal)?;
+            if owner.is_some_and(|owner| journal.is_erased(owner.unit, owner.at)) {
+                continue;
+            }
+
+            bytes += json.len() + names;
+            let values: Vec<Json> = serde_json::from_str(json).map_err(RuntimeError::internal)?;
             page.rows.push(rows.columns.iter().cloned().zip(values).collect::<Map<_, _>>());
         }
         Ok(page)
@@ -210,8 +236,8 @@ mod tests {
     #[test]
     fn rows_beyond_the_limit_fail_the_job() {
         let mut rows = Rows { bytes: ROW_BYTES_MAX - 100, ..Rows::new(Vec::new()) };
-        rows.push([Json::from("short")]).unwrap();
-        let refused = rows.push([Json::from("long".repeat(25))]).unwrap_err();
+        rows.push(None, [Json::from("short")]).unwrap();
+        let refused = rows.push(None, [Json::from("long".repeat(25))]).unwrap_err();
         assert_eq!((refused.code(), rows.lines.len()), (Code::BacktestLimit, 1));
     }
 }

@@ -3,18 +3,20 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value as Json, json};
-use verdict_actors::RuntimeError;
 use verdict_actors::backtests::{Grant, Period};
 use verdict_actors::job_access::JobAccess;
+use verdict_actors::{Handle, RuntimeError};
 use verdict_compiler::{CatalogueObjects, ServingState};
 use verdict_config::definition::Currencies;
 use verdict_config::{Code, Fault, ObjectKind};
 use verdict_consensus::{Change, ChangeRejected, Op};
 use verdict_decisions::CompiledFlow;
+use verdict_experiments::event::UnitId;
 use verdict_history::PastDecision;
 use verdict_history::backtest::{Backtest, BacktestOptions, Case, Compared};
+use verdict_journal::DecisionId;
 
-use crate::board::{Needs, Rows};
+use crate::board::{Needs, Owner, Rows};
 use crate::gathering::Records;
 use crate::pages::{NO_REVISION, Origin};
 use crate::revealing::Conditions;
@@ -82,8 +84,16 @@ pub(super) fn amount_field(
     Ok(Some(MoneyField { name: name.to_owned(), currencies: currencies.clone() }))
 }
 
+fn unit_of(handle: &Handle, flow: &CompiledFlow, past: &PastDecision) -> Option<UnitId> {
+    let name = match &past.unit {
+        Some(own) => own.as_str(),
+        None => past.input.get(flow.definition().unit.as_ref()?)?.as_str()?,
+    };
+    handle.experiments().unit_id(name)
+}
+
 /// Returns the names of a flow's fields that are sensitive, or of those that are not.
-fn fields(flow: &CompiledFlow, sensitive: bool) -> impl Iterator<Item = String> {
+pub(super) fn fields(flow: &CompiledFlow, sensitive: bool) -> impl Iterator<Item = String> {
     let fields = flow.schema().fields().filter(move |(_, field)| field.is_sensitive() == sensitive);
     fields.map(|(name, _)| name.to_owned())
 }
@@ -139,7 +149,7 @@ impl Comparison {
                 "the change could reveal the sensitive field {name}"
             ))?;
         }
-        Ok(Needs { flows, is_sensitive: !hidden.is_empty() })
+        Ok(Needs { flows, is_sensitive: !hidden.is_empty(), fields: self.shown.clone() })
     }
 
     pub fn run(
@@ -217,7 +227,9 @@ impl Comparison {
             remarks.degraded += u64::from(decided.is_degraded && is_of_base(&origin));
             remarks.cold += u64::from(is_computed.get() && Some(entry.as_of) < warm_from);
             if let Some(rows) = &mut rows {
-                rows.push(layout.row(&past, &compared))?;
+                let unit = unit_of(work.handle, &base.flow, &past);
+                let owner = unit.map(|unit| Owner { unit, at: DecisionId(entry.id).at() });
+                rows.push(owner, layout.row(&past, &compared))?;
             }
         }
         remarks.note(work);

@@ -9,7 +9,7 @@ use verdict_history::{BacktestJob, BacktestRows};
 use verdict_journal::DecisionId;
 
 use crate::board::{self, Board, Job, Needs};
-use crate::compare::Comparison;
+use crate::compare::{Comparison, fields};
 use crate::pages::{self, Page, PageQuery};
 use crate::peers::Peers;
 use crate::work::{Work, check_receiver};
@@ -118,7 +118,14 @@ impl<'a> Backtests<'a> {
             grant.require_flow(flow)?;
             reader.map_or(Ok(()), |node| check_receiver(self.handle, flow, node))?;
         }
-        if needs.is_sensitive {
+
+        let served = self.handle.serving();
+        let is_marked_since = needs
+            .flows
+            .iter()
+            .filter_map(|flow| served.flows.get(flow))
+            .any(|served| fields(&served.flow, true).any(|name| needs.fields.contains(&name)));
+        if needs.is_sensitive || is_marked_since {
             grant.require_sensitive("the backtest has read a sensitive value")?;
         }
         Ok(job)
@@ -166,7 +173,7 @@ impl<'a> Backtests<'a> {
         grant: &Grant,
         reader: Option<u64>,
     ) -> Result<BacktestRows, RuntimeError> {
-        self.find(id, grant, reader)?.page(offset)
+        self.find(id, grant, reader)?.page(offset, self.access.journal())
     }
 
     /// Reads a page of this node's journal for the job of another member. Sensitive values go only

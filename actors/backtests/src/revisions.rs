@@ -408,14 +408,15 @@ fn list(
             }
         }
 
-        listing.rows.push([
+        let row = [
             json!(*past.id),
             json!(work.flow),
             json!(past.as_of),
             json!(past.outcome),
             json!(without),
             json!(money),
-        ])?;
+        ];
+        listing.rows.push(None, row)?;
     }
 
     if is_mixed {

@@ -107,6 +107,26 @@ async fn a_new_window_is_warm_and_counts_all_nodes_but_no_test() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_erasure_and_a_new_mark_reach_a_finished_backtest() {
+    let node = shop(1).await;
+    let handle = &node.handle;
+    pay(handle, json!({"card": "gone", "amount": 1})).await;
+    pay(handle, json!({"card": "kept", "amount": 2})).await;
+    let job = run(handle, compare(Vec::new()), Other::Absent).await;
+    let read = || Backtests::new(handle).rows(&job.id, 0, &grant(false), None);
+
+    handle.outcomes().erase_unit("gone").await.unwrap();
+    let rows = read().unwrap().rows;
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["card"])), ["kept"]);
+
+    let marked = json!({"type": "symbol", "sensitive": true});
+    let holder = json!({"type": "string", "sensitive": true});
+    let fields = json!({"card": marked, "amount": {"type": "int"}, "holder": holder});
+    publish(handle, [flow(json!({"fields": fields}))]).await;
+    assert_eq!(read().unwrap_err().code(), Code::Forbidden);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_draft_must_compile_and_keep_to_the_grant() {
     let node = shop(1).await;
     let backtests = Backtests::new(&node.handle);
