@@ -163,18 +163,16 @@ pub(super) fn check_room(book: &Book) -> Result<(), ClusterError> {
 struct QueuedFlow {
     queue: QueueDefinition,
     is_implicit: bool,
-    /// The first revision whose decisions count, if the flow has no intake yet.
-    first_revision: u64,
+    /// The flow's revision. Without an intake yet, its decisions count from there.
+    revision: u64,
 }
 
-/// Returns the flows with a queue. A new implicit queue begins at `implicit_from`.
-fn queued_flows(catalogue: &Catalogue, implicit_from: u64) -> BTreeMap<String, QueuedFlow> {
+fn queued_flows(catalogue: &Catalogue) -> BTreeMap<String, QueuedFlow> {
     let read = |object: &Object| {
         let flow: FlowDefinition = object.parse().ok()?;
         let queue = queue_of(catalogue, flow.queue()?);
         let is_implicit = flow.has_implicit_queue();
-        let first_revision = if is_implicit { implicit_from } else { object.revision };
-        Some((flow.flow, QueuedFlow { queue, is_implicit, first_revision }))
+        Some((flow.flow, QueuedFlow { queue, is_implicit, revision: object.revision }))
     };
     catalogue.of_kind(ObjectKind::Flow).filter_map(|object| read(object)).collect()
 }
@@ -184,33 +182,19 @@ pub(crate) struct KeepCases {
     runtime: Handle,
     term: Option<Term>,
     flows: BTreeMap<String, QueuedFlow>,
-    /// The term and the revision of `flows`.
-    flows_at: Option<(u64, u64)>,
+    /// The catalogue's revision from which `flows` was read.
+    revision: Option<u64>,
     /// The last time at which a flow changed or a journal grew.
     active_at: Instant,
 }
 
 impl KeepCases {
-    fn follow_flows(&mut self, leader: &Leader) {
-        let revision = leader.catalogue.revision();
-        if self.flows_at == Some((leader.term, revision)) {
-            return;
+    fn follow_flows(&mut self, catalogue: &Catalogue) {
+        if self.revision != Some(catalogue.revision()) {
+            self.flows = queued_flows(catalogue);
+            self.revision = Some(catalogue.revision());
+            self.active_at = Instant::now();
         }
-
-        // A flow without an intake at the start of a term comes from a release without implicit
-        // queues. Its earlier decisions open no case.
-        let earlier = self.flows_at.filter(|(term, _)| *term == leader.term);
-        let implicit_from = earlier.map_or(revision, |(_, known)| known + 1);
-        let mut flows = queued_flows(&leader.catalogue, implicit_from);
-        for (name, flow) in &mut flows {
-            if let Some(known) = self.flows.get(name).filter(|_| earlier.is_some()) {
-                flow.first_revision = flow.first_revision.min(known.first_revision);
-            }
-        }
-
-        self.flows = flows;
-        self.flows_at = Some((leader.term, revision));
-        self.active_at = Instant::now();
     }
 
     fn next_run(&self, left: Left) -> Next {
@@ -249,14 +233,14 @@ impl LeaderDuty for KeepCases {
             runtime: agent.runtime.clone(),
             term: None,
             flows: BTreeMap::new(),
-            flows_at: None,
+            revision: None,
             active_at: Instant::now(),
         }
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let cluster = &leader.cluster;
-        self.follow_flows(leader);
+        self.follow_flows(&leader.catalogue);
         if self.flows.is_empty() && cluster.log().checkpoints().cases().0.is_empty() {
             return Ok(Next::Change);
         }
@@ -385,7 +369,7 @@ impl Term {
         // The hour allows for clocks. The revision says exactly which decisions count.
         let since_ms = clock::now().0 - HOUR_MS;
         for (flow, queued) in flows {
-            let new = || Intake { revision: queued.first_revision, since_ms, ..Intake::default() };
+            let new = || Intake { revision: queued.revision, since_ms, ..Intake::default() };
             self.intake.entry(flow.clone()).or_insert_with(new);
         }
         let journals = match flows.is_empty() {

@@ -115,15 +115,13 @@ impl Assessor<'_> {
             |kind, name: &str| catalogue.find(kind, name).map_or(0, |object| object.revision);
         let flow: &str = self.flow.name();
         let intake = book.intake().get(flow).map(|intake| intake.revision);
-        let queued_from = match intake {
-            Some(revision) => revision,
-            None if self.flow.definition().has_implicit_queue() => catalogue.revision(),
-            None => revision_of(ObjectKind::Flow, flow),
-        };
+        let queued_from = intake.unwrap_or_else(|| revision_of(ObjectKind::Flow, flow));
+        // Before an implicit queue the application got the reviews, so an upgrade repeats none.
+        let is_implicit = self.flow.definition().has_implicit_queue();
 
         let is_wanted = queue_of(&catalogue, queue).outcomes.contains(&carrier.outcome)
             && carrier.revision >= revision_of(ObjectKind::Queue, queue);
-        carrier.revision >= queued_from && (is_wanted || carrier.is_new_hit)
+        (is_implicit || carrier.revision >= queued_from) && (is_wanted || carrier.is_new_hit)
     }
 
     /// Returns the decisions that may have carried a hit which the notes lack.

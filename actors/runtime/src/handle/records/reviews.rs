@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use verdict_config::Code;
 use verdict_config::definition::{Outcome, RESOLUTION_OUTCOME, currency_code};
 use verdict_config::schema::{CAUSE_FIELD, NEW_HIT};
+use verdict_config::{Code, EvaluationVersion};
 use verdict_consensus::ContentHash;
 use verdict_decisions::DecisionRecord;
 use verdict_experiments::event::{TextHash, UnitId};
@@ -141,6 +141,9 @@ fn read_wanted(
     let challenger = state.rollouts.of_flow(&wanted.flow).and_then(|rollout| rollout.other_flow());
     let mut versions = state.flows.get(&wanted.flow).into_iter().chain(&challenger);
     let has_sample = versions.any(|served| served.flow.definition().accuracy().is_some());
+    let served = state.flows.get(&wanted.flow);
+    let is_implicit = served.is_some_and(|served| served.flow.definition().has_implicit_queue());
+
     let mut take = |item: FollowedItem| -> Result<bool, RuntimeError> {
         let outcome = Outcome::ALL.get(usize::from(item.outcome));
         let is_wanted = outcome.is_some_and(|it| wanted.outcomes.contains(it));
@@ -153,6 +156,9 @@ fn read_wanted(
         match read(core, DecisionId(item.id)) {
             // Shadow mode opens no case, even for a queue that takes approvals.
             Ok(Some((record, _))) if record.open.shadow_outcome().is_some() => {}
+            // Earlier versions had no implicit queue, and left these reviews to the application.
+            Ok(Some((record, _)))
+                if is_implicit && record.open.replay_evaluation() < EvaluationVersion::V6 => {}
             Ok(Some((record, found))) if record.open.revision >= wanted.revision => {
                 let is_new_hit = may_have_hits
                     && record
