@@ -425,20 +425,20 @@ def test_a_recreated_topic_is_decided_behind_a_proxy_that_blocks_offsets(stage):
     assert (stage.count_records(), stage.read("faults")) == (8, [])
 
 
-def test_the_bridge_waits_for_valkey_only_on_request(stage, valkey):
+def test_the_bridge_waits_for_valkey_by_default(stage, valkey):
     stage.put_flow("windows.tries >= 7", "decline", window_store="valkey")
     eventually(lambda: not stage.nodes.client.decide(stage.flow, {"card": "c"}, test=True)["degraded"])
 
     valkey.send_signal(signal.SIGSTOP)
     try:
         stage.send("requests", [payment(card="other")])
-        stage.start()
+        stage.start("--no-wait-for-valkey")
         [degraded] = eventually(lambda: stage.read("decisions"))
         assert degraded["outcome"] == "approve" and degraded["degraded"]
         stage.stop()
 
         stage.send("requests", [payment()] * 100)
-        stage.start("--wait-for-valkey")
+        stage.start()
         eventually(lambda: "Valkey" in stage.ask())
         assert stage.read("decisions") == [degraded]
     finally:

@@ -87,7 +87,7 @@ def test_a_batch_is_split_and_marked_where_outcomes_may_be_pending(observer, opt
         requests.send([item])
     calls = [call.kwargs for call in client.decide_in_order.call_args_list]
     assert [call["outcomes_pending"] for call in calls] == [False, True, False]
-    assert not any(call["out_of_order"] or call["require_windows"] for call in calls)
+    assert all(call["require_windows"] and not call["out_of_order"] for call in calls)
 
 
 def test_the_size_of_a_call_follows_the_time_of_the_last(observer, options, monkeypatch):

@@ -69,7 +69,12 @@ def add_reading_options(parser: argparse.ArgumentParser) -> None:
 
     add = parser.add_argument_group("backlogs and replays").add_argument
     add("--backlog-after", type=float, default=5, metavar="S", help="lag that marks decisions; inf: none; default: 5")
-    add("--wait-for-valkey", action="store_true", help="pause in an outage of Valkey, in place of on_failure.windows")
+    add(
+        "--wait-for-valkey",
+        action=argparse.BooleanOptionalAction,
+        default=True,
+        help="pause in an outage of Valkey, or else follow on_failure.windows; default: pause",
+    )
     add("--resend-all", action="store_true", help="in a replay, also send messages that are older than 23 hours")
 
 
