@@ -18,7 +18,7 @@ pub struct RuleResults {
     phases: [RulesResult; 2],
     /// The base and the points of models.
     other_points: Tally,
-    /// The outcome that abstentions and failed models require.
+    /// The outcome that abstentions, failed models and absent inputs require.
     least: Option<Outcome>,
     segment: Option<usize>,
     allowed: bool,
@@ -40,7 +40,8 @@ impl Session {
         let has_failed = assessment.outcome >= Outcome::Review
             && self.reviews_failed_models()
             && self.failed_stages().next().is_some();
-        let has_failed = has_failed || self.reviews_failed_windows();
+        let lacks_input = assessment.outcome >= Outcome::Review && self.reviews_absent_inputs(None);
+        let has_failed = has_failed || lacks_input || self.reviews_failed_windows();
         RuleResults {
             least: abstention.max(has_failed.then_some(Outcome::Review)),
             phases: [self.rules.and_then(Result::ok).unwrap_or_default(), assessment.late],

@@ -79,6 +79,20 @@ fn an_absent_input_raises_an_approval_and_lowers_nothing() {
 }
 
 #[test]
+fn a_rule_is_not_decisive_where_an_absent_input_asks_for_the_same_review() {
+    let rules = json!([{"id": "watched", "when": "card == \"c\"", "then": {"outcome": "review"}}]);
+    let world = world("1d", 0.1).rules("risk", rules).with("rules", json!(["risk"]));
+
+    for (input, decisive) in [(whole_input(), 1), (json!({"card": "c"}), 0)] {
+        let mut session = world.begin(&world.compile(), request(input));
+        world.drive(&mut session);
+        let features = session.features();
+        let decided = session.conclude(&mut Scratch::new());
+        assert_eq!(decided.rules.decisive(&features).len(), decisive);
+    }
+}
+
+#[test]
 fn windows_are_young_for_a_quarter_of_the_learnt_past() {
     for (window, days) in [("ever", 25), ("28d", 7)] {
         assert_eq!(marks(&world(window, 0.1), whole_input(), days - 1), "windows_young:risk");

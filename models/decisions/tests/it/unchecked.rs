@@ -77,15 +77,19 @@ fn a_stopping_rule_whose_source_failed_goes_to_review() {
 
 #[test]
 fn a_flow_that_classifies_nothing_abstains() {
-    let rules = json!([{"id": "farm", "when": "text == \"farm\"", "then": {"label": "11"}}]);
-    let classifies = world(rules)
-        .with("rules", json!([]))
-        .with("classify", json!({"scheme": "sector", "rules": ["risk"]}));
+    let classifies = || {
+        world(json!([{"id": "farm", "when": "text == \"farm\"", "then": {"label": "11"}}]))
+            .with("rules", json!([]))
+            .with("classify", json!({"scheme": "sector", "rules": ["risk"]}))
+    };
     let input = json!({"text": "casino"});
 
-    assert_eq!(classifies.answer_to(json!({"text": "farm"}))["outcome"], "approve");
-    assert_eq!(classifies.answer_to(input.clone())["abstained"], json!(["low_confidence"]));
-    assert_eq!(outcomes(classifies, &input), ["approve", "review"]);
+    assert_eq!(classifies().answer_to(json!({"text": "farm"}))["outcome"], "approve");
+    assert_eq!(classifies().answer_to(input.clone())["abstained"], json!(["low_confidence"]));
+    assert_eq!(outcomes(classifies(), &input), ["approve", "review"]);
+
+    let fails_open = classifies().with("abstain", json!({"outcome": "approve"}));
+    assert_eq!(outcomes(fails_open, &input), ["approve", "approve"]);
 }
 
 #[test]
