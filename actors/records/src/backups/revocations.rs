@@ -8,8 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use verdict_cluster::duty::{Duty, DutyResult, Next};
-use verdict_cluster::keys::sessions::is_session;
-use verdict_config::definition::{KeyDefinition, SESSION_PREFIX};
+use verdict_config::definition::KeyDefinition;
 use verdict_config::{FromText, ObjectKind};
 use verdict_consensus::{BackupInfo, Catalogue, HistoryEntry, Log, read_backup};
 
@@ -44,16 +43,20 @@ fn notes_after(catalogue: &Catalogue, revision: u64) -> Vec<String> {
 
 /// Returns the revision and the fingerprint of a key that a change has replaced or deleted.
 fn ended_key(entry: &HistoryEntry) -> Option<(u64, String)> {
-    let id = &entry.object;
-    if id.kind != ObjectKind::Key || id.name.as_str().starts_with(SESSION_PREFIX) {
+    if entry.object.kind != ObjectKind::Key {
         return None;
     }
+
     let before = entry.before.as_ref()?.body.as_deref()?;
+    // Most sessions end this way, and an expired key needs no note.
+    if KeyDefinition::from_text(before).ok()?.expires.is_some_and(|end| end <= entry.head.at) {
+        return None;
+    }
     Some((entry.head.revision, fingerprint(before)?))
 }
 
 impl Places {
-    /// Returns the names of the keys in a backup's state that must not return. Sessions never do.
+    /// Returns the names of the keys in a backup's state that must not return.
     pub fn revoked_keys(
         &self,
         owners: &Owners,
@@ -69,9 +72,9 @@ impl Places {
         }
 
         let (catalogue, _) = read_backup(state)?;
-        let keys = catalogue.of_kind(ObjectKind::Key).filter(|key| {
-            is_session(key) || fingerprint(&key.body).is_some_and(|print| revoked.contains(&print))
-        });
+        let is_revoked =
+            |body: &[u8]| fingerprint(body).is_some_and(|hash| revoked.contains(&hash));
+        let keys = catalogue.of_kind(ObjectKind::Key).filter(|key| is_revoked(&key.body));
         Ok(keys.map(|key| key.id.name.to_string()).collect())
     }
 }
