@@ -195,6 +195,10 @@ table! {
     BACKUP_WRAPPING = recoverable("", "backup.wrapping", Check::Crc32,
         "backups from before a change of the secret at this start need the former secret");
 
+    /// The keys of the settings that sent labels before the upgrade, without stating that scope.
+    LABEL_KEYS = recoverable("", "keys.labels", Check::Crc32,
+        "older keys of the settings send labels only with labels = true");
+
     /// The last state on which the catalogue and its folder agreed.
     FOLDER_SYNC = recoverable("", "catalogue-folder.json", Check::Json,
         "the folder is compared with the catalogue as at the first start");

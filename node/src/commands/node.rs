@@ -87,14 +87,6 @@ pub fn check_config(arguments: &NodeArgs, output: &Output) -> CommandResult {
     if !faults.is_empty() {
         return Err(Failure::Faults(faults));
     }
-    let deciders = settings.keys.iter().filter(|key| key.role == Role::Decider);
-    for key in deciders.filter(|key| key.labels.is_none()) {
-        output.warn(format!(
-            "The key {} cannot report chargebacks or other labels. Add `labels = true` if it must, or `labels = false`.",
-            key.name
-        ));
-    }
-
     let redacted = settings::redacted(&settings);
     if output.is_json() {
         output.json(&redacted);

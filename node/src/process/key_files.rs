@@ -2,24 +2,34 @@
 
 use std::path::{Path, PathBuf};
 
+use serde_json::Value as Json;
 use verdict_cli::catalogue_dir::FolderError;
 use verdict_cluster::keys::{KeyEntry, KeyRing, digest};
 use verdict_cluster::secrets::read_secret;
 use verdict_config::settings::{Role, Settings};
-use verdict_disk::{Access, Durability, write_atomically};
+use verdict_disk::state_files::{IDENTITY, LABEL_KEYS};
+use verdict_disk::{Access, Durability, parse_json, write_atomically};
 
 use crate::folder_sync::Secret;
 use crate::node_error::NodeError;
 
 /// Returns the keys that the node accepts.
 pub(super) fn key_ring(settings: &Settings, keys: Vec<KeyEntry>) -> Result<KeyRing, NodeError> {
+    let former_senders = read_former_senders(settings)?;
+
     let mut entries = keys;
     for (position, key) in settings.keys.iter().enumerate() {
+        let keeps_labels = key.labels.is_none() && former_senders.contains(&key.name);
+        if keeps_labels {
+            let key = &key.name;
+            tracing::warn!(key, "only this state folder lets the key send labels: set `labels`");
+        }
+
         let entry = |digest| KeyEntry {
             name: key.name.clone(),
             role: key.role,
             digest,
-            labels: key.labels,
+            labels: key.labels.or(keeps_labels.then_some(true)),
         };
         if let Some(secret) = &key.key {
             let secret = read_secret(&format!("keys[{position}].key"), secret.expose());
@@ -36,6 +46,24 @@ pub(super) fn key_ring(settings: &Settings, keys: Vec<KeyEntry>) -> Result<KeyRi
         entries.push(entry(digest));
     }
     Ok(KeyRing::new(entries))
+}
+
+/// Returns the names of the keys that had the scope `labels` under an earlier release. That release
+/// rejects the setting, so the first start after it stores them.
+fn read_former_senders(settings: &Settings) -> Result<Vec<String>, NodeError> {
+    let data_dir = Path::new(&settings.node.data_dir);
+    let identity = IDENTITY.try_read(&data_dir.join(IDENTITY.folder), parse_json::<Json>);
+    let format = identity.ok().and_then(|stored| stored.intact()?["format"].as_u64());
+    if format.is_none_or(|format| format >= u64::from(IDENTITY.version)) {
+        return Ok(LABEL_KEYS.read(data_dir, parse_json).intact().unwrap_or_default());
+    }
+
+    let unstated = settings.keys.iter().filter(|key| key.labels.is_none());
+    let weaker = unstated.filter(|key| key.role != Role::Operator);
+    let names: Vec<String> = weaker.map(|key| key.name.clone()).collect();
+    let written = LABEL_KEYS.write_json(data_dir, &names);
+    written.map_err(|error| NodeError::Process(error.to_string()))?;
+    Ok(names)
 }
 
 /// Returns the API key that a node on loopback creates if no other key exists, so that every node
@@ -117,5 +145,24 @@ mod tests {
         let mode = std::fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(entry.digest, digest(&first));
+    }
+
+    #[test]
+    fn only_keys_from_before_the_upgrade_keep_the_scope_labels() {
+        let folder = tempfile::tempdir().unwrap();
+        let identity = folder.path().join(IDENTITY.folder);
+        std::fs::create_dir(&identity).unwrap();
+        let start = |format: u32, name: &str| {
+            IDENTITY.write_json(&identity, &serde_json::json!({ "format": format })).unwrap();
+            let settings = serde_json::json!({
+                "node": { "data_dir": folder.path() },
+                "keys": [{ "name": name, "role": "decider" }],
+            });
+            read_former_senders(&serde_json::from_value(settings).unwrap()).unwrap()
+        };
+
+        assert!(start(IDENTITY.version, "shop").is_empty());
+        assert_eq!(start(2, "shop"), ["shop"]);
+        assert_eq!(start(IDENTITY.version, "later"), ["shop"]);
     }
 }
