@@ -31,7 +31,8 @@ def command(node: Node, *words: str) -> str:
 def start_with_store(stack: ExitStack, program: Path, server: Server) -> Node:
     store = Path("store").resolve()
     store.mkdir()
-    return Node(stack, program, [server.url], {"archive.url": str(store), "backup.secret": "a-secret-for-the-backups-of-a-check"})
+    settings = {"archive.url": str(store), "backup.secret": "a-secret-for-the-backups-of-a-check"}
+    return Node(stack, program, [server.url], settings)
 
 
 def list_open_losses(node: Node) -> list[Json]:

@@ -60,8 +60,11 @@ def list_backups(firm: Firm) -> set[str]:
 
 def restore(firm: Firm, name: str, settings: str, *options: str) -> Node:
     node = firm.cluster.add_spare(name)
-    node.configure([node], firm.cluster.store, KEEP_ONE + settings)
+    node.configure([node], firm.cluster.store, KEEP_ONE)
     node.run("restore", "--config", "node.toml", *options)
+    # Beside a running cluster, a plain restore refuses settings with webhooks.
+    with (node.folder / "node.toml").open("a") as file:
+        file.write(settings)
     node.start()
     node.wait_ready()
 

@@ -36,6 +36,7 @@ use verdict_supervision::spawn;
 use crate::Records;
 use crate::backups::ownership::Ownership;
 use crate::backups::places::{Places, Step};
+use crate::backups::restore::require_no_shared_services;
 use crate::losses::ledger::{Ledger, OldMember};
 
 pub use journals::TakenJournal;
@@ -280,6 +281,11 @@ pub fn restore(
 ) -> Result<(BackupInfo, RowsReport), String> {
     let data_dir = PathBuf::from(&settings.node.data_dir);
     require_no_state(&data_dir)?;
+    if !is_drill {
+        let old_cluster = read_backup_source(backup)?.cluster_id;
+        require_no_shared_services(settings, &old_cluster).map_err(|error| error.to_string())?;
+    }
+
     let state = data_dir.join("restore.state");
     let new = NewCluster::from_file(settings, is_drill);
     let restored = unpack(backup, &state, &data_dir.join("blobs")).and_then(|info| {

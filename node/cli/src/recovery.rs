@@ -12,7 +12,7 @@ use verdict_disk::{Access, PendingFile};
 use super::client::{Client, WrittenFile};
 use super::{CommandResult, EXIT_OK, Failure};
 use crate::output::{GOOD, Output, WARN};
-use verdict_records::backups::restore::describe_services;
+use verdict_records::backups::restore::writes_to_services;
 use verdict_records::recovery::{self, BackupSource, Recovered, RowsReport, TakenJournal};
 
 /// The text below the options of `recover`.
@@ -44,8 +44,9 @@ Example: verdict restore --config node.toml
 
 const AFTER_DRILL: &str = "The cluster is a drill: it only reads the store, and its webhooks, sources and Valkey are off.";
 const AFTER_RESTORE: &str = "The cluster leaves the old one's backups and archive alone, so parquet/ \
-gets none of its rows. If the old cluster is lost for good, run `verdict backup --adopt`. If it still \
-runs, both use the webhooks, sources and Valkey of their settings: --drill turns these off.";
+gets none of its rows. If the old cluster is lost for good, run `verdict backup --adopt`.";
+const UNCHECKED_SERVICES: &str = "without a store, a restore cannot detect that the old cluster \
+runs. If it does, restore with --drill, or both use the same webhooks and Valkey";
 
 /// The note about a backup in a file.
 const FILE_LACKS: &str = "A backup in a file has no records, outcomes, windows or rows of \
@@ -231,7 +232,8 @@ pub fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
     }
 
     let drill = arguments.drill;
-    let services = describe_services(&settings).filter(|_| !drill);
+    let is_unchecked = !drill && settings.archive.url.is_empty() && writes_to_services(&settings);
+    let services = is_unchecked.then(|| UNCHECKED_SERVICES.to_owned());
     let warnings = services.as_slice();
     if arguments.dry_run {
         let (info, rows) = recovery::check_restore(file, &settings, drill).map_err(Failure::new)?;

@@ -8,6 +8,7 @@ use verdict_api::{AdoptedClusters, BackupAdoption, OtherCluster};
 use verdict_cluster::ClusterError;
 use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
+use verdict_config::settings::ArchiveSettings;
 use verdict_consensus::{Log, ProposeError};
 
 use super::others::describe_others;
@@ -21,6 +22,11 @@ use crate::handle::Incoming;
 /// of its leader's looks.
 const FOLDER_SILENCE: Duration = Duration::from_secs(3);
 const BUCKET_SILENCE: Duration = Duration::from_secs(45);
+
+/// Returns the time after which a cluster that has not noted a restored one counts as stopped.
+pub(super) fn silence_of(store: &ArchiveSettings) -> Duration {
+    if store.bucket().is_some() { BUCKET_SILENCE } else { FOLDER_SILENCE }
+}
 
 /// The ids of the clusters that the leader adds to the adopted ones.
 #[derive(Serialize, Deserialize)]
@@ -82,8 +88,7 @@ impl Records {
             return Err(ClusterError::new(Code::StorageFailed, detail, true));
         };
 
-        let is_bucket = self.backups.settings.archive.bucket().is_some();
-        let silence = if is_bucket { BUCKET_SILENCE } else { FOLDER_SILENCE };
+        let silence = silence_of(&self.backups.settings.archive);
         let left = silence.saturating_sub(published_at.elapsed());
         if left > FOLDER_SILENCE {
             let seconds = left.as_secs();

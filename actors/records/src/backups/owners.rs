@@ -14,11 +14,17 @@
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use verdict_store::StoreError;
+use verdict_supervision::clock::now;
 
+use super::adoption::silence_of;
 use super::ownership::{Origin, Ownership};
 use super::places::{Manifest, Places, Step, time_of};
+
+/// Time between two looks for the note of a running cluster.
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What a cluster has published about itself.
 #[derive(Default)]
@@ -84,6 +90,29 @@ impl Places {
         Ok(())
     }
 
+    /// Returns whether a cluster runs. It gets the time to note a restored cluster that never starts.
+    pub fn is_running(&self, cluster_id: &str) -> Step<bool> {
+        let ancestors = vec![cluster_id.to_owned()];
+        let origin = Origin { ancestors, restored_at: Some(now()), ..Origin::default() };
+        let probe = format!("probe-{}", ulid::Ulid::generate());
+        self.publish(&Ownership { cluster_id: probe.clone(), origin, ..Ownership::default() })?;
+
+        let deadline = Instant::now() + silence_of(self.data.settings());
+        let mut running: Vec<(String, Published)> = Vec::new();
+        while running.is_empty() && Instant::now() < deadline {
+            std::thread::sleep(PROBE_INTERVAL);
+            running.extend(self.read_published()?);
+            running.retain(|(_, published)| published.beside.contains(&probe));
+        }
+
+        // These objects do no harm if they stay.
+        let _ = self.data.delete(&format!("owners/{probe}/origin"));
+        for (other, _) in &running {
+            let _ = self.data.delete(&format!("owners/{other}/beside/{probe}"));
+        }
+        Ok(!running.is_empty())
+    }
+
     fn read_published(&self) -> Step<BTreeMap<String, Published>> {
         let mut clusters: BTreeMap<String, Published> = BTreeMap::new();
         for object in self.data.list("owners/")? {
@@ -94,7 +123,11 @@ impl Places {
             match *fact {
                 // A cluster with a corrupted origin counts as unrelated until it publishes again.
                 ["origin"] => {
-                    let bytes = self.data.get(&object.name, None)?;
+                    let bytes = match self.data.get(&object.name, None) {
+                        // A restore deletes the origin of its probe.
+                        Err(StoreError::Absent(_)) => continue,
+                        read => read?,
+                    };
                     published.origin = serde_json::from_slice(&bytes).unwrap_or_default();
                 }
                 ["adopted", other] => {

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use verdict_api::{BackupCheck, StoredBackup};
-use verdict_cluster::drill;
 use verdict_config::definition::allows_region;
 use verdict_config::settings::Settings;
 use verdict_consensus::{BackupInfo, check_backup};
@@ -130,14 +129,30 @@ fn open_other_stores(manifest: &Manifest, all: &[Settings]) -> Step<Vec<(Places,
     Ok(stores)
 }
 
-/// Returns a warning if the new cluster will use a service that a drill turns off.
+/// Returns whether a cluster with these settings writes to systems that the old cluster may use.
 #[must_use]
-pub fn describe_services(settings: &Settings) -> Option<String> {
-    let warning = "the new cluster uses the webhooks, sources and Valkey of these settings, so it can \
-                   repeat events and resolve the old cluster's incidents. If the old cluster still \
-                   uses them, change the settings before the start, or restore with --drill";
-    let muted = drill::effective_settings(settings, drill::ID_PREFIX);
-    (muted != *settings).then(|| warning.to_owned())
+pub fn writes_to_services(settings: &Settings) -> bool {
+    !settings.alerts.targets.is_empty() || !settings.windows.valkey.is_empty()
+}
+
+/// Refuses a new cluster that would repeat the webhooks of a running one, or count in its Valkey.
+pub(crate) fn require_no_shared_services(settings: &Settings, old_cluster: &str) -> Step<()> {
+    if settings.archive.url.is_empty() || !writes_to_services(settings) {
+        return Ok(());
+    }
+
+    let state = match Places::require(settings)?.is_running(old_cluster) {
+        Ok(false) => return Ok(()),
+        Ok(true) => "still runs".to_owned(),
+        Err(error) => format!("may still run ({error})"),
+    };
+    Err(format!(
+        "cluster {old_cluster} {state}, and the new cluster would use the webhooks or the Valkey \
+         of these settings beside it. For a test, add --drill. To replace that cluster, stop it. \
+         For a lasting copy, restore without alerts.targets and windows.valkey, and add its own \
+         afterwards"
+    )
+    .into())
 }
 
 fn describe_left_out(store: &StoreSummary) -> String {
@@ -173,8 +188,8 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
     if options.backup.is_none() {
         warnings.extend(describe_choice(owners, owner));
     }
-    if !options.drill {
-        warnings.extend(describe_services(settings));
+    if !options.drill && !options.dry_run {
+        require_no_shared_services(settings, owner)?;
     }
 
     let of_others = other_stores.iter().flat_map(|(_, manifest)| manifest.journals());
@@ -297,18 +312,4 @@ fn has_only_folders(path: &Path) -> bool {
     let entries = std::fs::read_dir(path);
     entries
         .is_ok_and(|mut entries| entries.all(|it| it.is_ok_and(|it| has_only_folders(&it.path()))))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_restore_warns_only_about_services_that_it_has() {
-        let target = serde_json::json!({ "name": "shop", "url": "https://shop.example" });
-        let settings = serde_json::json!({ "alerts": { "targets": [target] } });
-
-        assert!(describe_services(&serde_json::from_value(settings).unwrap()).is_some());
-        assert_eq!(describe_services(&Settings::default()), None);
-    }
 }

@@ -216,7 +216,7 @@ pub(super) fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult
     show_checks(&checks, output);
     let next = if dry_run { "" } else { " Start the node, then let others join." };
     output.print(format!(
-        "{} backup {} of cluster {} as a new cluster. What happened after {} is lost, apart from erasures.{next}",
+        "{} backup {} of cluster {} as a new cluster. What happened after {} is lost, apart from erasures and revoked keys.{next}",
         output.styled(GOOD, if dry_run { "Would restore" } else { "Restored" }),
         backup.id,
         backup.cluster_id,

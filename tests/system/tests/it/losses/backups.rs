@@ -215,6 +215,35 @@ fn backups_share_their_models() {
 }
 
 #[test]
+fn a_restore_with_webhooks_needs_a_drill_while_the_old_cluster_runs() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = folder.path().join("store");
+    let node = start(&store, "");
+    make_backup(&node);
+
+    let settings = folder.path().join("spare.toml");
+    let restore = |name: &str, more: &[&str]| {
+        let data = folder.path().join(name);
+        let text = format!(
+            "node.data_dir = {data:?}\narchive.url = {store:?}\nbackup.secret = {BACKUP_SECRET:?}\n\
+             alerts.allow_hosts = ['shop.example']\n\
+             alerts.targets = [{{ name = 'shop', url = 'https://shop.example', format = 'slack' }}]\n"
+        );
+        std::fs::write(&settings, text).unwrap();
+        attempt(&node, &[&["restore", "--config", settings.to_str().unwrap()], more].concat())
+    };
+
+    let (status, text) = restore("copy", &[]);
+    assert!(status != Some(0) && text.contains("still runs"), "{text}");
+    let (status, text) = restore("drill", &["--drill"]);
+    assert_eq!(status, Some(0), "{text}");
+
+    node.stop(1);
+    let (status, text) = restore("successor", &[]);
+    assert_eq!(status, Some(0), "{text}");
+}
+
+#[test]
 fn a_restore_needs_the_present_secret_and_keeps_revocations_and_erasures() {
     const NEW_SECRET: &str = "another-secret-for-the-backups-of-a-test";
     let folder = tempfile::tempdir().unwrap();

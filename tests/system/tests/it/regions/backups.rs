@@ -25,7 +25,7 @@ pub(super) fn layout(store: &Path, nodes: usize) -> Layout {
 /// Returns a layout whose keys are in a store of their own, where [`live_keys`] can read them.
 fn with_vault(store: &Path, nodes: usize) -> Layout {
     let mut layout = layout(store, nodes);
-    let vault = store.with_file_name("vault");
+    let vault = store.with_added_extension("vault");
     layout.setup.sections = format!("[journal]\nsegment_seconds = 1\n[archive]\nurl = {store:?}\n[backup.keys]\nurl = {vault:?}\n").leak();
     layout
 }
@@ -48,7 +48,7 @@ fn start_experiment(cluster: &Regions) {
 
 /// Counts the live keys of units in the backups of keys.
 fn live_keys(store: &Path) -> usize {
-    let files = files_in(&store.with_file_name("vault").join("keys"))
+    let files = files_in(&store.with_added_extension("vault").join("keys"))
         .into_iter()
         .filter(|it| it.0.ends_with("/units"));
     files.map(|(_, slots)| slots.chunks(128).filter(|slot| slot[0] == 1).count()).sum()
@@ -162,7 +162,7 @@ fn records_of_a_limited_flow_go_only_to_the_store_of_their_region() {
     std::fs::create_dir(&store_eu).unwrap();
     std::fs::write(store_eu.join("region"), "eu").unwrap();
     let places = vec![Place::voter("eu", "a"), Place::learner("us", "a")];
-    let cluster = Regions::start(Layout { places, ..layout(&store_eu, 2) });
+    let cluster = Regions::start(Layout { places, ..with_vault(&store_eu, 2) });
     let flow = format!("{FLOW}regions: [us]\n");
     cluster.apply(&[("flows/pay.yaml", &flow), ("rules/pay.yaml", RULES)]);
     cluster.decide(2, "pay", &json!({ "input": { "card": ERASED } }));
@@ -285,6 +285,6 @@ fn a_destroyed_cluster_comes_back_from_its_store_without_an_erased_unit() {
     bytes[0] ^= 1;
     std::fs::write(&state, bytes).unwrap();
     assert!(matches!(verify(), (Some(3), text) if text.contains("corrupted")));
-    std::fs::remove_dir_all(store.with_file_name("vault").join("keys")).unwrap();
+    std::fs::remove_dir_all(store.with_added_extension("vault").join("keys")).unwrap();
     assert!(matches!(verify(), (Some(3), text) if text.contains("state.key")));
 }
