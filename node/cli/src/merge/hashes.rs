@@ -17,6 +17,8 @@ const HASH_BYTES: usize = 9;
 const HASH_CHARS: usize = 12;
 /// The most items of an array that merge one by one. Their outline fits into a checkpoint.
 const ITEMS_MAX: usize = 100_000;
+/// The value of a rule's `unknown` that was the default of all rules.
+const NO_MATCH: &str = "no_match";
 
 /// The items of an array that have the same key. Only a list can have more than one.
 pub(super) struct Group<'a> {
@@ -28,8 +30,25 @@ pub(super) struct Group<'a> {
 pub(super) type Groups<'a> = IndexMap<String, Group<'a>>;
 
 impl Group<'_> {
-    pub fn digest(&self) -> String {
-        digest_all(&self.items)
+    fn digest(&self) -> String {
+        match self.items[..] {
+            // In older outlines, the plain hash also stands for a rule without this line.
+            [rule] if rule["unknown"] == NO_MATCH => digest_all(&[rule, &Json::Null]),
+            _ => digest_all(&self.items),
+        }
+    }
+
+    /// Returns whether an outline's hash is that of the group. Before cluster version 14, outlines
+    /// hashed a rule without `unknown` as one with `unknown: no_match`.
+    pub fn has_digest(&self, hash: &str) -> bool {
+        if self.digest() == hash {
+            return true;
+        }
+
+        let [Json::Object(rule)] = self.items[..] else { return false };
+        let mut spelt = rule.clone();
+        spelt.entry("unknown").or_insert_with(|| NO_MATCH.into());
+        digest(&Json::Object(spelt)) == hash
     }
 }
 
@@ -124,7 +143,11 @@ pub(crate) fn matches(outline: Option<&Json>, value: Option<&Json>) -> bool {
             parts.len() == fields.len()
                 && parts.iter().all(|(name, part)| matches(Some(part), fields.get(name)))
         }
-        (Some(Json::Array(_)), Some(value)) => outline_items(value).as_ref() == outline,
+        (Some(Json::Array(pairs)), Some(value)) => group(value).is_some_and(|groups| {
+            let mut sides = read_groups(pairs).into_iter().zip(&groups);
+            groups.len() == pairs.len()
+                && sides.all(|((key, hash), (name, items))| key == name && items.has_digest(hash))
+        }),
         _ => false,
     }
 }

@@ -88,7 +88,7 @@ fn an_export_from_a_branch_yields_to_what_was_applied_since() {
 #[test]
 fn a_written_default_is_no_edit() {
     let mut theirs = rules("a1");
-    theirs["rules"][0]["unknown"] = json!("no_match");
+    theirs["rules"][0]["then"] = json!({});
     let merged = merge(ObjectKind::RuleSet, [rules("a1"), rules("a2"), theirs].map(Some));
     assert!(merged.edits.is_empty());
 }
@@ -131,4 +131,35 @@ fn a_misspelt_setting_is_an_error() {
 #[test]
 fn the_hashes_of_stored_bases_stay_the_same() {
     assert_eq!(digest(&json!({ "b": [1], "a": "x" })), "jBht_ufI0yJI");
+}
+
+#[test]
+fn a_base_of_version_13_still_tells_the_edits_of_a_folder_from_those_of_the_migration() {
+    let id = id(ObjectKind::RuleSet);
+    let with_flag = |words: &str| {
+        let mut set = rules(words);
+        set["rules"][0]["flag"] = json!("idle");
+        set
+    };
+
+    let mut base = base_of(&id, &with_flag("a1 b1"));
+    let applied = normalise(&id, &with_flag("a1 b1")).into_owned();
+    for (position, mut rule) in applied["rules"].as_array().unwrap().iter().cloned().enumerate() {
+        rule["unknown"] = json!("no_match");
+        base["rules"][position] = json!(digest(&rule["id"]) + &digest(&rule));
+    }
+
+    let ours = with_flag("a1 b2");
+    let side = FolderSide { id: &id, base: Some(&base), value: Some(&ours) };
+    let merged = side.merge(Some(&rules("a1 b1")));
+    assert!(!merged.has_conflict());
+    assert_eq!(merged.value, Some(normalise(&id, &rules("a1 b2")).into_owned()));
+}
+
+#[test]
+fn a_rule_that_no_longer_fails_open_in_the_cluster_stays_so() {
+    let mut open = rules("a1");
+    open["rules"][0]["unknown"] = json!("no_match");
+    let merged = merge(ObjectKind::RuleSet, [open.clone(), open, rules("a1")].map(Some));
+    assert!(merged.is_applied && !merged.has_conflict());
 }

@@ -137,8 +137,10 @@ fn merge_items(path: &str, sides: Sides<'_>, edits: &mut Vec<Edit>) -> Option<Js
     for key in keys {
         let own = ours.get(key);
         let other = theirs.get(key);
-        let is_base =
-            |side: Option<&Group<'_>>| side.map(Group::digest).as_deref() == base.get(key).copied();
+        let is_base = |side: Option<&Group<'_>>| match (side, base.get(key)) {
+            (Some(group), Some(hash)) => group.has_digest(hash),
+            (side, hash) => side.is_none() && hash.is_none(),
+        };
 
         let mut chosen = own;
         if own.map(|group| &group.items) != other.map(|group| &group.items) && !is_base(other) {
