@@ -15,7 +15,7 @@ use verdict_compiler::{
     CatalogueObjects, CheckReport, Compilation, ObjectFault, ObjectFinding,
     check_catalogue_with_models,
 };
-use verdict_config::catalogue::{CatalogueText, FOLDER_FILE, read_files};
+use verdict_config::catalogue::{CatalogueText, EXPORT_FILE, FOLDER_FILE, read_files};
 use verdict_config::{Code, Fault, Faults};
 use verdict_rules::RuleLimits;
 
@@ -76,6 +76,7 @@ fn check_folder(arguments: &FolderArgs, output: &Output) -> Result<CheckedFolder
     let settings = crate::merge::FolderSettings::read(&files)?;
     let why = settings.add_accepted(arguments.why.as_deref().unwrap_or_default());
     let why = arguments.accepted.add_to(&why);
+    let is_export = files.contains_key(EXPORT_FILE);
     let models = FolderModels::new(files);
     let bar = output.progress(0, "compiling");
     let mut objects = CatalogueObjects::from(&text);
@@ -97,8 +98,11 @@ fn check_folder(arguments: &FolderArgs, output: &Output) -> Result<CheckedFolder
     let mut harms = refuse_unread_files(&text.remarks, &why);
     harms.extend(located_faults(&text, &refuse_harms(&report.findings, &why)));
 
-    let upgrade =
-        if settings.is_current { Vec::new() } else { upgrade::list_changes(&text, state.as_ref()) };
+    let upgrade = if settings.is_current {
+        Vec::new()
+    } else {
+        upgrade::list_changes(&text, state.as_ref(), is_export)
+    };
     Ok(CheckedFolder { text, report, models, harms, upgrade })
 }
 
@@ -166,8 +170,8 @@ pub fn check(arguments: &CheckArgs, output: &Output) -> CommandResult {
     }
     if !upgrade.is_empty() {
         output.print(format!(
-            "The lines with `upgrade` say what changes with cluster version {DEFAULTS_VERSION}. Once \
-             your cluster has it, `version: {DEFAULTS_VERSION}` in {FOLDER_FILE} ends this list."
+            "The lines with `upgrade` matter only if an older release has served this folder. For a \
+             new or upgraded cluster, `version: {DEFAULTS_VERSION}` in {FOLDER_FILE} ends them."
         ));
     }
     if !faults.is_empty() {

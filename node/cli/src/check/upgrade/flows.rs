@@ -10,11 +10,26 @@ use verdict_decisions::CompiledFlow;
 
 use super::{Notes, items};
 
+/// A flow never gives `review` unless its file or one of its rule sets has one of these words.
+const REVIEW_WORDS: [&str; 11] = [
+    "classify",
+    "expected",
+    "floor",
+    "model",
+    "name_match",
+    "points",
+    "review",
+    "sanctions",
+    "score",
+    "sources",
+    "table",
+];
+
 impl Notes<'_> {
     pub(super) fn add_flow(&mut self, id: &ObjectId, value: &Json) {
         let Ok(flow) = FlowDefinition::deserialize(value) else { return };
 
-        if flow.has_implicit_queue() {
+        if flow.has_implicit_queue() && self.may_review(&flow, value) {
             let message = "each review now opens a case, in a queue with the flow's name. If your \
                            application handles reviews, write `review: { queue: none }`";
             self.add(id, "flow", message);
@@ -36,6 +51,12 @@ impl Notes<'_> {
         self.add_allow_rules(&flow);
     }
 
+    fn may_review(&self, flow: &FlowDefinition, value: &Json) -> bool {
+        let sets = flow.rules.iter().filter_map(|name| self.find(ObjectKind::RuleSet, name));
+        let mut texts = sets.map(|(_, set)| set).chain([value]).map(Json::to_string);
+        texts.any(|text| REVIEW_WORDS.iter().any(|word| text.contains(word)))
+    }
+
     fn add_models(&mut self, id: &ObjectId, flow: &FlowDefinition, on_failure: &Json) {
         let classifies = flow.classify.as_ref().is_some_and(|classify| classify.model.is_some());
         if flow.models.is_empty() && !classifies {
@@ -45,7 +66,8 @@ impl Notes<'_> {
 
         if on_failure["model"] != "rules_only" {
             let message = "a request without an input that a model always had now gets at least \
-                           review. Send such fields, or train with rows that lack them";
+                           review. Look for `absent_input` in today's responses. Then send such \
+                           fields, or train with rows that lack them";
             self.add(id, path, message);
         }
 
@@ -55,7 +77,7 @@ impl Notes<'_> {
         if has_windows && on_failure["young_windows"].is_null() {
             let message = "a model now adds no points while its windows are young. The upgrade \
                            writes `on_failure: { young_windows: continue }` in the cluster, so that \
-                           it goes on. Import the history, and then remove that line";
+                           it goes on. Import the history, export, and remove that line";
             self.add(id, path, message);
         }
     }
@@ -89,7 +111,7 @@ impl Notes<'_> {
         if !names.is_empty() {
             let message = format!(
                 "an erasure now also removes {}, and viewers read no e-mail address or card number \
-                 there. Before the upgrade, give harmless fields `sensitive: false`",
+                 there. Give harmless fields `sensitive: false`",
                 names.join(", ")
             );
             self.add(id, "fields", &message);
@@ -126,13 +148,11 @@ impl Notes<'_> {
 
     pub(super) fn add_compiled_flow(&mut self, flow: &CompiledFlow) {
         for (set, rule) in flow.rules_reviewing_by_default() {
-            let Some((id, set)) = self.find(ObjectKind::RuleSet, set) else { continue };
-            let position = items(&set["rules"]).position(|written| written["id"] == rule);
             let message = format!(
                 "the rule {rule} now gives review if it cannot be checked, as when a name is absent \
                  or a source fails. Guard optional fields with has(), or write `unknown: no_match`"
             );
-            self.add(id, &format!("rules[{}]", position.unwrap_or_default()), &message);
+            self.add_rule(set, rule, &message);
         }
 
         let Some((id, written)) = self.find(ObjectKind::Flow, flow.name()) else { return };
@@ -146,6 +166,32 @@ impl Notes<'_> {
             let message = "a reviewer must now dismiss each open hit before accepting a case. A \
                            program that resolves cases must send `dismiss`";
             self.add(id, "review.queue", message);
+        }
+
+        let mut fields = flow.definition().fields.values();
+        if fields.any(|field| field.field_type == FieldType::Parties)
+            || flow.screens().next().is_some()
+        {
+            self.add_lookups_of_parties(flow.definition());
+        }
+    }
+
+    /// Notes the rules that read a list of the flow's queue, where terminations put their parties.
+    fn add_lookups_of_parties(&mut self, flow: &FlowDefinition) {
+        let queue = flow.named_queue().and_then(|name| self.find(ObjectKind::Queue, name));
+        let lists = queue.into_iter().flat_map(|(_, queue)| items(&queue["lists"]));
+        let lookups: Vec<String> = lists.map(|list| format!("listed({list}")).collect();
+
+        for name in &flow.rules {
+            let Some((id, set)) = self.find(ObjectKind::RuleSet, name) else { continue };
+            for (position, rule) in items(&set["rules"]).enumerate() {
+                let condition = rule["when"].as_str().unwrap_or_default().replace('\'', "\"");
+                if lookups.iter().any(|lookup| condition.contains(lookup.as_str())) {
+                    let message = "`listed` now also finds a terminated owner by a name in a text \
+                                   field, in any word order. Expect more hits";
+                    self.add(id, &format!("rules[{position}].when"), message);
+                }
+            }
         }
     }
 }
