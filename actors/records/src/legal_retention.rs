@@ -73,7 +73,7 @@ impl Records {
     }
 
     /// Returns whether a copy stands in for a member that may still decide, as during an upgrade.
-    fn may_lag(&self, sources: &Sources, source: &Source) -> bool {
+    pub(crate) fn may_lag(&self, sources: &Sources, source: &Source) -> bool {
         let contact = self.sighting_of(source.journal).map(|sighting| sighting.contact);
         sources.silent.contains(&source.owner) && contact != Some(Contact::Ended)
     }

@@ -178,7 +178,19 @@ impl<'a> Searcher<'a> {
         let page = Lines::merge(pages, limit);
         // An earlier page has found the decision, or has named the losses.
         self.note_losses(search, !page.lines.is_empty() || cursor.is_some());
+        if view == View::Record {
+            self.note_lagging_copies();
+        }
         Ok(page)
+    }
+
+    /// Adds the silent members that may still decide to the gaps, because an export must be whole.
+    fn note_lagging_copies(&mut self) {
+        let Some(cluster) = self.cluster else { return };
+
+        let sources = &self.sources;
+        let lagging = sources.found.iter().filter(|source| cluster.may_lag(sources, source));
+        self.gaps.missing.extend(lagging.map(|source| source.owner));
     }
 
     async fn read_pages(

@@ -110,8 +110,8 @@ pub fn export(
                 output.print(format!("Wrote {} decisions to {name}.", summary.decisions));
             } else {
                 output.error(format!(
-                    "{name} is not written, because records are missing. Without --out, standard \
-                     output gets the others"
+                    "{name} is not written, because records are missing. Leave those out with \
+                     --flow or --local, or take the others from standard output"
                 ));
             }
             if output.is_json() {

@@ -27,12 +27,20 @@ export async function searchAll(
   return all;
 }
 
+/** Fails a download that would lack records. */
+export function requireWhole(page: Pick<Api["DecisionPage"], "missing" | "flows_left_out">): void {
+  const [node] = page.missing ?? [];
+  if (node !== undefined) throw new Error(`Records of node ${node} are missing. See the page Cluster, and try again.`);
+
+  const [leftOut] = Object.entries(page.flows_left_out ?? {});
+  if (leftOut) throw new Error(`The flow ${leftOut[0]} would be left out: ${leftOut[1]}. Choose one flow.`);
+}
+
 type Reported = Api["ReportedOutcome"];
 
 /** Reads the outcomes that were reported for the decisions of a search, such as chargebacks, by decision id. */
 export async function readOutcomes(query: Search, found: Api["DecisionPage"]): Promise<Map<string, Reported[]>> {
   const outcomes = new Map<string, Reported[]>();
-  const isPartial = !!found.missing?.length;
   const newest = found.decisions[0];
   if (!newest) return outcomes;
 
@@ -47,7 +55,7 @@ export async function readOutcomes(query: Search, found: Api["DecisionPage"]): P
       const reported = observed.filter((outcome) => !outcome.metric.startsWith("verdict:"));
       if (reported.length) outcomes.set(String(decision.decision_id), reported);
     }
-    if (page.missing?.length && !isPartial) throw new Error("A node stopped responding. Try the download again.");
+    requireWhole(page);
     cursor = page.next;
   } while (cursor);
   return outcomes;

@@ -102,6 +102,10 @@ async fn filters_find_records_before_and_after_compaction_and_not_after_an_erasu
     assert_eq!(refused.code(), Code::RequestInvalid);
     let page = handle.records().page(by_shop(), Reader::default(), View::Summary).await.unwrap();
     assert!(page.left_out.flows["shop"].contains("does not index"));
+    let by_absent_field = with(json!({"values": [["device", "x"]]}));
+    let page = handle.records().page(by_absent_field, Reader::default(), View::Summary).await;
+    assert!(page.unwrap().left_out.flows.is_empty());
+
     index(handle, &["holder", "shop"]).await;
     assert_eq!(ids(handle, by_shop()).await, json!([stolen, ada]));
     let of_other_flow = Reader { flows: Some(vec!["other".to_owned()]), ..Reader::default() };

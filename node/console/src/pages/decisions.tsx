@@ -7,7 +7,7 @@ import { count, groupBy, moment, periodOf, PERIODS, plural, show, since, words }
 import { useLoad } from "../load";
 import { flowOf, flows, indexedFields, moneyField, queueOf } from "../objects";
 import { go, here, route } from "../router";
-import { type Found, readOutcomes, search, type Search, searchAll, toCsv } from "../search";
+import { type Found, readOutcomes, requireWhole, search, type Search, searchAll, toCsv } from "../search";
 import { Opens } from "../ui/action";
 import {
   Card,
@@ -87,11 +87,10 @@ function Download({ query, total = 0 }: { query: () => Search; total?: number })
     if (!done || done.next)
       throw new Error(`A download has at most ${count(DOWNLOADED_MAX)} decisions. Choose fewer days.`);
 
+    requireWhole(done);
+
     const outcomes = await readOutcomes(asked, done);
-    download(
-      done.missing?.length ? "decisions-partial.csv" : "decisions.csv",
-      toCsv(sorted(done.decisions, route.value.query.order), outcomes),
-    );
+    download("decisions.csv", toCsv(sorted(done.decisions, route.value.query.order), outcomes));
     setState({ done });
   };
   return (

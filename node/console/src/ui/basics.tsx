@@ -4,7 +4,6 @@ import { useEffect, useState } from "preact/hooks";
 import { type Failure, may } from "../api";
 import { command, moment, type Period, PERIODS, words } from "../format";
 import type { Loaded } from "../load";
-import { flowOf } from "../objects";
 import { go, here } from "../router";
 import { ZONE } from "../wording";
 
@@ -166,13 +165,6 @@ interface Coverage {
   complete_since?: string | null;
 }
 
-/** A flow without the searched field has no record to miss. */
-function lacksField(flow: string, why: string): boolean {
-  const field = /does not index the field (\w+)/.exec(why)?.[1];
-  const fields = flowOf(flow)?.fields;
-  return !!field && !!fields && !(field in fields);
-}
-
 /** Says what a response lacks. */
 export function Gaps({ of }: { of: Coverage }): VNode {
   const missing = of.missing ?? of.missing_nodes ?? [];
@@ -180,9 +172,9 @@ export function Gaps({ of }: { of: Coverage }): VNode {
   const notes = [
     ...missing.map((node) => `Partial: the data of node ${node} is missing.`),
     ...copied.map((node) => `Node ${node} did not respond. Its replica was read, which may lack the last second.`),
-    ...Object.entries(of.flows_left_out ?? {})
-      .filter(([flow, why]) => !lacksField(flow, why))
-      .map(([flow, why]) => `Partial: the flow ${flow} is left out, because ${why}.`),
+    ...Object.entries(of.flows_left_out ?? {}).map(
+      ([flow, why]) => `Partial: the flow ${flow} is left out, because ${why}.`,
+    ),
     ...(of.complete_since ? [`Partial: records before ${moment(of.complete_since)} have expired.`] : []),
   ];
   return <Notes notes={notes} tone="warn" />;

@@ -71,6 +71,11 @@ fn any_node_finds_the_decisions_of_all_and_names_a_stopped_one() {
 
     // The flow is durable, so a replica has the last decision of the third node.
     let last = pay(&cluster, 11);
+
+    // A node that does not respond may still decide, so its replica is not enough for an export.
+    cluster.signal(2, "-STOP");
+    assert_eq!(cluster.get(0, "/v1/records", revision).unwrap().status, 503);
+
     cluster.signal(2, "-KILL");
     let page = get(&cluster, "/v1/decisions?scope=cluster");
     assert_eq!(page["silent"], json!([cluster.nodes[2].id]), "{page}");

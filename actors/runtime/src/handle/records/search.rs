@@ -250,11 +250,18 @@ fn restrict(core: &RuntimeCore, query: &mut SearchQuery, reader: &Reader) -> Lef
     query.exposures = false;
     super::spellings::add_spellings(core, query);
     let (policy, mut left_out) = (core.recording.journal.policy(), BTreeMap::new());
+    let state = core.serving.state();
+    let lacks_field = |flow: &str, field: &str| {
+        state.flows.get(flow).is_some_and(|served| served.flow.schema().slot(field).is_none())
+    };
+
     let mut covered = Vec::new();
     for (name, flow) in policy.flows.iter().filter(|(name, _)| query.has_flow(name)) {
         let region = reader.region.as_ref().filter(|it| !allows_region(&flow.regions, it));
         let field = query.values.iter().find(|(field, _)| !flow.indexed.contains(field));
         let reason = match (region, field) {
+            // A flow without the field has no record to miss.
+            (_, Some((field, _))) if lacks_field(name, field) => continue,
             (Some(_), _) => format!("its records stay in {}", flow.regions.join(", ")),
             (None, Some((field, _))) => format!("it does not index the field {field}"),
             (None, None) => {
