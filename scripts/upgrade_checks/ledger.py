@@ -136,7 +136,8 @@ class Ledger:
     def check_marks(self) -> None:
         """Compares each count that has no mark with the payments before it."""
         for payment in self.payments:
-            if payment.decision["degraded"]:
+            # A missing replica excuses no count.
+            if set(payment.decision["degraded"]) - {"not_replicated"}:
                 continue
 
             others = [other for other in self.payments if other.flow == payment.flow and other is not payment]

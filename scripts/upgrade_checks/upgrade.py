@@ -10,7 +10,7 @@ from pathlib import Path
 from deploy_checks.common import Json, require, wait
 from valkey_failover.processes import Server
 
-from . import backups, partition
+from . import backups, folder, partition
 from .cluster import Cluster, Node, Shape
 from .ledger import DURABLE, EXACT, PLAIN, VALKEY, Ledger, Payment, check_records
 from .partition import FLAG, Crossing
@@ -66,6 +66,7 @@ class Upgrade:
 
         self.cluster = Cluster(stack, programs.old, scenario.shape, settings)
         self.ledger = Ledger(self.cluster.nodes, flows)
+        folder.apply(self.cluster.voters[0])
         objects = [item for flow in flows for item in flow.objects()]
         self.cluster.wait_served(self.cluster.voters[0].change(*objects))
         for node in self.cluster.nodes:
@@ -198,6 +199,7 @@ class Upgrade:
             losses = node.get("/v1/admin/losses")["losses"]
             require(not losses, f"{node.name} reports losses: {losses}")
         check_records(self.cluster.nodes, self.ledger.payments)
+        folder.check_after_upgrade(self.cluster.find_leader())
 
         # The refused start must leave the folder as it was.
         node = self.cluster.nodes[-1]

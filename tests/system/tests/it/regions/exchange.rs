@@ -53,8 +53,12 @@ fn lag(decision: &Json) -> Duration {
 }
 
 fn wait_partial(cluster: &Regions, id: u64, flow: &str, is_partial: bool) -> Json {
-    let decision =
-        eventually(|| probe(cluster, id, flow, "any"), |it| it["windows"]["partial"] == is_partial);
+    let is_settled = |decision: &Json| {
+        // A durable flow has this mark until its node has found another holder for its replica.
+        let lacks_replica = decision["degraded"][0] == "not_replicated";
+        decision["windows"]["partial"] == is_partial && !lacks_replica
+    };
+    let decision = eventually(|| probe(cluster, id, flow, "any"), is_settled);
     let degraded = if is_partial { json!(["windows_partial"]) } else { json!([]) };
     assert_eq!(decision["degraded"], degraded, "{decision}");
     decision
