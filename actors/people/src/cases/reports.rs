@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use verdict_api::{Backlog, Case, QueueList, QueueReport, ReportParameters, ReviewerReport};
 use verdict_config::definition::{QueueDefinition, ReviewLabel};
 use verdict_config::{ObjectKind, TimestampMs};
-use verdict_consensus::Log;
+use verdict_consensus::{Catalogue, Log};
 use verdict_journal::DecisionId;
 use verdict_supervision::clock;
 
-use super::requests::IDS_MAX;
+use super::requests::{IDS_MAX, no_such_queue};
 use super::{compute, intake, queue_of};
 use crate::case_book::{Book, Index};
 use crate::leader_calls::{Answer, Asked, reply};
@@ -81,11 +81,22 @@ fn count_work(cases: &[Case], reported: &BTreeMap<u128, bool>) -> QueueReport {
 }
 
 impl Asked<'_> {
+    /// Returns whether a flow of the caller uses a queue, or has open cases in it.
+    fn reads_queue(&self, book: &Book, catalogue: &Catalogue, name: &str) -> bool {
+        let is_used = match catalogue.find(ObjectKind::Queue, name) {
+            Some(queue) => self.caller.reader(catalogue).reads(queue),
+            // An implicit queue has the name of its flow.
+            None => self.may_read(name),
+        };
+        is_used || !self.lanes(book, Index::Due, name).is_empty()
+    }
+
     pub(crate) async fn list_queues(&self) -> Answer {
         let (book, catalogue) = (self.cluster.book().await?, self.cluster.log().catalogue());
         let stored = catalogue.of_kind(ObjectKind::Queue).map(|object| object.id.name.as_str());
-        let names: BTreeSet<&str> =
+        let mut names: BTreeSet<&str> =
             stored.chain(book.lanes(Index::Due).iter().map(|it| it.0)).collect();
+        names.retain(|name| self.reads_queue(&book, &catalogue, name));
         let with_lanes = |name| (queue_of(&catalogue, name), self.lanes(&book, Index::Due, name));
         let queues: Vec<_> = names.into_iter().map(with_lanes).collect();
         let counting = compute(move || {
@@ -98,6 +109,10 @@ impl Asked<'_> {
         let ReportParameters { since, until, .. } = self.body()?;
         let book = self.cluster.book().await?;
         let queue = self.queue(&book)?;
+        if !self.reads_queue(&book, &self.cluster.log().catalogue(), &queue.queue) {
+            return Err(no_such_queue());
+        }
+
         let [open, resolved] =
             [Index::Due, Index::Resolved].map(|it| self.lanes(&book, it, &queue.queue));
         let own = book.skipped().filter(|it| it.queue == queue.queue && self.may_read(&it.flow));

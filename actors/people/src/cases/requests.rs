@@ -43,6 +43,11 @@ pub(super) fn shown(mut case: Case) -> Case {
     case
 }
 
+pub(super) fn no_such_queue() -> ClusterError {
+    let detail = "There is no such queue: GET /v1/queues lists them.";
+    ClusterError::new(Code::ObjectNotFound, detail, false)
+}
+
 impl Asked<'_> {
     pub(super) fn may_read(&self, flow: &str) -> bool {
         self.caller.require_flow(flow).is_ok()
@@ -105,8 +110,7 @@ impl Asked<'_> {
         {
             return Ok(queue_of(&catalogue, name));
         }
-        let detail = "There is no such queue: GET /v1/queues lists them.";
-        Err(ClusterError::new(Code::ObjectNotFound, detail, false))
+        Err(no_such_queue())
     }
 
     /// Returns the groups of a queue in an index, for the flows of the key.

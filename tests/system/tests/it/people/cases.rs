@@ -186,6 +186,8 @@ fn the_decisions_of_a_search_and_of_a_recall_become_cases() {
 
     team.put(&[key("stranger", json!({ "role": "reviewer", "flows": ["other"] }))]);
     assert_eq!(team.ok("stranger", "POST /v1/cases:next", &json!({}))["case"], Json::Null);
+    assert_eq!(team.get("stranger", "/v1/queues")["queues"], json!([]));
+    assert_eq!(team.send(0, "stranger", "GET /v1/queues/desk", &Json::Null).unwrap().status, 404);
     let id = &team.get("viewer", "/v1/cases?queue=desk")["cases"][0]["id"];
     assert_eq!(
         team.refused("stranger", &format!("GET /v1/cases/{id}/context"), &Json::Null),
