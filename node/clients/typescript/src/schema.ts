@@ -80,8 +80,8 @@ export interface components {
             /** @description The changes, in the order of the change set. */
             applied: components["schemas"]["AppliedChange"][];
             /**
-             * @description Imported models that the change adds or activates without verification, and findings about its
-             *     experiments and regions; absent if there are none. A dry run lists the other kinds of findings.
+             * @description The accepted findings, and warnings about the effects of the change; absent if there are none.
+             *     A dry run lists the other kinds of findings.
              */
             findings?: components["schemas"]["ObjectFinding"][];
         };
@@ -455,6 +455,8 @@ export interface components {
             sequence: number | null;
             /** @description Whether it is in the random sample for a target accuracy, so that a review needs a `code`. */
             sampled?: boolean;
+            /** @description Whether a sanctions rule or the screening of a name is among the reasons of its decisions. */
+            sanctions_hit?: boolean;
             /** @description The reopening that took its resolution back; absent if the resolution holds. */
             reopened?: components["schemas"]["Reopening"] | null;
             /** @description The reopening that made this case; absent if it continues no earlier case. */
@@ -473,6 +475,8 @@ export interface components {
              * @default []
              */
             hits: components["schemas"]["FileHit"][];
+            /** @description The hits of the decision and on file that a reason with a negative label must dismiss. */
+            open_hits?: components["schemas"]["UnitHit"][];
             /** @description The newest records of its unit in its flow. */
             history: components["schemas"]["UnitView"] | null;
             /** @description The notes, oldest first. */
@@ -482,7 +486,7 @@ export interface components {
             /** @description What could not be read, each in a sentence. */
             missing: string[];
             /**
-             * @description The allow rules that hit the decision. While one hits, it overrides a block by a list.
+             * @description The allow rules that hit the decision. While one hits, it overrides a list rule that declines.
              * @default []
              */
             allowed_by: string[];
@@ -543,6 +547,8 @@ export interface components {
             sequence: number | null;
             /** @description Whether it is in the random sample for a target accuracy, so that a review needs a `code`. */
             sampled?: boolean;
+            /** @description Whether a sanctions rule or the screening of a name is among the reasons of its decisions. */
+            sanctions_hit?: boolean;
             /** @description The reopening that took its resolution back; absent if the resolution holds. */
             reopened?: components["schemas"]["Reopening"] | null;
             /** @description The reopening that made this case; absent if it continues no earlier case. */
@@ -849,7 +855,7 @@ export interface components {
             next: string | null;
             /** @description How far the request has looked; absent unless it scanned a field without an index. */
             scanned?: components["schemas"]["Scanned"] | null;
-            /** @description The members that did not respond. Only with `scope=cluster`. */
+            /** @description The members that did not respond. It is absent with `scope=node`. */
             silent?: number[] | null;
             /**
              * @description The nodes whose records are missing: no whole copy stands in, or they are lost and no operator
@@ -939,6 +945,8 @@ export interface components {
             faults: components["schemas"]["DraftRemark"][];
             /** @description Suspicious places, first those in the draft; at most 200. */
             findings: components["schemas"]["DraftRemark"][];
+            /** @description The names of the findings that refuse the changes, unless their request has them in `accept`. */
+            harms?: string[];
             /** @description The objects that somebody has changed since the edit began. They block the draft too. */
             conflicts: components["schemas"]["ObjectReference"][];
             /** @description The number of tests that ran. */
@@ -1530,7 +1538,7 @@ export interface components {
             score: number;
             /** @description How each word and qualifier counted. */
             explanation: string;
-            /** @description The entry's `type`, `born`, `country`, `identifier` and `programme`. */
+            /** @description The entry's `type`, `born`, `country`, `identifier`, `programme`, `topics` and `datasets`. */
             details: {
                 [key: string]: string;
             };
@@ -2310,7 +2318,7 @@ export interface components {
             exposures: components["schemas"]["UnitExposure"][];
             /** @description The present values of the windows for the keys that these decisions have. */
             windows: components["schemas"]["UnitWindow"][];
-            /** @description The indexed values of these decisions that other units have too. */
+            /** @description The indexed values of these decisions that other units have too; empty without `linked=true`. */
             linked: components["schemas"]["SharedValue"][];
             /** @description The records of this page that cannot be read. */
             unreadable: components["schemas"]["UnreadableRecord"][];

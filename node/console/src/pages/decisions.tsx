@@ -277,9 +277,7 @@ export function DecisionsPage(): VNode {
         </a>
         {may("editor") && (
           <Opens title="Open as cases">
-            {(close) => (
-              <OpenCases find={() => findAll(asked())} usual={queueOf(searched[0]?.body)} close={close} />
-            )}
+            {(close) => <OpenCases find={() => findAll(asked())} usual={queueOf(searched[0]?.body)} close={close} />}
           </Opens>
         )}
       </Heading>

@@ -997,6 +997,7 @@ class Case(TypedDict):
     reviews: list[Review]
     sequence: int | None
     sampled: NotRequired[bool]
+    sanctions_hit: NotRequired[bool]
     reopened: NotRequired[Reopening | None]
     reopens: NotRequired[Reopening | None]
 
@@ -1023,6 +1024,7 @@ class CaseEvent(TypedDict):
     reviews: list[Review]
     sequence: int | None
     sampled: NotRequired[bool]
+    sanctions_hit: NotRequired[bool]
     reopened: NotRequired[Reopening | None]
     reopens: NotRequired[Reopening | None]
     request_ids: list[str]
@@ -1071,6 +1073,7 @@ class DraftCheck(TypedDict):
     changes: list[ObjectChange]
     faults: list[DraftRemark]
     findings: list[DraftRemark]
+    harms: NotRequired[list[str]]
     conflicts: list[ObjectReference]
     tests_run: int
     untested: list[str]
@@ -1155,6 +1158,7 @@ class CaseContext(TypedDict):
     queue: QueueDefinition
     decision: ExplainedDecision | None
     hits: list[FileHit]
+    open_hits: NotRequired[list[UnitHit]]
     history: UnitView | None
     notes: list[CaseNote]
     similar: list[Case]
