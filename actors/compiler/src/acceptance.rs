@@ -56,7 +56,8 @@ impl ObjectFinding {
 pub fn refuse_harms(findings: &[ObjectFinding], why: &str) -> Vec<ObjectFault> {
     let refused = findings.iter().filter(|found| found.is_harm() && !is_accepted(why, &found.kind));
     let to_fault = |found: &ObjectFinding| {
-        let message = describe_refusal(&found.kind, &found.message);
+        // Clients read the name of the finding from the beginning of the message.
+        let message = format!("{}: {}", found.kind, found.message);
         let fault = Fault::new(Code::HarmNotAccepted, found.path.as_str(), message);
         ObjectFault { object: found.object.clone(), fault }
     };
@@ -75,13 +76,8 @@ pub fn refuse_unread_files(remarks: &[Fault], why: &str) -> Faults {
         remark.code == Code::FileUnread && OBJECT_ENDINGS.iter().any(|end| file.ends_with(end))
     };
     let to_fault = |remark: &Fault| Fault {
-        message: describe_refusal(FILE_UNREAD, &remark.message),
+        message: format!("{}. To keep it there: --accept {FILE_UNREAD} --why TEXT", remark.message),
         ..remark.clone()
     };
     remarks.iter().filter(is_lost_object).map(to_fault).collect()
-}
-
-/// Clients read the name of the finding from the beginning of this message.
-fn describe_refusal(finding: &str, message: &str) -> String {
-    format!("{finding}: {message}. To go ahead anyway: --accept {finding} --why TEXT")
 }

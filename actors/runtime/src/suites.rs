@@ -103,17 +103,23 @@ pub enum SuiteGate {
 }
 
 /// Returns the runs that changes need, each with the changed object. Suites and their tables come from
-/// before the changes, so that a challenger cannot bring its own.
+/// before the changes, so that a challenger cannot bring an easier one. A new suite tests a model that
+/// replaces another in the same changes.
 fn runs_of_changes(catalogue: &Catalogue, changes: &[Change]) -> Vec<(ObjectId, SuiteRun)> {
     let mut runs = Vec::new();
-    if catalogue.of_kind(ObjectKind::Suite).next().is_none() {
+    let adds_suite = changes.iter().any(|change| change.kind == ObjectKind::Suite);
+    if !adds_suite && catalogue.of_kind(ObjectKind::Suite).next().is_none() {
         return runs;
     }
     let before = catalogue.objects_by_id();
     let after = CatalogueObjects::from(catalogue).changed(changes).objects;
     for id in changes.iter().filter_map(|change| change.object().ok()) {
         for found in replacements(before, &after, &id) {
-            let run = |name: &String| SuiteRun::new(before, name, &found.new, found.old.as_ref());
+            let champion = found.old.as_ref();
+            let run = |name: &String| {
+                let of_new_suite = || SuiteRun::new(&after, name, &found.new, Some(champion?));
+                SuiteRun::new(before, name, &found.new, champion).or_else(of_new_suite)
+            };
             runs.extend(found.names.iter().filter_map(run).map(|run| (id.clone(), run)));
         }
     }

@@ -110,6 +110,13 @@ fn a_promotion_by_hand_needs_a_model_that_passes_its_suite() {
     for change in [activate("shuffled"), put("flow", "checkout", &flow), overwritten] {
         assert_eq!(finding(change), Some("model_failed_tests"));
     }
+    // A suite that arrives with a model's new version tests it too.
+    let version = put("model", "good", &value("model/shuffled"));
+    assert_eq!(finding(version.clone()), None);
+    let changes = [version, put("suite", "good", &value("suite/risk"))];
+    let refused = send(&cluster, 1, "/v1/changes", json!({ "changes": changes })).body;
+    assert!(refused["faults"].to_string().contains("model_failed_tests"), "{refused}");
+
     let select = |variant: &str| {
         let variants = json!({ "old": "risk", "new": "shuffled" });
         let flag = json!({ "state": "ENABLED", "variants": variants, "defaultVariant": variant });
