@@ -115,7 +115,7 @@ pub fn figures(result: &ExperimentResult) -> Vec<(&'static str, String)> {
 pub fn tables(result: &ExperimentResult) -> Vec<Table> {
     let builders: &[fn(&ExperimentResult) -> Table] = match result.units {
         0 => &[health, nodes, excluded],
-        _ => &[planned, values, comparisons, segments, health, arms, nodes, looks, excluded],
+        _ => &[planned, values, segments, health, arms, nodes, looks, excluded],
     };
     builders.iter().map(|build| build(result)).filter(|table| !table.rows.is_empty()).collect()
 }
@@ -159,14 +159,19 @@ fn planned(result: &ExperimentResult) -> Table {
     for metric in &result.metrics {
         let (name, kind) = (&metric.metric, metric.r#type);
         let tests =
-            || metric.comparisons.iter().filter_map(|each| Some((&each.arm, each.test.as_ref()?)));
+            || metric.comparisons.iter().filter_map(|each| Some((each, each.test.as_ref()?)));
         let all: Vec<_> = tests().filter_map(|(_, test)| test.ci).collect();
         let margin = metric.margin.map(|margin| -sign(metric.direction) * margin);
         let axis = Axis::new(kind, &all, margin);
         if let Some(margin) = margin {
             hints.push(format!("The margin of {name} is {}.", text::difference(kind, margin)));
         }
-        for (arm, test) in tests() {
+        for (comparison, test) in tests() {
+            let arm = &comparison.arm;
+            // Between looks, the interval is newer than the test's estimate.
+            let middle = test.ci.map(|[low, high]| f64::midpoint(low, high));
+            let difference = middle.or(test.estimate).or(comparison.estimate);
+
             let loses = test.estimate.is_some_and(|value| sign(metric.direction) * value < 0.0);
             let tone = match test.finding {
                 TestFinding::Worse => Tone::Bad,
@@ -181,7 +186,7 @@ fn planned(result: &ExperimentResult) -> Table {
                 name_with_direction(metric),
                 plain(words(metric.role)),
                 plain(arm),
-                optional(test.estimate, |value| text::difference(kind, value)),
+                optional(difference, |value| text::difference(kind, value)),
                 optional(test.ci, |ends| text::interval(kind, ends)),
                 axis.bar(test.ci, tone),
                 optional(test.p_adjusted, p_value),
@@ -222,32 +227,6 @@ fn values(result: &ExperimentResult) -> Table {
     }
     let head = &["metric", "arm", "units", "value", "lift", "best", "expected loss"];
     Table { title: "Values", head, rows, hints }
-}
-
-fn comparisons(result: &ExperimentResult) -> Table {
-    let mut rows = Vec::new();
-    let mut hints =
-        vec!["The plain interval and p hold for one look only. Do not stop on them.".into()];
-    for metric in &result.metrics {
-        let (name, kind) = (&metric.metric, metric.r#type);
-        for each in &metric.comparisons {
-            hints.extend(
-                each.reason.iter().map(|reason| format!("{name}, {}: {reason}.", each.arm)),
-            );
-            rows.push(vec![
-                name_with_direction(metric),
-                plain(&each.arm),
-                optional(each.estimate, |value| text::difference(kind, value)),
-                optional(each.ci, |ends| text::interval(kind, ends)),
-                optional(each.p_value, p_value),
-                optional(each.p_adjusted, p_value),
-                optional(each.anytime.as_ref(), |anytime| text::interval(kind, anytime.ci)),
-                optional(each.power_reached, probability),
-            ]);
-        }
-    }
-    let head = &["metric", "arm", "difference", "interval", "p", "adj. p", "always valid", "power"];
-    Table { title: "Differences now", head, rows, hints }
 }
 
 fn segments(result: &ExperimentResult) -> Table {

@@ -65,5 +65,7 @@ fn a_loss_within_the_margin_is_left_of_zero_and_not_green() {
     let tables::Cell::Bar(bar, tone) = &tables::tables(&result)[0].rows[1][5] else { panic!() };
     assert!(0.0 < bar.low && bar.high < 0.5, "{bar:?}");
     assert_eq!((bar.margin, *tone), (Some(0.0), tables::Tone::Plain));
+    let has_interval = |table: &&tables::Table| table.head.contains(&"interval");
+    assert_eq!(tables::tables(&result).iter().filter(has_interval).count(), 1);
     assert!(bar.axis[0].starts_with("-5") && html(&result).contains(&bar.axis[1]), "{bar:?}");
 }
