@@ -5,6 +5,8 @@ use std::sync::Arc;
 use verdict_actors::backtests::{BacktestOrder, Grant, Question};
 use verdict_actors::job_access::JobAccess;
 use verdict_actors::{Handle, RuntimeError};
+use verdict_config::FieldType;
+use verdict_decisions::CompiledFlow;
 use verdict_history::{BacktestJob, BacktestRows};
 use verdict_journal::DecisionId;
 
@@ -16,6 +18,14 @@ use crate::work::{Work, check_receiver};
 use crate::{gathering, revisions};
 
 type Task = Box<dyn FnOnce(&mut Work<'_>) -> Result<(), RuntimeError> + Send>;
+
+fn outlives_erasure(flow: &CompiledFlow, name: &str) -> bool {
+    let mark = flow.definition().fields.get(name).and_then(|field| field.sensitive);
+    mark == Some(false)
+        || flow.column(name).is_some_and(|column| {
+            !matches!(column.field_type, FieldType::String | FieldType::Symbol | FieldType::Set)
+        })
+}
 
 /// The backtests of a node.
 #[derive(Clone, Copy)]
@@ -141,7 +151,27 @@ impl<'a> Backtests<'a> {
         grant: &Grant,
         reader: Option<u64>,
     ) -> Result<BacktestJob, RuntimeError> {
-        Ok(self.find(id, grant, reader)?.status())
+        Ok(self.without_erased_texts(self.find(id, grant, reader)?.status()))
+    }
+
+    /// Removes the segments that may name a unit which was erased after the job's start.
+    fn without_erased_texts(self, mut job: BacktestJob) -> BacktestJob {
+        let started = job.id.parse::<DecisionId>().map(DecisionId::at).unwrap_or_default();
+        let erasures = self.access.journal().erased_since(started);
+        let has_erasure = erasures.iter().any(|(_, ordered_ms)| *ordered_ms >= started.0);
+        let Some(report) = job.report.as_mut().filter(|_| has_erasure) else { return job };
+
+        let state = self.handle.serving();
+        let flow = state.flows.get(&job.flow).map(|served| &served.flow);
+        let count = report.segments.len();
+        report
+            .segments
+            .retain(|segment| flow.is_some_and(|flow| outlives_erasure(flow, &segment.column)));
+        if report.segments.len() < count {
+            let note = "A unit was erased since, so segments by texts are left out: run it again.";
+            report.notes.push(note.to_owned());
+        }
+        job
     }
 
     /// Cancels a job of this node, unless it has ended.
@@ -159,7 +189,7 @@ impl<'a> Backtests<'a> {
             grant.require_sensitive("this cancels the backtest of another key")?;
         }
         job.cancel();
-        Ok(job.status())
+        Ok(self.without_erased_texts(job.status()))
     }
 
     /// Returns a page of a job's rows.

@@ -110,12 +110,18 @@ async fn a_new_window_is_warm_and_counts_all_nodes_but_no_test() {
 async fn an_erasure_and_a_new_mark_reach_a_finished_backtest() {
     let node = shop(1).await;
     let handle = &node.handle;
-    pay(handle, json!({"card": "gone", "amount": 1})).await;
-    pay(handle, json!({"card": "kept", "amount": 2})).await;
+    pay(handle, json!({"card": "gone", "amount": 1, "shop": "corner"})).await;
+    pay(handle, json!({"card": "kept", "amount": 2, "shop": "mall"})).await;
     let job = run(handle, compare(Vec::new()), Other::Absent).await;
     let read = || Backtests::new(handle).rows(&job.id, 0, &grant(false), None);
+    let has_shop = || {
+        let status = Backtests::new(handle).status(&job.id, &grant(false), None).unwrap();
+        status.report.unwrap().segments.iter().any(|segment| segment.value == "corner")
+    };
+    assert!(has_shop());
 
     handle.outcomes().erase_unit("gone").await.unwrap();
+    assert!(!has_shop());
     let rows = read().unwrap().rows;
     assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["card"])), ["kept"]);
 
