@@ -35,7 +35,9 @@ export function hitsOf({ decision, hits: monitored = [], open_hits = [] }: Api["
   };
 
   // A name that cannot be compared, and one that a feature screens, leave no evidence.
-  for (const hit of open_hits) add({ ...hit, name: nameOf(decision?.input[hit.field], hit.party) ?? null });
+  for (const hit of open_hits) {
+    add({ ...hit, name: nameOf(decision?.input[hit.field], hit.party) ?? null, comparison: null });
+  }
 
   // The decision lacks these hits if a source has failed or a field was absent.
   for (const { hit, name, comparison } of monitored) add({ ...hit, name, comparison });
