@@ -2,8 +2,8 @@
 
 use serde_json::Value as Json;
 use verdict_config::definition::{
-    ArmDefinition, ArmRules, ArmVersion, ExperimentDefinition, ExperimentState, SourceValue,
-    hash_rules,
+    ArmDefinition, ArmRules, ArmVersion, ExperimentDefinition, ExperimentState, RuleHashes,
+    SourceValue, hash_rules, merge_rules,
 };
 use verdict_config::{ObjectId, ObjectKind};
 
@@ -19,19 +19,36 @@ pub(crate) fn write_bases(
 ) {
     let mut known = std::mem::take(&mut experiment.rule_bases);
     for edit in experiment.arms.iter().flat_map(ArmDefinition::rule_sets) {
-        let then = match edit.version {
-            // A draft can still name another copy.
-            ArmVersion::Copy(_) if experiment.state == ExperimentState::Draft => continue,
-            ArmVersion::Copy(copy) => original_of(stored, edit.rule_set, copy),
-            ArmVersion::Value(_) => None,
-        };
-        let original = then.or_else(|| value_of(next, edit.rule_set));
+        // A draft can still name another copy.
+        let is_copy = matches!(edit.version, ArmVersion::Copy(_));
+        if is_copy && experiment.state == ExperimentState::Draft {
+            continue;
+        }
 
         let key = edit.base_key();
-        if let Some(base) = known.swap_remove(&key).or_else(|| original.as_ref().map(hash_rules)) {
+        if let Some(base) = known.swap_remove(&key).or_else(|| find_base(stored, next, edit)) {
             experiment.rule_bases.insert(key, base);
         }
     }
+}
+
+/// Returns the rules from which an arm's version was made.
+fn find_base(stored: &Catalogue, next: &Catalogue, edit: ArmRules<'_>) -> Option<RuleHashes> {
+    let published = value_of(next, edit.rule_set)?;
+    let present = hash_rules(&published);
+    let ArmVersion::Copy(copy) = edit.version else { return Some(present) };
+    let Some(original) = original_of(stored, edit.rule_set, copy) else { return Some(present) };
+
+    // If both sides have changed a rule by now, the copy's version is the one to test.
+    let mut base = hash_rules(&original);
+    let edited = value_of(next, copy).unwrap_or(original);
+    for id in merge_rules(Some(&base), &edited, &published).overridden {
+        match present.get(&id) {
+            Some(hash) => base.insert(id, hash.clone()),
+            None => base.remove(&id),
+        };
+    }
+    Some(base)
 }
 
 /// Returns a rule set as it was at the creation of its copy, or as far back as the history has it.

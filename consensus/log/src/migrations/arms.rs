@@ -31,7 +31,7 @@ pub(super) fn changes(catalogue: &Catalogue) -> Vec<Change> {
 mod tests {
     use serde_json::{Value as Json, json};
     use verdict_config::TimestampMs;
-    use verdict_config::definition::hash_rules;
+    use verdict_config::definition::{hash_rules, merge_rules};
 
     use super::*;
     use crate::CLUSTER_VERSION;
@@ -48,19 +48,38 @@ mod tests {
         apply(catalogue, &Command::Propose(propose), 0, &NoValidation).unwrap().catalogue
     }
 
+    fn running() -> Json {
+        json!({ "experiment": "e", "flow": "pay", "state": "running",
+            "started_at": "2026-01-01", "slices": [{ "until": 100, "weights": [50, 50] }],
+            "arms": [{ "name": "a", "weight": 50 }, { "name": "b", "weight": 50, "rules": { "pay": "copy" } }] })
+    }
+
+    #[test]
+    fn a_running_arm_keeps_its_version_of_a_rule_that_has_changed_on_both_sides() {
+        let rules = |when: &str| json!({ "rules": [{ "id": "r", "when": when, "flag": "gone" }] });
+        let mut catalogue = Catalogue::default().at_version(13);
+        for (name, when) in [("pay", "amount > 1"), ("copy", "amount > 2"), ("pay", "amount > 3")] {
+            catalogue = store(&catalogue, ObjectKind::RuleSet, name, &rules(when));
+        }
+        catalogue = store(&catalogue, ObjectKind::Experiment, "e", &running());
+        raise(&mut catalogue, CLUSTER_VERSION, 7);
+
+        let value = |name: &str| catalogue.find(ObjectKind::RuleSet, name).unwrap().json().unwrap();
+        let bases = find_experiment(&catalogue, "e").unwrap().rule_bases;
+        let merged = merge_rules(Some(&bases["b/pay"]), &value("copy"), &value("pay"));
+        assert_eq!(merged.value["rules"][0]["when"], "amount > 2");
+    }
+
     #[test]
     fn a_running_arm_gets_the_base_from_which_it_was_copied() {
         let rules = |id: &str| json!({ "rules": [{ "id": id, "when": "amount > 1" }] });
-        let experiment = json!({ "experiment": "e", "flow": "pay", "state": "running",
-            "started_at": "2026-01-01", "slices": [{ "until": 100, "weights": [50, 50] }],
-            "arms": [{ "name": "a", "weight": 50 }, { "name": "b", "weight": 50, "rules": { "pay": "copy" } }] });
         let mut stored = Catalogue::default().at_version(13);
         for (name, id) in
             [("pay", "oldest"), ("pay", "copied"), ("copy", "tried"), ("pay", "later")]
         {
             stored = store(&stored, ObjectKind::RuleSet, name, &rules(id));
         }
-        stored = store(&stored, ObjectKind::Experiment, "e", &experiment);
+        stored = store(&stored, ObjectKind::Experiment, "e", &running());
 
         let mut migrated = stored.clone();
         raise(&mut migrated, CLUSTER_VERSION, 7);

@@ -36,10 +36,10 @@ type Step = fn(&Catalogue) -> Vec<Change>;
 const STEPS_TO_14: &[Step] = &[
     // Each object gets its one form.
     objects::changes,
-    // Arms become differences.
-    arms::changes,
     // What runs today goes on running.
     defaults::changes,
+    // Arms become differences from the migrated rules.
+    arms::changes,
     key_scopes::changes,
 ];
 
