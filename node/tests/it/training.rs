@@ -176,7 +176,10 @@ fn eval_measures_a_rare_label_and_warns_of_another_unit() {
     write("percent.csv", " %", "");
     write("tail.csv", " %", "900 %,10,1\n");
     write("plain.csv", "", "");
-    run(here, "train --data percent.csv --label fraud --network trees --out m");
+    run(
+        here,
+        "train --data percent.csv --label fraud --features rate,paid --network trees --out m",
+    );
     let eval = |file: &str, options: &str| {
         finish(start(here, &format!("eval --model m --label fraud --data {file}{options}")), true)
     };

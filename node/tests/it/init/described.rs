@@ -50,7 +50,7 @@ fn the_exports_of_a_provider_need_no_option() {
     let written = succeed(folder, &format!("init c {HISTORY}"));
     let description = &written["description"];
     assert_eq!(description["later"], json!(["Fee", "Captured", "updated_at"]));
-    assert_eq!(description["personal"], json!(["Customer Email"]));
+    assert_eq!(description["personal"], json!(["Customer ID", "Customer Email"]));
     assert_eq!(
         [&written["money"], &description["currency"], &written["mature_after"]],
         ["Total", "Currency", "2d"]
