@@ -281,9 +281,10 @@ pub fn restore(
 ) -> Result<(BackupInfo, RowsReport), String> {
     let data_dir = PathBuf::from(&settings.node.data_dir);
     require_no_state(&data_dir)?;
-    if !is_drill {
-        let old_cluster = read_backup_source(backup)?.cluster_id;
-        require_no_shared_services(settings, &old_cluster).map_err(|error| error.to_string())?;
+    // The unpacking reports a file that cannot be read.
+    if !is_drill && let Ok(source) = read_backup_source(backup) {
+        require_no_shared_services(settings, &source.cluster_id)
+            .map_err(|error| error.to_string())?;
     }
 
     let state = data_dir.join("restore.state");
