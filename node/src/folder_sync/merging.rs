@@ -179,7 +179,8 @@ fn find_place(
         // An object from before the first save is one with which the folder began.
         let mut older =
             catalogue.history_entries().filter(|other| other.head.revision < entry.head.revision);
-        let is_later = saved.is_null() && older.any(|other| other.head.why == WATCHED_REASON);
+        let is_later =
+            saved.is_null() && older.any(|other| other.head.why.starts_with(WATCHED_REASON));
         return is_later.then(|| "the whole flag".to_owned());
     };
 

@@ -131,7 +131,12 @@ fn write_rules(world: &World, conditions: &[(&str, &str)]) -> serde_json::Value 
     let rules: Vec<_> =
         conditions.iter().map(|(id, when)| json!({ "id": id, "when": when })).collect();
     let body = json!({ "rule_set": "extra", "flow": "payment", "rules": rules });
-    write(&world.folder.path().join("catalogue"), "rules/extra.yaml", &body.to_string());
+
+    let catalogue = world.folder.path().join("catalogue");
+    write(&catalogue, "rules/extra.yaml", &body.to_string());
+
+    let flow = std::fs::read_to_string(catalogue.join("flows/payment.yaml")).unwrap();
+    write(&catalogue, "flows/payment.yaml", &flow.replace("[payment]", "[payment, extra]"));
     body
 }
 
@@ -154,7 +159,7 @@ async fn a_save_merges_with_a_change_that_its_file_lacks() {
     write_rules(&world, &[("large", "amount > 1")]);
     folder.synchronise().await.unwrap();
 
-    let hers = write_rules(&world, &[("large", "amount > 1"), ("hers", "amount < 0")]);
+    let hers = write_rules(&world, &[("large", "amount > 1"), ("hers", "amount < 1")]);
     put_rules(&world, "r1", hers).await;
     write_rules(&world, &[("large", "amount > 2")]);
     folder.synchronise().await.unwrap();
@@ -182,7 +187,7 @@ async fn an_open_editor_does_not_take_back_what_the_node_has_written_into_its_fi
     let mut hers = write_rules(&world, &[("large", "amount > 1")]);
     folder.synchronise().await.unwrap();
 
-    hers["rules"].as_array_mut().unwrap().push(json!({ "id": "hers", "when": "amount < 0" }));
+    hers["rules"].as_array_mut().unwrap().push(json!({ "id": "hers", "when": "amount < 1" }));
     put_rules(&world, "r1", hers).await;
     assert!(matches!(folder.synchronise().await.unwrap(), Synced::Written { .. }));
 
@@ -193,7 +198,7 @@ async fn an_open_editor_does_not_take_back_what_the_node_has_written_into_its_fi
     assert!(stored_rules(&world).contains("hers"));
 
     // A save with her rule shows that the person has seen it, and may remove it.
-    write_rules(&world, &[("large", "amount > 2"), ("hers", "amount < 0")]);
+    write_rules(&world, &[("large", "amount > 2"), ("hers", "amount < 1")]);
     folder.synchronise().await.unwrap();
     write_rules(&world, &[("large", "amount > 2")]);
     folder.synchronise().await.unwrap();
