@@ -18,6 +18,7 @@ pub use doubles::Fingerprint;
 pub use own_ids::{IdMatch, IdQuery, OwnId};
 pub use preparation::PreparedOutcome;
 
+use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Outcomes;
 pub use crate::outcome_input::NewOutcomeInput;
@@ -160,7 +161,11 @@ impl Outcomes<'_> {
     /// The node stops.
     pub async fn has_unit(self, unit: &str) -> Result<bool, RuntimeError> {
         let (journals, unit) = (self.handle.journals().owned(), unit.to_owned());
-        let search = move |_: &_| Ok(journals.iter().any(|journal| journal.has_unit(&unit)));
+        let search = move |core: &RuntimeCore| {
+            // An erasure follows, and must know the newest `unit` and marks.
+            crate::handle::apply_policy(core);
+            Ok(journals.iter().any(|journal| journal.has_unit(&unit)))
+        };
         self.handle.blocking("erasure", search).await
     }
 }

@@ -460,7 +460,7 @@ async fn the_outcome_of_an_imported_event_counts_once_in_present_and_later_windo
 
     flow["windows"]["of_shop"] =
         json!({"of": "count", "over": "1d", "key": "shop", "where": positive});
-    flow["fields"]["shop"] = json!({"type": "symbol"});
+    flow["fields"]["shop"] = json!({"type": "symbol", "sensitive": false});
     node.change(&flow, &["windows.frauds", "windows.of_shop"]).await;
     the_label_of_an_erased_unit_counts_only_for_its_shop(&node).await;
 }
