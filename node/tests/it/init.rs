@@ -119,7 +119,9 @@ fn a_history_trains_the_stage_risk_and_trains_it_again_after_a_change() {
     assert_clean(folder, "c");
 
     fs::write(&path, flow.replace("of: count, over: 1d, key", "of: count, over: 2d, key")).unwrap();
-    assert!(succeed(folder, "check c")["findings"].to_string().contains("learnt card_id_count_1d"));
+    assert_eq!(run(folder, "check c").status.code(), Some(3));
+    let accepted = succeed(folder, "check c --accept definition_changed --why known");
+    assert!(accepted["findings"].to_string().contains("learnt card_id_count_1d"));
     fs::write(&path, flow.replace("card_id_count_1d", "pace")).unwrap();
     assert!(!run(folder, "check c").status.success());
     succeed(folder, &format!("{TRAIN} --data p.csv --label fraud --history --out c/models/first"));

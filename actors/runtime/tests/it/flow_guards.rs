@@ -243,7 +243,10 @@ async fn a_window_is_partial_after_the_type_of_its_key_changes() {
     assert_eq!(windows_of(&node.handle, 0).await.0, json!([]));
     propose(&node.handle, "text", with_card("string")).await.unwrap();
     assert_eq!(windows_of(&node.handle, 0).await.0, json!([]), "texts are counted alike");
-    propose(&node.handle, "number", with_card("int")).await.unwrap();
+    let why = verdict_config::accepted::add_to_reason("a test", &["refuses_requests"]);
+    let change_set = verdict_consensus::ChangeSet::new("number", why, with_card("int"));
+    let author = verdict_consensus::Author::named("test");
+    node.handle.changes().propose(verdict_actors::Proposal { change_set, author }).await.unwrap();
     let answer = decide(&node.handle, "cards", request(json!({"card": 1}))).await.unwrap();
     assert_eq!(json_of(&answer)["degraded"], json!(["windows_partial"]));
 }
