@@ -53,6 +53,7 @@ pub fn place(
     author: &str,
 ) -> Result<ChangeSet, ClusterError> {
     let HoldRequest { unit, reason, until } = request;
+    let reason = verdict_config::personal::redact(&reason);
     let hold = HoldDefinition { reason, author: author.to_owned(), until };
     let body = serde_json::to_string(&hold).unwrap_or_default();
     let change = Change::put(ObjectKind::Hold, unit_hash(runtime, &unit)?, body);

@@ -45,7 +45,7 @@ pub fn remove_from_cell(cell: &mut ModelValue, kind: ColumnKind) -> bool {
     *cell = match &*cell {
         ModelValue::Number(number) if is_in_number(*number) => ModelValue::Missing,
         ModelValue::Text(text) if is_in_text(text) => match kind {
-            ColumnKind::Text => ModelValue::Text(remove_from_text(text)),
+            ColumnKind::Text => ModelValue::Text(replace_in_text(text, |_| " ")),
             ColumnKind::Category | ColumnKind::Number => ModelValue::Missing,
         },
         ModelValue::Missing | ModelValue::Number(_) | ModelValue::Text(_) => return false,
@@ -53,11 +53,17 @@ pub fn remove_from_cell(cell: &mut ModelValue, kind: ColumnKind) -> bool {
     true
 }
 
-fn remove_from_text(mut text: &str) -> String {
+/// Returns a text without its card numbers and addresses, for places that no erasure reaches.
+#[must_use]
+pub fn redact(text: &str) -> String {
+    replace_in_text(text, |found| if found.ends_with('@') { "[redacted]@" } else { "[redacted]" })
+}
+
+fn replace_in_text(mut text: &str, replacement: fn(&str) -> &'static str) -> String {
     let mut kept = String::with_capacity(text.len());
     while let Some(found) = find(text.as_bytes()) {
         kept.push_str(&text[..found.start]);
-        kept.push(' ');
+        kept.push_str(replacement(&text[found.clone()]));
         text = &text[found.end..];
     }
     kept + text
@@ -211,6 +217,13 @@ mod tests {
         ] {
             assert!(!is_in_text(text), "{text}");
         }
+    }
+
+    #[test]
+    fn a_redacted_text_has_neither() {
+        let redacted = redact("from anna@example.com, card 4111 1111 1111 1111");
+        assert_eq!(redacted, "from [redacted]@example.com, card [redacted]");
+        assert!(!is_in_text(redacted));
     }
 
     #[test]

@@ -28,7 +28,7 @@ impl Asked<'_> {
     pub(crate) async fn reopen_case(&self) -> Answer {
         self.caller.require_reviews()?;
         let ReopenRequest { reason } = self.body()?;
-        let reason = reason.trim();
+        let reason = verdict_config::personal::redact(reason.trim());
         let has_valid_length = (1..=REASON_CHARS_MAX).contains(&reason.chars().count());
         if !has_valid_length || reason.contains(char::is_control) {
             return Err(invalid(format!(
@@ -55,7 +55,7 @@ impl Asked<'_> {
             let not_undone = self.list_lasting_effects(book, &resolved);
             let queue = queue_of(&catalogue, &resolved.queue);
             let reviewer = Reviewer { name: &self.caller.name, now: clock::now() };
-            let case = book.reopen(&queue, resolved, reviewer, reason)?;
+            let case = book.reopen(&queue, resolved, reviewer, &reason)?;
             Ok(ReopenedCase { case: shown(case), not_undone })
         });
         let reopened = reopening.await?;

@@ -235,6 +235,11 @@ fn check_outcome(mut outcome: NewOutcomeInput) -> Result<NewOutcome, Faults> {
             None
         }
     };
+    // Only the outcome of a unit has a key that an erasure destroys.
+    if let (None, serde_json::Value::String(text)) = (&outcome.unit, &mut outcome.value) {
+        *text = verdict_config::personal::redact(text).chars().take(chars_max).collect();
+    }
+
     // The journal stores receipt and sender separately, because a retry must have the same bytes.
     outcome.is_forwarded = false;
     let body = serde_json::to_vec(&outcome).unwrap_or_default();

@@ -56,7 +56,12 @@ async fn a_viewer_reads_no_address_and_no_card_number() {
     let seen = read_as_viewer(handle, &id).await;
     assert!(!seen.contains(EMAIL) && !seen.contains(NUMBER), "{seen}");
     assert_eq!(export(handle, false).await["input"]["holder"], "Ada");
-    assert_eq!(export(handle, true).await["input"], input);
+    let record = export(handle, true).await;
+    assert_eq!(record["input"], input);
+    assert!(
+        record.to_string().contains("[redacted]@example.com"),
+        "no outcome stores it: {record}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

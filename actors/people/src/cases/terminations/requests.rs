@@ -122,7 +122,7 @@ fn read_reason(reason: Option<&str>) -> Result<String, ClusterError> {
             "A reason is one line of at most {REASON_CHARS_MAX} characters."
         )));
     }
-    Ok(reason.to_owned())
+    Ok(verdict_config::personal::redact(reason))
 }
 
 impl Asked<'_> {

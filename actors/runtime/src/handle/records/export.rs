@@ -198,7 +198,8 @@ impl<'a> Writer<'a> {
         }
         push(&mut out, ",\"unit\":", &self.unit(&record))?;
         push(&mut out, ",\"erased\":", &record.is_erased())?;
-        let mut observed = outcomes_of(core, &open.decision_id, self.sees_sensitive)?;
+        let sees_values = self.sees_sensitive && !record.is_erased();
+        let mut observed = outcomes_of(core, &open.decision_id, sees_values)?;
         for outcome in observed.iter_mut().filter_map(Json::as_object_mut) {
             outcome.shift_remove("key");
         }

@@ -86,7 +86,8 @@ fn a_termination_covers_owners_and_links_and_ends_for_one_merchant_only() {
     team.wait_for_open(2);
     assert!(team.text("ann", "cases show 1").contains("with the terminated unit"));
 
-    team.text("bo", "screening terminate join b --reason laundering");
+    team.text("bo", "screening terminate join b --reason laundering:ilse@example.com");
+    assert!(!team.get("viewer", "/v1/objects/list/cards").to_string().contains("ilse@"));
     let lifted = team.ok("ann", "POST /v1/screenings/join/reinstate", &json!({ "unit": "a" }));
     assert!(lifted["warnings"][0].as_str().unwrap().contains("its phone:"), "{lifted}");
     wait_for_blocks([false, true, false, false]);
