@@ -97,7 +97,7 @@ impl AdminTarget {
             ));
         }
 
-        let api_key = variable("VERDICT_API_KEY").filter(|_| self.key.is_none());
+        let api_key = variable("VERDICT_API_KEY");
         Ok(Target { url, key: self.key.clone(), api_key, ca: self.ca.clone() })
     }
 }

@@ -57,17 +57,21 @@ impl Target {
                  verdict-cluster",
             )
         })?;
-        let key = match (&self.api_key, &self.key) {
-            (Some(key), _) => Some(key.clone()),
-            (None, Some(file)) => Some(read_key(file)?),
-            (None, None) => {
-                let of_folder = found.as_ref().map(|found| &found.key);
-                sessions.get(url.trim_end_matches('/')).or(of_folder).cloned()
-            }
-        };
+        let key = self.named_key()?.or_else(|| {
+            let of_folder = found.as_ref().map(|found| &found.key);
+            sessions.get(url.trim_end_matches('/')).or(of_folder).cloned()
+        });
         let ca = self.ca.clone().or_else(|| crate::login::ca_file(&url));
         let ca = ca.or_else(|| found.and_then(|found| found.ca));
         HttpClient::new(url, key, ca.as_deref())
+    }
+
+    /// Returns the key of the options. The file wins, because the other may come from the environment.
+    fn named_key(&self) -> Result<Option<String>, Failure> {
+        match &self.key {
+            Some(file) => read_key(file).map(Some),
+            None => Ok(self.api_key.clone()),
+        }
     }
 }
 
@@ -122,6 +126,16 @@ pub(crate) fn read_key(file: &Path) -> Result<String, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_key_file_wins_over_the_key_of_the_environment() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "viewer\n").unwrap();
+
+        let key = Some(file.path().to_owned());
+        let target = Target { url: None, key, api_key: Some("operator".to_owned()), ca: None };
+        assert_eq!(target.named_key().unwrap().as_deref(), Some("viewer"));
+    }
 
     #[test]
     fn the_node_of_a_folder_is_found() {
