@@ -232,6 +232,7 @@ impl FolderSync {
             Err(ApplyError { faults, .. }) => return Ok(self.reject(fingerprint, faults)),
         };
         let was_refused = self.rejected.take().is_some();
+        self.set_alert(false);
         let compared = of_both();
         let written = self.write_changes(&text, &of_files).await?;
         aside(|| drop(text));
@@ -291,7 +292,15 @@ impl FolderSync {
 
     fn reject(&mut self, fingerprint: String, faults: Faults) -> Synced {
         self.rejected = Some(fingerprint);
+        self.set_alert(true);
         Synced::Refused(faults)
+    }
+
+    /// Sets or ends the alert of a refused folder. It quotes no fault, which may show a list's entry.
+    fn set_alert(&self, is_refused: bool) {
+        let text = "the node refuses its catalogue folder, so no saved file applies: correct the \
+                    errors in the node's log";
+        self.runtime.journals().set_trouble("folder_refused", is_refused.then(|| text.to_owned()));
     }
 
     /// Proposes the files saved since folder and catalogue last matched.

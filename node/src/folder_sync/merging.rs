@@ -135,16 +135,17 @@ fn find_undone(id: &ObjectId, save: &Change, catalogue: &Catalogue) -> Option<Fa
 
         let place = find_place(entry, &saved, &present, catalogue)?;
 
+        // Any merge by `apply` would keep the change, and so leave this conflict.
         let override_command = if place == KILL_FIELD {
             format!("verdict admin flag kill {} --undo", id.name)
         } else if saved.is_null() {
-            "verdict apply DIR --prefer-folder --prune".to_owned()
+            "verdict apply DIR --no-merge --prune".to_owned()
         } else {
-            "verdict apply DIR --prefer-folder".to_owned()
+            "verdict apply DIR --no-merge".to_owned()
         };
         let message = format!(
-            "{id}: the file would take back a change by {} in revision {} ({:?}): {place}. Run \
-             `verdict export DIR` and make your edit again, or `{override_command}`",
+            "{id}: the file would take back a change by {} in revision {} ({:?}): {place}; run \
+             `verdict export DIR` and make your edit again, or overwrite with `{override_command}`",
             entry.head.author.name, entry.head.revision, entry.head.why
         );
         Some(Fault::new(Code::ChangeConflict, "", message))

@@ -46,10 +46,16 @@ async fn saved_files_are_applied_in_one_change_set_or_not_at_all() {
         Synced::Unchanged,
         "the same faults are reported once"
     );
+    let fires_alert = || {
+        let troubles = world.handle.journals().troubles();
+        troubles.iter().any(|(alert, _)| alert == "folder_refused")
+    };
+    assert!(fires_alert());
 
     write(&catalogue, "rules/payment.yaml", &rules);
     let synced = folder.synchronise().await.unwrap();
     assert!(matches!(synced, Synced::Applied { .. }), "{synced:?}");
+    assert!(!fires_alert());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -44,7 +44,8 @@ fn the_runbook_has_a_section_for_each_alert_and_for_no_other() {
     for package in packages() {
         let is_of_node =
             |folder: &str| package.folder.ancestors().any(|path| path.ends_with(folder));
-        if is_of_node("actors") || is_of_node("node/gateway") || is_of_node("node/server") {
+        let is_program = package.folder.ends_with("node");
+        if is_program || ["actors", "node/gateway", "node/server"].into_iter().any(is_of_node) {
             add_alerts(&package.folder.join("src"), &mut alerts);
         }
     }
