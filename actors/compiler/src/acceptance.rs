@@ -10,6 +10,7 @@ use crate::{ObjectFault, ObjectFinding};
 pub const HARMS: &[&str] = &[
     "absent_input",
     "always",
+    "arm_changed",
     "dead",
     "definition_changed",
     FILE_UNREAD,
@@ -26,8 +27,10 @@ pub const HARMS: &[&str] = &[
     "refuses_requests",
     "requests_untried",
     "source_unusable",
+    "stale_rules",
     "table_overlap",
     "unused",
+    "unwatched_rules",
     "windows_young",
     "withdrawn_challenger",
 ];

@@ -91,6 +91,34 @@ async fn only_the_change_that_introduces_a_harm_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn tested_rules_neither_take_back_a_published_rule_nor_change_in_the_test() {
+    let world = World::start(|_| {}).await;
+    let mut stale = stored(&world, "rule_set/payment").await;
+    let mut published = stale.clone();
+    let attack = json!({ "id": "attack", "when": "amount == 7", "then": { "outcome": "block" } });
+    published["rules"].as_array_mut().unwrap().push(attack.clone());
+    assert_eq!(send(&world, put("rule_set", "payment", &published)).await.status, 200);
+
+    stale["rules"][0]["when"] = json!("amount > 4000");
+    let rollout = json!({ "rollout": "r", "flow": "payment", "draft": true,
+        "changes": [{ "kind": "rule_set", "name": "payment", "body": stale }] });
+    accept_refused(&world, put("rollout", "r", &rollout), "stale_rules").await;
+
+    let mut copy = stale.clone();
+    copy["rule_set"] = json!("copy");
+    let arm = json!({ "name": "strict", "weight": 50, "rules": { "payment": "copy" } });
+    let experiment = json!({ "experiment": "e", "flow": "payment", "state": "running",
+        "arms": [{ "name": "control", "weight": 50 }, arm] });
+    let mut start = put("experiment", "e", &experiment);
+    let copying = put("rule_set", "copy", &copy)["changes"][0].take();
+    start["changes"].as_array_mut().unwrap().push(copying);
+    accept_refused(&world, start, "stale_rules").await;
+
+    copy["rules"].as_array_mut().unwrap().push(attack);
+    accept_refused(&world, put("rule_set", "copy", &copy), "arm_changed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_watched_folder_accepts_a_finding_in_its_own_file() {
     let world = World::start(|_| {}).await;
     let catalogue = world.folder.path().join("catalogue");

@@ -8,6 +8,7 @@ mod outside;
 pub(crate) mod plan;
 mod plans;
 mod recent_requests;
+mod tested_rules;
 mod trials;
 mod watches;
 mod withdrawn_rules;
@@ -343,6 +344,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         let put: Vec<ObjectId> = put.filter_map(|change| change.object().ok()).collect();
         report.refuse(&put);
         report.findings.extend(plans::unfinishable_plans(core, &catalogue, &change_set, &put));
+        report.findings.extend(tested_rules::find(&catalogue, &change_set.changes));
         report.findings.extend(watches::forced_watch(&change_set));
         report.findings.extend(watches::ended_watches(&catalogue, &change_set, &put));
         if let Some(state) = &compilation.state {

@@ -1,9 +1,9 @@
-//! The warnings about changes that end the watch of a promotion.
+//! The findings about changes that end a rollout, or the watch of its promotion.
 
 use verdict_compiler::ObjectFinding;
 use verdict_config::definition::{RolloutAction, RolloutPhase, RolloutState};
 use verdict_config::{ObjectId, ObjectKind};
-use verdict_consensus::rollouts::{changed_base, read, written_state};
+use verdict_consensus::rollouts::{changed_base, read, read_all, written_state};
 use verdict_consensus::{Catalogue, ChangeSet};
 
 use super::plans::preview;
@@ -13,23 +13,21 @@ pub(super) fn is_promoted(catalogue: &Catalogue, key: &str) -> bool {
     state.is_some_and(|state| state.phase.is_promoted())
 }
 
-/// Returns a warning for each watch whose model or thresholds a change set replaces.
+/// Returns a finding for each live rollout whose rules, model or thresholds a change set replaces.
 pub(super) fn ended_watches(
     catalogue: &Catalogue,
     set: &ChangeSet,
     put: &[ObjectId],
 ) -> Vec<ObjectFinding> {
-    use ObjectKind::{Alias, Flow, Model};
+    use ObjectKind::{Alias, Flow, Model, RuleSet};
 
-    let can_end = put.iter().any(|id| matches!(id.kind, Alias | Flow | Model));
+    let can_end = put.iter().any(|id| matches!(id.kind, Alias | Flow | Model | RuleSet));
     if !can_end || written_state(&set.changes).is_some() {
         return Vec::new();
     }
 
-    let states = catalogue.of_kind(ObjectKind::RolloutState);
-    let ended = states.filter_map(|object| {
-        let state = object.parse().ok().filter(RolloutState::yields)?;
-        describe_end(catalogue, set, put, object.id.name.as_str(), &state)
+    let ended = read_all(catalogue).filter_map(|rollout| {
+        describe_end(catalogue, set, put, &rollout.definition.rollout, rollout.live_state()?)
     });
     ended.collect()
 }
@@ -62,12 +60,26 @@ fn describe_end(
     }
 
     let base = changed_base(preview(catalogue, set)?.objects_by_id(), state)?;
-    let (_, name) = base.split_once('/')?;
-    let object = put.iter().find(|id| id.name.as_str() == name)?;
+    let (kind, name) = base.split_once('/')?;
+    let is_rule_set = kind == ObjectKind::RuleSet.as_str();
+    let mut named = put.iter().filter(|id| id.name.as_str() == name);
+    let object = named.find(|id| is_rule_set == (id.kind == ObjectKind::RuleSet))?;
 
-    let message = format!(
-        "this change of {base} ends the watch of the rollout {key}, so late labels can no longer \
-         roll that promotion back"
-    );
-    Some(ObjectFinding::new(object.clone(), "ends_watch", String::new(), message))
+    let (kind, effect) = if !state.phase.is_promoted() {
+        ("ends_watch", format!("the rollout {key}, and its challenger gets no more traffic"))
+    } else if is_rule_set {
+        // The promoted rules may stay beside the edit, whereas a new model replaces the watched one.
+        let effect = format!(
+            "the watch of the rollout {key}, so neither harm nor `abort` can take its rules back: \
+             abort it first, or wait for its end"
+        );
+        ("unwatched_rules", effect)
+    } else {
+        let effect = format!(
+            "the watch of the rollout {key}, so late labels can no longer roll that promotion back"
+        );
+        ("ends_watch", effect)
+    };
+    let message = format!("this change of {base} ends {effect}");
+    Some(ObjectFinding::new(object.clone(), kind, String::new(), message))
 }

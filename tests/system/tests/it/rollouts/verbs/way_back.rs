@@ -36,6 +36,19 @@ fn no_change_in_the_watch_makes_the_promotion_irreversible() {
     change(&cluster, &[rules("kept", "amount > 2")]);
     verb("abort");
 
+    let stricter =
+        json!({ "kind": "rule_set", "name": "kept", "body": rules("kept", "amount > 3")["body"] });
+    let members =
+        json!({ "rollout": "s", "aliases": {}, "changes": [stricter], "steps": [{ "share": 50 }] });
+    change(&cluster, &[put("rollout", "s", &rollout(members))]);
+    let edit = json!({ "changes": [rules("kept", "amount > 4")], "dry_run": true });
+    for finding in ["ends_watch", "unwatched_rules"] {
+        revision_of(&send(&cluster, 0, "/v1/rollouts/s:force", json!({})));
+        let tried = send(&cluster, 0, "/v1/changes", edit.clone()).body;
+        assert!(tried.to_string().contains(finding), "{tried}");
+    }
+    revision_of(&send(&cluster, 0, "/v1/rollouts/s:abort", json!({})));
+
     // Only the third step ends the watch.
     verb("start");
     for ends_watch in [false, false, true] {
