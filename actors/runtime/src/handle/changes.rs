@@ -371,6 +371,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         if change_set.restores.is_none() {
             report.faults.extend(state.flipped_risks(&serving));
             report.faults.extend(outside::shrinking_lists(&change_set.changes, &objects, &serving));
+            report.faults.extend(outside::future_editions(&change_set.changes, &objects, &serving));
             report.faults.extend(outside::unusable_valkey(core, &state, &serving));
             let models = NodeModels(&core.inference);
             report.flow_tests = run_flow_tests(&state, Some(&serving), &models);

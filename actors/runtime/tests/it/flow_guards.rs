@@ -136,6 +136,19 @@ async fn a_red_test_of_a_flow_blocks_its_publication() {
     propose(handle, "again", vec![tested("decline", json!({"risk": 0.99}))]).await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_list_with_a_date_in_the_future_is_refused() {
+    let edition = |date: &str| {
+        let list = json!({"entries": [{"value": "a"}], "published": date});
+        vec![put(ObjectKind::List, "names", &list)]
+    };
+    let node = node(None, edition("2020-01-01")).await;
+
+    let faults = refused(propose(&node.handle, "future", edition("2999-01-01")).await);
+    assert!(faults[0].message.contains("is in the future"), "{faults:?}");
+    propose(&node.handle, "later", edition("2020-01-02")).await.unwrap();
+}
+
 fn velocity(windows: &[&str]) -> Vec<Change> {
     let flow = json!({
         "flow": "cards",

@@ -8,6 +8,29 @@ use verdict_supervision::clock;
 
 use crate::core::RuntimeCore;
 
+/// Returns a fault for each list that gets a date in the future. Every real edition would be older.
+pub(super) fn future_editions(
+    changes: &[Change],
+    next: &CatalogueObjects,
+    serving: &ServingState,
+) -> Vec<ObjectFault> {
+    let fault_of = |change: &Change| {
+        let object = change.object().ok()?;
+        let date = next.objects.get(&object)?.list().ok()?.published?;
+        let stored = serving.objects_of(ObjectKind::List).find(|list| list.id == object);
+        let stored_date = stored.and_then(|list| list.list().ok()?.published);
+
+        // A publisher's day can begin before that of UTC.
+        if date.days_until(clock::now()) >= -1 || stored_date == Some(date) {
+            return None;
+        }
+        let message = format!("the date {date} is in the future: give the day of the edition");
+        Some(ObjectFault { object, fault: Fault::new(Code::InvalidValue, "published", message) })
+    };
+    let lists = changes.iter().filter(|change| change.kind == ObjectKind::List);
+    lists.filter(|change| change.op == Op::Put).filter_map(fault_of).collect()
+}
+
 /// Returns a fault for each list of names or of a publisher that would lose half of its entries, also by
 /// a rollout.
 pub(super) fn shrinking_lists(
