@@ -1,21 +1,24 @@
 //! Rules without `unknown:` that must not approve what they could not check.
 //!
 //! A rule set sees its own sanctions rules and calls of `name_match`. Only the flow knows its
-//! sources, its levels and what its features read.
+//! sources, and what its features read.
 
 use verdict_config::EvaluationVersion;
 use verdict_config::definition::{Outcome, SourcesFailurePolicy, UnknownPolicy};
 use verdict_rules::{Evaluation, Feature, HitEffect, RuleInfo, RuleMask};
 
 use super::{CompiledFlow, FlowSet};
-use crate::score::{self, Tally};
-use crate::session::{DecisionInputs, level_outcome};
+use crate::session::DecisionInputs;
 
 /// A rule whose unknown condition can raise the outcome.
 #[derive(Debug)]
 pub(crate) struct UncheckedRule {
-    rule: u32,
-    outcome: Outcome,
+    pub rule: u32,
+    /// The outcome that it asks for whatever the score is.
+    pub outcome: Outcome,
+    /// The most points, and the highest floor, that a hit could give.
+    pub points: Option<i32>,
+    pub floor: Option<i32>,
     /// Whether it reads `name_match` through a feature. Then every cause counts.
     screens_names: bool,
     source_fields: Vec<SourceSlot>,
@@ -47,26 +50,36 @@ impl FlowSet {
             || self.unchecked_rule(rule).is_some_and(|found| found.screens_names)
     }
 
-    /// Adds a hit for each unknown rule that lacks a screened name or the answer of a failed source.
+    /// Returns the unknown rules that lack a screened name or the answer of a failed source.
+    pub fn find_unchecked(
+        &self,
+        found: &Evaluation,
+        inputs: &DecisionInputs,
+    ) -> Vec<&UncheckedRule> {
+        if self.unchecked.is_empty() {
+            return Vec::new();
+        }
+
+        let unknown = found.unknown.iter().filter_map(|unknown| self.unchecked_rule(unknown.rule));
+        unknown
+            .filter(|rule| {
+                rule.screens_names
+                    || rule.source_fields.iter().any(|field| field.has_failed(inputs))
+            })
+            .collect()
+    }
+
+    /// Adds a hit for each such rule that asks for an outcome.
     pub fn add_unchecked_hits(
         &self,
         found: &mut Evaluation,
         inputs: &DecisionInputs,
         snoozed: &RuleMask,
     ) {
-        if self.unchecked.is_empty() {
-            return;
-        }
-
-        let unknown = found.unknown.iter().filter_map(|unknown| self.unchecked_rule(unknown.rule));
-        let unchecked: Vec<&UncheckedRule> = unknown
-            .filter(|rule| {
-                rule.screens_names
-                    || rule.source_fields.iter().any(|field| field.has_failed(inputs))
-            })
-            .collect();
-        for rule in unchecked {
-            found.add_unknown_hit(rule.rule, rule.outcome, snoozed.contains(rule.rule));
+        for rule in self.find_unchecked(found, inputs) {
+            if rule.outcome > Outcome::Approve {
+                found.add_unknown_hit(rule.rule, rule.outcome, snoozed.contains(rule.rule));
+            }
         }
     }
 }
@@ -121,10 +134,11 @@ impl CompiledFlow {
         if features.iter().any(|feature| self.features.screens_names(feature))
             && !set.compiled.effects_of(rule).all(HitEffect::is_lenient)
         {
-            let outcome = Outcome::Review;
             return Some(UncheckedRule {
                 rule,
-                outcome,
+                outcome: Outcome::Review,
+                points: None,
+                floor: None,
                 screens_names: true,
                 source_fields: Vec::new(),
             });
@@ -138,28 +152,23 @@ impl CompiledFlow {
         let source_fields: Vec<_> = slots.filter_map(|slot| self.source_slot(*slot)).collect();
 
         // A doubt must not weigh more than a hit, so a rule that only challenges does that here too.
-        let outcomes = set.compiled.effects_of(rule).map(|effect| self.outcome_alone(effect));
-        let outcome = outcomes.max()?.min(Outcome::Review);
-        let is_unchecked = outcome > Outcome::Approve && !source_fields.is_empty();
-        is_unchecked.then_some(UncheckedRule { rule, outcome, screens_names: false, source_fields })
+        let effects = || set.compiled.effects_of(rule);
+        let requested = effects().filter_map(|effect| effect.outcome).max();
+        let outcome = requested.unwrap_or(Outcome::Approve).min(Outcome::Review);
+        let points =
+            effects().filter_map(|effect| effect.points).filter(|points| *points > 0).max();
+        let floor = effects().filter_map(|effect| effect.floor).max();
+
+        let can_stop = outcome > Outcome::Approve || points.is_some() || floor.is_some();
+        if !can_stop || source_fields.is_empty() {
+            return None;
+        }
+        Some(UncheckedRule { rule, outcome, points, floor, screens_names: false, source_fields })
     }
 
     fn source_slot(&self, slot: u32) -> Option<SourceSlot> {
         let (name, _) = self.schema.field(slot)?;
         let (source, _) = name.strip_prefix("sources.")?.split_once('.')?;
         Some(SourceSlot { slot, source: source.to_owned() })
-    }
-
-    /// Returns the outcome that an effect gives without any other points.
-    fn outcome_alone(&self, effect: &HitEffect) -> Outcome {
-        let requested = effect.outcome.unwrap_or(Outcome::Approve);
-        if effect.points <= Some(0) && effect.floor.is_none() {
-            return requested;
-        }
-
-        let mut tally = Tally::new(self.definition.score.base);
-        tally.add(effect.points, effect.floor, effect.cap);
-        let level = score::level(&self.levels, tally.score());
-        requested.max(level_outcome(&self.definition, level))
     }
 }

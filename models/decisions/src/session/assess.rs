@@ -101,6 +101,7 @@ impl Session {
         };
         self.tally(outputs, &mut assessment);
         self.level(&mut assessment, scratch);
+        self.review_missing_points(&mut assessment);
         self.outcome(outputs, replaced, &mut assessment);
         assessment
     }
@@ -168,6 +169,44 @@ impl Session {
         let score = assessment.tally.score();
         assessment.score = Some(score);
         assessment.level = Some(score::level(&levels, score));
+    }
+
+    /// Adds a hit for each rule without its source, if their points together could raise the outcome.
+    fn review_missing_points(&self, assessment: &mut Assessment) {
+        let inputs = &self.inputs;
+        let definition = &inputs.flow.definition;
+        let Some(level) = assessment.level.filter(|_| !definition.sources.is_empty()) else {
+            return;
+        };
+        let Some(early) = self.early_result() else { return };
+
+        let mut tally = assessment.tally;
+        let mut scoring = Vec::new();
+        for phase in [early, &assessment.late] {
+            for (position, (set, found)) in inputs.flow.sets.iter().zip(&phase.sets).enumerate() {
+                for rule in set.find_unchecked(found, inputs) {
+                    let snoozed = inputs.snoozed.get(position);
+                    let is_snoozed = snoozed.is_some_and(|mask| mask.contains(rule.rule));
+                    if !is_snoozed && (rule.points.is_some() || rule.floor.is_some()) {
+                        tally.add(rule.points, rule.floor, None);
+                        scoring.push((position, rule));
+                    }
+                }
+            }
+        }
+
+        let possible = score::level(&inputs.levels(assessment.segment), tally.score());
+        let outcome = level_outcome(definition, possible).min(Outcome::Review);
+        if outcome <= level_outcome(definition, level) {
+            return;
+        }
+        for (position, rule) in scoring {
+            if rule.outcome < outcome
+                && let Some(found) = assessment.late.sets.get_mut(position)
+            {
+                found.add_unknown_hit(rule.rule, outcome, false);
+            }
+        }
     }
 
     /// Returns the first segment whose condition is true.

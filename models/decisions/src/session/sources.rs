@@ -25,6 +25,8 @@ pub const FAILED: &str = "failed";
 pub const NOT_FOUND: &str = "not_found";
 /// The state of a source with a value that cannot be sent, or a part of another type in its answer.
 const INVALID: &str = "invalid";
+/// The fields in which services usually report a failure.
+const ERROR_FIELDS: [&str; 2] = ["error", "errors"];
 
 /// A request to a source.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -217,7 +219,14 @@ impl CompiledFlow {
         }
         // Some services send their errors with the status 200.
         if state == ANSWERED && fields.is_empty() {
-            state = NOT_FOUND;
+            let is_error = answer.is_ok_and(|answer| {
+                ERROR_FIELDS.iter().any(|name| match &answer[*name] {
+                    Json::Null | Json::Bool(false) => false,
+                    Json::Array(errors) => !errors.is_empty(),
+                    _ => true,
+                })
+            });
+            state = if is_error { INVALID } else { NOT_FOUND };
         }
         fields.insert(format!("sources.{source}"), state.into());
         fields

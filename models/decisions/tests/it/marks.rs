@@ -31,6 +31,7 @@ fn world(window: &str, score: f32) -> World {
         "fields": fields(),
         "windows": {"tries": {"of": "count", "over": window, "key": "card"}},
         "models": {"risk": {"model": "risk", "points_per_logit": 200, "points_max": 1000}},
+        "principal_reasons": {"count": 0},
     }));
     let model = ModelInterface::from_manifest("risk", &manifest, "hash");
     world.models.insert("risk".to_owned(), Arc::new(model));

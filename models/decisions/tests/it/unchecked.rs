@@ -76,6 +76,42 @@ fn a_stopping_rule_whose_source_failed_goes_to_review() {
 }
 
 #[test]
+fn points_that_a_failed_source_withholds_go_to_review_if_they_could_stop_the_request() {
+    let rule = |id: &str, when: &str| json!({"id": id, "when": when, "then": {"points": 200}});
+    let rules = json!([
+        rule("first", "sources.vendor.fraud"),
+        rule("second", "features.is_reported"),
+        rule("large", "amount > 5"),
+    ]);
+    let score = json!({
+        "base": 0,
+        "levels": {"medium": 500, "high": 550, "critical": 600},
+        "outcomes": {"critical": "decline"},
+    });
+    let world = world(rules).with("score", score);
+    let decide = |amount: i64| {
+        world.answer_to(json!({"card": "c", "amount": amount, "sources.vendor": "failed"}))
+    };
+
+    assert_eq!(decide(1)["outcome"], "approve");
+    let answer = decide(9);
+    assert_eq!(answer["outcome"], "review");
+    assert_eq!(answer["reasons"].as_array().unwrap().len(), 3, "{answer}");
+}
+
+#[test]
+fn an_error_with_the_status_200_is_no_answer() {
+    let flow = world(json!([{"id": "stolen", "when": "sources.vendor.fraud"}])).compile();
+    for (body, state) in [
+        (json!({"error": "quota exceeded"}), "invalid"),
+        (json!({"errors": []}), "not_found"),
+        (json!({"error": "stale", "fraud": false}), "ok"),
+    ] {
+        assert_eq!(flow.read_answer("vendor", Ok(&body))["sources.vendor"], state, "{body}");
+    }
+}
+
+#[test]
 fn a_flow_that_classifies_nothing_abstains() {
     let classifies = || {
         world(json!([{"id": "farm", "when": "text == \"farm\"", "then": {"label": "11"}}]))

@@ -64,7 +64,7 @@ fn a_source_is_asked_once_and_its_failures_are_marked() {
     flow["sources"]["registry"]["path"] = path;
     team.put(&[put("flow", "ask", &flow)]);
     for (at, state) in
-        ["invalid", "not_found", "not_found"].into_iter().chain(["failed"; 20]).enumerate()
+        ["invalid", "not_found", "invalid"].into_iter().chain(["failed"; 20]).enumerate()
     {
         let decision = decide(&at.to_string());
         assert_eq!(
