@@ -481,8 +481,11 @@ impl ServerState {
             };
             let frame = Frame { id, kind: FrameKind::Response, bytes: response };
             // The client may be gone.
-            drop(responses.send(frame).await);
+            let Ok(place) = responses.reserve().await else { return };
+
+            // The client sends its next request as soon as it has the response.
             drop(slot);
+            place.send(frame);
         });
     }
 }
