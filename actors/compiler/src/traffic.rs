@@ -29,6 +29,8 @@ enum Effect {
     Unknown,
     Unread,
     AbsentInput,
+    AbsentExpected,
+    Renamed,
     Unstored,
     Ignored,
 }
@@ -137,8 +139,8 @@ impl TrafficTrial {
         self.can_harm() || self.after.as_ref().is_some_and(loses_field)
     }
 
-    /// Returns whether the change can harm a request. A removed field cannot, because the flow
-    /// ignores it.
+    /// Returns whether the change can harm a request. A field that is only removed cannot, because
+    /// the flow ignores it.
     #[must_use]
     pub fn can_harm(&self) -> bool {
         let Some(after) = &self.after else { return true };
@@ -146,6 +148,28 @@ impl TrafficTrial {
         (ignores_unknown(&self.before) && !ignores_unknown(after))
             || after.fields.iter().any(asks_more)
             || !self.model_inputs.is_empty()
+            || after.fields.iter().any(|(name, field)| self.becomes_expected(name, field))
+            || self.before.fields.keys().any(|name| !self.successors(name).is_empty())
+    }
+
+    /// Returns whether the flow abstains without a field only after the change.
+    fn becomes_expected(&self, name: &str, field: &Field) -> bool {
+        let old = self.before.fields.get(name);
+        field.need == Presence::Expected && old.is_none_or(|old| old.need == Presence::Optional)
+    }
+
+    /// Returns the new fields that may be a removed field under another name.
+    fn successors(&self, removed: &str) -> Vec<(&String, &Field)> {
+        let Some(after) = &self.after else { return Vec::new() };
+        let Some(old) = self.before.fields.get(removed) else { return Vec::new() };
+        if after.fields.contains_key(removed) || after.accepts_column(removed) {
+            return Vec::new();
+        }
+
+        let is_successor = |(name, field): &(&String, &Field)| {
+            field.field_type == old.field_type && !self.before.fields.contains_key(*name)
+        };
+        after.fields.iter().filter(is_successor).collect()
     }
 
     /// Returns whether the new form of a field can refuse a request that the flow has accepted.
@@ -178,6 +202,11 @@ impl TrafficTrial {
             let effect = self.effect_of_field(name, field, record);
             effects.extend(effect.map(|effect| (effect, name.clone())));
         }
+        for (name, field) in &after.fields {
+            if self.becomes_expected(name, field) && record.lacks(name, field) {
+                effects.push((Effect::AbsentExpected, name.clone()));
+            }
+        }
         for name in &self.model_inputs {
             // A request without a required field is refused, and never reaches the model.
             let field = after.fields.get(name).filter(|field| field.need != Presence::Required);
@@ -189,7 +218,9 @@ impl TrafficTrial {
             if after.fields.contains_key(name) || verdict_config::schema::is_supplied(name) {
                 continue;
             }
-            if self.before.fields.contains_key(name) {
+            if self.successors(name).into_iter().any(|(new, field)| record.lacks(new, field)) {
+                effects.push((Effect::Renamed, name.clone()));
+            } else if self.before.fields.contains_key(name) {
                 effects.push((Effect::Ignored, name.clone()));
             } else if !ignores_unknown(after)
                 && !after.accepts_column(name)
@@ -268,6 +299,14 @@ impl Effect {
                 "lack the field {name}, which a model always had, and would not be approved: change \
                  the application first, or train the model without the field"
             ),
+            Self::AbsentExpected => format!(
+                "lack the expected field {name}, so the flow would abstain: change the application \
+                 first"
+            ),
+            Self::Renamed => format!(
+                "have the removed field {name} and lack the new one, so rules would see neither: \
+                 keep both fields until the application sends the new one"
+            ),
             Self::Unstored => format!(
                 "have the field {name}, whose values were ignored and not stored: check that they \
                  fit its type"
@@ -276,7 +315,8 @@ impl Effect {
         };
         let kind = match self {
             Self::Missing | Self::Invalid | Self::Unknown | Self::Unread => "refuses_requests",
-            Self::AbsentInput => "absent_input",
+            Self::AbsentInput | Self::AbsentExpected => "absent_input",
+            Self::Renamed => "field_renamed",
             Self::Unstored => "values_untried",
             Self::Ignored => "ignores_field",
         };
@@ -384,6 +424,19 @@ mod tests {
             check(edit, &["2 of 2 have the sensitive field card"]);
         }
         check(|it| it["fields"]["card"]["need"] = json!("required"), &[]);
+    }
+
+    #[test]
+    fn requests_without_an_expected_or_a_renamed_field_are_counted() {
+        let expect = |flow: &mut Json| flow["fields"]["device"]["need"] = json!("expected");
+        check(expect, &["1 of 2 lack the expected field device"]);
+
+        let rename = |flow: &mut Json| {
+            let fields = flow["fields"].as_object_mut().unwrap();
+            let device = fields.remove("device").unwrap();
+            fields.insert("browser".to_owned(), device);
+        };
+        check(rename, &["1 of 2 have the removed field device"]);
     }
 
     #[test]

@@ -119,6 +119,26 @@ async fn tested_rules_neither_take_back_a_published_rule_nor_change_in_the_test(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_flow_keeps_its_marks_and_the_records_that_its_label_needs() {
+    let world = World::start(|_| {}).await;
+    let label = json!({ "label": "fraud", "mature_after": "60d", "outcomes": [
+        { "outcome": "chargeback", "means": "positive" },
+    ] });
+    let mut flow = stored(&world, "flow/payment").await;
+    flow["label"] = json!("fraud");
+    flow["fields"]["card"]["sensitive"] = json!(true);
+    for request in [put("label", "fraud", &label), put("flow", "payment", &flow)] {
+        let applied = send(&world, request).await;
+        assert_eq!(applied.status, 200, "{}", applied.text);
+    }
+
+    flow["fields"]["card"]["sensitive"] = json!(false);
+    accept_refused(&world, put("flow", "payment", &flow), "sensitive_removed").await;
+    flow["record"] = json!({ "keep_days": 30 });
+    accept_refused(&world, put("flow", "payment", &flow), "retention_below_label").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_watched_folder_accepts_a_finding_in_its_own_file() {
     let world = World::start(|_| {}).await;
     let catalogue = world.folder.path().join("catalogue");

@@ -18,6 +18,7 @@ use verdict_config::kinds::CompiledInto;
 use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::rollouts::{Rollout, challenger, is_withdrawal};
 use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
+use verdict_rules::Phase;
 use verdict_supervision::clock;
 
 use super::Proposal;
@@ -248,6 +249,14 @@ fn find_in_state(
             add("refuses_requests", "regions".to_owned(), message.to_owned());
         }
 
+        let had_say = before.flows.get(name).is_some_and(|old| uses_scores(old));
+        if had_say && !definition.models.is_empty() && !uses_scores(served) {
+            let message = "no model would give points, and no rule reads a score, so the models \
+                           would decide nothing: keep `score.levels` as probabilities, or set \
+                           `points_per_logit`";
+            add("no_effect", "models".to_owned(), message.to_owned());
+        }
+
         for model in young_models(core, served, state, before) {
             let message = format!(
                 "the model {model} learnt from far older windows than the flow has, so it would add \
@@ -258,6 +267,15 @@ fn find_in_state(
         }
     }
     findings
+}
+
+/// Returns whether the scores of a flow's risk models can change an outcome.
+fn uses_scores(served: &ServedFlow) -> bool {
+    let definition = served.flow.definition();
+    let gives_points = definition.score.levels.probabilities().is_some()
+        || definition.models.values().any(|model| model.points_per_logit != 0.0);
+    let mut rules = served.flow.rule_sets().flat_map(|set| set.rules());
+    !definition.models.is_empty() && (gives_points || rules.any(|rule| rule.phase == Phase::Late))
 }
 
 fn lacks_members(core: &RuntimeCore, regions: &[String]) -> bool {

@@ -2,7 +2,8 @@
 
 use verdict_compiler::{CatalogueObjects, ObjectFault, ObjectFinding, ServingState};
 use verdict_config::definition::{ListDefinition, ListPatch, Maintainer, RolloutDefinition};
-use verdict_config::{Code, Fault, ObjectKind};
+use verdict_config::time::DAY_MS;
+use verdict_config::{Code, Fault, Field, ObjectKind};
 use verdict_consensus::{Catalogue, Change, Op};
 use verdict_supervision::clock;
 
@@ -68,7 +69,8 @@ pub(super) fn shrinking_lists(
     changes.iter().filter_map(fault_of).collect()
 }
 
-/// Returns a finding for each flow that gives up the monitoring of its units, or shortens a retention.
+/// Returns a finding for each flow that gives up the monitoring of its units or a mark `sensitive`, or
+/// shortens a retention.
 pub(super) fn dropped_duties(
     core: &RuntimeCore,
     state: &ServingState,
@@ -97,6 +99,18 @@ pub(super) fn dropped_duties(
             let message =
                 format!("in seven days the cluster deletes records older than {days} days");
             add("retention_shortened", "record.keep_days", &message);
+
+            if matures_later(state, name, days) {
+                let message = format!(
+                    "records would go after {days} days, before their label is mature, so late \
+                     outcomes would find no decision: raise keep_days, or remove it"
+                );
+                add("retention_below_label", "record.keep_days", &message);
+            }
+        }
+        for field in unmarked_fields(state, before, name) {
+            let message = format!("viewers and exports would get new values of {field} in clear");
+            add("sensitive_removed", &format!("fields.{field}"), &message);
         }
         if new.1 < old.1 {
             let message = "units that are under legal retention now can then be erased";
@@ -104,6 +118,29 @@ pub(super) fn dropped_duties(
         }
     }
     findings
+}
+
+/// Returns whether the label of a flow needs more than some days to mature.
+fn matures_later(state: &ServingState, flow: &str, days: u32) -> bool {
+    let name = state.flows.get(flow).and_then(|served| served.flow.definition().label.as_ref());
+    let label = name.and_then(|name| state.experiments.labels.get(name));
+    label.is_some_and(|label| label.mature_after.0 > i64::from(days) * DAY_MS)
+}
+
+/// Returns the fields that a flow keeps without their mark `sensitive`.
+fn unmarked_fields(state: &ServingState, before: &ServingState, flow: &str) -> Vec<String> {
+    let Some((new, old)) = state.flows.get(flow).zip(before.flows.get(flow)) else {
+        return Vec::new();
+    };
+
+    let mut names = Vec::new();
+    for (name, field) in &new.flow.definition().fields {
+        let was_marked = old.flow.definition().fields.get(name).is_some_and(Field::is_sensitive);
+        if was_marked && !field.is_sensitive() {
+            names.push(name.clone());
+        }
+    }
+    names
 }
 
 /// Returns a fault for each flow that moves to a Valkey which this node cannot use.
