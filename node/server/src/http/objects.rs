@@ -57,8 +57,10 @@ pub(super) fn find_object(
 ) -> HandlerResult<(Arc<Object>, Option<u64>)> {
     let api::ObjectParameters { kind, name, revision } = parameters;
     caller.require_kind(kind)?;
+    let place =
+        if caller.scope().flows.is_some() { "that the flows of this key use" } else { "here" };
     let absent =
-        || Problem::new(Code::ObjectNotFound, format!("There is no {kind} {name:?} here."));
+        || Problem::new(Code::ObjectNotFound, format!("There is no {kind} {name:?} {place}."));
     let name = ObjectName::new(kind, name.as_str()).map_err(|_| absent())?;
     let id = ObjectId { kind, name: name.clone() };
     let object = match revision {

@@ -441,11 +441,13 @@ fn a_limited_key_changes_what_it_is_for_and_nothing_else() {
         assert!(result.stderr.contains("VD0818"), "{arguments:?}: {}", result.stderr);
     };
     refused(&["rules", "publish", &payment]);
-    refused(&["flag", "toggle", "checkout-copy"]);
+    let unread = operator.run_with(&carol, &["flag", "toggle", "checkout-copy"]);
+    assert!(unread.stderr.contains("that the flows of this key use"), "{}", unread.stderr);
     refused(&["list", "add", "gambling", "bingo"]);
     // A key cannot roll back what it cannot change.
-    operator.run(&["flag", "toggle", "checkout-copy"]);
-    refused(&["rollback", "--last"]);
+    let toggled = operator.run(&["flag", "toggle", "checkout-copy"]);
+    let before = toggled["revision"].as_u64().expect("a revision") - 1;
+    refused(&["rollback", "--to", &before.to_string()]);
 }
 
 #[test]
@@ -507,8 +509,8 @@ fn a_snoozed_rule_does_not_count_for_its_key_until_it_is_removed() {
     refused(&operator.key, &[&nowhere[..], &rest].concat(), "VD0107");
     let dave =
         operator.enrol_operator("dave", &["--role", "editor", "--flow", "merchant_onboarding"]);
-    refused(&dave, &[&add[..], &comment].concat(), "VD0818");
-    refused(&dave, &["snooze", "remove", &name], "VD0818");
+    refused(&dave, &[&add[..], &comment].concat(), "VD0605");
+    refused(&dave, &["snooze", "remove", &name], "there is no snooze");
     let own = ["snooze", "add", "merchant_risk", "gambling_words", "--for", "1h"];
     operator.run_with(&dave, &[&own[..], &rest].concat()).json();
 
