@@ -57,9 +57,11 @@ impl Site {
         let fields = json!({ "card": { "type": "string", "sensitive": true, "indexed": true } });
         let rule = json!({ "id": "often", "when": "window_count(\"1h\", card) > 9",
             "then": { "outcome": "decline" } });
+        // A queue would open the replica of a stopped node before a test can corrupt it.
         let set = json!({ "request_id": "flow", "why": "a test", "changes": [
             { "op": "put", "kind": "flow", "name": "pay",
-              "body": { "flow": "pay", "unit": "card", "fields": fields, "rules": ["pay"] } },
+              "body": { "flow": "pay", "unit": "card", "fields": fields, "rules": ["pay"],
+                "review": { "queue": "none" } } },
             { "op": "put", "kind": "rule_set", "name": "pay",
               "body": { "rule_set": "pay", "flow": "pay", "rules": [rule] } },
         ] });
