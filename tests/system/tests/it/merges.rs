@@ -7,6 +7,7 @@ use serde_json::{Value as Json, json};
 use crate::process::{KEY, Node, VERDICT, eventually, write_files};
 
 const FLOW: &str = "flow: pay\nfields:\n  amount: { type: int }\n";
+const FLOW_WITH_RULES: &str = "flow: pay\nrules: [pay]\nfields:\n  amount: { type: int }\n";
 const CONFLICT: i32 = 3;
 
 fn start() -> Node {
@@ -35,9 +36,13 @@ fn read(node: &Node, object: &str) -> Json {
 }
 
 fn put(node: &Node, object: &str, body: &Json, why: &str) {
+    put_accepting(node, object, body, why, &[]);
+}
+
+fn put_accepting(node: &Node, object: &str, body: &Json, why: &str, findings: &[&str]) {
     let (kind, name) = object.split_once('/').unwrap();
     let change = json!({ "kind": kind, "name": name, "op": "put", "body": body });
-    let set = json!({ "request_id": why, "why": why, "changes": [change] });
+    let set = json!({ "request_id": why, "why": why, "accept": findings, "changes": [change] });
     let response = node.post("/v1/changes", &set);
     assert_eq!(response.status, 200, "{}", response.text);
 }
@@ -50,7 +55,10 @@ fn rules(large: u32, small: u32) -> Json {
 
 fn write_rules(node: &Node, folder: &str, rules: &Json) {
     let rules = rules.to_string();
-    write_files(&node.folder.join(folder), &[("flows/pay.yaml", FLOW), ("rules/pay.yaml", &rules)]);
+    write_files(
+        &node.folder.join(folder),
+        &[("flows/pay.yaml", FLOW_WITH_RULES), ("rules/pay.yaml", &rules)],
+    );
 }
 
 fn flag() -> Json {
@@ -207,7 +215,7 @@ fn only_no_merge_overwrites() {
 #[test]
 fn an_unknown_folder_removes_no_work() {
     let node = start();
-    put(&node, "rule_set/pay", &with_third_rule(rules(100, 1)), "attack");
+    put_accepting(&node, "rule_set/pay", &with_third_rule(rules(100, 1)), "attack", &["unused"]);
     put(&node, "list/hers", &json!({ "entries": [{ "value": "x" }] }), "list");
 
     write_rules(&node, "git", &rules(200, 1));
@@ -240,7 +248,8 @@ fn an_unknown_folder_edits_what_its_author_has_applied() {
 #[test]
 fn a_guessed_base_removes_no_rule() {
     let hers = with_third_rule(rules(100, 1));
-    let node = Node::start(&[("flows/pay.yaml", FLOW), ("rules/pay.yaml", &hers.to_string())]);
+    let node =
+        Node::start(&[("flows/pay.yaml", FLOW_WITH_RULES), ("rules/pay.yaml", &hers.to_string())]);
 
     // The first guess is the watched folder, and the second is the similar folder.
     write_rules(&node, "mine", &rules(100, 1));
@@ -259,12 +268,12 @@ fn a_promotion_merges_with_the_changes_of_its_target() {
     let staging = start();
     let production = start();
     let promote = format!("apply --from {} --yes", staging.address);
-    put(&staging, "rule_set/pay", &rules(100, 1), "first");
+    put_accepting(&staging, "rule_set/pay", &rules(100, 1), "first", &["unused"]);
     put(&staging, "flag/f", &flag(), "flag");
 
     // The node writes the flag to a new file, and then stores its layout. That must not overtake a promotion.
     eventually(|| read(&staging, "setting/flag-file.flags"), Json::is_object);
-    run(&production, &promote, 0);
+    run(&production, &format!("{promote} --accept unused --why first"), 0);
 
     let mut killed = flag();
     killed["off"] = "off".into();
