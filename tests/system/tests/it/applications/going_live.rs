@@ -79,13 +79,18 @@ fn a_flow_is_ready_with_its_history_and_the_inputs_of_its_training() {
 
     let mut live = node.get("/v1/objects/flow/payment").json()["body"].take();
     live["mode"] = json!("live");
-    let go_live = |node: &Node| {
-        let put = json!({ "kind": "flow", "name": "payment", "op": "put", "body": live });
+    let faults_of = |node: &Node, flow: &serde_json::Value| {
+        let put = json!({ "kind": "flow", "name": "payment", "op": "put", "body": flow });
         let request =
             json!({ "request_id": "live", "why": "w", "dry_run": true, "changes": [put] });
         node.post("/v1/changes", &request).json()["faults"].to_string()
     };
+    let go_live = |node: &Node| faults_of(node, &live);
     assert!(go_live(&node).contains("windows_young"));
+
+    let mut without_levels = live.clone();
+    without_levels["score"] = json!({});
+    assert!(faults_of(&node, &without_levels).contains("no_effect"));
 
     until_blocking("the alert", || {
         let listed = node.get("/v1/alerts").json();
