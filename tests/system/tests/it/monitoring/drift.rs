@@ -82,7 +82,11 @@ fn a_report_accounts_for_every_cell_and_column() {
 #[test]
 fn a_trained_model_adds_importance_scores_and_performance() {
     let folder = folder_with(&payments(500, 0), &payments(500, 40));
-    verdict(&folder, "train --data a.csv --label y --features all --network trees --out model", 0);
+    verdict(
+        &folder,
+        "train --data a.csv --label y --features amount,distance,abroad --network trees --out model",
+        0,
+    );
     for reference in ["", " --reference a.csv"] {
         let report = verdict(
             &folder,

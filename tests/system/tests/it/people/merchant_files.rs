@@ -134,7 +134,9 @@ fn last_known_parties_get_one_case_although_the_decision_fails_and_the_list_swin
 
     let mut stricter = flow();
     stricter["fields"]["licence"] = json!({ "type": "string", "need": "required" });
-    team.put(&[put("flow", "join", &stricter), list(3)]);
+    let changes = [put("flow", "join", &stricter), list(3)];
+    let change = json!({ "request_id": "licence", "why": "w", "accept": ["refuses_requests"], "changes": changes });
+    team.ok("operator", "POST /v1/changes", &change);
     team.wait_for_open(1);
     assert!(team.text("ann", "cases show 2").contains("1:e2"));
 }

@@ -267,7 +267,8 @@ fn an_edition_outlasts_a_failing_test_an_old_folder_and_a_rollback() {
     unscreened["rules"] = json!([]);
     unscreened["review"] = json!({ "queue": "desk", "rescreen": false });
     let patch = json!({ "kind": "list", "name": "names", "op": "patch", "body": { "add": [{ "value": "Own Firm" }] } });
-    let change = json!({ "request_id": "off", "why": "w", "accept": ["list_unread"], "changes": [put("flow", "join", &unscreened), patch] });
+    let no_rules = json!({ "kind": "rule_set", "name": "join", "op": "delete" });
+    let change = json!({ "request_id": "off", "why": "w", "accept": ["list_unread"], "changes": [put("flow", "join", &unscreened), no_rules, patch] });
     let done = team.ok("operator", "POST /v1/changes", &change);
     assert_eq!(
         each(&done["findings"], "finding"),
