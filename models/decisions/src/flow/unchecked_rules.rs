@@ -8,7 +8,6 @@ use verdict_config::definition::{Outcome, SourcesFailurePolicy, UnknownPolicy};
 use verdict_rules::{Evaluation, Feature, HitEffect, RuleInfo, RuleMask};
 
 use super::{CompiledFlow, FlowSet};
-use crate::session::DecisionInputs;
 
 /// A rule whose unknown condition can raise the outcome.
 #[derive(Debug)]
@@ -31,12 +30,6 @@ struct SourceSlot {
     source: String,
 }
 
-impl SourceSlot {
-    fn has_failed(&self, inputs: &DecisionInputs) -> bool {
-        inputs.facts.get(self.slot).is_none() && inputs.has_source_failed(&self.source)
-    }
-}
-
 impl FlowSet {
     /// Returns the entry of a rule, if its unknown condition can raise the outcome.
     pub fn unchecked_rule(&self, rule: u32) -> Option<&UncheckedRule> {
@@ -51,10 +44,11 @@ impl FlowSet {
     }
 
     /// Returns the unknown rules that lack a screened name or the answer of a failed source.
+    /// `lacks_answer` takes the slot of a field and its source.
     pub fn find_unchecked(
         &self,
         found: &Evaluation,
-        inputs: &DecisionInputs,
+        lacks_answer: impl Fn(u32, &str) -> bool,
     ) -> Vec<&UncheckedRule> {
         if self.unchecked.is_empty() {
             return Vec::new();
@@ -64,7 +58,10 @@ impl FlowSet {
         unknown
             .filter(|rule| {
                 rule.screens_names
-                    || rule.source_fields.iter().any(|field| field.has_failed(inputs))
+                    || rule
+                        .source_fields
+                        .iter()
+                        .any(|field| lacks_answer(field.slot, &field.source))
             })
             .collect()
     }
@@ -73,10 +70,10 @@ impl FlowSet {
     pub fn add_unchecked_hits(
         &self,
         found: &mut Evaluation,
-        inputs: &DecisionInputs,
+        lacks_answer: impl Fn(u32, &str) -> bool,
         snoozed: &RuleMask,
     ) {
-        for rule in self.find_unchecked(found, inputs) {
+        for rule in self.find_unchecked(found, lacks_answer) {
             if rule.outcome > Outcome::Approve {
                 found.add_unknown_hit(rule.rule, rule.outcome, snoozed.contains(rule.rule));
             }

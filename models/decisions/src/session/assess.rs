@@ -180,11 +180,12 @@ impl Session {
         };
         let Some(early) = self.early_result() else { return };
 
+        let lacks_answer = |slot: u32, source: &str| inputs.lacks_answer(slot, source);
         let mut tally = assessment.tally;
         let mut scoring = Vec::new();
         for phase in [early, &assessment.late] {
             for (position, (set, found)) in inputs.flow.sets.iter().zip(&phase.sets).enumerate() {
-                for rule in set.find_unchecked(found, inputs) {
+                for rule in set.find_unchecked(found, lacks_answer) {
                     let snoozed = inputs.snoozed.get(position);
                     let is_snoozed = snoozed.is_some_and(|mask| mask.contains(rule.rule));
                     if !is_snoozed && (rule.points.is_some() || rule.floor.is_some()) {

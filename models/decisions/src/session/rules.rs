@@ -66,7 +66,8 @@ pub(crate) fn evaluate(
         let spent = spent.saturating_add(result.cost_units);
         let input = input(inputs, position, derived, &set_windows, limit.saturating_sub(spent));
         let mut evaluation = set.compiled.evaluate(phase, &input, scratch);
-        set.add_unchecked_hits(&mut evaluation, inputs, input.snoozed);
+        let lacks_answer = |slot: u32, source: &str| inputs.lacks_answer(slot, source);
+        set.add_unchecked_hits(&mut evaluation, lacks_answer, input.snoozed);
         result.cost_units = result.cost_units.saturating_add(evaluation.cost_units);
         result.exceeded |= evaluation.exceeded;
         result.sets.push(evaluation);

@@ -144,8 +144,12 @@ impl DecisionInputs {
         })
     }
 
-    /// Returns whether a source should have answered and has not. `not_found` is an answer.
-    pub(crate) fn has_source_failed(&self, source: &str) -> bool {
+    /// Returns whether a field is absent because its source has failed. `not_found` is an answer.
+    pub(super) fn lacks_answer(&self, slot: u32, source: &str) -> bool {
+        if self.facts.get(slot).is_some() {
+            return false;
+        }
+
         let state = self.field_json(&format!("sources.{source}")).unwrap_or_default();
         state.as_str().is_some_and(|state| ![ANSWERED, SKIPPED, NOT_FOUND].contains(&state))
             || self.unanswered_sources().any(|name| name == source)
