@@ -51,7 +51,9 @@ fn a_source_is_asked_once_and_its_failures_are_marked() {
     assert_eq!(decide("known")["degraded"], json!([]));
     assert_eq!(decide("..")["degraded"], json!(["source_invalid:registry"]));
     let path = std::mem::replace(&mut flow["sources"]["registry"]["path"], json!("/{owner}"));
-    team.put(&[put("flow", "ask", &flow)]);
+    let change = json!({ "request_id": "owner", "why": "a test", "accept": ["source_unusable"],
+        "changes": [put("flow", "ask", &flow)] });
+    team.ok("operator", "POST /v1/changes", &change);
     assert_eq!(decide("a")["degraded"], json!(["source_failed:registry"]));
     let [call] = &remote.calls.lock().clone()[..] else { panic!("one call") };
     assert!(
