@@ -27,7 +27,7 @@ pub(crate) mod revocations;
 pub(crate) mod rotation;
 pub(crate) mod shared;
 pub(crate) mod stored_notes;
-mod succession;
+pub mod succession;
 pub(crate) mod unpacking;
 pub(crate) mod verified;
 mod verifying;

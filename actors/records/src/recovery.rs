@@ -36,7 +36,7 @@ use verdict_supervision::spawn;
 use crate::Records;
 use crate::backups::ownership::Ownership;
 use crate::backups::places::{Places, Step};
-use crate::backups::restore::require_no_shared_services;
+use crate::backups::succession::require_no_shared_services;
 use crate::losses::ledger::{Ledger, OldMember};
 
 pub use journals::TakenJournal;

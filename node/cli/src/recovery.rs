@@ -12,7 +12,7 @@ use verdict_disk::{Access, PendingFile};
 use super::client::{Client, WrittenFile};
 use super::{CommandResult, EXIT_OK, Failure};
 use crate::output::{GOOD, Output, WARN};
-use verdict_records::backups::restore::writes_to_services;
+use verdict_records::backups::succession::writes_to_services;
 use verdict_records::recovery::{self, BackupSource, Recovered, RowsReport, TakenJournal};
 
 /// The text below the options of `recover`.

@@ -1,32 +1,22 @@
 //! The adoption of another cluster's backups and archive, and the topic `backup_adoption`.
 
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 use verdict_api::{AdoptedClusters, BackupAdoption, OtherCluster};
 use verdict_cluster::ClusterError;
 use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
-use verdict_config::settings::ArchiveSettings;
 use verdict_consensus::{Log, ProposeError};
 
 use super::others::describe_others;
+use super::owners::{FOLDER_SILENCE, silence_of};
 use super::ownership::{CHECKPOINT, Ownership};
 use super::places::Step;
 use super::shared::blocking;
 use crate::Records;
 use crate::handle::Incoming;
-
-/// Time in which a running cluster notes a restored one in a folder, and in a bucket. Both exceed two
-/// of its leader's looks.
-const FOLDER_SILENCE: Duration = Duration::from_secs(3);
-const BUCKET_SILENCE: Duration = Duration::from_secs(45);
-
-/// Returns the time after which a cluster that has not noted a restored one counts as stopped.
-pub(super) fn silence_of(store: &ArchiveSettings) -> Duration {
-    if store.bucket().is_some() { BUCKET_SILENCE } else { FOLDER_SILENCE }
-}
 
 /// The ids of the clusters that the leader adds to the adopted ones.
 #[derive(Serialize, Deserialize)]

@@ -16,15 +16,25 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use verdict_config::settings::ArchiveSettings;
 use verdict_store::StoreError;
 use verdict_supervision::clock::now;
 
-use super::adoption::silence_of;
 use super::ownership::{Origin, Ownership};
 use super::places::{Manifest, Places, Step, time_of};
 
 /// Time between two looks for the note of a running cluster.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Time in which a running cluster notes a restored one in a folder, and in a bucket. Both exceed two
+/// of its leader's looks.
+pub(super) const FOLDER_SILENCE: Duration = Duration::from_secs(3);
+const BUCKET_SILENCE: Duration = Duration::from_secs(45);
+
+/// Returns the time after which a cluster that has not noted a restored one counts as stopped.
+pub(super) fn silence_of(store: &ArchiveSettings) -> Duration {
+    if store.bucket().is_some() { BUCKET_SILENCE } else { FOLDER_SILENCE }
+}
 
 /// What a cluster has published about itself.
 #[derive(Default)]

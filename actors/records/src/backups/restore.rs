@@ -15,7 +15,7 @@ use verdict_supervision::clock::now;
 
 use super::choice::{open_backup, other_verified};
 use super::places::{Manifest, Places, Scratch, Step, StoreSummary, time_of};
-use super::succession::{describe_choice, describe_erasures};
+use super::succession::{describe_choice, describe_erasures, require_no_shared_services};
 use super::unpacking::Unpacking;
 use crate::recovery::{self, NewCluster, RowsReport};
 
@@ -127,32 +127,6 @@ fn open_other_stores(manifest: &Manifest, all: &[Settings]) -> Step<Vec<(Places,
         stores.push((places, other));
     }
     Ok(stores)
-}
-
-/// Returns whether a cluster with these settings writes to systems that the old cluster may use.
-#[must_use]
-pub fn writes_to_services(settings: &Settings) -> bool {
-    !settings.alerts.targets.is_empty() || !settings.windows.valkey.is_empty()
-}
-
-/// Refuses a new cluster that would repeat the webhooks of a running one, or count in its Valkey.
-pub(crate) fn require_no_shared_services(settings: &Settings, old_cluster: &str) -> Step<()> {
-    if settings.archive.url.is_empty() || !writes_to_services(settings) {
-        return Ok(());
-    }
-
-    let state = match Places::require(settings)?.is_running(old_cluster) {
-        Ok(false) => return Ok(()),
-        Ok(true) => "still runs".to_owned(),
-        Err(error) => format!("may still run ({error})"),
-    };
-    Err(format!(
-        "cluster {old_cluster} {state}, and the new cluster would use the webhooks or the Valkey \
-         of these settings beside it. For a test, add --drill. To replace that cluster, stop it. \
-         For a lasting copy, restore without alerts.targets and windows.valkey, and add its own \
-         afterwards"
-    )
-    .into())
 }
 
 fn describe_left_out(store: &StoreSummary) -> String {

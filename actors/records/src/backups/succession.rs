@@ -1,4 +1,4 @@
-//! The warnings about restored clusters that have not adopted their ancestors.
+//! The checks and warnings about restored clusters that have not adopted their ancestors.
 //!
 //! A test cluster that begins after production's last sign of life leaves the same objects in the store as
 //! a real successor. Only an operator can distinguish them.
@@ -7,16 +7,43 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use verdict_config::TimestampMs;
+use verdict_config::settings::Settings;
 
 use super::newest::age_at;
 use super::owners::Owners;
-use super::places::time_of;
+use super::places::{Places, Step, time_of};
 use super::stored_notes::NoteName;
 
 /// Time that an operator has for the adoption before its alert.
 const ADOPTION_GRACE: Duration = Duration::from_secs(3_600);
 /// Least time without a backup after which an ancestor counts as stopped. It may have the default schedule.
 const SILENCE_MIN: Duration = Duration::from_secs(2 * 86_400);
+
+/// Returns whether a cluster with these settings writes to systems that the old cluster may use.
+#[must_use]
+pub fn writes_to_services(settings: &Settings) -> bool {
+    !settings.alerts.targets.is_empty() || !settings.windows.valkey.is_empty()
+}
+
+/// Refuses a new cluster that would repeat the webhooks of a running one, or count in its Valkey.
+pub(crate) fn require_no_shared_services(settings: &Settings, old_cluster: &str) -> Step<()> {
+    if settings.archive.url.is_empty() || !writes_to_services(settings) {
+        return Ok(());
+    }
+
+    let state = match Places::require(settings)?.is_running(old_cluster) {
+        Ok(false) => return Ok(()),
+        Ok(true) => "still runs".to_owned(),
+        Err(error) => format!("may still run ({error})"),
+    };
+    Err(format!(
+        "cluster {old_cluster} {state}, and the new cluster would use the webhooks or the Valkey \
+         of these settings beside it. For a test, add --drill. To replace that cluster, stop it. \
+         For a lasting copy, restore without alerts.targets and windows.valkey, and add its own \
+         afterwards"
+    )
+    .into())
+}
 
 /// Returns a warning if a restore has chosen the backup of a cluster that may be a test.
 pub(super) fn describe_choice(owners: &Owners, chosen: &str) -> Option<String> {

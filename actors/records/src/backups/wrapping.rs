@@ -14,14 +14,13 @@ use std::io::{Read, Write};
 use std::path::Path;
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::digest::{SHA256, digest};
 use ring::hmac;
 use verdict_cluster::secrets::read_secret;
 use verdict_config::settings::{SecretText, Settings};
 use verdict_config::{Code, Fault};
 use verdict_disk::state_files::BACKUP_WRAPPING;
 use verdict_store::Store;
-
-use super::places::{Step, hash_bytes};
 
 const MAGIC: &[u8; 8] = b"VERDKEY1";
 const LINKS: &str = "wrapping/";
@@ -38,6 +37,7 @@ const NO_SECRET: &str = "the store of archive.url would hold the keys to its own
     backup.keys.url";
 
 type Key = [u8; KEY_BYTES];
+type Step<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// The error for a key that no secret of the settings opens.
 #[derive(Debug)]
@@ -117,7 +117,8 @@ impl Wrapping {
             let mut link = Vec::new();
             envelope.wrap(&mut former.as_slice(), &mut link)?;
 
-            let name = hash_bytes(&[former.as_slice(), self.present.as_flattened()].concat());
+            let keys = [former.as_slice(), self.present.as_flattened()].concat();
+            let name = hex::encode(digest(&SHA256, &keys));
             store.put(&format!("{LINKS}{name}"), &link)?;
         }
         Ok(())
