@@ -143,7 +143,7 @@ pub use options::{
 pub use outcomes::KnownOutcome;
 pub use past::{Counted, PastEvents};
 pub use places::PAGE_ROWS_MAX;
-pub use policy::{FieldMark, FlowPolicy, Policy};
+pub use policy::{FieldMark, FlowPolicy, Policy, Shortenings};
 pub use position::{CheckedEnd, Cursor, EventCursor, Place};
 pub use query::IMPORT_PREFIX;
 pub use query::{FLAG_PREFIX, Hit, Page, Rank, SearchQuery};
@@ -156,7 +156,6 @@ pub use repair_list::JournalPart;
 pub use rollout_sample::{ArmResult, RolloutSample};
 pub use sender::Sender;
 pub use series_names::KeyWindows;
-pub use shortening::Shortenings;
 pub use space::{default_bytes_max, disk_space, room_to_resume, stored_bytes, trim_if_full};
 pub use tail::{EventBatch, EventFrame};
 pub use tombstones::TOMBSTONES_MAX;

@@ -14,7 +14,6 @@ use verdict_disk::state_files::RETENTION;
 use verdict_experiments::event::UnitId;
 
 use super::head::read_head;
-use super::shortening::Shortenings;
 use super::{CorruptedRange, IMPORT_PREFIX, JournalError, content_hash};
 
 /// The policy for the records of one flow.
@@ -69,6 +68,23 @@ pub struct Policy {
     /// Whether the node is in touch with its cluster. Otherwise it may have missed a hold.
     #[serde(skip)]
     pub is_current: bool,
+}
+
+/// The shortenings of a policy that have no effect yet.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shortenings {
+    /// The journal's default days at the last comparison; 0 before the first one.
+    pub(super) default_days: u32,
+    /// The earlier days of flows. The empty name stands for the default.
+    pub(super) days: BTreeMap<String, EarlierDays>,
+    /// The time until which each flow keeps its hold, although its monitoring has ended.
+    pub(super) holds: BTreeMap<String, i64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct EarlierDays {
+    pub days: u32,
+    pub until_ms: i64,
 }
 
 impl Policy {

@@ -3,31 +3,11 @@
 //! A typo in a flow or in the settings must not destroy records before anybody notices. The file
 //! `retention` has the delays, so they outlast a restart, and go to copies and backups.
 
-use std::collections::BTreeMap;
-
-use serde::{Deserialize, Serialize};
 use verdict_config::time::DAY_MS;
 
-use super::policy::Policy;
+use super::policy::{EarlierDays, Policy, Shortenings};
 
 const DELAY_MS: i64 = 7 * DAY_MS;
-
-/// The shortenings of a policy that have no effect yet.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shortenings {
-    /// The journal's default days at the last comparison; 0 before the first one.
-    default_days: u32,
-    /// The earlier days of flows. The empty name stands for the default.
-    days: BTreeMap<String, EarlierDays>,
-    /// The time until which each flow keeps its hold, although its monitoring has ended.
-    holds: BTreeMap<String, i64>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-struct EarlierDays {
-    days: u32,
-    until_ms: i64,
-}
 
 /// The state of the journal at which a new policy arrives.
 pub(super) struct Moment {
