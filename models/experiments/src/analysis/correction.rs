@@ -45,8 +45,19 @@ pub(super) fn dunnett(correction: Correction, estimates: &MetricEstimates<'_>) -
     Dunnett::new(control.guarded().ok()?.variance, &variances, f64::INFINITY).ok()
 }
 
-/// Sets `p_adjusted` of all comparisons, as one family.
+/// Sets `p_adjusted` of all comparisons. The default guardrails come last, as a family of their own.
 pub(super) fn adjust_plain(
+    correction: Correction,
+    estimates: &[MetricEstimates<'_>],
+    metrics: &mut [MetricResult],
+) {
+    let listed = estimates.iter().take(metrics.len()).take_while(|metric| !metric.test.is_default);
+    let listed = listed.count();
+    adjust_family(correction, &estimates[..listed], &mut metrics[..listed]);
+    adjust_family(correction, &estimates[listed..], &mut metrics[listed..]);
+}
+
+fn adjust_family(
     correction: Correction,
     estimates: &[MetricEstimates<'_>],
     metrics: &mut [MetricResult],

@@ -9,7 +9,7 @@ use super::support::{
     Release, check_replay, decide, differences, read_json, run, test_later_releases,
     wait_for_response,
 };
-use crate::process::Node;
+use crate::process::{Node, eventually};
 
 /// Maximum size of the fixtures, in bytes.
 const FIXTURE_BYTES_MAX: u64 = 3 << 20;
@@ -117,7 +117,16 @@ fn experiments_keep_their_results_and_go_on(release: &Release) {
     let responses = recorded_responses(release, folder.path());
     let node = release.start(folder.path());
     for path in [RUNNING_RESULT, STOPPED_RESULT] {
-        wait_for_response(&node, path, &responses["results"][path]);
+        let recorded = &responses["results"][path];
+        let compare = || {
+            // The default guardrails follow the metrics that the release knew.
+            let mut result = node.get(path).json();
+            if let Some(metrics) = result.get_mut("metrics").and_then(Json::as_array_mut) {
+                metrics.truncate(recorded["metrics"].as_array().unwrap().len());
+            }
+            differences(path, recorded, &result)
+        };
+        eventually(compare, Vec::is_empty);
     }
     check_arms(&node, &responses);
 }
