@@ -8,7 +8,7 @@ mod tests;
 use serde_json::{Value as Json, json};
 use verdict_config::ObjectKind;
 
-use super::state::MIGRATION_AUTHOR;
+use super::MIGRATION_AUTHOR;
 use crate::apply::replace_objects;
 use crate::catalogue::Catalogue;
 use crate::command::Change;

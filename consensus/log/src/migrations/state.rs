@@ -9,14 +9,11 @@ use std::sync::Arc;
 use verdict_config::{ObjectId, ObjectKind};
 
 use super::entries::CLUSTER_VERSION;
-use super::{arms, defaults, key_scopes, objects};
+use super::{MIGRATION_AUTHOR, arms, defaults, key_scopes, objects};
 use crate::apply::{LogPosition, apply_unchecked, replace_objects};
 use crate::catalogue::{Catalogue, FormerFields};
 use crate::command::{Author, Change, ChangeSet, EnvelopeError, Propose};
 use crate::rollouts;
-
-/// The author of a migration in the history.
-pub(super) const MIGRATION_AUTHOR: &str = "duty:migration";
 
 /// The first version with the key for hashes of units.
 const UNIT_KEY_SINCE: u16 = 7;

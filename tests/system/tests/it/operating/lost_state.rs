@@ -109,13 +109,13 @@ fn windows_are_partial_on_all_nodes_after_one_starts_from_an_old_copy() {
     let copy = |from: &Path, to: &Path| Command::new("cp").arg("-a").args([from, to]).status();
     wait_for(&cluster, false);
 
-    // A node that has stopped in order marks nothing while it is away, and may move to another disk.
+    // A node that has stopped in order marks no window while it is away, and may move to another disk.
     cluster.signal(1, "-TERM");
     let is_long_silent =
         |members: &Json| members["members"][1]["windows_lag_ms"].as_u64() > Some(7_000);
     eventually(|| cluster.get(0, "/v1/admin/members", 0).unwrap().body, is_long_silent);
     let decision = cluster.post(0, "/v1/decisions/payment", &payment(), 0).unwrap().body;
-    assert_eq!(decision["degraded"], json!([]), "{decision}");
+    assert_eq!(decision["degraded"], json!(["not_replicated"]), "{decision}");
     assert!(copy(&journal, &old).unwrap().success());
     std::fs::remove_dir_all(&journal).unwrap();
     std::fs::rename(&old, &journal).unwrap();
