@@ -79,7 +79,7 @@ fn a_flow_is_ready_with_its_history_and_the_inputs_of_its_training() {
 
     let mut live = node.get("/v1/objects/flow/payment").json()["body"].take();
     live["mode"] = json!("live");
-    let faults_of = |node: &Node, flow: &serde_json::Value| {
+    let faults_of = |node: &Node, flow: &Json| {
         let put = json!({ "kind": "flow", "name": "payment", "op": "put", "body": flow });
         let request =
             json!({ "request_id": "live", "why": "w", "dry_run": true, "changes": [put] });
