@@ -142,7 +142,8 @@ impl Intent {
         }
         lists::keep_facts(base, latest, &mut set);
         set.changes.extend(plan_deletions(base, &set.changes));
-        let mut planner = Planner { base, next: base.clone(), set, time, faults: Faults::new() };
+        let mut planner =
+            Planner { base, latest, next: base.clone(), set, time, faults: Faults::new() };
         for change in &planner.set.changes {
             apply_unchecked(&mut planner.next, change);
         }
@@ -190,6 +191,8 @@ impl StateChange {
 pub(super) struct Planner<'a> {
     /// The catalogue before the request.
     pub base: &'a Catalogue,
+    /// The catalogue with the history, which `base` lacks in a retry.
+    latest: &'a Catalogue,
     /// The objects after the changes that are planned so far.
     pub next: Catalogue,
     pub set: ChangeSet,
@@ -256,7 +259,8 @@ impl Planner<'_> {
         let json = serde_json::from_slice(&text).unwrap_or_default();
         let mut put = ExperimentDefinition::from_put(&key, &json, stored.as_ref())?;
         if stored.as_ref().is_none_or(|stored| stored.started_at.is_none()) {
-            rule_sets::write_bases(self.base, &self.next, &mut put);
+            let before = rule_sets::Stored { base: self.base, latest: self.latest };
+            rule_sets::write_bases(before, &self.next, &mut put);
         }
         if put.state == ExperimentState::Draft {
             if !put.rule_bases.is_empty() {

@@ -10,10 +10,18 @@ use verdict_config::{ObjectId, ObjectKind};
 use super::{find, read_experiment};
 use crate::catalogue::Catalogue;
 
-/// Adds the missing bases of an experiment, and removes those that no arm needs. `stored` has the
-/// history, and `next` the objects after the change.
+/// The catalogue before a change.
+#[derive(Clone, Copy)]
+pub(crate) struct Stored<'a> {
+    pub base: &'a Catalogue,
+    /// The catalogue with the history, which `base` lacks in a retry.
+    pub latest: &'a Catalogue,
+}
+
+/// Adds the missing bases of an experiment, and removes those that no arm needs. `next` has the objects
+/// after the change.
 pub(crate) fn write_bases(
-    stored: &Catalogue,
+    stored: Stored<'_>,
     next: &Catalogue,
     experiment: &mut ExperimentDefinition,
 ) {
@@ -33,11 +41,13 @@ pub(crate) fn write_bases(
 }
 
 /// Returns the rules from which an arm's version was made.
-fn find_base(stored: &Catalogue, next: &Catalogue, edit: ArmRules<'_>) -> Option<RuleHashes> {
+fn find_base(stored: Stored<'_>, next: &Catalogue, edit: ArmRules<'_>) -> Option<RuleHashes> {
     let published = value_of(next, edit.rule_set)?;
     let present = hash_rules(&published);
     let ArmVersion::Copy(copy) = edit.version else { return Some(present) };
-    let Some(original) = original_of(stored, edit.rule_set, copy) else { return Some(present) };
+    let Some(original) = original_of(stored, edit.rule_set, copy) else {
+        return Some(present);
+    };
 
     // If both sides have changed a rule by now, the copy's version is the one to test.
     let mut base = hash_rules(&original);
@@ -52,14 +62,17 @@ fn find_base(stored: &Catalogue, next: &Catalogue, edit: ArmRules<'_>) -> Option
 }
 
 /// Returns a rule set as it was at the creation of its copy, or as far back as the history has it.
-fn original_of(catalogue: &Catalogue, rule_set: &str, copy: &str) -> Option<Json> {
-    let original = find(catalogue, ObjectKind::RuleSet, rule_set)?;
-    let copy = find(catalogue, ObjectKind::RuleSet, copy)?;
-    let entries = catalogue.history.of_object_after(&copy.id, 0);
+fn original_of(stored: Stored<'_>, rule_set: &str, copy: &str) -> Option<Json> {
+    let Stored { base, latest } = stored;
+    let original = find(base, ObjectKind::RuleSet, rule_set)?;
+    let copy = find(base, ObjectKind::RuleSet, copy)?;
+
+    let entries = latest.history.of_object_after(&copy.id, 0);
+    let entries = entries.take_while(|entry| entry.head.revision <= base.revision());
     let creation = entries.filter(|entry| entry.before.is_none()).last();
     let copied_at = creation.map_or(0, |entry| entry.head.revision);
 
-    let mut later = catalogue.history.of_object_after(&original.id, copied_at);
+    let mut later = latest.history.of_object_after(&original.id, copied_at);
     let then = later.find_map(|entry| entry.before.as_ref()?.body.as_deref());
     serde_json::from_slice(then.unwrap_or(&original.body)).ok()
 }

@@ -8,7 +8,7 @@ use verdict_config::definition::ExperimentState;
 use crate::catalogue::Catalogue;
 use crate::command::Change;
 use crate::experiments::read_experiment;
-use crate::experiments::rule_sets::write_bases;
+use crate::experiments::rule_sets::{Stored, write_bases};
 
 /// Returns the puts of the experiments that have started and can still be shipped.
 pub(super) fn changes(catalogue: &Catalogue) -> Vec<Change> {
@@ -16,7 +16,7 @@ pub(super) fn changes(catalogue: &Catalogue) -> Vec<Change> {
     for object in catalogue.of_kind(ObjectKind::Experiment) {
         let mut experiment = read_experiment(object);
         if experiment.state.is_active() || experiment.state == ExperimentState::Stopped {
-            write_bases(catalogue, catalogue, &mut experiment);
+            write_bases(Stored { base: catalogue, latest: catalogue }, catalogue, &mut experiment);
         }
 
         if !experiment.rule_bases.is_empty() {

@@ -33,6 +33,7 @@ fn each_source_reaches_the_result_once_its_units_are_mature() {
     change(&cluster, &changes);
     let mut experiment = draft("e");
     experiment["metrics"] = metrics.iter().map(|metric| metric["metric"].clone()).collect();
+    experiment["without_guardrails"] = json!(["review_rate"]);
     let revision = start(&cluster, &experiment);
 
     // Each of 20 units has two decisions, whose amounts are the unit's number.
@@ -47,6 +48,7 @@ fn each_source_reaches_the_result_once_its_units_are_mature() {
     ];
     let response = report(&cluster, 0, &outcomes);
     assert_eq!(response.status, 200, "{}", response.body);
-    let expected = [[20.0, 4.0], [20.0, 290.0], [3.0, 56.0], [0.0, 0.0]];
+    // The last one is the default guardrail of declines.
+    let expected = [[20.0, 4.0], [20.0, 290.0], [3.0, 56.0], [0.0, 0.0], [20.0, 0.0]];
     result_when(&cluster, 0, "e", |result| totals(result) == expected);
 }

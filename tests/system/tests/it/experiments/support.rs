@@ -25,7 +25,9 @@ pub fn flow_and_metric() -> Vec<Json> {
 
 /// Returns a draft on the flow `pay`. The arm `control` approves, and the arm `strict` reviews.
 pub fn draft(key: &str) -> Json {
-    json!({ "experiment": key, "flow": "pay", "metrics": ["converted"], "arms": [
+    // The arm `strict` reviews everybody.
+    json!({ "experiment": key, "flow": "pay", "metrics": ["converted"],
+        "without_guardrails": ["decline_rate", "review_rate"], "arms": [
         { "name": "control", "weight": 50 },
         { "name": "strict", "weight": 50, "levels": { "medium": 300, "high": 400, "critical": 850 } },
     ]})

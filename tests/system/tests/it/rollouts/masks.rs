@@ -42,7 +42,9 @@ fn a_challenger_that_is_masked_for_all_units_is_refused() {
     let refuses = |rollout, words| assert_refused(&shop.cluster, "pay", rollout, words);
     let other = json!({ "rule_set": "other", "flow": "pay", "rules": [
         { "id": "a", "when": "amount > 1", "then": { "points": 1 } }] });
-    change(&shop.cluster, &[put("rule_set", "other", &other), put("flag", "dark", &flag("off"))]);
+    let changes = [put("rule_set", "other", &other), put("flag", "dark", &flag("off"))];
+    let spare = json!({ "changes": changes, "accept": ["unused"] });
+    assert_eq!(send(&shop.cluster, 0, "/v1/changes", spare).status, 200);
     let arm = json!({ "rules": { "limits": "other" },
         "levels": { "medium": 300, "high": 600, "critical": 850 } });
     start_experiment(&shop.cluster, "pay", [arm.clone(), arm]);

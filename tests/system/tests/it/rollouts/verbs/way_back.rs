@@ -23,8 +23,12 @@ fn no_change_in_the_watch_makes_the_promotion_irreversible() {
     let [kept, retired] = ["kept", "retired"].map(|name| rules(name, "amount > 1"));
     change(&cluster, &[put("flow", "pay", &old), kept, retired]);
     change(&cluster, &[put("automation", "freeze", &json!({}))]);
-    change(&cluster, &[put("rollout", "r", &rollout(members))]);
-    let verb = |verb| revision_of(&send(&cluster, 0, &format!("/v1/rollouts/r:{verb}"), json!({})));
+    let accepting = |path: &str, body: Json| {
+        send(&cluster, 0, path, with(body, json!({ "accept": ["unused"] })))
+    };
+    let start = json!({ "changes": [put("rollout", "r", &rollout(members))] });
+    revision_of(&accepting("/v1/changes", start));
+    let verb = |verb| revision_of(&accepting(&format!("/v1/rollouts/r:{verb}"), json!({})));
     verb("force");
     verb("force");
 
@@ -53,7 +57,7 @@ fn no_change_in_the_watch_makes_the_promotion_irreversible() {
     verb("start");
     for ends_watch in [false, false, true] {
         for dry_run in [true, false] {
-            let forced = send(&cluster, 0, "/v1/rollouts/r:force", json!({ "dry_run": dry_run }));
+            let forced = accepting("/v1/rollouts/r:force", json!({ "dry_run": dry_run }));
             let findings = forced.body["findings"].to_string();
             assert_eq!(findings.contains("ends_watch"), ends_watch, "{}", forced.body);
         }
