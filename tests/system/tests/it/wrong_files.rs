@@ -79,9 +79,9 @@ fn faults_and_findings_of_a_table_name_its_own_line() {
 }
 
 #[test]
-fn a_file_that_nothing_reads_is_a_finding() {
+fn a_file_that_nothing_reads_fails_the_check() {
     let (passed, output_text) = check("rule/more.yaml", "rule_set: more\n");
-    assert!(passed && output_text.contains("move the file to rules/more.yaml"), "{output_text}");
+    assert!(!passed && output_text.contains("move the file to rules/more.yaml"), "{output_text}");
 }
 
 fn flags(names: impl Iterator<Item = String>) -> String {
@@ -98,9 +98,12 @@ fn a_renamed_folder_deletes_nothing() {
     let node = Node::start(&files);
     let catalogue = node.folder.join("catalogue");
     std::fs::rename(catalogue.join("flags"), catalogue.join("flag")).unwrap();
+    eventually(|| node.log(), |log| log.contains("--accept file_unread"));
+    let outside = node.folder.join("flags");
+    std::fs::rename(catalogue.join("flag"), &outside).unwrap();
     eventually(|| node.log(), |log| log.contains("would be deleted") && log.contains("flags/"));
     assert_eq!(node.get("/v1/objects/flag/four-0").status, 200);
-    std::fs::rename(catalogue.join("flag"), catalogue.join("flags")).unwrap();
+    std::fs::rename(outside, catalogue.join("flags")).unwrap();
     std::fs::write(
         catalogue.join("lists/bad_words.csv"),
         "value\ncasino\nunregistered arms\nraffle\n",
