@@ -65,7 +65,7 @@ pub(crate) struct Team {
 impl Team {
     /// With `null` for the keys of the queue, the flow has none yet.
     pub fn new(regions: &[&str], settings: &str, mut queue: Json) -> Self {
-        let cluster = Shop::open(regions, settings).cluster;
+        let cluster = Shop::open_with_queue(regions, settings, Some("none")).cluster;
         let fields = json!({ "card": { "type": "symbol", "sensitive": true }, "amount": { "type": "int" }, "country": { "type": "symbol" } });
         let flow = json!({ "flow": "pay", "unit": "card", "rules": ["limits"], "score": { "base": 200 },
             "label": "fraud", "review": { "queue": if queue.is_object() { "desk" } else { "none" } }, "fields": fields });

@@ -63,6 +63,11 @@ pub fn waits_for(report: &Json, kind: &str) -> bool {
 impl Shop {
     /// Starts one voter for each region, with further sections of settings.
     pub fn open(regions: &[&str], settings: &str) -> Self {
+        Self::open_with_queue(regions, settings, None)
+    }
+
+    /// Does the same for a flow that names its queue, or `none`.
+    pub fn open_with_queue(regions: &[&str], settings: &str, queue: Option<&str>) -> Self {
         let mut cluster = Cluster::bare();
         for (node, region) in regions.iter().enumerate() {
             let mut section = format!("\n[rollouts]\ninterval_ms = 100\n{settings}\n");
@@ -80,10 +85,14 @@ impl Shop {
         shop.wait(0, "/v1/admin/members", |all| {
             (0..regions.len()).all(|node| all["peers"][node]["member"]["voter"] == true)
         });
-        let flow = json!({ "flow": "pay", "unit": "card", "rules": ["limits"], "score": { "base": 200 },
+        let mut flow = json!({ "flow": "pay", "unit": "card", "rules": ["limits"], "score": { "base": 200 },
             "switches": { "flow": "pay-on" }, "fields": {
             "card": { "type": "symbol" }, "country": { "type": "symbol" }, "amount": { "type": "int" },
         }});
+        if let Some(queue) = queue {
+            flow["review"] = json!({ "queue": queue });
+        }
+
         let variants = json!({ "on": true, "yes": true, "off": false });
         let flag = json!({ "state": "ENABLED", "variants": variants, "defaultVariant": "on" });
         let objects = [
