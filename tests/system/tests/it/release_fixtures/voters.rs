@@ -61,9 +61,10 @@ impl Voters {
             let routes: Vec<String> =
                 others.map(|(other, [_, peer, _])| format!("{other} = {peer:?}")).collect();
 
-            // The long round trip prevents elections on a busy machine.
+            // The long round trip prevents elections on a busy machine. With fewer days, the nodes
+            // would renew their certificates by the system's clock, which is ahead of theirs.
             let settings = format!(
-                "round_trip_ms = 300\npeer_routes = {{ {} }}\n{}{sections}",
+                "round_trip_ms = 300\ncertificate_days = 3650\npeer_routes = {{ {} }}\n{}{sections}",
                 routes.join(", "),
                 self.archive_settings()
             );
