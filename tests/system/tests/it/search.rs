@@ -72,9 +72,8 @@ fn any_node_finds_the_decisions_of_all_and_names_a_stopped_one() {
     // The flow is durable, so a replica has the last decision of the third node.
     let last = pay(&cluster, 11);
 
-    // A node that does not respond may still decide, so its replica is not enough for an export.
     cluster.signal(2, "-STOP");
-    assert_eq!(cluster.get(0, "/v1/records", revision).unwrap().status, 503);
+    check_export_fails(&cluster, revision);
 
     cluster.signal(2, "-KILL");
     let page = get(&cluster, "/v1/decisions?scope=cluster");
@@ -86,7 +85,7 @@ fn any_node_finds_the_decisions_of_all_and_names_a_stopped_one() {
     check_alone(&cluster, revision);
 }
 
-/// Checks that the last node of a cluster passes off no answer as whole.
+/// Checks that the last node of a cluster says that its durable decisions have no replica.
 fn check_alone(cluster: &Cluster, revision: u64) {
     let payment = json!({ "input": { "card": "alone" } });
     let single = cluster.post(0, "/v1/decisions/pay", &payment, revision).unwrap().body;
@@ -94,18 +93,18 @@ fn check_alone(cluster: &Cluster, revision: u64) {
     let items = json!({ "items": [payment] });
     let batch = cluster.post(0, "/v1/decisions/pay:batch", &items, revision).unwrap().body;
     assert_eq!(batch["items"][0]["degraded"], json!(["not_replicated"]), "{batch}");
+}
 
+/// Checks that an export fails while a node does not respond, because that node may still decide.
+fn check_export_fails(cluster: &Cluster, revision: u64) {
     assert_eq!(cluster.get(0, "/v1/records", revision).unwrap().status, 503);
     let partial = cluster.get(0, "/v1/records?scope=cluster", revision).unwrap().body;
     assert!(partial["missing"][0].is_u64(), "{partial}");
 
     let file = cluster.folder.path().join("partial.jsonl");
-    let export = ["export-decisions", "--out", file.to_str().unwrap()];
-    for arguments in [&export[..], &["decisions"], &["decisions", "--counts"]] {
-        let mut command = cluster.program.command();
-        command.env("VERDICT_URL", &cluster.nodes[0].http).env("VERDICT_API_KEY", &cluster.key);
-        let output = command.args(arguments).output().unwrap();
-        assert_eq!(output.status.code(), Some(3), "{output:?}");
-    }
+    let mut command = cluster.program.command();
+    command.env("VERDICT_URL", &cluster.nodes[0].http).env("VERDICT_API_KEY", &cluster.key);
+    let output = command.args(["export-decisions", "--out"]).arg(&file).output().unwrap();
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
     assert!(!file.exists());
 }

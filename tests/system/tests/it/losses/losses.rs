@@ -585,4 +585,8 @@ fn a_lost_journal_is_named_and_its_backup_stays_until_it_is_back() {
     site.start(&[1]);
     eventually(|| site.loss_alerts(0), |severities| *severities == ["warning"]);
     eventually(|| site.search(0, ""), |found| *found == (ids.clone(), json!([lost_id])));
+    for search in [&["decisions"][..], &["decisions", "--counts"]] {
+        let arguments = [search, &["--url", site.nodes[0].http.as_str()]].concat();
+        assert_eq!(site.command(0, &arguments).status.code(), Some(3), "{search:?}");
+    }
 }
