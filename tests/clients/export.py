@@ -91,6 +91,9 @@ expected = [
     totals(lambda row: row["value"] or 0),
     totals(lambda row: dict(row["fields"]).get("amount", 0)),
     totals(lambda row: row["text"] == "Betrüger"),
+    # The default guardrails: no card is declined, and each card of the arm `strict` is reviewed.
+    totals(lambda row: 0),
+    totals(lambda row: row["kind"] == "exposure" and row["arm"] == "strict"),
 ]
 deadline = time.monotonic() + 30
 while True:
