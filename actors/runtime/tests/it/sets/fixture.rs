@@ -4,16 +4,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::{Value as Json, json};
-use verdict_actors::{Handle, NewOutcomeInput, Runtime, RuntimeOptions};
+use verdict_actors::{Handle, NewOutcomeInput, Proposal, Runtime, RuntimeOptions};
+use verdict_config::accepted::add_to_reason;
 use verdict_config::definition::SetQuery;
 use verdict_config::model::ModelValue;
 use verdict_config::{ObjectKind, TimestampMs};
-use verdict_consensus::{Change, MemoryLog};
+use verdict_consensus::{Author, Change, ChangeSet, MemoryLog};
 use verdict_learning::set::TrainingSet;
 use verdict_sets::{Journals, Page, PageRequest, SetError, TrainingSets, plan_query};
 
 use crate::models::{TestLoader, model, model_object};
-use crate::support::{Node, decide, now, propose, put, request};
+use crate::support::{Node, decide, now, put, request};
 
 /// The source of distinct ids for changes and outcomes.
 static SEQUENCE: AtomicU32 = AtomicU32::new(0);
@@ -79,8 +80,12 @@ pub async fn shop(node_id: u16) -> Node {
     Node { handle, folder }
 }
 
+/// Applies changes. The shop's flow marks a field, and some tests need it without that mark.
 pub async fn publish(handle: &Handle, changes: impl IntoIterator<Item = Change>) {
-    propose(handle, &next_id(), changes.into_iter().collect()).await.unwrap();
+    let why = add_to_reason("a test", &["sensitive_removed"]);
+    let change_set = ChangeSet::new(next_id(), why, changes.into_iter().collect());
+    let proposal = Proposal { change_set, author: Author::named("test") };
+    handle.changes().propose(proposal).await.unwrap();
 }
 
 /// Returns a time after everything that has happened, and before everything that follows.
