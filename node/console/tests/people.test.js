@@ -482,10 +482,12 @@ test("a report and a case lead to a merchant's file, where a reviewer terminates
   const change = (...changes) => api("/v1/changes", { request_id: randomUUID(), why: "monitoring", changes });
   const flow = { ...(await api("/v1/objects/flow/traders")).body, review: { queue: "traders", rescreen: true } };
   const queue = { queue: "traders", lists: ["terminated"], reasons: { reject: "positive", accept: "negative" } };
-  await change(
+  const changes = [
     { kind: "queue", name: "traders", op: "put", body: queue },
     { kind: "flow", name: "traders", op: "put", body: flow },
-  );
+  ];
+  const { content } = (await api("/v1/drafts/monitoring", { why: "monitoring", changes })).draft;
+  await api("/v1/drafts/monitoring/publish", { content, emergency: "the rules' guard covers their queue" });
 
   await decide({ number: "first", iban, parties: [owner] });
   await decide({ number: "first" });

@@ -85,7 +85,7 @@ describe("on a flow from quickstart", () => {
     const frauds = orders.filter(isDisputed);
 
     const page = await find(card, "pan");
-    await page.getByRole("heading", { name: card }).waitFor();
+    await page.getByRole("heading", { name: /^pan ~/ }).waitFor();
     assert.deepEqual(await readTile(page, "Decisions"), [String(orders.length), moneyOf(orders)]);
     assert.deepEqual(await readTile(page, "Frauds"), [String(frauds.length), moneyOf(frauds)]);
     await check(page);
@@ -224,9 +224,13 @@ describe("on a flow from quickstart", () => {
       assert.equal((await payAsStranger({ pan_token, gross: 90 })).outcome, "review");
     }
 
+    const [{ decision_id }] = (await api("/v1/decisions?unit=pan-c")).decisions;
+    const findCase = async () => (await api("/v1/cases")).cases.find((found) => found.decisions.includes(decision_id));
+    const { id } = await eventually(findCase, "the last case");
+
     const page = await open("reviewer", "/");
     await page.getByRole("link", { name: /overdue$/ }).click();
-    await page.getByRole("row", { name: /^Case \d+ pan-c/ }).waitFor();
+    await page.getByRole("row", { name: new RegExp(`^Case ${id} pan ~`) }).waitFor();
     // The model may have sent a stranger to review, too.
     const { open: waiting } = (await api("/v1/queues/payment")).backlog;
     await page.keyboard.press("n");
