@@ -27,7 +27,7 @@ use serde_json::{Value as Json, json};
 
 use crate::admin::CommandOutput;
 use crate::cluster::harness::{Cluster, JsonResponse, read_response};
-use crate::experiments::support::{change, put};
+use crate::experiments::support::{self, put, revision_of};
 use crate::outbound::Remote;
 use crate::process::eventually;
 use crate::rollouts::controller::shop::Shop;
@@ -91,7 +91,12 @@ impl Team {
 
     /// Applies changes, and waits until every node serves them.
     pub fn put(&self, objects: &[Json]) {
-        let revision = change(&self.cluster, objects);
+        self.put_accepting(objects, &[]);
+    }
+
+    pub fn put_accepting(&self, objects: &[Json], findings: &[&str]) {
+        let body = json!({ "changes": objects, "accept": findings });
+        let revision = revision_of(&support::send(&self.cluster, 0, "/v1/changes", body));
         for node in 0..self.cluster.nodes.len() {
             eventually(
                 || self.cluster.get(node, "/v1/status", revision).map(|it| it.status),

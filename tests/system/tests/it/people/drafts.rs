@@ -22,11 +22,12 @@ impl Team {
         let team = Self::new(regions, "", json!({}));
         let mut flow = team.get("viewer", "/v1/objects/flow/pay")["body"].take();
         flow["fields"]["card"]["sensitive"] = json!(false);
-        team.put(&[
+        let changes = [
             put("flow", "pay", &flow),
             key("second-key", json!({ "role": "operator", "person": "editor" })),
             put("guard", "main", &json!({ "guard": "main", "objects": objects })),
-        ]);
+        ];
+        team.put_accepting(&changes, &["sensitive_removed"]);
         team
     }
 

@@ -305,15 +305,18 @@ fn monitoring_neither_drops_names_nor_lays_them_open() {
         )
         .unwrap()
     };
-    team.put(&[put("flow", "join", &renamed(&flow())), put("rule_set", "join", &renamed(&rules))]);
+    let changes =
+        [put("flow", "join", &renamed(&flow())), put("rule_set", "join", &renamed(&rules))];
+    team.put_accepting(&changes, &["field_renamed"]);
     wait_for("has lost a field");
     let mut open = flow();
     open["fields"]["ibans"]["sensitive"] = json!(false);
-    team.put(&[
+    let changes = [
         put("flow", "join", &open),
         put("rule_set", "join", &rules),
         put("list", "names", &list(3)),
-    ]);
+    ];
+    team.put_accepting(&changes, &["sensitive_removed"]);
     wait_for("ibans is sensitive");
     team.put(&[put("flow", "join", &flow())]);
     assert_eq!(last_screening(&team, 3)["new_hits"], 1);
