@@ -87,13 +87,15 @@ def totals(value_of):
     ]
 
 
+control_cards = list(arms.values()).count("control")
+strict_cards = len(arms) - control_cards
 expected = [
     totals(lambda row: row["value"] or 0),
     totals(lambda row: dict(row["fields"]).get("amount", 0)),
     totals(lambda row: row["text"] == "Betrüger"),
     # The default guardrails: no card is declined, and each card of the arm `strict` is reviewed.
-    totals(lambda row: 0),
-    totals(lambda row: row["kind"] == "exposure" and row["arm"] == "strict"),
+    [(control_cards, 0), (strict_cards, 0)],
+    [(control_cards, 0), (strict_cards, strict_cards)],
 ]
 deadline = time.monotonic() + 30
 while True:
