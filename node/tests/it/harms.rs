@@ -80,8 +80,13 @@ async fn only_the_change_that_introduces_a_harm_is_refused() {
     let deletion = json!({ "kind": "flag", "name": "gate", "op": "delete" });
     accept_refused(&world, json!({ "why": "w", "changes": [deletion] }), "flag_missing").await;
 
-    rules["rules"][0]["when"] = json!("amount > 6000 && amount < 10");
+    // This is how the console disables a rule.
+    rules["rules"][0]["when"] = json!("false && (amount > 6000)");
     rules["rules"][0]["flag"] = Json::Null;
+    let disabled = send(&world, put("rule_set", "payment", &rules)).await;
+    assert_eq!(disabled.status, 200, "{}", disabled.text);
+
+    rules["rules"][0]["when"] = json!("amount > 6000 && amount < 10");
     accept_refused(&world, put("rule_set", "payment", &rules), "dead").await;
 
     let mut flow = stored(&world, "flow/payment").await;

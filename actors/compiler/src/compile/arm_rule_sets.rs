@@ -15,7 +15,7 @@ use verdict_config::{ChangeRejection, Fault, ObjectId, ObjectKind};
 use verdict_decisions::{CompiledFlow, RuleSetDependency};
 use verdict_rules::CompiledRuleSet;
 
-use super::flows::{FlowInputs, findings_of_set};
+use super::flows::{FlowInputs, findings_of_enabled_rules, findings_of_set};
 use super::{Compiler, id_of};
 use crate::ObjectFinding;
 
@@ -153,7 +153,7 @@ impl Compiler<'_> {
         let embedded = inputs.arm_sets.iter().filter(|set| set.is_embedded);
         for (set, compiled) in embedded.zip(compiled_sets) {
             let published = flow.rule_set(compiled.name()).map(findings_of_set).unwrap_or_default();
-            let mut findings = findings_of_set(compiled);
+            let mut findings = findings_of_enabled_rules(compiled, &set.part.definition);
             findings.retain(|found| published.iter().all(|known| known.message != found.message));
             self.report.findings.extend(findings.into_iter().map(|finding| set.adopt(finding)));
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
 use verdict_config::definition::{
-    ExperimentDefinition, FlowDefinition, ListDefinition, SNOOZE_LIST_PREFIX, SnoozeDefinition,
-    TableDefinition,
+    ExperimentDefinition, FlowDefinition, ListDefinition, RuleSetDefinition, SNOOZE_LIST_PREFIX,
+    SnoozeDefinition, TableDefinition,
 };
 use verdict_config::flags::FlagSet;
 use verdict_config::{EvaluationVersion, ObjectId, ObjectKind};
@@ -326,7 +326,9 @@ impl Compiler<'_> {
         self.report_changed_definitions(name, &served.flow);
         let (sets, _) = split_sets(&served.flow);
         for set in &sets {
-            self.report_findings(set);
+            let name: &str = set.name();
+            let Some(part) = inputs.rule_sets.get(name) else { continue };
+            self.report_findings(set, &part.definition);
         }
         self.report_arm_rule_sets(&served.flow, inputs);
         if !self.options.check {
@@ -359,10 +361,29 @@ impl Compiler<'_> {
         }
     }
 
-    pub(super) fn report_findings(&mut self, set: &CompiledRuleSet) {
+    pub(super) fn report_findings(
+        &mut self,
+        set: &CompiledRuleSet,
+        definition: &RuleSetDefinition,
+    ) {
         self.report.rules += set.rules().len();
-        self.report.findings.extend(findings_of_set(set));
+        self.report.findings.extend(findings_of_enabled_rules(set, definition));
     }
+}
+
+/// Like [`findings_of_set`], but a rule that somebody has disabled with `false && (...)` is not dead.
+pub(super) fn findings_of_enabled_rules(
+    set: &CompiledRuleSet,
+    definition: &RuleSetDefinition,
+) -> Vec<ObjectFinding> {
+    let mut findings = findings_of_set(set);
+    for (position, rule) in definition.rules.iter().enumerate() {
+        if rule.when.as_deref().is_some_and(|when| when.trim_start().starts_with("false && (")) {
+            let path = format!("rules[{position}].when");
+            findings.retain(|finding| finding.kind != "dead" || finding.path != path);
+        }
+    }
+    findings
 }
 
 /// Returns the object that a path of a rule set belongs to, and the path in that object.

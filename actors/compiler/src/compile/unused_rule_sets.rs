@@ -76,7 +76,7 @@ impl Compiler<'_> {
         };
         match verdict_rules::compile(definition, &environment) {
             Ok(set) => {
-                self.report_findings(&set);
+                self.report_findings(&set, definition);
                 if !self.is_copy_of_arm(&definition.rule_set) {
                     let message =
                         format!("flow {} does not name this set: no rule of it runs", flow.flow);
