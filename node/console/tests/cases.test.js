@@ -65,11 +65,14 @@ function testCases({ prepare, queue, ruleSet, list, currency, countryField, toIn
 
   test("a case shows its sum and each payment, and takes a note of several lines", async () => {
     const page = await open("reviewer", `/cases/${queue}?tab=mine`);
-    const amounts = `98.50 ${currency} 95 ${currency} + 3.50 ${currency}`;
-    await page.getByRole("row", { name: `Case ${first} card-1 ${amounts}` }).waitFor();
+    // The flow from quickstart marks its card as sensitive, so a page may show an alias.
+    const card = "(card-1|pan ~\\S+)";
+    const amounts = `98.50 ${currency} 95 ${currency} \\+ 3.50 ${currency}`;
+    await page.getByRole("row", { name: new RegExp(`Case ${first} ${card} ${amounts}`) }).waitFor();
 
     await open("reviewer", `/cases/${queue}/${first}`);
-    await page.getByRole("heading", { name: `Case ${first}: 98.50 ${currency} in 2 payments from card-1` }).waitFor();
+    const title = new RegExp(`Case ${first}: 98.50 ${currency} in 2 payments from ${card}`);
+    await page.getByRole("heading", { name: title }).waitFor();
     const payments = group(page, "Decisions of this case").locator("td.number");
     assert.deepEqual(await payments.allInnerTexts(), [`95 ${currency}`, `3.50 ${currency}`]);
 
