@@ -141,7 +141,8 @@ fn a_flow_and_its_data_stay_in_their_regions_while_regions_come_and_go() {
     eventually(|| std::fs::read_dir(&folder).unwrap().count(), |runs| *runs == 0);
     let changes = [("experiment", KEY), ("flow", "pay")]
         .map(|(kind, name)| json!({ "kind": kind, "name": name, "op": "delete" }));
-    let deletion = json!({ "request_id": "delete", "why": "a test", "changes": changes });
+    let deletion = json!({ "request_id": "delete", "why": "a test", "changes": changes,
+        "accept": ["refuses_requests"] });
     applied(&cluster, cluster.post(1, "/v1/changes", &deletion));
     assert_refused(&cluster.get(3, &format!("/v1/decisions/{id}")), 421, &[WRONG_REGION]);
     assert_eq!(cluster.get(1, &format!("/v1/decisions/{id}")).status, 200);
