@@ -16,6 +16,3 @@ pub(crate) mod folder;
 mod key_scopes;
 pub(crate) mod objects;
 pub(crate) mod state;
-
-/// The author of a migration in the history.
-const MIGRATION_AUTHOR: &str = "duty:migration";

@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use verdict_config::{ObjectId, ObjectKind};
 
+use super::defaults::{self, MIGRATION_AUTHOR};
 use super::entries::CLUSTER_VERSION;
-use super::{MIGRATION_AUTHOR, arms, defaults, key_scopes, objects};
+use super::{arms, key_scopes, objects};
 use crate::apply::{LogPosition, apply_unchecked, replace_objects};
 use crate::catalogue::{Catalogue, FormerFields};
 use crate::command::{Author, Change, ChangeSet, EnvelopeError, Propose};
