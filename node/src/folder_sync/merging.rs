@@ -191,7 +191,13 @@ fn find_place(
             present[KILL_FIELD].is_string() && earlier[KILL_FIELD] != present[KILL_FIELD];
         return is_killed_since.then(|| KILL_FIELD.to_owned());
     }
-    find_returns(&entry.object, saved, present, &earlier).pop_first()
+
+    // The folder may return to an earlier value at a place that only its own saves have changed.
+    let after = entry.after.as_ref().and_then(|after| after.body.as_ref());
+    let after: Option<Json> = after.and_then(|body| serde_json::from_slice(body).ok());
+    let id = &entry.object;
+    let changed = find_returns(id, &earlier, after.as_ref().unwrap_or(present), &earlier);
+    find_returns(id, saved, present, &earlier).into_iter().find(|place| changed.contains(place))
 }
 
 fn describe_conflict(id: &ObjectId, edit: &Edit, catalogue: &Catalogue) -> Fault {
