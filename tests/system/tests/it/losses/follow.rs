@@ -148,7 +148,7 @@ fn a_restore_brings_no_erased_case_back_and_a_case_ends_with_its_records() {
     let mut team = Team::new(&["eu"], &settings, json!({}));
     let mut flow = team.get("viewer", "/v1/objects/flow/pay")["body"].take();
     flow["record"] = json!({ "keep_days": 1 });
-    team.put(&[put("flow", "pay", &flow)]);
+    team.put_accepting(&[put("flow", "pay", &flow)], &["retention_below_label"]);
     let [old, held, erased] = ["old", "held", "erased"].map(|card| review(&team, 0, card));
     wait_for_cases(&team, 0, &[&old, &held, &erased]);
     team.ok(
