@@ -36,7 +36,7 @@ pub(super) const OPEN_BYTES_MAX: usize = CHECKPOINTS_BYTES_MAX / 2;
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 /// The time without a new record after which the duty sleeps, if no flow names a queue. It then
 /// reads the journals only as often as an idle duty runs.
-const AWAKE_TIME: Duration = Duration::from_secs(60);
+const AWAKE_TIME: Duration = Duration::from_secs(15);
 /// The pause between two readings until then.
 const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);
 
