@@ -4,19 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use verdict_actors::Handle;
-use verdict_actors::links::LinkValue;
+use verdict_actors::links::{LinkFields, LinkValue};
 use verdict_api::LinkedCases;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_cluster::journals::{Sources, sources};
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_config::ObjectKind;
-use verdict_config::definition::FlowDefinition;
+use verdict_config::definition::QueueDefinition;
 use verdict_consensus::Log;
+use verdict_decisions::CompiledFlow;
 use verdict_journal::{DecisionId, Place};
 use verdict_supervision::clock;
 
-use super::{LinkRequest, is_whole};
+use super::{LinkRequest, REVISION_TIMEOUT, is_whole};
 use crate::People;
 use crate::case_book::terminations::LinkSearch;
 use crate::cases::intake::{check_room, look_up};
@@ -36,24 +36,44 @@ struct Link {
     fields: BTreeSet<String>,
 }
 
-/// The linked units by their hashes.
+/// A flow in which a search opens cases.
+struct SearchedFlow {
+    fields: LinkFields,
+    queue: QueueDefinition,
+}
+
+/// The linked units by their flows and hashes.
 #[derive(Default)]
 struct Links {
-    units: BTreeMap<String, Link>,
+    units: BTreeMap<(String, String), Link>,
     is_complete: bool,
 }
 
 impl Links {
-    fn add(&mut self, unit_hash: String, value: LinkValue) {
-        if self.units.len() == LINKED_MAX && !self.units.contains_key(&unit_hash) {
+    fn add(&mut self, unit: (String, String), value: LinkValue) {
+        if self.units.len() == LINKED_MAX && !self.units.contains_key(&unit) {
             self.is_complete = false;
             return;
         }
 
-        let link = self.units.entry(unit_hash).or_default();
+        let link = self.units.entry(unit).or_default();
         link.id = link.id.max(value.id);
         link.fields.insert(value.field);
     }
+}
+
+/// Returns the fields that another flow than the terminated unit's compares with the list.
+fn fields_in_other_flow(flow: &CompiledFlow, list: Option<&str>) -> Vec<String> {
+    let definition = flow.definition();
+    // The rules stop a merchant's next payment, and its earlier customers need no case.
+    let decides_payments = definition.amount_field().is_some() && definition.monitoring().is_none();
+    if decides_payments || definition.is_shadow() {
+        return Vec::new();
+    }
+
+    let lookups = flow.list_lookups().filter(|(name, _)| Some(*name) == list);
+    let fields: BTreeSet<&str> = lookups.map(|(_, field)| field).collect();
+    fields.into_iter().map(str::to_owned).collect()
 }
 
 impl LeaderDuty for FindLinked {
@@ -80,13 +100,14 @@ impl LeaderDuty for FindLinked {
         let sources = sources(Some(&leader.cluster), &self.0).await;
         for search in &searches {
             let termination = book.termination(&search.unit_hash, &search.fields.flow);
-            let has_run = termination.is_some_and(|last| last.linked.is_some());
+            let has_run = termination.as_ref().is_some_and(|last| last.linked.is_some());
             if has_run && !is_whole(&sources) {
                 continue;
             }
 
             // A search that fails must not hold up the others.
-            let opened = self.open_cases(leader, &sources, search).await;
+            let list = termination.and_then(|last| last.list);
+            let opened = self.open_cases(leader, &sources, search, list.as_deref()).await;
             result = result.and(opened.map(|()| Next::Period));
         }
         result
@@ -94,25 +115,54 @@ impl LeaderDuty for FindLinked {
 }
 
 impl FindLinked {
+    /// Returns the terminated unit's flow, and then the others that look up its list.
+    async fn choose_flows(
+        &self,
+        leader: &Leader,
+        own: &LinkFields,
+        list: Option<&str>,
+    ) -> Result<Vec<SearchedFlow>, ClusterError> {
+        let state = self.0.wait_for_revision(leader.catalogue.revision(), REVISION_TIMEOUT).await?;
+
+        let mut flows = Vec::new();
+        for (name, served) in state.flows.iter() {
+            let Some(queue) = served.flow.definition().queue() else { continue };
+            let names = if *name == own.flow {
+                own.names.clone()
+            } else {
+                fields_in_other_flow(&served.flow, list)
+            };
+            if !names.is_empty() {
+                let fields = LinkFields { flow: name.clone(), names, key: own.key.clone() };
+                flows.push(SearchedFlow { fields, queue: queue_of(&leader.catalogue, queue) });
+            }
+        }
+        flows.sort_by_key(|searched| searched.fields.flow != own.flow);
+        Ok(flows)
+    }
+
+    /// Adds the linked units of one flow to `links`.
     async fn find(
         &self,
         cluster: &People,
         sources: &Sources,
         search: &LinkSearch,
-    ) -> Result<Links, ClusterError> {
-        let flow = &search.fields.flow;
+        fields: &LinkFields,
+        links: &mut Links,
+    ) -> Result<(), ClusterError> {
+        let flow = &fields.flow;
         let book = cluster.book().await?;
+        let cases = search.cases.iter().filter_map(|id| book.case(*id));
         let known: BTreeSet<String> =
-            search.cases.iter().filter_map(|id| book.case(*id)?.unit_hash).collect();
+            cases.filter(|case| case.flow == *flow).filter_map(|case| case.unit_hash).collect();
         check_room(&book)?;
 
         let revision = cluster.log().catalogue().revision();
-        let mut links = Links { is_complete: is_whole(sources), ..Links::default() };
         for source in &sources.found {
             let mut next = Some(Place::default());
             while let Some(from) = next {
                 let request = LinkRequest::Scan {
-                    fields: search.fields.clone(),
+                    fields: fields.clone(),
                     entries: search.entries.clone(),
                     from,
                     revision,
@@ -124,12 +174,12 @@ impl FindLinked {
                 for value in page.values {
                     let unit_hash = hex::encode(value.unit.0);
                     if !known.contains(&unit_hash) && !book.is_terminated(&unit_hash, flow) {
-                        links.add(unit_hash, value);
+                        links.add((flow.clone(), unit_hash), value);
                     }
                 }
             }
         }
-        Ok(links)
+        Ok(())
     }
 
     async fn open_cases(
@@ -137,18 +187,18 @@ impl FindLinked {
         leader: &Leader,
         sources: &Sources,
         search: &LinkSearch,
+        list: Option<&str>,
     ) -> Result<(), ClusterError> {
         let cluster = &leader.cluster;
         let flow = &search.fields.flow;
-        let object = leader.catalogue.find(ObjectKind::Flow, flow);
-        let definition = object.and_then(|object| object.parse::<FlowDefinition>().ok());
-        let queue = definition.as_ref().and_then(FlowDefinition::queue);
-        let queue = queue.map(|queue| queue_of(&leader.catalogue, queue));
+        let flows = self.choose_flows(leader, &search.fields, list).await?;
 
-        let links = match queue {
-            Some(_) => self.find(cluster, sources, search).await?,
-            None => Links::default(),
-        };
+        // Without a queue of its own flow, the search leaves that flow's links out.
+        let has_own = flows.iter().any(|searched| searched.fields.flow == *flow);
+        let mut links = Links { is_complete: has_own && is_whole(sources), ..Links::default() };
+        for searched in &flows {
+            self.find(cluster, sources, search, &searched.fields, &mut links).await?;
+        }
         let ids = links.units.values().map(|link| DecisionId(link.id)).collect();
         let mut decisions = look_up(cluster, &self.0, ids, None).await.complete()?;
 
@@ -161,13 +211,15 @@ impl FindLinked {
             let mut cases = search.cases.clone();
             drop_erased(&self.0, &mut decisions);
             for mut decision in decisions {
-                let link = decision.unit_hash.as_ref().and_then(|unit| links.units.get(unit));
-                let Some((queue, link)) = queue.as_ref().zip(link) else { continue };
+                let Some(unit) = decision.unit_hash.clone() else { continue };
+                let link = links.units.get(&(decision.flow.clone(), unit.clone()));
+                let searched = flows.iter().find(|searched| searched.fields.flow == decision.flow);
+                let Some((searched, link)) = searched.zip(link) else { continue };
 
                 // Such a link joins no case, just like a new hit.
-                decision.is_new_hit =
-                    decision.unit_hash.as_ref().is_some_and(|unit| book.needs_own_case(unit, flow));
-                let id = book.open_again(queue, decision, (Some(&termination.by), clock::now()));
+                decision.is_new_hit = book.needs_own_case(&unit, &decision.flow);
+                let opener = (Some(termination.by.as_str()), clock::now());
+                let id = book.open_again(&searched.queue, decision, opener);
                 let Some(mut case) = id.and_then(|id| book.case(id)) else { continue };
 
                 let fields = Vec::from_iter(link.fields.iter().map(String::as_str)).join(", ");
