@@ -23,7 +23,8 @@ pub(crate) mod upkeep;
 
 use std::sync::Arc;
 
-use verdict_cluster::ClusterError;
+use verdict_actors::Handle;
+use verdict_cluster::{ClusterError, holds};
 use verdict_config::definition::{FlowDefinition, QueueDefinition};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::{Catalogue, ProposeError};
@@ -55,6 +56,24 @@ pub(crate) async fn compute<T: Send + 'static>(
 }
 
 impl People {
+    /// Checks that an erasure would delete no unresolved sanctions hit. Call [`holds::check_erasure`]
+    /// first, which brings this node's book up to date.
+    ///
+    /// # Errors
+    /// [`Code::UnitHeld`], with the case to resolve.
+    pub async fn check_erasure(&self, runtime: &Handle, unit: &str) -> Result<(), ClusterError> {
+        let Ok(unit_hash) = holds::unit_hash(runtime, unit) else { return Ok(()) };
+        let book = self.book().await?;
+        let Some(case) = book.find_unresolved_hit(&unit_hash) else { return Ok(()) };
+
+        let detail = format!(
+            "Case {} in the queue {} has an unresolved sanctions hit of the unit. Nothing is erased. \
+             Resolve the case, and send the erasure again.",
+            case.id, case.queue
+        );
+        Err(ClusterError::new(Code::UnitHeld, detail, false))
+    }
+
     /// Returns whether the book has more than cursors, so that its duties have work.
     pub(crate) fn has_cases(&self) -> bool {
         has_content(self.log().checkpoints().cases().0)

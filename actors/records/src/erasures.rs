@@ -45,7 +45,7 @@ impl Records {
     /// Destroys a unit's key on every reachable node. For the others, a majority in each region
     /// stores the erasure, so that the loss of one node does not lose it.
     ///
-    /// A voter signs the order before anything is erased.
+    /// Call [`holds::check_erasure`] first. A voter signs the order before anything is erased.
     ///
     /// # Errors
     /// The person may not erase units, the unit has a hold, the journal failed, or too few members know
@@ -56,7 +56,6 @@ impl Records {
         caller: &Caller,
         unit: &str,
     ) -> Result<ErasureResult, ClusterError> {
-        holds::check_erasure(runtime, unit).await?;
         self.check_legal_retention(runtime, unit).await?;
         let order = Order::EraseUnit { unit: unit.to_owned(), issued_ms: 0 };
         let sealed =

@@ -177,6 +177,18 @@ impl Book {
         own.map(|carried| self.file_hit(&notes, &carried.hit, true)).collect()
     }
 
+    /// Returns whether a case has a sanctions hit, from a decision or from monitoring.
+    pub fn has_hit(&self, case: &Case) -> bool {
+        case.sanctions_hit || !self.hits_of_case(case).is_empty()
+    }
+
+    /// Returns an unresolved case of a unit that has a sanctions hit, in any flow.
+    pub fn find_unresolved_hit(&self, unit_hash: &str) -> Option<Case> {
+        let all = self.ascending((Index::Unit, unit_hash), i64::MIN);
+        let mut cases = all.filter_map(|(_, id, _)| self.case(id));
+        cases.find(|case| case.sequence.is_none() && self.has_hit(case))
+    }
+
     /// Returns the current hits of a unit, and then the earlier ones of its notes.
     pub fn file_hits(&self, notes: &UnitNotes, current: &[UnitHit]) -> Vec<FileHit> {
         let mut keys: BTreeSet<&str> = current.iter().map(|hit| hit.id.as_str()).collect();

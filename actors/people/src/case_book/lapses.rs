@@ -18,10 +18,7 @@ impl Book {
         let decisions = case.decisions.iter().flat_map(|id| id.parse::<DecisionId>());
         let mut times = decisions.map(|id| id.at()).chain([case.opened_at]);
 
-        case.state == CaseState::Open
-            && times.all(|at| at <= before)
-            && !case.sanctions_hit
-            && self.hits_of_case(case).is_empty()
+        case.state == CaseState::Open && times.all(|at| at <= before) && !self.has_hit(case)
     }
 
     /// Iterates over the cases of a flow's implicit queue that may lapse, because they have got no

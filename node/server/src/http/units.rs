@@ -12,7 +12,7 @@ use verdict_cluster::holds;
 use verdict_consensus::ChangeSet;
 use verdict_records::{ErasureResult, units};
 
-use super::admin::records;
+use super::admin::{features, records};
 use super::changes::{propose, require_reason};
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
@@ -123,13 +123,23 @@ pub(super) async fn delete_unit(
     request: Incoming<api::UnitParameters>,
 ) -> Handled<api::ErasedUnit> {
     let caller = caller(&request)?;
-    let key = request.parameters()?.key;
+    let api::UnitParameters { key, flows } = request.parameters()?;
     let unit = read_unit(&services, "key", &key)?;
-    let erased = match records(&services) {
-        Some(cluster) => cluster.erase_unit(&services.runtime, &caller, &unit).await?,
+    let runtime = &services.runtime;
+
+    holds::check_erasure(runtime, &unit).await?;
+    if let Some(flows) = flows {
+        let named: Vec<&str> = flows.split(',').map(str::trim).collect();
+        features(&services)?.records.check_other_flows(runtime, &unit, &named).await?;
+    }
+
+    let erased = match &services.features {
+        Some(cluster) => {
+            cluster.people.check_erasure(runtime, &unit).await?;
+            cluster.records.erase_unit(runtime, &caller, &unit).await?
+        }
         None => {
-            verdict_cluster::holds::check_erasure(&services.runtime, &unit).await?;
-            let erasing = services.runtime.outcomes().erase_unit(&unit).await;
+            let erasing = runtime.outcomes().erase_unit(&unit).await;
             let found = erasing.map_err(|error| problem_of(&error))?;
             ErasureResult { found, pending: Vec::new() }
         }
@@ -141,7 +151,7 @@ pub(super) async fn delete_unit(
         erased: everywhere,
         found: erased.found,
         pending: erased.pending,
-        warnings: kept_windows::warnings(&services.runtime),
+        warnings: kept_windows::warnings(runtime),
     };
 
     json_with_status(status, &body)

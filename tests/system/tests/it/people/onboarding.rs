@@ -109,6 +109,14 @@ fn a_dismissal_clears_one_hit_until_the_party_or_the_entry_changes() {
         [&json!("approve"), &json!(true)],
         "{replay}"
     );
+
+    for case in team.get("ann", "/v1/cases?queue=desk")["cases"].as_array().unwrap() {
+        let refusal = team.send(1, "operator", "DELETE /v1/units/a", &json!({})).unwrap();
+        assert_eq!(refusal.status, 409, "{}", refusal.body);
+        assert!(refusal.body.to_string().contains("unresolved sanctions hit"), "{}", refusal.body);
+        team.text("ann", &format!("cases take {}", case["id"]));
+        team.text("ann", &format!("cases resolve {} unclear", case["id"]));
+    }
     team.ok("operator", "DELETE /v1/units/a", &json!({}));
     eventually(notes, |it| *it == json!({ "dismissals": [], "found": [], "ended": null }));
 }

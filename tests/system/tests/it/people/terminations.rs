@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use super::Team;
+use super::{Team, each};
 use crate::experiments::support::put;
 use crate::process::eventually;
 
@@ -141,12 +141,39 @@ fn a_resolved_merchant_gets_another_case_and_searches_find_each_spelling() {
     team.wait_for_open(2);
 }
 
+/// Adds a flow with the queue `desk` that looks up its field `boss` in a list, and approves `a` in it.
+fn approve_in_other_flow(team: &Team, name: &str, list: &str, number_field: &str) {
+    let flow = json!({ "flow": name, "unit": "seller", "rules": [name], "review": { "queue": "desk" },
+        "record": "durable", "fields": { "seller": { "type": "string" }, "boss": { "type": "string" },
+            number_field: { "type": "int" } } });
+    let when = format!("listed({list:?}, boss)");
+    let rule = json!({ "id": "boss", "when": when, "then": { "outcome": "block" } });
+    team.put(&[
+        put("flow", name, &flow),
+        put("rule_set", name, &json!({ "rule_set": name, "flow": name, "rules": [rule] })),
+    ]);
+
+    let body = json!({ "input": { "seller": "a", "boss": "Marwitz, Ilse" } });
+    assert_eq!(
+        team.ok("decider", &format!("POST /v1/decisions/{name}"), &body)["outcome"],
+        "approve"
+    );
+}
+
 #[test]
-fn a_terminated_owner_is_found_in_any_field_and_word_order() {
+fn a_terminated_owner_is_found_in_any_field_word_order_and_flow() {
     let team = start(&["eu"]);
+    team.put(&[put("list", "others", &json!({ "entries": [] }))]);
+    approve_in_other_flow(&team, "brand", "cards", "staff");
+    approve_in_other_flow(&team, "unrelated", "others", "staff");
+    approve_in_other_flow(&team, "payout", "cards", "amount");
+
     let parties = json!([{ "name": "Ilse Marwitz", "born": "1980-02-03" }]);
     apply(&team, &json!({ "shop": "a", "parties": parties, "owner": "Peter Hollowell" }));
     team.text("ann", "screening terminate join a");
+    team.wait_for_open(1);
+    let cases = team.get("ann", "/v1/cases?queue=desk");
+    assert_eq!(each(&cases["cases"], "flow"), json!(["brand"]));
 
     for (input, outcome) in [
         (json!({ "owner": "Marwitz, Ilse" }), "block"),
@@ -156,4 +183,16 @@ fn a_terminated_owner_is_found_in_any_field_and_word_order() {
     ] {
         eventually(|| apply(&team, &input)["outcome"].take(), |found| found == outcome);
     }
+
+    // An erasure that names its flows spares the same id in another flow.
+    let erase = |flows: &str| {
+        team.send(0, "operator", &format!("DELETE /v1/units/a?flows={flows}"), &json!({})).unwrap()
+    };
+    let decisions = || each(&team.get("operator", "/v1/units/a")["decisions"], "flow");
+    let refusal = erase("join,brand,payout");
+    assert_eq!(refusal.status, 409, "{}", refusal.body);
+    assert!(refusal.body.to_string().contains("The flow unrelated"), "{}", refusal.body);
+    assert!(decisions().as_array().unwrap().contains(&json!("unrelated")));
+    assert_eq!(erase("join,brand,payout,unrelated").status, 200);
+    assert_eq!(decisions(), json!([]));
 }
