@@ -7,6 +7,7 @@
 pub mod accepted;
 pub mod catalogue;
 mod change_rejection;
+pub mod flat;
 pub mod kinds;
 pub mod settings;
 mod time_zones;

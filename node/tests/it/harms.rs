@@ -124,6 +124,25 @@ async fn tested_rules_neither_take_back_a_published_rule_nor_change_in_the_test(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_challenger_takes_back_no_published_change_of_its_flow() {
+    let world = World::start(|_| {}).await;
+    let stale = stored(&world, "flow/payment").await;
+    let mut published = stale.clone();
+    published["fields"]["basket_size"] = json!({ "type": "int" });
+    assert_eq!(send(&world, put("flow", "payment", &published)).await.status, 200);
+
+    let roll_out = |mut flow: Json| {
+        flow["description"] = json!("The challenger's own edit");
+        let rollout = json!({ "rollout": "r", "flow": "payment", "draft": true,
+            "changes": [{ "kind": "flow", "name": "payment", "body": flow }] });
+        put("rollout", "r", &rollout)
+    };
+    let current = send(&world, roll_out(published)).await;
+    assert_eq!(current.status, 200, "{}", current.text);
+    accept_refused(&world, roll_out(stale), "stale_rules").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_flow_keeps_its_marks_and_the_records_that_its_label_needs() {
     let world = World::start(|_| {}).await;
     let label = json!({ "label": "fraud", "mature_after": "60d", "outcomes": [

@@ -8,13 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value as Json;
 use verdict_api::{HistoryEntry, ObjectVersion};
 use verdict_config::ObjectId;
+use verdict_config::flat::{Fields, Path, flatten};
 
 use super::authors::{LaterChange, is_by_folder};
 use crate::merge::normalise;
-
-/// The keys that lead to a field. An item of an array has its id or name as the key.
-type Path = Vec<String>;
-type Fields = BTreeMap<Path, Json>;
 
 /// A comparison of a file with the changes of its object, from the newest to the oldest.
 pub(super) struct Review<'a> {
@@ -121,37 +118,7 @@ fn differences<'a>(left: &'a Fields, right: &'a Fields) -> impl Iterator<Item = 
 }
 
 fn fields_of(id: &ObjectId, body: &Json) -> Fields {
-    let mut fields = Fields::new();
-    add_fields(&mut Path::new(), &normalise(id, body), &mut fields);
-    fields
-}
-
-fn add_fields(path: &mut Path, value: &Json, fields: &mut Fields) {
-    let Some(members) = members_of(value) else {
-        fields.insert(path.clone(), value.clone());
-        return;
-    };
-
-    for (key, member) in members {
-        path.push(key.to_owned());
-        add_fields(path, member, fields);
-        path.pop();
-    }
-}
-
-/// Returns the members of a map, or the items of an array in which each has a key of its own.
-fn members_of(value: &Json) -> Option<BTreeMap<&str, &Json>> {
-    if let Json::Object(members) = value {
-        return Some(members.iter().map(|(key, member)| (key.as_str(), member)).collect());
-    }
-
-    let items = value.as_array()?;
-    let keyed = items.iter().filter_map(|item| {
-        let keys = [&item["id"], &item["name"], &item["description"]];
-        Some((keys.into_iter().find_map(Json::as_str)?, item))
-    });
-    let members: BTreeMap<&str, &Json> = keyed.collect();
-    (members.len() == items.len()).then_some(members)
+    flatten(&normalise(id, body))
 }
 
 #[cfg(test)]

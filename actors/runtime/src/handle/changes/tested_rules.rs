@@ -1,22 +1,26 @@
-//! The findings about the rules that an experiment or a rollout tests.
+//! The findings about the rules and flows that an experiment or a rollout tests.
 //!
 //! An arm or a challenger often comes from an old file. It then lacks a colleague's later rule, and
 //! shipping it would delete that rule for everybody.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 use verdict_compiler::ObjectFinding;
 use verdict_config::definition::{
-    ArmDefinition, ArmRules, ArmVersion, ExperimentDefinition, RolloutDefinition, RuleHashes,
-    hash_rules, merge_rules,
+    ArmDefinition, ArmRules, ArmVersion, ExperimentDefinition, FlowDefinition, RolloutDefinition,
+    RuleHashes, hash_rules, merge_rules,
 };
+use verdict_config::flat::flatten;
 use verdict_config::{FromText, ObjectId, ObjectKind};
 use verdict_consensus::experiments::{find_experiment, read_experiment};
 use verdict_consensus::{Catalogue, Change};
 
-/// The earlier versions of a rule set with which a tested one is compared.
+/// The earlier versions of an object with which a tested one is compared.
 const VERSIONS_MAX: usize = 100;
+
+/// The rules of a rule set or the fields of a flow, each with a text that changes with its value.
+type Parts = BTreeMap<String, String>;
 
 /// A change set over the catalogue before it.
 struct Proposed<'a> {
@@ -57,7 +61,8 @@ impl Proposed<'_> {
                 ArmVersion::Copy(copy) => self.rules_after(copy),
             };
             let tested = self.merge(&experiment, edit, &edited);
-            self.describe_stale(id, &format!("the arm {}", edit.arm), edit.rule_set, &tested)
+            let subject = format!("the arm {}", edit.arm);
+            self.describe_stale(id, &subject, ObjectKind::RuleSet, edit.rule_set, &tested)
         };
         experiment.arms.iter().flat_map(ArmDefinition::rule_sets).filter_map(describe).collect()
     }
@@ -69,29 +74,31 @@ impl Proposed<'_> {
             return Vec::new();
         }
 
-        let sets = rollout.changes.iter().filter(|change| change.kind == ObjectKind::RuleSet);
-        sets.filter(|set| !set.body.is_null())
-            .filter_map(|set| {
-                self.describe_stale(id, "the challenger", &set.name, &hash_rules(&set.body))
+        let puts = rollout.changes.iter().filter(|change| !change.body.is_null());
+        puts.filter(|put| matches!(put.kind, ObjectKind::RuleSet | ObjectKind::Flow))
+            .filter_map(|put| {
+                let tested = split_into_parts(put.kind, &put.body);
+                self.describe_stale(id, "the challenger", put.kind, &put.name, &tested)
             })
             .collect()
     }
 
-    /// Finds the rules whose tested version is older than the published one.
+    /// Finds the parts whose tested version is older than the published one.
     fn describe_stale(
         &self,
         id: &ObjectId,
         subject: &str,
-        rule_set: &str,
-        tested: &RuleHashes,
+        kind: ObjectKind,
+        name: &str,
+        tested: &Parts,
     ) -> Option<ObjectFinding> {
-        let published = hash_rules(&self.rules_after(rule_set));
-        let versions = self.earlier_versions(rule_set)?;
+        let published = split_into_parts(kind, &self.value_after(kind, name));
+        let versions = self.earlier_versions(kind, name)?;
 
         // After a rollback the published version is the older one, and a new try is no mistake.
-        let is_stale = |rule: &&String| {
-            let mut oldest_first = versions.iter().rev().map(|version| version.get(*rule));
-            let sides = [tested.get(*rule), published.get(*rule)];
+        let is_stale = |part: &&String| {
+            let mut oldest_first = versions.iter().rev().map(|version| version.get(*part));
+            let sides = [tested.get(*part), published.get(*part)];
             sides[0] != sides[1] && oldest_first.find(|hash| sides.contains(hash)) == Some(sides[0])
         };
         let stale = tested.keys().chain(published.keys()).filter(is_stale);
@@ -100,22 +107,24 @@ impl Proposed<'_> {
             return None;
         }
 
+        let (noun, command) =
+            if kind == ObjectKind::Flow { ("flow", "flow") } else { ("rule set", "rules") };
         let message = format!(
-            "{subject} takes back a published change of {} in the rule set {rule_set}: start again \
-             from the output of `verdict admin rules show {rule_set}`",
+            "{subject} takes back a published change of {} in the {noun} {name}: start again from \
+             the output of `verdict admin {command} show {name}`",
             Vec::from_iter(stale).join(", ")
         );
         Some(ObjectFinding::new(id.clone(), "stale_rules", String::new(), message))
     }
 
-    /// Returns the versions of a stored rule set, the newest first.
-    fn earlier_versions(&self, rule_set: &str) -> Option<Vec<RuleHashes>> {
-        let stored = self.catalogue.find(ObjectKind::RuleSet, rule_set)?;
+    /// Returns the versions of a stored object, the newest first.
+    fn earlier_versions(&self, kind: ObjectKind, name: &str) -> Option<Vec<Parts>> {
+        let stored = self.catalogue.find(kind, name)?;
         let entries = self.catalogue.history_entries().filter(|entry| entry.object == stored.id);
         let texts = entries.filter_map(|entry| entry.before.as_ref()?.body.as_deref());
 
         let texts = [&*stored.body].into_iter().chain(texts).take(VERSIONS_MAX);
-        Some(texts.map(|text| hash_rules(&parse(Some(text)))).collect())
+        Some(texts.map(|text| split_into_parts(kind, &parse(Some(text)))).collect())
     }
 
     /// An edit that the original gets too leaves the arm's difference as it is.
@@ -173,12 +182,28 @@ impl Proposed<'_> {
     }
 
     fn rules_after(&self, name: &str) -> Json {
-        let is_own = |change: &&Change| change.kind == ObjectKind::RuleSet && change.name == name;
+        self.value_after(ObjectKind::RuleSet, name)
+    }
+
+    fn value_after(&self, kind: ObjectKind, name: &str) -> Json {
+        let is_own = |change: &&Change| change.kind == kind && change.name == name;
         match self.changes.iter().find(is_own) {
             Some(change) => parse(change.body.as_deref()),
-            None => self.rules_before(name),
+            None => parse(self.catalogue.find(kind, name).map(|object| &*object.body)),
         }
     }
+}
+
+fn split_into_parts(kind: ObjectKind, value: &Json) -> Parts {
+    if kind == ObjectKind::RuleSet {
+        return hash_rules(value);
+    }
+
+    // The typed flow has one spelling, so a default that a file writes out is no change.
+    let typed = serde_json::from_value::<FlowDefinition>(value.clone());
+    let normal = typed.and_then(serde_json::to_value);
+    let fields = flatten(normal.as_ref().unwrap_or(value));
+    fields.into_iter().map(|(path, field)| (path.join("."), field.to_string())).collect()
 }
 
 fn parse(text: Option<&[u8]>) -> Json {
