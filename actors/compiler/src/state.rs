@@ -86,6 +86,14 @@ impl ServingState {
         experiment.regions_within(of_flow.unwrap_or_default())
     }
 
+    /// Returns whether an experiment names a flow, or a flow reads one of its flags.
+    #[must_use]
+    pub fn is_test_of_flow(&self, experiment: &ExperimentDefinition) -> bool {
+        let own = self.flags.flags_of_experiment(&experiment.experiment);
+        let mut read = self.flows.values().flat_map(|served| served.flow.flag_keys());
+        experiment.flow.is_some() || read.any(|flag| own.contains(flag))
+    }
+
     /// Returns the flows that nodes of a region serve, or those that they do not serve.
     pub fn flows_in<'a>(
         &'a self,

@@ -18,7 +18,7 @@ mod slices;
 use std::borrow::Cow;
 
 use verdict_config::TimestampMs;
-use verdict_config::definition::ExperimentState;
+use verdict_config::definition::{ExperimentState, MetricDefinition};
 
 use crate::coverage::Coverage;
 use crate::design::Design;
@@ -74,7 +74,12 @@ impl<'a> Analysis<'a> {
         let run = design.experiment.run_id();
         let history =
             if history.run == run { Cow::Borrowed(history) } else { Cow::Owned(History::new(run)) };
-        let (tests, slices) = (plan::tests(design), Slices::new(&design.experiment, summary));
+        let mut tests = plan::tests(design);
+        if !is_test_of_flow(design, summary) {
+            tests.retain(|test| !test.is_default);
+        }
+
+        let slices = Slices::new(&design.experiment, summary);
         let units = summary.units(Selection::default());
         Self { design, summary, coverage, history, now, tests, slices, units }
     }
@@ -178,6 +183,12 @@ impl<'a> Analysis<'a> {
         notes
     }
 
+    /// Returns the metrics that have a test. Default guardrails that do not apply come after them.
+    fn tested_metrics(&self) -> &[MetricDefinition] {
+        let count = self.tests.iter().map(|test| test.position + 1).max().unwrap_or(0);
+        &self.design.metrics[..count]
+    }
+
     fn arm_name(&self, arm: usize) -> &str {
         self.design.experiment.arms.get(arm).map_or("", |arm| &arm.name)
     }
@@ -211,6 +222,15 @@ impl<'a> Analysis<'a> {
         let cells = self.summary.select(Selection::default());
         total(cells.filter_map(|(_, cell)| Some(cell.metrics.get(metric)?.mature)))
     }
+}
+
+/// Returns whether the experiment names a flow, or a flow has decided with one of its flags. The
+/// decisions stay in the summary, so the guardrails also stay when shipping detaches the flag.
+fn is_test_of_flow(design: &Design, summary: &Summary) -> bool {
+    let has_decisions = design.metrics.iter().zip(&summary.arrivals).any(|(metric, arrivals)| {
+        metric.source.decision.is_some() && metric.denominator.is_none() && arrivals.count > 0
+    });
+    design.experiment.flow.is_some() || has_decisions
 }
 
 fn total(counts: impl IntoIterator<Item = u64>) -> u64 {

@@ -15,6 +15,7 @@ pub struct Design {
     /// The experiment.
     pub experiment: ExperimentDefinition,
     /// Its metrics, then those of its own and default guardrails, each once. Summaries have the same order.
+    /// Every run counts the defaults, because a flow can begin to read its flag at any time.
     pub metrics: Vec<MetricDefinition>,
     /// The labels that the metrics read, by name.
     pub labels: BTreeMap<String, LabelDefinition>,

@@ -65,6 +65,20 @@ pub struct ExperimentResult {
     pub notes: Vec<String>,
 }
 
+impl ExperimentResult {
+    /// Returns a guardrail that has proven that an arm does harm.
+    #[must_use]
+    pub fn failed_guardrail(&self, arm: &str) -> Option<&MetricResult> {
+        let is_harm = |comparison: &ArmComparison| {
+            let finding = comparison.test.as_ref().map(|test| test.finding);
+            comparison.arm == arm && finding == Some(TestFinding::Worse)
+        };
+        let mut guardrails =
+            self.metrics.iter().filter(|metric| metric.role == MetricRole::Guardrail);
+        guardrails.find(|metric| metric.comparisons.iter().any(is_harm))
+    }
+}
+
 /// The advice that follows from the planned tests and the health checks.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Recommendation {

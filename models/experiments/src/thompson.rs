@@ -12,7 +12,7 @@ use crate::coverage::Coverage;
 use crate::design::Design;
 use crate::history::History;
 use crate::plan::UNITS_MIN;
-use crate::result::{ExperimentResult, MetricRole, RecommendedAction, TestFinding};
+use crate::result::{MetricRole, RecommendedAction};
 use crate::summary::Summary;
 
 /// The sum of a new slice's weights. Every floor is a whole number of these.
@@ -72,16 +72,10 @@ pub fn next_slice(
         let chance = arm.probability_best.filter(|_| is_ready);
         let chance = chance.ok_or_else(|| Wait::TooFewUnits(arm.arm.clone()))?;
         // If a harmful arm is certainly the best, the others share the slice equally.
-        chances.push(if fails_guardrail(&result, &arm.arm) { 0.0 } else { chance.max(1e-9) });
+        let is_harmful = result.failed_guardrail(&arm.arm).is_some();
+        chances.push(if is_harmful { 0.0 } else { chance.max(1e-9) });
     }
     Ok(Slice { until, weights: apportion(&chances, automatic.floor.positions()) })
-}
-
-fn fails_guardrail(result: &ExperimentResult, arm: &str) -> bool {
-    let guardrails = result.metrics.iter().filter(|metric| metric.role == MetricRole::Guardrail);
-    let comparisons = guardrails.flat_map(|metric| &metric.comparisons);
-    let mut tests = comparisons.filter(|each| each.arm == arm).flat_map(|each| &each.test);
-    tests.any(|test| test.finding == TestFinding::Worse)
 }
 
 /// Rounds the cumulative shares, so that the weights have the exact sum.

@@ -92,7 +92,8 @@ impl Automation {
             run.definition.experiment.as_ref().and_then(|key| experiments.designs.get(key));
         if let Some(experiment) = ramped.map(|design| &design.experiment)
             && experiment.guardrails.is_empty()
-            && experiment.default_guardrails().next().is_none()
+            && (experiment.default_guardrails().next().is_none()
+                || !runtime.serving().is_test_of_flow(experiment))
         {
             report
                 .warnings

@@ -130,10 +130,10 @@ impl Analysis<'_> {
     }
 
     fn check_arrivals(&self) -> Finding {
-        if self.design.metrics.is_empty() || self.units == 0 {
+        if self.tests.is_empty() || self.units == 0 {
             return (Skipped, "no value is expected".to_owned());
         }
-        let findings = self.design.metrics.iter().enumerate().filter_map(|(position, metric)| {
+        let findings = self.tested_metrics().iter().enumerate().filter_map(|(position, metric)| {
             let name = &metric.metric;
             if !self.has_arrived(position) {
                 return Some((Warning, format!("no value of {name} has ever arrived")));
@@ -218,7 +218,7 @@ impl Analysis<'_> {
             ("events_over_unit_limit", None, summary.health.events_over_limit),
             ("events_dropped", None, summary.health.events_dropped),
         ];
-        for (position, metric) in self.design.metrics.iter().enumerate() {
+        for (position, metric) in self.tested_metrics().iter().enumerate() {
             let (name, cell) = (Some(&metric.metric), summary.metric(position, all));
             let arrivals = summary.arrivals.get(position).copied().unwrap_or_default();
             counts.extend([

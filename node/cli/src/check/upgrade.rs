@@ -34,7 +34,7 @@ pub(super) fn list_changes(
             ObjectKind::Flow => notes.add_flow(id, &object.body),
             ObjectKind::RuleSet => notes.add_flags_of_rules(id, &object.body),
             ObjectKind::Guard => notes.add_guard(id, &object.body),
-            ObjectKind::Experiment => notes.add_experiment(id, &object.body),
+            ObjectKind::Experiment => notes.add_experiment(id, &object.body, state),
             ObjectKind::Rollout => notes.add_guardrails(id, "guardrails", &object.body),
             ObjectKind::Learning => {
                 notes.add_guardrails(id, "rollout.guardrails", &object.body["rollout"]);
@@ -150,12 +150,17 @@ impl<'a> Notes<'a> {
         }
     }
 
-    fn add_experiment(&mut self, id: &ObjectId, experiment: &Json) {
+    fn add_experiment(&mut self, id: &ObjectId, experiment: &Json, state: Option<&ServingState>) {
         if matches!(experiment["state"].as_str(), Some("shipped" | "archived")) {
             return;
         }
 
-        if experiment["flow"].is_string() && experiment["without_guardrails"].is_null() {
+        let is_test_of_flow = state.is_some_and(|state| {
+            let design = state.experiments.designs.get(id.name.as_str());
+            design.is_some_and(|design| state.is_test_of_flow(&design.experiment))
+        });
+        let has_defaults = is_test_of_flow || experiment["flow"].is_string();
+        if has_defaults && experiment["without_guardrails"].is_null() {
             let message = "the rates of declines and reviews are now guardrails too, so the advice \
                            can change. Name one in `without_guardrails` to switch it off";
             self.add(id, "flow", message);

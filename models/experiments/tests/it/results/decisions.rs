@@ -146,6 +146,18 @@ fn a_test_of_a_flow_guards_declines_and_reviews() {
 }
 
 #[test]
+fn a_test_of_a_flag_guards_declines_once_a_flow_decides_with_it() {
+    let mut unread = Run::new(json!({ "metrics": ["fraud"] }));
+    unread.both(1_000, &[200], &[0]).advises(Action::Ship, "fraud");
+    let result = unread.result();
+    assert_eq!((result.metrics.len(), result.excluded.len()), (1, 0));
+    assert!(result.health.iter().all(|check| !check.detail.contains("decline_rate")));
+
+    let mut read = Run::new(json!({ "metrics": ["fraud"] }));
+    read.both(1_000, &[200, 0, 0], &[0, 1_000, 0]).advises(Action::KeepControl, "decline_rate");
+}
+
+#[test]
 fn a_crossed_bound_stays_and_a_reversal_is_named() {
     let mut run = Run::new(json!({ "analysis": { "units": 10_000 } }));
     run.both(2_000, &[200], &[350]).checkpoint();

@@ -108,7 +108,9 @@ fn describe_state(experiment: &ExperimentDefinition, output: &Output) -> String 
 
 fn list_guardrails(experiment: &ExperimentDefinition) -> String {
     let listed = experiment.guardrails.iter().map(|guardrail| guardrail.metric.clone());
-    join(listed.chain(experiment.default_guardrails().map(str::to_owned)))
+    // Without `flow`, only the result shows whether a flow takes part.
+    let defaults = experiment.default_guardrails().filter(|_| experiment.flow.is_some());
+    join(listed.chain(defaults.map(str::to_owned)))
 }
 
 fn describe_arm(arm: &ArmDefinition) -> String {

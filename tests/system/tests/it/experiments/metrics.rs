@@ -2,7 +2,10 @@
 
 use serde_json::{Value as Json, json};
 
-use super::support::{change, decide, draft, put, report, result_when, start};
+use super::support::{
+    change, decide, draft, flow_and_metric, put, report, result_when, revision_of, send, start,
+    verb,
+};
 use crate::cluster::harness::Cluster;
 
 /// Returns the units and the sum of each metric, over both arms.
@@ -51,4 +54,46 @@ fn each_source_reaches_the_result_once_its_units_are_mature() {
     // The last one is the default guardrail of declines.
     let expected = [[20.0, 4.0], [20.0, 290.0], [3.0, 56.0], [0.0, 0.0], [20.0, 0.0]];
     result_when(&cluster, 0, "e", |result| totals(result) == expected);
+}
+
+#[test]
+fn an_arm_whose_flag_lets_a_flow_decline_everybody_ships_only_when_accepted() {
+    let cluster = Cluster::up(1, &["--empty"]);
+    let rule =
+        json!({ "id": "all", "when": "true", "flag": "gate", "then": { "outcome": "decline" } });
+    let rules = json!({ "rule_set": "risk", "flow": "pay", "rules": [rule] });
+    let flag = json!({ "state": "ENABLED", "variants": { "on": true, "off": false },
+        "defaultVariant": "off", "experiment": "e" });
+    let experiment = json!({ "experiment": "e", "metrics": ["converted"], "arms": [
+        { "name": "control", "weight": 50, "variant": "off" },
+        { "name": "strict", "weight": 50, "variant": "on" },
+    ]});
+
+    let mut changes = flow_and_metric();
+    changes[0]["body"]["rules"] = json!(["risk"]);
+    changes.push(put("rule_set", "risk", &rules));
+    changes.push(put("flag", "gate", &flag));
+    changes.push(put("experiment", "e", &experiment));
+    change(&cluster, &changes);
+    let revision = verb(&cluster, "e", "start");
+
+    let payment = |unit| json!({ "input": { "card": format!("card-{unit}"), "amount": 1 } });
+    let batch = json!({ "items": (0..300).map(payment).collect::<Json>() });
+    let decided = cluster.post(0, "/v1/decisions/pay:batch", &batch, revision).unwrap();
+    assert_eq!(decided.status, 200, "{}", decided.body);
+    let is_proven = |result: &Json| result["recommendation"]["action"] == "keep_control";
+    result_when(&cluster, 0, "e", is_proven);
+
+    let ship = |body: Json| send(&cluster, 0, "/v1/experiments/e:ship", body);
+    let mut file = experiment.clone();
+    file["state"] = json!("shipped");
+    file["shipped_arm"] = json!("strict");
+    let applying = json!({ "changes": [put("experiment", "e", &file)] });
+    for refused in [ship(json!({ "arm": "strict" })), send(&cluster, 0, "/v1/changes", applying)] {
+        assert!(refused.body["faults"].to_string().contains("harm_proven"), "{}", refused.body);
+    }
+
+    revision_of(&ship(json!({ "arm": "control", "dry_run": true })));
+    revision_of(&ship(json!({ "arm": "strict", "accept": ["harm_proven"] })));
+    result_when(&cluster, 0, "e", |result| result["state"] == "shipped" && is_proven(result));
 }

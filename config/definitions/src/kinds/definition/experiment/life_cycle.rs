@@ -82,12 +82,12 @@ impl ExperimentDefinition {
         names.filter(|name| seen.insert(*name)).collect()
     }
 
-    /// Returns the names of the default guardrails that apply. A listed guardrail replaces the
-    /// default of its name.
+    /// Returns the names of the default guardrails that apply if the experiment tests a flow. A listed
+    /// guardrail replaces the default of its name.
     pub fn default_guardrails(&self) -> impl Iterator<Item = &'static str> {
         DEFAULT_GUARDRAILS.into_iter().map(|(name, _)| name).filter(|name| {
             let listed = self.guardrails.iter().map(|guardrail| &guardrail.metric);
-            self.flow.is_some() && listed.chain(&self.without_guardrails).all(|other| other != name)
+            listed.chain(&self.without_guardrails).all(|other| other != name)
         })
     }
 
