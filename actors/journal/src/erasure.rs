@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::RwLockReadGuard;
-use verdict_config::TimestampMs;
+use verdict_config::{TimestampMs, Value};
 use verdict_decisions::WindowEvent;
 use verdict_experiments::event::{Event, EventKind, UnitId};
 use verdict_supervision::spawn;
+use verdict_windows::UnitTag;
 
 use super::core::JournalCore;
 use super::event_part::NewEvents;
@@ -57,7 +58,7 @@ impl JournalCore {
             let is_new = |id: &UnitId| !self.tombstones.has_order(*id, note.ordered_ms);
             let Some(id) = note.id.filter(is_new) else { continue };
             // A restore takes the windows from memory.
-            if let Some(tag) = note.series {
+            for tag in note.tags() {
                 let store = &self.windows.store;
                 store.erase(&store.series_of_unit(tag), TimestampMs(note.ordered_ms));
             }
@@ -94,7 +95,7 @@ impl Journal {
         notes::erase_in_open(self.folder(), &self.core().keys, notes)?;
         for note in notes {
             let is_done = |id| self.core().tombstones.has_order(id, note.ordered_ms);
-            if let Some(tag) = note.series.filter(|_| !note.id.is_some_and(is_done)) {
+            for tag in note.tags().filter(|_| !note.id.is_some_and(is_done)) {
                 self.core().erase_series(tag, TimestampMs(note.ordered_ms))?;
             }
         }
@@ -182,6 +183,22 @@ impl Journal {
         self.core().windows.erasure_turn.read()
     }
 
+    /// Returns the tags of the series that keep a unit's last texts. Their names lack the unit's own tag,
+    /// so each one is the beginning of a single name.
+    #[must_use]
+    pub fn last_text_tags(&self, unit: &str) -> Vec<UnitTag> {
+        let mut keys = vec![Value::Text(unit.into())];
+        let number = unit.parse::<i64>().ok().filter(|number| number.to_string() == unit);
+        keys.extend(number.map(Value::Int));
+
+        let windows = self.core().retention().policy.last_texts.clone();
+        let mut tags = Vec::new();
+        for (flow, read) in &windows {
+            tags.extend(keys.iter().map(|key| UnitTag::of(self.series(flow, read, key).name())));
+        }
+        tags
+    }
+
     /// Hides the events of a unit from all readers, and writes the event that deletes its rows.
     /// `ordered` is the time of the order; now if absent. Blocking.
     ///
@@ -204,11 +221,13 @@ impl Journal {
 
         if !core.tombstones.has_performed(id, ordered_ms) {
             let tag = unit_tag(unit, |domain, parts| core.keys.window_hash(domain, parts));
-            if core.tombstones.covers(id, ordered_ms) {
-                core.erase_series(tag, TimestampMs(ordered_ms))?;
-            } else {
-                // A crash may have left only the frame, and a backfill may have read the records since.
-                core.force_erase_series(tag, TimestampMs(ordered_ms))?;
+            for erased in std::iter::once(tag).chain(self.last_text_tags(unit)) {
+                if core.tombstones.covers(id, ordered_ms) {
+                    core.erase_series(erased, TimestampMs(ordered_ms))?;
+                } else {
+                    // A crash may have left only the frame, and a backfill may have read the records since.
+                    core.force_erase_series(erased, TimestampMs(ordered_ms))?;
+                }
             }
             core.mark_late_erasure(unit, id, tag, order)?;
         }

@@ -3,6 +3,7 @@
 //! The file `retention` keeps it, because records outlive their flow, and a copy has no catalogue.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
@@ -12,6 +13,7 @@ use verdict_config::definition::allows_region;
 use verdict_decisions::SensitiveRecord;
 use verdict_disk::state_files::RETENTION;
 use verdict_experiments::event::UnitId;
+use verdict_rules::WindowRead;
 
 use super::head::read_head;
 use super::{CorruptedRange, IMPORT_PREFIX, JournalError, content_hash};
@@ -62,6 +64,9 @@ pub struct Policy {
     /// What the journal still keeps of earlier policies. The file has it after the marks.
     #[serde(skip)]
     pub shortenings: Shortenings,
+    /// The short windows that keep a unit's last text, each with its flow. An erasure removes their series.
+    #[serde(skip)]
+    pub last_texts: Vec<(String, Arc<WindowRead>)>,
     /// The cluster's key of units.
     #[serde(skip)]
     pub unit_key: Option<[u8; 16]>,

@@ -7,6 +7,7 @@ use std::iter::repeat_n;
 
 use verdict_config::TimestampMs;
 use verdict_decisions::WindowEvent;
+use verdict_rules::window::WindowMeasure;
 use verdict_windows::valkey::{Entry, Key};
 use verdict_windows::{Event, UnitTag};
 
@@ -249,7 +250,7 @@ impl Journal {
 }
 
 impl JournalCore {
-    /// Erases the long series of a unit, once for each order. The frame repeats that after a crash.
+    /// Erases the series with a tag, once for each order. The frame repeats that after a crash.
     pub fn erase_series(&self, unit: UnitTag, ordered: TimestampMs) -> Result<(), JournalError> {
         if self.has_window_events(erasure_id(unit, ordered.0), false)? {
             return Ok(());
@@ -288,7 +289,8 @@ impl JournalCore {
         received_ms: i64,
     ) -> Result<Vec<Event>, JournalError> {
         let unit_of = |event: &Event| {
-            (!event.in_valkey && event.span.is_long()).then_some(UnitTag::of(event.series))
+            let is_erasable = event.span.is_long() || event.measure == WindowMeasure::Last;
+            (!event.in_valkey && is_erasable).then_some(UnitTag::of(event.series))
         };
         let mut units: Vec<UnitTag> = events.iter().filter_map(unit_of).collect();
         units.dedup();

@@ -11,6 +11,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_experiments::event::UnitId;
+use verdict_windows::UnitTag;
 
 use super::slots::{self, SLOT_BYTES};
 use super::{CLOCK_DIFFERENCE_MAX_MS, Keys, derive, key_name, keyed_hash, read_master};
@@ -32,7 +33,10 @@ pub struct ErasureNote {
     pub(crate) id: Option<UnitId>,
     /// The tag of its long series.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub series: Option<verdict_windows::UnitTag>,
+    pub series: Option<UnitTag>,
+    /// The tags of the short series with its last texts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    last_texts: Vec<UnitTag>,
     /// The `unit` of each flow, for a backup from before the flow had one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) unit_fields: BTreeMap<String, String>,
@@ -76,13 +80,33 @@ impl ErasureNote {
         })?;
         let units = std::iter::once(first).chain(second).collect();
         let until_ms = now.min(tolerated(ordered_ms));
-        Ok(Self { units, keys, id, series, unit_fields: BTreeMap::new(), ordered_ms, until_ms })
+        Ok(Self {
+            units,
+            keys,
+            id,
+            series,
+            last_texts: Vec::new(),
+            unit_fields: BTreeMap::new(),
+            ordered_ms,
+            until_ms,
+        })
     }
 
     /// Adds the fields by which the flows name their units at the time of the erasure.
     #[must_use]
     pub fn with_unit_fields(self, policy: &Policy) -> Self {
         Self { unit_fields: policy.unit_fields.clone(), ..self }
+    }
+
+    /// Adds the result of [`crate::Journal::last_text_tags`], which is the same for all journals.
+    #[must_use]
+    pub fn with_last_texts(self, last_texts: Vec<UnitTag>) -> Self {
+        Self { last_texts, ..self }
+    }
+
+    /// Returns the tags of all series that the erasure removes.
+    pub(crate) fn tags(&self) -> impl Iterator<Item = UnitTag> {
+        self.series.iter().chain(&self.last_texts).copied()
     }
 }
 

@@ -178,6 +178,13 @@ fn write_files(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPa
         let is_good = local.as_deref().is_some_and(|it| is_whole(it) && is_intact(&name, it));
         damaged.extend((!is_good).then(|| name.clone()));
         let Some(content) = local else { continue };
+        if name == CHECKPOINT {
+            // It has the values of `last` windows in clear.
+            let sealed =
+                places.put_sealed(id, &format!("journals/{journal_id}/{name}"), content)?;
+            items.push(Item { name, ..sealed });
+            continue;
+        }
         let item = places.put(&name, object, &content)?;
         if kind == FileKind::Key {
             std::fs::write(path_in(&trial, &name)?, content)?;

@@ -146,8 +146,12 @@ fn upload(cluster: &Records, runtime: &Handle, path: PathBuf) -> Step<()> {
     }
 
     let policy = runtime.journals().current().policy();
+    // A name that does not decrypt must not hold up the notes.
+    let unit_name = waiting.unit_name(runtime).ok().flatten();
+    let last_texts = unit_name.map(|name| runtime.journals().current().last_text_tags(&name));
+    let last_texts = last_texts.unwrap_or_default();
     let put = |journal: JournalId, note: ErasureNote| -> Step<()> {
-        let note = note.with_unit_fields(&policy);
+        let note = note.with_unit_fields(&policy).with_last_texts(last_texts.clone());
         let cluster_id = Some(own.cluster_id.clone());
         let note = serde_json::to_vec(&StoredNote { unit, ordered, note, cluster_id })?;
         Ok(places.data.put(&note_object(&own, journal, id), &note)?)

@@ -154,7 +154,8 @@ impl Unpacking<'_> {
             .collect();
         for part in self.manifest.journals() {
             let lost = format!("{} records of node {}", part.contents.records, part.id.node());
-            needed.extend(part.keys.iter().map(|key| (key, lost.clone())));
+            let of_files = part.files.iter().filter_map(|file| file.key.as_deref());
+            needed.extend(part.keys.iter().chain(of_files).map(|key| (key, lost.clone())));
         }
 
         let stored = self.places.keys.list(&format!("keys/{id}/"))?;

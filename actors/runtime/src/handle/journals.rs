@@ -8,6 +8,7 @@ use verdict_config::definition::allows_region;
 use verdict_config::{FieldType, TimestampMs};
 use verdict_decisions::CompiledFlow;
 use verdict_journal::{FieldMark, FlowPolicy, Journal, JournalId, JournalRole, Policy};
+use verdict_rules::{WindowFunction, WindowRead};
 use verdict_supervision::supervisor::ChildSpec;
 
 use crate::core::RuntimeCore;
@@ -55,7 +56,13 @@ pub(crate) fn policy_of(core: &RuntimeCore) -> Policy {
     let field_marks =
         state.flows.iter().map(|(name, served)| (name.clone(), marks_of(&served.flow)));
 
+    let last_texts = state.flows.iter().flat_map(|(name, served)| {
+        let windows = last_texts_of(&served.flow);
+        windows.into_iter().map(move |read| (name.clone(), read))
+    });
+
     Policy {
+        last_texts: last_texts.collect(),
         field_marks: field_marks.collect(),
         unit_fields: unit_fields.collect(),
         flows: flows.collect(),
@@ -66,6 +73,22 @@ pub(crate) fn policy_of(core: &RuntimeCore) -> Policy {
         holds: crate::holds::held_units(&*core.log).into_iter().chain(monitored).collect(),
         ..Policy::default()
     }
+}
+
+/// Returns the windows that keep a text which an erasure takes from the records, by the unit alone.
+/// It leaves out those whose series have the unit's tag.
+fn last_texts_of(flow: &CompiledFlow) -> Vec<Arc<WindowRead>> {
+    let marks = marks_of(flow);
+    let keeps_text = |read: &&Arc<WindowRead>| {
+        let field = read.value_field.and_then(|slot| flow.schema().field(slot));
+        let mark = field.and_then(|(name, _)| marks.get(name));
+        let is_text = matches!(read.result, FieldType::String | FieldType::Symbol);
+        read.function == WindowFunction::Last && is_text && mark != Some(&FieldMark::Harmless)
+    };
+    let is_by_unit = |read: &&Arc<WindowRead>| {
+        read.storage.unit_position.is_some() && read.key_fields().len() == 1 && !read.is_erasable()
+    };
+    flow.windows().iter().filter(keeps_text).filter(is_by_unit).cloned().collect()
 }
 
 fn marks_of(flow: &CompiledFlow) -> BTreeMap<String, FieldMark> {

@@ -14,6 +14,9 @@ use crate::regions::support::{Layout, Place, Regions};
 
 const FLOW: &str = "flow: pay\nunit: card\nscore: { base: 500 }\nfields:\n  \
     card: { type: symbol, need: required, sensitive: true }\n";
+const LOGIN_FLOW: &str = "flow: login\nunit: card\nscore: { base: 500 }\nfields:\n  \
+    card: { type: symbol, need: required, sensitive: true }\n  email: { type: string }\n\
+    windows: { last_email: { of: last, over: 1d, key: card, value: email } }\n";
 
 /// `sections` continues the section `[backup]`.
 fn layout(store: &Path, sections: &str) -> Layout {
@@ -250,12 +253,21 @@ fn a_restore_needs_the_present_secret_and_keeps_revocations_and_erasures() {
     let store = folder.path().join("store");
     let node = start(&store, "");
     let kept = pay(&node);
-    node.decide(1, "pay", &json!({ "input": { "card": "5500" } }));
+    node.apply(&[("flows/login.yaml", LOGIN_FLOW)]);
+    let log_in = |card: &str, email: &str| {
+        let body = json!({ "input": { "card": card, "email": email } });
+        node.record(1, &node.decide(1, "login", &body))["windows"][0]["value"].take()
+    };
+    log_in("4111", "kept@example.com");
+    log_in("5500", "erased@example.com");
     for name in ["leaked", "shop"] {
         let key = json!({ "role": "decider", "hash": sha256_hex(name.as_bytes()) });
         assert_eq!(node.put(1, "key", name, &key).status, 200);
     }
     make_backup(&node);
+    for (name, bytes) in files_in(&store) {
+        assert!(!String::from_utf8_lossy(&bytes).contains("kept@"), "{name}");
+    }
 
     let units = find_files(&store, "/units").remove(0);
     let before = std::fs::read(&units).unwrap();
@@ -292,4 +304,6 @@ fn a_restore_needs_the_present_secret_and_keeps_revocations_and_erasures() {
     node.record(1, &kept);
     assert_eq!(node.get(1, "/v1/objects/key/leaked").status, 404);
     assert_eq!(node.get(1, "/v1/objects/key/shop").status, 200);
+    assert!(log_in("4111", "new@example.com").is_string());
+    assert_eq!(log_in("5500", "new@example.com"), Json::Null);
 }

@@ -93,18 +93,22 @@ fn no_search_of_a_copy_and_no_read_finds_an_erased_unit_whether_it_is_sensitive_
 }
 
 #[test]
-fn the_last_value_of_an_ended_window_leaves_the_checkpoint() {
+fn the_last_value_of_an_ended_window_or_an_erased_unit_leaves_the_checkpoint() {
     let flow = "flow: visit\nunit: guest\nfields: { guest: { type: string }, room: { type: string } }\n\
                 windows: { last_room: { of: last, over: 1m, key: guest, value: room } }\n";
     let mut node = Node::start(&[("flows/visit.yaml", flow)]);
     let now = verdict_supervision::clock::now().0;
-    for (guest, room, age_ms) in [("a", "the-old-room", 600_000), ("b", "the-new-room", 0)] {
+    let visits =
+        [("a", "the-old-room", 600_000), ("b", "the-new-room", 0), ("c", "the-erased-room", 0)];
+    for (guest, room, age_ms) in visits {
         let as_of = verdict_config::TimestampMs(now - age_ms);
         let body = json!({ "input": { "guest": guest, "room": room }, "as_of": as_of });
         assert_eq!(node.post("/v1/decisions/visit", &body).status, 200);
     }
+    assert_eq!(node.delete("/v1/units/c").status, 200);
     assert_eq!(node.terminate(), Some(0));
     let checkpoint = std::fs::read(node.folder.join("data/journal/windows.checkpoint")).unwrap();
     let checkpoint = String::from_utf8_lossy(&checkpoint);
     assert!(checkpoint.contains("the-new-room") && !checkpoint.contains("the-old-room"));
+    assert!(!checkpoint.contains("the-erased-room"));
 }
