@@ -5,6 +5,7 @@
 
 pub(crate) mod adoption;
 pub(crate) mod choice;
+mod holds;
 pub mod jobs;
 pub(crate) mod journal_part;
 pub(crate) mod keys;

@@ -25,8 +25,8 @@ use verdict_config::settings::Settings;
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::peers::{CertificateAuthority, NodeKey, StoredIdentity};
 use verdict_consensus::{
-    BackupInfo, Checkpoints, FolderIdentity, Log, NodeAttributes, read_backup, restore_backup,
-    rollouts,
+    BackupInfo, Change, Checkpoints, FolderIdentity, Log, NodeAttributes, read_backup,
+    restore_backup, rollouts,
 };
 use verdict_journal::{JournalId, files, note_lost_events};
 use verdict_store::Store;
@@ -290,22 +290,22 @@ pub fn restore(
     let state = data_dir.join("restore.state");
     let new = NewCluster::from_file(settings, is_drill);
     let restored = unpack(backup, &state, &data_dir.join("blobs")).and_then(|info| {
-        let revoked = find_revoked_keys(settings, &state, &info).map_err(|error| {
-            let advice = "repair it, or restore without archive.url and revoke them again";
-            format!("the store cannot say which keys were revoked ({error}): {advice}")
+        let later = find_later_changes(settings, &state, &info).map_err(|error| {
+            let advice = "repair it, or restore without archive.url and repeat these changes";
+            format!("the store cannot say which keys and holds have changed ({error}): {advice}")
         })?;
-        begin_cluster(&state, &info, settings, &new, &revoked).map(|rows| (info, rows))
+        begin_cluster(&state, &info, settings, &new, &later).map(|rows| (info, rows))
     });
     let _ = std::fs::remove_file(&state);
     restored
 }
 
-fn find_revoked_keys(settings: &Settings, state: &Path, info: &BackupInfo) -> Step<Vec<String>> {
+fn find_later_changes(settings: &Settings, state: &Path, info: &BackupInfo) -> Step<Vec<Change>> {
     if settings.archive.url.is_empty() {
         return Ok(Vec::new());
     }
     let places = Places::require(settings)?;
-    places.revoked_keys(&places.owners()?, state, info)
+    places.later_changes(&places.owners()?, state, info)
 }
 
 /// Creates the log and the identity of a new cluster from the state of a backup.
@@ -314,7 +314,7 @@ pub(crate) fn begin_cluster(
     info: &BackupInfo,
     settings: &Settings,
     new: &NewCluster,
-    revoked: &[String],
+    later: &[Change],
 ) -> Result<RowsReport, String> {
     let data_dir = Path::new(&settings.node.data_dir);
     let stored_identity = new_cluster_identity(
@@ -335,7 +335,7 @@ pub(crate) fn begin_cluster(
     let raft = data_dir.join("raft");
     let mut rows = RowsReport::default();
     let mut ownership_written = Ok(());
-    restore_backup(state, &raft, &identity, attributes, revoked, |catalogue, checkpoints| {
+    restore_backup(state, &raft, &identity, attributes, later, |catalogue, checkpoints| {
         rows = RowsReport::record_restore(catalogue, checkpoints, new.has_rows, now());
         ownership_written = new.ownership(checkpoints, &info.cluster_id).write(checkpoints);
 

@@ -8,6 +8,7 @@
 //! journals/JOURNAL/...        compacted segments, shared with the archive and held by pins/JOURNAL/ID
 //! keys/ID/...                 keys: wrapped by a secret, or in their own store
 //! wrapping/HASH               the key of a former secret, beside those keys
+//! holds/CLUSTER/...           notes of legal holds, stored as those keys are
 //! revocations/CLUSTER/...     notes of revoked keys
 //! erasures/JOURNAL/ID         notes of erasures
 //! owners/CLUSTER/...          the relations between the clusters that share the store
@@ -286,7 +287,7 @@ impl Places {
         Ok(Some(envelope))
     }
 
-    fn put_key(&self, object: &str, mut bytes: &[u8]) -> Step<()> {
+    pub(super) fn put_key(&self, object: &str, mut bytes: &[u8]) -> Step<()> {
         let Some(envelope) = self.wrapping.new_envelope()? else {
             return Ok(self.keys.put(object, bytes)?);
         };
@@ -295,7 +296,7 @@ impl Places {
         Ok(self.keys.put(object, &wrapped)?)
     }
 
-    fn get_key(&self, object: &str) -> Step<Vec<u8>> {
+    pub(super) fn get_key(&self, object: &str) -> Step<Vec<u8>> {
         let stored = self.keys.get(object, None)?;
         let mut rest = stored.as_slice();
         let Some(envelope) = self.wrapping.open_envelope(&self.keys, &mut rest)? else {

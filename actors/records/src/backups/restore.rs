@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use verdict_api::{BackupCheck, StoredBackup};
+use verdict_config::ObjectKind;
 use verdict_config::definition::allows_region;
 use verdict_config::settings::Settings;
-use verdict_consensus::{BackupInfo, check_backup};
+use verdict_consensus::{BackupInfo, Change, check_backup};
 use verdict_journal::files;
 use verdict_supervision::clock::now;
 
@@ -221,11 +222,12 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
 
     let info = check_backup(&folder.join(state))?;
     let rows = recovery::check_state(&folder.join(state), &info, settings, &new)?;
-    let revoked = places.revoked_keys(owners, &folder.join(state), &info)?;
-    checks.extend(describe_revoked(&revoked));
+    let later = places.later_changes(owners, &folder.join(state), &info)?;
+    checks.extend(describe_revoked(&later));
+    checks.extend(describe_holds(&later));
     if !is_trial {
         move_all_but(state, folder, data_dir)?;
-        recovery::begin_cluster(&folder.join(state), &info, settings, &new, &revoked)?;
+        recovery::begin_cluster(&folder.join(state), &info, settings, &new, &later)?;
     }
     Ok(Restored { backup: manifest.describe(), info, rows, checks, left_out, warnings })
 }
@@ -248,7 +250,15 @@ fn move_all_but(state: &str, folder: &Path, data_dir: &Path) -> Step<()> {
     Ok(())
 }
 
-fn describe_revoked(names: &[String]) -> Option<BackupCheck> {
+fn describe_holds(later: &[Change]) -> Option<BackupCheck> {
+    let count = later.iter().filter(|change| change.kind == ObjectKind::Hold).count();
+    let found = Some(format!("{count} placed or released after the backup"));
+    (count > 0).then(|| BackupCheck { part: "holds".to_owned(), found, fault: None })
+}
+
+fn describe_revoked(later: &[Change]) -> Option<BackupCheck> {
+    let keys = later.iter().filter(|change| change.kind == ObjectKind::Key);
+    let names: Vec<&str> = keys.map(|change| change.name.as_str()).collect();
     let found = Some(format!("{} stay revoked", names.join(", ")));
     (!names.is_empty()).then(|| BackupCheck { part: "access".to_owned(), found, fault: None })
 }

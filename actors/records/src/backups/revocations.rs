@@ -10,8 +10,10 @@ use std::time::Duration;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_config::definition::KeyDefinition;
 use verdict_config::{FromText, ObjectKind};
-use verdict_consensus::{BackupInfo, Catalogue, HistoryEntry, Log, read_backup};
+use verdict_consensus::{BackupInfo, Catalogue, Change, HistoryEntry, Log, read_backup};
+use verdict_store::Store;
 
+use super::holds;
 use super::owners::Owners;
 use super::places::{Places, Step, hash_bytes};
 use super::shared::blocking;
@@ -22,6 +24,13 @@ const FOLDER: &str = "revocations/";
 /// The pause after a failure. The alerts of the archive report a store that is away.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
+/// The note of one change.
+pub(super) struct Note {
+    /// `REVISION-HASH`.
+    pub name: String,
+    pub content: Vec<u8>,
+}
+
 /// Returns the hash of what a key accepts: an API key, an operator's signature or a group.
 fn fingerprint(body: &[u8]) -> Option<String> {
     let key = KeyDefinition::from_text(body).ok()?;
@@ -29,8 +38,8 @@ fn fingerprint(body: &[u8]) -> Option<String> {
     Some(hash_bytes(digits.or(key.group)?.as_bytes()))
 }
 
-/// Returns the names of the notes for the changes after a revision.
-fn notes_after(catalogue: &Catalogue, revision: u64) -> Vec<String> {
+/// Returns the notes for the changes after a revision.
+fn notes_after(catalogue: &Catalogue, revision: u64) -> Vec<Note> {
     let changes = catalogue.history_entries().take_while(|entry| entry.head.revision > revision);
     let mut revoked: Vec<(u64, String)> = changes.filter_map(|entry| ended_key(entry)).collect();
     if !revoked.is_empty() {
@@ -38,7 +47,8 @@ fn notes_after(catalogue: &Catalogue, revision: u64) -> Vec<String> {
         let present: BTreeSet<String> = keys.filter_map(|key| fingerprint(&key.body)).collect();
         revoked.retain(|(_, fingerprint)| !present.contains(fingerprint));
     }
-    revoked.iter().map(|(revision, fingerprint)| format!("{revision}-{fingerprint}")).collect()
+    let names = revoked.iter().map(|(revision, fingerprint)| format!("{revision}-{fingerprint}"));
+    names.map(|name| Note { name, content: Vec::new() }).collect()
 }
 
 /// Returns the revision and the fingerprint of a key that a change has replaced or deleted.
@@ -56,16 +66,18 @@ fn ended_key(entry: &HistoryEntry) -> Option<(u64, String)> {
 }
 
 impl Places {
-    /// Returns the names of the keys in a backup's state that must not return.
-    pub fn revoked_keys(
+    /// Returns what a restore repeats on a backup's state: revocations, and changes of holds.
+    pub fn later_changes(
         &self,
         owners: &Owners,
         state: &Path,
         info: &BackupInfo,
-    ) -> Step<Vec<String>> {
+    ) -> Step<Vec<Change>> {
         let mut revoked = BTreeSet::new();
         for object in self.data.list(FOLDER)? {
-            let Some((author, revision, fingerprint)) = parse_note(&object.name) else { continue };
+            let Some((author, revision, fingerprint)) = parse_note(FOLDER, &object.name) else {
+                continue;
+            };
             if revision > info.revision && owners.erases_in_backups(author, &info.cluster_id) {
                 revoked.insert(fingerprint.to_owned());
             }
@@ -75,19 +87,37 @@ impl Places {
         let is_revoked =
             |body: &[u8]| fingerprint(body).is_some_and(|hash| revoked.contains(&hash));
         let keys = catalogue.of_kind(ObjectKind::Key).filter(|key| is_revoked(&key.body));
-        Ok(keys.map(|key| key.id.name.to_string()).collect())
+        let deletions = keys.map(|key| Change::delete(ObjectKind::Key, key.id.name.as_str()));
+        Ok(deletions.chain(self.later_holds(owners, &catalogue, info)?).collect())
     }
 }
 
-fn parse_note(object: &str) -> Option<(&str, u64, &str)> {
-    let (cluster_id, name) = object.strip_prefix(FOLDER)?.split_once('/')?;
-    let (revision, fingerprint) = name.split_once('-')?;
-    Some((cluster_id, revision.parse().ok()?, fingerprint))
+/// Returns the author, the revision and the hash in the name of a note's object.
+pub(super) fn parse_note<'a>(folder: &str, object: &'a str) -> Option<(&'a str, u64, &'a str)> {
+    let (cluster_id, name) = object.strip_prefix(folder)?.split_once('/')?;
+    let (revision, hash) = name.split_once('-')?;
+    Some((cluster_id, revision.parse().ok()?, hash))
+}
+
+/// Returns the notes that a folder lacks, each with the name of its object.
+fn missing_notes(store: &Store, folder: &str, mut notes: Vec<Note>) -> Step<Vec<Note>> {
+    if notes.is_empty() {
+        return Ok(notes);
+    }
+
+    let stored = store.list(folder)?;
+    let stored: BTreeSet<&str> = stored.iter().map(|object| object.name.as_str()).collect();
+    for note in &mut notes {
+        note.name.insert_str(0, folder);
+    }
+    notes.retain(|note| !stored.contains(note.name.as_str()));
+    Ok(notes)
 }
 
 fn write_notes(cluster: &Records, catalogue: &Catalogue, after: u64) -> Step<()> {
-    let notes = notes_after(catalogue, after);
-    if notes.is_empty() {
+    let of_keys = notes_after(catalogue, after);
+    let of_holds = holds::notes_after(catalogue, after);
+    if of_keys.is_empty() && of_holds.is_empty() {
         return Ok(());
     }
 
@@ -99,18 +129,17 @@ fn write_notes(cluster: &Records, catalogue: &Catalogue, after: u64) -> Step<()>
     }
 
     let folder = format!("{FOLDER}{}/", own.cluster_id);
-    let stored = places.data.list(&folder)?;
-    let stored: BTreeSet<&str> = stored.iter().map(|object| object.name.as_str()).collect();
-    for note in notes {
-        let object = format!("{folder}{note}");
-        if !stored.contains(object.as_str()) {
-            places.data.put(&object, b"")?;
-        }
+    for note in missing_notes(&places.data, &folder, of_keys)? {
+        places.data.put(&note.name, &note.content)?;
+    }
+    let folder = format!("{}{}/", holds::FOLDER, own.cluster_id);
+    for note in missing_notes(&places.keys, &folder, of_holds)? {
+        places.put_key(&note.name, &note.content)?;
     }
     Ok(())
 }
 
-/// Duty of every member: to store what a restore must know about changed keys and secrets.
+/// Duty of every member: to store what a restore must know about changed keys, holds and secrets.
 #[derive(Default)]
 pub(crate) struct NoteKeyChanges {
     /// The revision up to which the store has all notes; `None` before the first success.
@@ -142,7 +171,7 @@ impl Duty for NoteKeyChanges {
             write_notes(&cluster, &catalogue, noted.unwrap_or(0))
         });
         if let Err(error) = writing.await {
-            tracing::debug!(%error, "the store lacks notes of changed keys");
+            tracing::debug!(%error, "the store lacks notes of changed keys or holds");
             return Ok(Next::After(RETRY_PAUSE));
         }
 

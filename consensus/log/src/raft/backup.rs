@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use openraft::EntryPayload as Content;
 use serde::Serialize;
-use verdict_config::ObjectKind;
 
 use super::blobs::{self, ApplyError, Blobs};
 use super::folder::{FolderIdentity, FolderStart, Seed, create_raft_folder, open_folder};
@@ -30,7 +29,7 @@ use crate::state_folder::{corruption, io_error, write_private};
 
 /// The number of entries read at once.
 const READ_ENTRIES: u64 = 256;
-/// The author of the change with which a restore deletes revoked keys.
+/// The author of the change with which a restore repeats revocations and holds.
 const RESTORE_AUTHOR: &str = "duty:restore";
 
 /// The description of a backup.
@@ -111,7 +110,7 @@ pub fn read_backup(path: &Path) -> Result<(Arc<Catalogue>, Checkpoints), LogErro
 /// Creates the folder of a new cluster's first node from a backup. It keeps the catalogue, the
 /// history and the request ids, but not the members. The revision continues at the next multiple of
 /// [`REVISION_STEP`](crate::REVISION_STEP). `amend` adapts the checkpoints to the new cluster.
-/// The first revision deletes the `revoked` keys, if there are any.
+/// The first revision repeats the `later` changes, if there are any.
 ///
 /// # Errors
 /// The disk failed, the backup is corrupted, or the new cluster has the id of the old one.
@@ -120,12 +119,12 @@ pub fn restore_backup(
     folder: &Path,
     identity: &FolderIdentity,
     attributes: NodeAttributes,
-    revoked: &[String],
+    later: &[Change],
     amend: impl FnOnce(&Catalogue, &mut Checkpoints),
 ) -> Result<BackupInfo, LogError> {
     let (mut state, info) = read_backup_file(backup)?;
     amend(&migration::in_memory(&state.catalogue), &mut state.cluster.checkpoints);
-    create_new_cluster(state, folder, identity, attributes, revoked)?;
+    create_new_cluster(state, folder, identity, attributes, later)?;
     Ok(info)
 }
 
@@ -134,7 +133,7 @@ fn create_new_cluster(
     folder: &Path,
     identity: &FolderIdentity,
     attributes: NodeAttributes,
-    revoked: &[String],
+    later: &[Change],
 ) -> Result<(), LogError> {
     if state.cluster.cluster_id == identity.cluster_id {
         let detail = "a cluster that begins again needs an id of its own".to_owned();
@@ -144,7 +143,7 @@ fn create_new_cluster(
     // The old cluster may have made further revisions after this state.
     catalogue.skip_revisions_after_restore();
     let log_index = state.last_applied.map_or(0, |id| id.index);
-    delete_keys(&mut catalogue, revoked, log_index);
+    repeat_changes(&mut catalogue, later, log_index);
 
     let seed = Seed {
         version: catalogue.version,
@@ -158,14 +157,13 @@ fn create_new_cluster(
     create_raft_folder(folder, identity, FolderStart::Bootstrap(Box::new(seed)))
 }
 
-fn delete_keys(catalogue: &mut Catalogue, names: &[String], log_index: u64) {
-    if names.is_empty() {
+fn repeat_changes(catalogue: &mut Catalogue, changes: &[Change], log_index: u64) {
+    if changes.is_empty() {
         return;
     }
 
-    let changes = names.iter().map(|name| Change::delete(ObjectKind::Key, name)).collect();
     let request_id = format!("verdict-restore-{}", catalogue.next_revision());
-    let change_set = ChangeSet::new(request_id, "revoked after the backup", changes);
+    let change_set = ChangeSet::new(request_id, "changed after the backup", changes.to_vec());
     let propose = Propose { change_set, author: Author::named(RESTORE_AUTHOR), at: catalogue.at() };
     apply_unchecked(catalogue, &propose, LogPosition { index: log_index, position: 0 });
 }

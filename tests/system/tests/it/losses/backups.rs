@@ -247,7 +247,7 @@ fn a_restore_with_webhooks_needs_a_drill_while_the_old_cluster_runs() {
 }
 
 #[test]
-fn a_restore_needs_the_present_secret_and_keeps_revocations_and_erasures() {
+fn a_restore_needs_the_present_secret_and_keeps_revocations_holds_and_erasures() {
     const NEW_SECRET: &str = "another-secret-for-the-backups-of-a-test";
     let folder = tempfile::tempdir().unwrap();
     let store = folder.path().join("store");
@@ -264,6 +264,12 @@ fn a_restore_needs_the_present_secret_and_keeps_revocations_and_erasures() {
         let key = json!({ "role": "decider", "hash": sha256_hex(name.as_bytes()) });
         assert_eq!(node.put(1, "key", name, &key).status, 200);
     }
+    let hold = |unit: &str| {
+        let hold = json!({ "unit": unit, "reason": unit, "until": "2999-01-01T00:00:00Z" });
+        assert_eq!(node.post(1, "/v1/holds", &hold).status, 200);
+    };
+    hold("released");
+    eventually(|| files_in(&store.join("holds")).len(), |notes| *notes == 1);
     make_backup(&node);
     for (name, bytes) in files_in(&store) {
         assert!(!String::from_utf8_lossy(&bytes).contains("kept@"), "{name}");
@@ -277,6 +283,9 @@ fn a_restore_needs_the_present_secret_and_keeps_revocations_and_erasures() {
     eventually(|| std::fs::read(&units).unwrap() != before, |is_rewritten| *is_rewritten);
     node.admin(&["keys", "revoke", "leaked", "--why", "a test"]);
     eventually(|| files_in(&store.join("revocations")).len(), |notes| *notes > 0);
+    node.run(1, &["decisions", "release", "released", "--why", "a test"]);
+    hold("later");
+    eventually(|| files_in(&store.join("holds")).len(), |notes| *notes == 3);
 
     let path = node.dir(1).join("node.toml");
     let settings = std::fs::read_to_string(&path).unwrap();
@@ -304,6 +313,8 @@ fn a_restore_needs_the_present_secret_and_keeps_revocations_and_erasures() {
     node.record(1, &kept);
     assert_eq!(node.get(1, "/v1/objects/key/leaked").status, 404);
     assert_eq!(node.get(1, "/v1/objects/key/shop").status, 200);
+    let holds = node.get(1, "/v1/holds").body["holds"].take();
+    assert!(holds[0]["reason"] == "later" && holds[1].is_null(), "{holds}");
     assert!(log_in("4111", "new@example.com").is_string());
     assert_eq!(log_in("5500", "new@example.com"), Json::Null);
 }
