@@ -200,6 +200,19 @@ impl Journal {
         suspects.iter().try_for_each(|part| core.check_suspect(part))
     }
 
+    /// Returns the parts that wait for a repair, including those in which a read has just failed.
+    ///
+    /// # Errors
+    /// Those of [`Self::check`].
+    pub fn awaited_parts(&self) -> Result<Vec<JournalPart>, JournalError> {
+        // A copy has no list of repairs. Its owner or its heir has the frames, or names their loss.
+        if self.role() == JournalRole::Copy {
+            return Ok(self.core().shelf.suspects.lock().iter().cloned().collect());
+        }
+        self.check_suspects()?;
+        Ok(self.corrupted_parts())
+    }
+
     /// Checks the segments whose files are gone, and the small files. It reads no other segment.
     ///
     /// # Errors

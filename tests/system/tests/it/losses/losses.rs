@@ -449,6 +449,16 @@ fn an_old_volume_names_its_loss_and_repeats_erasures_without_its_former_holder()
 
 #[test]
 fn a_stream_passes_over_no_corrupted_frame_of_a_copy() {
+    stream_from_a_corrupted_copy(false);
+}
+
+#[test]
+#[ignore = "long: a further cluster for a rare case"]
+fn a_stream_passes_over_no_frame_that_is_corrupted_in_an_open_copy() {
+    stream_from_a_corrupted_copy(true);
+}
+
+fn stream_from_a_corrupted_copy(is_open: bool) {
     let site = Site::form("");
     let ids: BTreeSet<String> =
         (0..9).map(|number| site.decide(0, &format!("c{number}"))).collect();
@@ -456,6 +466,10 @@ fn a_stream_passes_over_no_corrupted_frame_of_a_copy() {
     let (holder, own) = (site.holder_of(0), site.id_of(0));
     let page = site.get(holder, "/v1/streams/decisions?limit=1");
     site.nodes[0].terminate().unwrap();
+    if is_open {
+        let read_all = || site.get(holder, "/v1/streams/decisions")["items"].to_string();
+        eventually(read_all, |items| ids.iter().all(|id| items.contains(id)));
+    }
     let copies = site.data(holder).join("copies");
     let copy = names_in(&copies).into_iter().find(|id| id.ends_with(&format!("{own:04x}")));
     let segment = copies.join(copy.unwrap()).join("segment-0000000001.vj");
@@ -473,7 +487,10 @@ fn a_stream_passes_over_no_corrupted_frame_of_a_copy() {
         (page["silent"].clone(), ids.iter().all(|id| read.contains(id)))
     };
     assert_eq!(read_on(), (json!([own]), false));
-    assert_eq!(site.search(holder, "").1, json!([own]));
+    // A search reads only the index, which an open copy has in memory.
+    if !is_open {
+        assert_eq!(site.search(holder, "").1, json!([own]));
+    }
     site.start(&[0]);
     eventually(read_on, |(_, has_all)| *has_all);
 }

@@ -74,7 +74,7 @@ pub(crate) fn refuse_during_repair(
     next: Place,
 ) -> Result<(), RuntimeError> {
     let passed = JournalPart::Segment(from.segment())..=JournalPart::Segment(next.segment());
-    let parts = core.recording.journal.corrupted_parts();
+    let parts = core.recording.journal.awaited_parts()?;
     match parts.iter().find(|part| from < next && passed.contains(part)) {
         Some(part) => Err(RuntimeError::Journal {
             code: Code::StateDamaged,
